@@ -135,7 +135,6 @@ pub(crate) enum Offered {
 pub(crate) struct Installed {
     pub(crate) channel: String,
     pub(crate) digest: Digest,
-    pub(crate) record: ChannelRecord,
     pub(crate) trace: Option<String>,
 }
 
@@ -241,7 +240,7 @@ impl Channels {
             write(name, &next, fx);
             register.writing = Some((next, trace));
         }
-        Some(Installed { channel: name.to_owned(), digest, record, trace })
+        Some(Installed { channel: name.to_owned(), digest, trace })
     }
 
     /// The durable record of a channel.

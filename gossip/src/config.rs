@@ -14,9 +14,9 @@ pub struct Config {
     /// joins halves that a partition made forget each other.
     pub seeds: Vec<Address>,
 
-    /// How often one random member is probed.
+    /// How often one member is probed.
     ///
-    /// Shorter notices death sooner; every probe may open a connection. The default, 2 s, costs
+    /// Shorter notices death sooner. The default, 2 s, costs
     /// some 100 bytes a second, whatever the number of members.
     pub probe_period: Duration,
     /// How long a probe may take before others are asked to probe too. Must be under half of
@@ -56,7 +56,7 @@ pub struct Config {
     /// between shares it. It repairs what the eager push lost, so it bounds the extra delay of a
     /// lost frame.
     pub pulse_after_change: Duration,
-    /// Peers that hear of a change by pulse.
+    /// Peers that hear of a change by pulse: the next one on the ring, the rest at random.
     pub pulse_fanout: usize,
     /// Most streams in one summary page. 1,024 keeps a page under 30 KiB.
     pub summary_streams_max: usize,

@@ -220,6 +220,7 @@ impl Core {
                 None => tracing::debug!(ticket, "an unknown ticket completed"),
             },
             Input::Propose { record, trace } => self.propose(record, trace, fx),
+            Input::Watched { record, trace } => drop(self.offer_locally(record, trace, fx)),
             Input::BundleAdded { head, blobs, trace } => self.bundle_added(head, blobs, trace, fx),
             Input::ContentLost { digest } => {
                 if self.bundles.lost(&digest, &mut self.content) {
@@ -299,7 +300,10 @@ impl Core {
         let Some(due) = fx.pending.fired(token) else { return };
         match due {
             Due::Swim(timer) => {
-                if self.membership.timer(timer, fx) {
+                // A probe's connection also tells how far a member is.
+                let explores = self.view.too_far(self.own.node, self.membership.others()).is_some();
+                let wanted = |peer: &Peer| explores && !self.view.has_measured(peer);
+                if self.membership.timer(&timer, wanted, fx) {
                     self.members_changed(fx);
                 }
             }
@@ -324,7 +328,7 @@ impl Core {
             }
             Due::ChangePulse => {
                 self.change_armed = false;
-                for peer in self.view.some(fx.config.pulse_fanout, fx) {
+                for peer in self.view.next_and_some(self.own, fx.config.pulse_fanout, fx) {
                     self.pulse(peer, fx);
                 }
             }
@@ -369,8 +373,7 @@ impl Core {
             Body::Events { batches, repair, ack } => {
                 self.events(peer, batches, (repair, ack), trace, fx);
             }
-            // The answer to a question, or to somebody who is behind: here a tree begins.
-            Body::Channel(record) => self.offered(peer, record, trace, Some(self.own.node), fx),
+            Body::Channel(record) => self.offered(peer, record, trace, None, fx),
             Body::News { origin, records } => {
                 self.record_tell(peer, records, Some(origin), trace, fx);
             }

@@ -91,11 +91,19 @@ pub enum Input {
         /// Which.
         ticket: u64,
     },
-    /// The coordinator or a local operator says what a channel should be.
+    /// A local operator says what a channel should be: it goes to everybody along this node's tree.
     Propose {
         /// The channel's record: see [`ChannelRecord::following`].
         record: ChannelRecord,
         /// W3C `traceparent` of the request.
+        trace: Option<String>,
+    },
+    /// The coordinator's watch says what a channel should be. The node that proposed it spreads it; should
+    /// that fail, peers learn of it from this node's next pulse.
+    Watched {
+        /// The channel's record.
+        record: ChannelRecord,
+        /// W3C `traceparent` of the directive.
         trace: Option<String>,
     },
     /// A bundle was added at this node: verified, and its envelope and blobs already durable.

@@ -7,7 +7,10 @@
 //! foca believes whatever a packet says; only packets whose sender is the peer that the
 //! connection belongs to reach it.
 
-use std::collections::BTreeMap;
+mod probing;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{Excluded, Unbounded};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -68,6 +71,8 @@ pub(crate) struct Membership {
     seeds: BTreeMap<Address, Option<Peer>>,
     /// Peers whose connection stands, and where they say they can be dialled.
     open: BTreeMap<Peer, Address>,
+    /// Members that the last list of a peer lacked, until they are probed.
+    unlisted: BTreeSet<Peer>,
 }
 
 impl Membership {
@@ -85,6 +90,7 @@ impl Membership {
             spreading: false,
             seeds: config.seeds.iter().map(|seed| (seed.clone(), None)).collect(),
             open: BTreeMap::new(),
+            unlisted: BTreeSet::new(),
         }
     }
 
@@ -190,10 +196,22 @@ impl Membership {
         self.members.get(&peer.node).is_some_and(|member| member.peer == *peer)
     }
 
-    /// One of foca's timers fired. Returns whether the members changed.
-    pub(crate) fn timer(&mut self, timer: Timer<Identity>, fx: &mut Fx<'_>) -> bool {
-        if let Err(error) = self.foca.handle_timer(timer, &mut self.runtime) {
+    /// One of foca's timers fired. Members that are `wanted` are probed even when all is calm. Returns
+    /// whether the members changed.
+    pub(crate) fn timer(
+        &mut self,
+        timer: &Timer<Identity>,
+        wanted: impl Fn(&Peer) -> bool,
+        fx: &mut Fx<'_>,
+    ) -> bool {
+        if self.is_refuted(timer) {
+            return false;
+        }
+        if let Err(error) = self.foca.handle_timer(timer.clone(), &mut self.runtime) {
             tracing::debug!(%error, "membership timer");
+        }
+        if matches!(timer, Timer::ProbeRandomMember(_)) {
+            self.skip_probes(timer, wanted);
         }
         self.drain(fx)
     }
@@ -208,7 +226,8 @@ impl Membership {
                 fx.fault(peer, Fault::malformed("membership packet", &claimed));
             }
             // foca's own errors are everyday: a packet for an earlier life of ours, junk members.
-            Ok(_) => {
+            Ok(header) => {
+                self.compare_lists(peer, &header.message, reader);
                 if let Err(error) = self.foca.handle_data(packet, &mut self.runtime) {
                     tracing::debug!(from = %peer, %error, "membership packet");
                 }
@@ -219,7 +238,8 @@ impl Membership {
 
     fn drain(&mut self, fx: &mut Fx<'_>) -> bool {
         while let Some((to, packet)) = self.runtime.to_send() {
-            if says_nothing(&packet) {
+            // foca sends it all the same, each time to others, and each may need a connection.
+            if without_news(&packet) == Some(foca::Message::Gossip) {
                 continue;
             }
             debug_assert!(packet.len() <= SWIM_PACKET_BYTES_MAX);
@@ -281,13 +301,22 @@ impl Membership {
     }
 }
 
-/// Whether a packet only spreads news of members, and there are none: foca sends it all the same, each time
-/// to others, and each may need a connection.
-fn says_nothing(packet: &Bytes) -> bool {
+/// The members next to `own` on both sides of the ring of node ids.
+pub(crate) fn ring(own: NodeId, members: &BTreeMap<NodeId, Member>) -> Vec<&Member> {
+    let after = members.range((Excluded(own), Unbounded)).next().or(members.iter().next());
+    let before = members.range(..own).next_back().or(members.iter().next_back());
+    let mut ring: Vec<&Member> =
+        [after, before].into_iter().flatten().map(|(_, member)| member).collect();
+    ring.dedup();
+    ring
+}
+
+/// The message of a packet that carries no news of members.
+fn without_news(packet: &Bytes) -> Option<foca::Message<Identity>> {
     let mut news = packet.as_ref();
-    let header: Result<foca::Header<Identity>, _> = PostcardCodec.decode_header(&mut news);
+    let header: foca::Header<Identity> = PostcardCodec.decode_header(&mut news).ok()?;
     // The count of what follows.
-    header.is_ok_and(|header| header.message == foca::Message::Gossip) && news == [0, 0]
+    (news == [0, 0]).then_some(header.message)
 }
 
 /// Derives foca's seed from the replica's, so that both draw independently.

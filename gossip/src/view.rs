@@ -6,13 +6,12 @@
 //! one at a time: news cross a region in few steps then.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound::{Excluded, Unbounded};
 use std::time::Duration;
 
 use crate::address::Address;
 use crate::fx::{Due, Fx};
 use crate::id::{NodeId, Peer};
-use crate::membership::Member;
+use crate::membership::{Member, ring};
 use crate::output::Output;
 use crate::time::Time;
 
@@ -100,22 +99,36 @@ impl View {
         if fx.now.since(self.nearer_at) < NEARER_EVERY {
             return None;
         }
-        let ring = ring(own, members);
+        let (here, farthest) = self.too_far(own, members)?;
         let member = |peer: &Peer| members.get(&peer.node).filter(|member| member.peer == *peer);
         let others = self.round_trips.iter().filter(|(peer, _)| !self.peers.contains_key(peer));
         let others = others.filter_map(|(peer, there)| Some((member(peer)?, *there)));
         let (near, there) = others.min_by_key(|(_, there)| *there)?;
-        let at_random = |peer: &&Peer| ring.iter().all(|member| member.peer != **peer);
-        let measured = |peer: &Peer| Some((*self.round_trips.get(peer)?, *peer));
-        let mut far: Vec<_> = self.peers.keys().filter(at_random).filter_map(measured).collect();
-        far.sort_unstable_by(|one, other| other.cmp(one));
-        let (here, farthest) = *far.get(FAR)?;
-        if here < NEAR || here / 2 <= there {
+        if here / 2 <= there {
             return None;
         }
         self.nearer_at = fx.now;
         self.drop_peer(farthest, fx);
         self.add(near, fx)
+    }
+
+    /// The peer that would give way to a nearer member, and its round trip.
+    pub(crate) fn too_far(
+        &self,
+        own: NodeId,
+        members: &BTreeMap<NodeId, Member>,
+    ) -> Option<(Duration, Peer)> {
+        let ring = ring(own, members);
+        let at_random = |peer: &&Peer| ring.iter().all(|member| member.peer != **peer);
+        let measured = |peer: &Peer| Some((*self.round_trips.get(peer)?, *peer));
+        let mut far: Vec<_> = self.peers.keys().filter(at_random).filter_map(measured).collect();
+        far.sort_unstable_by(|one, other| other.cmp(one));
+        far.get(FAR).copied().filter(|(round_trip, _)| *round_trip >= NEAR)
+    }
+
+    /// Whether it is known how far a member is.
+    pub(crate) fn has_measured(&self, peer: &Peer) -> bool {
+        self.round_trips.contains_key(peer)
     }
 
     fn add(&mut self, member: &Member, fx: &mut Fx<'_>) -> Option<Peer> {
@@ -200,6 +213,13 @@ impl View {
         some
     }
 
+    /// The same, but the first is the next one on the ring: when all nodes choose so, none is left out.
+    pub(crate) fn next_and_some(&self, own: Peer, count: usize, fx: &mut Fx<'_>) -> Vec<Peer> {
+        let next = self.up().find(|peer| *peer > own).or(self.up().next());
+        let others = self.some(count, fx).into_iter().filter(|peer| Some(*peer) != next);
+        next.into_iter().chain(others).take(count).collect()
+    }
+
     /// Every peer and whether its connection stands, in order.
     pub(crate) fn all(&self) -> Vec<(Member, bool)> {
         let member = |(peer, link): (&Peer, &Link)| {
@@ -207,16 +227,6 @@ impl View {
         };
         self.peers.iter().map(member).collect()
     }
-}
-
-/// The members next to `own` on both sides of the ring of node ids.
-fn ring(own: NodeId, members: &BTreeMap<NodeId, Member>) -> Vec<&Member> {
-    let after = members.range((Excluded(own), Unbounded)).next().or(members.iter().next());
-    let before = members.range(..own).next_back().or(members.iter().next_back());
-    let mut ring: Vec<&Member> =
-        [after, before].into_iter().flatten().map(|(_, member)| member).collect();
-    ring.dedup();
-    ring
 }
 
 #[cfg(test)]

@@ -18,6 +18,9 @@ pub(crate) const CHANNEL: &str = "simulated/prod";
 /// Epochs that are kept beside the present one, as in the agent.
 pub(crate) const EPOCHS_KEPT: u32 = 4;
 
+/// Nodes that watch the coordinator, as in the agent.
+const WATCHERS: usize = 5;
+
 /// Bytes of a fragment of the example's size.
 const PART_BYTES: usize = 1_000;
 
@@ -143,7 +146,7 @@ impl World {
             if self.chance.percent(40)
                 && let Some(second) = self.some_node_up()
             {
-                self.propose(second, record);
+                self.tell(second, Input::Watched { record, trace: None });
             }
         }
         true
@@ -173,7 +176,11 @@ impl World {
     fn make_live(&mut self, publisher: usize, target: usize) -> u64 {
         if let Some(record) = self.publish(publisher, target, true) {
             self.coordinator.records.push(record.clone());
-            self.propose(publisher, record);
+            self.propose(publisher, record.clone());
+            let up = self.nodes.iter().filter(|node| node.is_up()).map(|node| node.index);
+            for watcher in up.take(WATCHERS).collect::<Vec<_>>() {
+                self.tell(watcher, Input::Watched { record: record.clone(), trace: None });
+            }
         }
         self.coordinator.highest
     }
@@ -278,7 +285,7 @@ impl World {
         if let Some(node) = self.some_node_up() {
             self.counts.stale += u64::from(place + 1 < known);
             self.trace.fold(self.now, 17, node as u64, 0);
-            self.propose(node, record);
+            self.tell(node, Input::Watched { record, trace: None });
         }
         true
     }

@@ -20,13 +20,39 @@ const RECORDS_BYTES_MAX: usize = 40 * 1024;
 const RECORD_BYTES_MAX: usize = 512;
 
 impl Core {
-    /// The coordinator or an operator proposes a record.
+    /// An operator proposes a record. It is spread once it is durable, also when the coordinator's watch
+    /// brought it here first.
     pub(crate) fn propose(
         &mut self,
         record: ChannelRecord,
         trace: Option<String>,
         fx: &mut Fx<'_>,
     ) {
+        let digest = record.newest().map(SignedDirective::digest).unwrap_or_default();
+        if let Some(channel) = self.offer_locally(record, trace.clone(), fx) {
+            self.proposed.insert(channel.clone(), digest);
+            self.spread_proposed(&channel, trace.as_deref(), fx);
+        }
+    }
+
+    /// Spreads a channel's durable record, if it is the one that was proposed here: another one may have been
+    /// on its way to disk then.
+    fn spread_proposed(&mut self, channel: &str, trace: Option<&str>, fx: &mut Fx<'_>) {
+        let Some(digest) = self.proposed.get(channel).copied() else { return };
+        let is_it = |record: &&ChannelRecord| record.newest().is_some_and(|d| d.digest() == digest);
+        if let Some(record) = self.channels.record(channel).filter(is_it).cloned() {
+            self.proposed.remove(channel);
+            self.spread(self.own.node, (digest, &Record::Channel(record)), None, trace, fx);
+        }
+    }
+
+    /// Offers a record of the coordinator or an operator. Returns its channel when it is the highest there.
+    pub(crate) fn offer_locally(
+        &mut self,
+        record: ChannelRecord,
+        trace: Option<String>,
+        fx: &mut Fx<'_>,
+    ) -> Option<String> {
         let generation = |record: &ChannelRecord| {
             let newest = record.newest().map(|d| crate::directive::Directive::decode(&d.body));
             newest.and_then(Result::ok).map_or(0, |directive| directive.generation)
@@ -35,11 +61,10 @@ impl Core {
         let directive = record.newest().map(SignedDirective::digest);
         let (channel, error) = match self.channels.offer(record, trace, self.verify.as_ref(), fx) {
             Ok((channel, Offered::Taken)) => {
-                self.proposed.extend(directive.map(|newest| (channel, newest)));
                 self.retain(fx);
-                return;
+                return Some(channel);
             }
-            Ok((_, Offered::Same)) => return,
+            Ok((channel, Offered::Same)) => return Some(channel),
             Ok((channel, Offered::Lower)) => {
                 let current = self.channels.generation(&channel);
                 (channel.clone(), ProposeError::NotHigher { channel, actual, current })
@@ -54,10 +79,12 @@ impl Core {
             }
         };
         fx.out.push(Output::ProposalRefused { channel, directive, error });
+        None
     }
 
     /// A peer offers a channel's record. A higher one is passed on at once, before our own fsync
-    /// and outside every budget, when it comes along the tree of a node.
+    /// and outside every budget: `along` the tree that brought it. One that no tree brought shows that a tree
+    /// is broken, and goes over every link until it meets nodes that have it.
     pub(crate) fn offered(
         &mut self,
         peer: Peer,
@@ -72,14 +99,17 @@ impl Core {
         let digest = record.newest().map(SignedDirective::digest).unwrap_or_default();
         match self.channels.offer(record.clone(), owned, self.verify.as_ref(), fx) {
             Ok((channel, Offered::Taken)) => {
-                if let Some(origin) = along {
-                    let record = Record::Channel(record);
-                    self.spread(origin, (digest, &record), Some(peer), trace, fx);
+                match along {
+                    Some(origin) => self.relay(origin, digest, &channel, peer, trace, fx),
+                    None => self.tell_all(&Body::Channel(record), Some(peer), trace, fx),
                 }
                 self.retain(fx);
                 self.source_of_channel(&channel, peer, trace, fx);
             }
             Ok((channel, Offered::Same)) => {
+                if let Some(origin) = along {
+                    self.relay(origin, digest, &channel, peer, trace, fx);
+                }
                 self.source_of_channel(&channel, peer, trace, fx);
             }
             Ok((channel, Offered::Lower)) => {
@@ -122,12 +152,7 @@ impl Core {
     pub(crate) fn channel_written(&mut self, name: &str, fx: &mut Fx<'_>) {
         let Some(installed) = self.channels.written(name, fx) else { return };
         self.content.set(ContentKey::Channel(installed.channel.clone()), installed.digest);
-        // Another record may have been on its way to disk when ours was proposed.
-        if self.proposed.get(&installed.channel) == Some(&installed.digest) {
-            self.proposed.remove(&installed.channel);
-            let news = (installed.digest, &Record::Channel(installed.record));
-            self.spread(self.own.node, news, None, installed.trace.as_deref(), fx);
-        }
+        self.spread_proposed(name, installed.trace.as_deref(), fx);
         self.retain(fx);
         self.changed(fx);
     }
@@ -288,8 +313,8 @@ impl Core {
         fx.send(peer, Body::RecordTell { records }, Class::Directive);
     }
 
-    /// Records that came along the tree of a node, or that a comparison asked for: those are not passed on,
-    /// because others find the difference themselves.
+    /// Records that came along the tree of a node, or that a comparison asked for: of those only
+    /// directives are passed on, because others find the difference themselves.
     pub(crate) fn record_tell(
         &mut self,
         peer: Peer,

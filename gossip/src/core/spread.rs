@@ -1,5 +1,5 @@
-//! Records on their way to all nodes: along the tree of the node that told them first, or, what is live, over
-//! every link. Of a directive only what its predecessor does not say.
+//! Records on their way to all nodes, along the tree of the node that told them first. Of a directive only what
+//! its predecessor does not say.
 
 use std::collections::VecDeque;
 
@@ -31,8 +31,8 @@ impl Heard {
         self.0.push_back((record, origin));
     }
 
-    fn came_along(&self, record: &Digest, origin: &NodeId) -> bool {
-        self.0.iter().any(|(known, first)| known == record && first == origin)
+    fn origin(&self, record: &Digest) -> Option<NodeId> {
+        self.0.iter().rfind(|(known, _)| known == record).map(|(_, origin)| *origin)
     }
 }
 
@@ -52,8 +52,7 @@ impl Core {
     }
 
     /// A record is news here: it goes on to every peer of the view that wants it from us, but not to the one
-    /// that it came from. What is live goes every way that there is: several nodes hear of it from the
-    /// coordinator at once, and where their trees meet one would wait for the other.
+    /// that it came from.
     pub(crate) fn spread(
         &mut self,
         origin: NodeId,
@@ -66,18 +65,38 @@ impl Core {
         if let Some(from) = from {
             self.trees.first(origin, from);
         }
-        let (is_live, mut news) = (matches!(record, Record::Channel(_)), None);
+        let mut news = None;
         for to in self.listeners().filter(|to| from != Some(*to)) {
-            if is_live || self.wants(&to, &origin) {
+            if self.wants(&to, &origin) {
                 let body = news.get_or_insert_with(|| news_of(origin, record)).clone();
                 fx.send_traced(to, body, Class::Directive, trace);
             }
         }
     }
 
+    /// A channel's highest record came along a tree. It goes on the first time, even where the coordinator was
+    /// faster: the nodes behind this one wait for it.
+    pub(crate) fn relay(
+        &mut self,
+        origin: NodeId,
+        digest: Digest,
+        channel: &str,
+        from: Peer,
+        trace: Option<&str>,
+        fx: &mut Fx<'_>,
+    ) {
+        if self.heard.origin(&digest).is_some() {
+            return self.heard_again(origin, &digest, from);
+        }
+        // Our copy: of a record that is known, nobody checked the rest of the peer's chain.
+        if let Some(record) = self.channels.highest(channel).cloned() {
+            self.spread(origin, (digest, &Record::Channel(record)), Some(from), trace, fx);
+        }
+    }
+
     /// A record came that is known here.
     pub(crate) fn heard_again(&mut self, origin: NodeId, digest: &Digest, from: Peer) {
-        if self.heard.came_along(digest, &origin) {
+        if self.heard.origin(digest) == Some(origin) {
             self.trees.again(origin, from);
         }
     }

@@ -301,7 +301,7 @@ impl Running {
                 let of = record.newest().map(|newest| of_directive(&newest.digest()));
                 crate::telemetry::continued_from(&hop, of.as_deref());
                 let trace = crate::telemetry::carried(&hop);
-                self.tell(cairn_gossip::Input::Propose { record, trace }.into());
+                self.tell(cairn_gossip::Input::Watched { record, trace }.into());
                 if let Some(record) = self.core.replica().channel(&channel).cloned() {
                     self.write_back_if_behind(&channel, &record);
                 }

@@ -1,0 +1,66 @@
+//! Whom SWIM probes.
+//!
+//! foca goes round all members. Over TCP that is a TLS handshake for nearly every probe of a large fleet:
+//! ten times all else that an idle node sends. So while there is no news of members, a node probes its two
+//! neighbours on the ring, whose links stand anyway. Every member has two such observers, and their first
+//! suspicion is news, with which everybody goes round again.
+
+use std::collections::BTreeSet;
+
+use foca::{Codec as _, Message, PostcardCodec, State, Timer};
+
+use super::{Membership, ring, without_news};
+use crate::id::Peer;
+use crate::identity::Identity;
+
+impl Membership {
+    /// Lets foca choose again until its probe is worth sending. It has no hook for the choice, but a probe
+    /// timer that comes early makes it drop the probe under way, suspect nobody and take the next member.
+    pub(super) fn skip_probes(&mut self, timer: &Timer<Identity>, wanted: impl Fn(&Peer) -> bool) {
+        use foca::Runtime as _;
+
+        let neighbours: Vec<Peer> =
+            ring(self.own.node, &self.members).iter().map(|member| member.peer).collect();
+        // The rest of this round and the next one have every member.
+        for _ in 0..2 * self.foca.num_members() {
+            let Some((to, ping)) = self.runtime.to_send() else { return };
+            let is_worth = self.unlisted.remove(&to.peer)
+                || neighbours.contains(&to.peer)
+                // An earlier run of some node has no place on the ring.
+                || !self.is_member(&to.peer)
+                || wanted(&to.peer)
+                || without_news(&ping).is_none();
+            if is_worth {
+                return self.runtime.send_to(to, &ping);
+            }
+            let timers: Vec<_> = std::iter::from_fn(|| self.runtime.to_schedule()).collect();
+            for (after, timer) in timers {
+                if !matches!(timer, Timer::ProbeRandomMember(_) | Timer::SendIndirectProbe { .. }) {
+                    self.runtime.submit_after(timer, after);
+                }
+            }
+            let skipped = self.foca.handle_timer(timer.clone(), &mut self.runtime);
+            debug_assert!(matches!(skipped, Err(foca::Error::IncompleteProbeCycle)));
+        }
+    }
+
+    /// Compares with a peer's list of all members. Those that it lacks are probed: this node may have missed
+    /// that they are down, and nobody would tell it again.
+    pub(super) fn compare_lists(&mut self, peer: Peer, message: &Message<Identity>, list: &[u8]) {
+        // It begins with its length.
+        let (Message::Feed, Some(mut list)) = (message, list.get(2..)) else { return };
+        let mut unlisted: BTreeSet<Peer> = self.members.values().map(|one| one.peer).collect();
+        unlisted.remove(&peer);
+        while let Ok::<foca::Member<Identity>, _>(listed) = PostcardCodec.decode_member(&mut list) {
+            unlisted.remove(&listed.id().peer);
+        }
+        self.unlisted = unlisted;
+    }
+
+    /// Whether a timer ends a suspicion that was refuted. foca would tell the member that it is down all the
+    /// same, and that one would leave and join again.
+    pub(super) fn is_refuted(&self, timer: &Timer<Identity>) -> bool {
+        let Timer::ChangeSuspectToDown { member_id, .. } = timer else { return false };
+        self.foca.iter_members().any(|one| one.id() == member_id && one.state() == State::Alive)
+    }
+}
