@@ -484,7 +484,7 @@ mod tests {
     }
 
     fn log() -> Log {
-        Log::new(BTreeSet::new(), 0)
+        Log::new(BTreeSet::new(), 0, &Default::default())
     }
 
     #[test]

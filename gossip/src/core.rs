@@ -33,6 +33,7 @@ use crate::log::Log;
 use crate::membership::{self, Member, Membership};
 use crate::notice::Epoch;
 use crate::output::{Class, Copied, Output};
+use crate::paged::Paged;
 use crate::publish::Publisher;
 use crate::receive::Receiver;
 use crate::recovered::Recovered;
@@ -42,7 +43,6 @@ use crate::time::Time;
 use crate::transfer::Transfer;
 use crate::tree::Kind;
 use crate::trees::Trees;
-use crate::vector::VersionVector;
 use crate::verify::{Sign, Verify};
 use crate::view::View;
 
@@ -129,13 +129,14 @@ impl Core {
             recalled.key.into_iter().for_each(|key| content.set(key, recalled.digest));
             epoch = recalled.epoch.unwrap_or(epoch);
         }
-        let mut log = Log::new(former.into_iter().chain([node]).collect(), recovered.log_first);
+        let names = former.into_iter().chain([node]).collect();
+        let mut log = Log::new(names, recovered.log_first, headers.paging());
         log.vector.raise(epoch.floor);
         recovered.dropped.iter().for_each(|life| log.skip(life));
         recovered.dropped_keys.iter().for_each(|(place, batch)| log.recall(*place, batch));
         log.lamport = recovered.lamport;
-        for header in &headers {
-            log.append(header, None);
+        for header in headers.iter() {
+            log.append(&header, None);
         }
         let held = Held::recover(recovered.held, log.next_local());
         let log_alone = held.alone(&log, epoch.floor);
@@ -562,20 +563,20 @@ impl Core {
 }
 
 /// Where the node goes on publishing after what its log has of it.
-fn publisher(own: Peer, epoch: Epoch, log: &Log, headers: &[BatchHeader]) -> Publisher {
+fn publisher(own: Peer, epoch: Epoch, log: &Log, headers: &Paged<BatchHeader>) -> Publisher {
     // The newest of its lives may have begun before the epoch's notice was durable.
     let newest = log.vector.of(own.node).next_back().map_or(0, |(stream, _)| stream.life.epoch);
     let life = Life { epoch: epoch.number.max(newest), boot: own.boot };
     let before = log.vector.of(own.node).rfind(|(stream, _)| stream.life < life);
     let before = before.map(|(stream, seq)| Dot { stream: *stream, seq: *seq });
     // Who knows that event knows what it continues, and the context of all of that.
-    let mut context = log.lives.whole(&before.iter().map(|dot| (dot.stream, dot.seq)).collect());
+    let known = log.lives.whole(&before.iter().map(|dot| (dot.stream, dot.seq)).collect());
     let told = headers.iter().filter(|header| {
         let seq = header.first_seq + u64::from(header.count).saturating_sub(1);
-        header.stream.origin == own.node && context.contains(&Dot { stream: header.stream, seq })
+        header.stream.origin == own.node && known.contains(&Dot { stream: header.stream, seq })
     });
-    let told: Vec<&VersionVector> = told.map(|header| &header.deps).collect();
-    told.into_iter().for_each(|deps| context.join(deps));
+    let mut context = known.clone();
+    told.for_each(|header| context.join(&header.deps));
     context = log.lives.whole(&context);
     context.raise(log.vector.floor());
     Publisher::new(Stream { origin: own.node, life }, before, context)

@@ -1,14 +1,15 @@
-//! What a node keeps in memory of each batch in its log.
+//! A batch without its payloads.
 
 use cairn_merkle::Digest;
+use serde::{Deserialize, Serialize};
 
 use crate::event::{Batch, EventKey, SignedBatch};
 use crate::fault::Fault;
 use crate::id::{Dot, Stream};
 use crate::vector::VersionVector;
 
-/// What is kept in memory of a batch in the log.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// The parts of a batch from which the indexes of the log are made.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BatchHeader {
     /// Its stream.
     pub stream: Stream,

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_merkle::Digest;
+use serde::{Deserialize, Serialize};
 
 use crate::dropped::{Dropped, DroppedKeys};
 use crate::event::EventKey;
@@ -15,6 +16,8 @@ use crate::frontier::Frontier;
 use crate::header::BatchHeader;
 use crate::id::{Dot, NodeId, Stream};
 use crate::lives::Lives;
+use crate::paged::{Paged, Paging};
+use crate::places::Places;
 use crate::time::Time;
 use crate::vector::VersionVector;
 
@@ -29,7 +32,7 @@ pub struct Located {
     pub count: u32,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 struct Batched {
     stream: Stream,
     first_seq: u64,
@@ -62,16 +65,15 @@ enum Key {
     Publish([u8; 16]),
 }
 
-/// About 100 bytes a batch, and what keys and idempotency keys take. Bounded by the log's own
-/// limits and by the floor of epochs.
+/// Batches are [`Paged`]; keys and idempotency keys are in memory, up to `Config::keys_max`.
 #[derive(Debug)]
 pub(crate) struct Log {
     /// This node, and what it was called before it took a new key.
     own: BTreeSet<NodeId>,
     /// Place of the first entry.
     first: u64,
-    entries: VecDeque<Batched>,
-    starts: BTreeMap<(Stream, u64), u64>,
+    entries: Paged<Batched>,
+    places: Places,
     keys: BTreeMap<Arc<EventKey>, Vec<Dot>>,
     idempotency: BTreeMap<[u8; 16], Dot>,
     /// All of them, the oldest first, with the places of the batches that brought them.
@@ -87,12 +89,12 @@ pub(crate) struct Log {
 }
 
 impl Log {
-    pub(crate) fn new(own: BTreeSet<NodeId>, first: u64) -> Log {
+    pub(crate) fn new(own: BTreeSet<NodeId>, first: u64, paging: &Paging) -> Log {
         Log {
             own,
             first,
-            entries: VecDeque::new(),
-            starts: BTreeMap::new(),
+            entries: Paged::new(paging.clone()),
+            places: Places::new(paging.clone()),
             keys: BTreeMap::new(),
             idempotency: BTreeMap::new(),
             key_ages: VecDeque::new(),
@@ -117,8 +119,8 @@ impl Log {
         let BatchHeader { stream, first_seq, count, bytes, digest, .. } = *header;
         let entry = Batched { stream, first_seq, count, bytes, digest, at };
         let place = self.next_local();
-        self.starts.insert((stream, first_seq), place);
-        self.entries.push_back(entry);
+        self.places.push(Dot { stream, seq: entry.last_seq() }, place);
+        self.entries.push(entry);
         self.lamport = self.lamport.max(header.lamport);
         self.events += u64::from(count);
         self.bytes += u64::from(bytes);
@@ -218,9 +220,7 @@ impl Log {
     /// lost some.
     pub(crate) fn drop_events(&mut self, first: u64) -> Vec<Dropped> {
         let mut lives = BTreeSet::new();
-        while self.first < first
-            && let Some(old) = self.entries.pop_front()
-        {
+        while let Some(old) = self.entries.pop_front_if(|_| self.first < first) {
             self.leave_out(&old);
             if old.stream.life.epoch >= self.vector.floor() {
                 self.gone.advance(old.stream, old.last_seq());
@@ -237,7 +237,7 @@ impl Log {
 
     fn leave_out(&mut self, old: &Batched) {
         self.first += 1;
-        self.starts.remove(&(old.stream, old.first_seq));
+        self.places.drop_oldest(&old.stream);
         self.events -= u64::from(old.count);
         self.bytes -= u64::from(old.bytes);
     }
@@ -273,10 +273,9 @@ impl Log {
 
     /// Own batches at these places: where they stand, in which epoch, and how many events each has.
     pub(crate) fn own_batches(&self, places: Range<u64>) -> impl Iterator<Item = (u64, u32, u32)> {
-        let placed = (self.first..places.end).zip(&self.entries);
-        let own = placed.filter(move |(local, batch)| {
-            *local >= places.start && self.own.contains(&batch.stream.origin)
-        });
+        let places = places.start.max(self.first)..places.end;
+        let placed = places.map_while(|local| Some((local, self.entry(local)?)));
+        let own = placed.filter(|(_, batch)| self.own.contains(&batch.stream.origin));
         own.map(|(local, batch)| (local, batch.stream.life.epoch, batch.count))
     }
 
@@ -334,18 +333,18 @@ impl Log {
 
     /// The batch that starts exactly here.
     pub(crate) fn digest_at(&self, stream: Stream, first_seq: u64) -> Option<Digest> {
-        self.entry(*self.starts.get(&(stream, first_seq))?).map(|entry| entry.digest)
+        let entry = self.entry(self.places.seek(&Dot { stream, seq: first_seq })?)?;
+        (entry.first_seq == first_seq).then_some(entry.digest)
     }
 
     /// The batch that holds this event.
     pub(crate) fn locate(&self, dot: &Dot) -> Option<Located> {
-        let from = (dot.stream, 0)..=(dot.stream, dot.seq);
-        let (_, local) = self.starts.range(from).next_back()?;
-        let entry = self.entry(*local).filter(|entry| dot.seq <= entry.last_seq())?;
-        Some(Located { local: *local, first_seq: entry.first_seq, count: entry.count })
+        let local = self.places.seek(dot)?;
+        let entry = self.entry(local).filter(|entry| entry.first_seq <= dot.seq)?;
+        Some(Located { local, first_seq: entry.first_seq, count: entry.count })
     }
 
-    fn entry(&self, local: u64) -> Option<&Batched> {
+    fn entry(&self, local: u64) -> Option<Batched> {
         self.entries.get(usize::try_from(local.checked_sub(self.first)?).ok()?)
     }
 
@@ -373,17 +372,21 @@ impl Log {
         now: Time,
         age_min: Duration,
     ) -> Vec<Lacked> {
-        let mut next: BinaryHeap<Reverse<u64>> = BinaryHeap::new();
+        // Each stream's next place, and the event that must stand there: behind a gap nothing is sent.
+        let mut next: BinaryHeap<Reverse<(u64, u64)>> = BinaryHeap::new();
+        let seek = |stream, seq| Some(Reverse((self.places.seek(&Dot { stream, seq })?, seq)));
         for (stream, last) in self.vector.iter() {
             let known = known(stream);
             if known < *last {
-                let first = Dot { stream: *stream, seq: known + 1 };
-                next.extend(self.locate(&first).map(|located| Reverse(located.local)));
+                next.extend(seek(*stream, known + 1));
             }
         }
         let (mut lacked, mut bytes) = (Vec::new(), 0);
-        while let Some(Reverse(local)) = next.pop() {
+        while let Some(Reverse((local, seq))) = next.pop() {
             let Some(entry) = self.entry(local) else { break };
+            if entry.first_seq > seq {
+                continue;
+            }
             let young = entry.at.is_some_and(|at| now.since(at) < age_min);
             if young || (bytes > 0 && bytes + u64::from(entry.bytes) > bytes_max) {
                 break;
@@ -391,8 +394,7 @@ impl Log {
             let (stream, last_seq) = (entry.stream, entry.last_seq());
             lacked.push(Lacked { local, stream, last_seq, bytes: u64::from(entry.bytes) });
             bytes += u64::from(entry.bytes);
-            let following = self.starts.get(&(stream, last_seq + 1));
-            next.extend(following.map(|local| Reverse(*local)));
+            next.extend(seek(stream, last_seq + 1));
         }
         lacked
     }
@@ -424,7 +426,7 @@ mod tests {
     }
 
     fn log(batches: &[(u8, u64, u32)]) -> Log {
-        let mut log = Log::new(BTreeSet::from([NodeId([1; 16])]), 0);
+        let mut log = Log::new(BTreeSet::from([NodeId([1; 16])]), 0, &Default::default());
         for (n, first, count) in batches {
             log.append(&header(*n, *first, *count), None);
         }
@@ -463,7 +465,7 @@ mod tests {
 
     #[test]
     fn the_first_copy_of_a_key_wins() {
-        let mut log = Log::new(BTreeSet::from([NodeId([1; 16])]), 0);
+        let mut log = Log::new(BTreeSet::from([NodeId([1; 16])]), 0, &Default::default());
         let key = EventKey { scope: "timer".into(), n: 7 };
         let keyed = |n| BatchHeader { keys: vec![(0, key.clone())], ..header(n, 1, 2) };
         assert_eq!(log.append(&keyed(1), None), vec![false, false]);
@@ -483,7 +485,8 @@ mod tests {
         let plan = log.plan(|_| 0, 1_000, Time::ZERO, Duration::ZERO);
         assert_eq!(plan.iter().map(|lacked| lacked.local).collect::<Vec<_>>(), [1, 3]);
         assert_eq!(log.forget(2), Some(4));
-        assert_eq!((log.events, log.bytes, log.starts.len()), (0, 0, 0));
+        assert_eq!((log.events, log.bytes), (0, 0));
+        assert_eq!(log.places.seek(&Dot { stream: stream(12), seq: 1 }), None);
         // It was on its way to disk when its epoch was forgotten.
         assert_eq!(log.append(&header(3, 1, 2), None), vec![true, true]);
         assert!(log.vector.is_empty() && !log.lives.knows(&stream(3)));
@@ -515,7 +518,7 @@ mod tests {
         let plan = log.plan(|_| 0, 1_000, Time::from_millis(1_000), Duration::ZERO);
         assert_eq!(plan.iter().map(|lacked| lacked.local).collect::<Vec<_>>(), [1]);
         // The next run knows what this one knew.
-        let mut next = Log::new(BTreeSet::from([NodeId([1; 16])]), 1);
+        let mut next = Log::new(BTreeSet::from([NodeId([1; 16])]), 1, &Default::default());
         next.skip(&first);
         next.recall(0, &DroppedKeys::of(&keyed(1, 1), &[NodeId([1; 16])]).unwrap());
         assert_eq!(next.first_key(), 0);

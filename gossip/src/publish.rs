@@ -536,7 +536,7 @@ mod tests {
         let mut publisher = Publisher::new(stream(5), None, VersionVector::new());
         let context: VersionVector =
             [(stream(1), 4), (stream(2), 7), (stream(5), 1)].into_iter().collect();
-        let mut log = Log::new(BTreeSet::new(), 0);
+        let mut log = Log::new(BTreeSet::new(), 0, &Default::default());
         for n in [1, 2] {
             let batch = Batch {
                 stream: stream(n),
@@ -584,7 +584,7 @@ mod tests {
             keys: Vec::new(),
             idempotency: Vec::new(),
         };
-        let mut log = Log::new(BTreeSet::new(), 0);
+        let mut log = Log::new(BTreeSet::new(), 0, &Default::default());
         let mut publisher = Publisher::new(stream(9), None, VersionVector::new());
         let mut carried = |log: &Log| -> Vec<_> {
             let carried = publisher.delta_to_all(log, 10);

@@ -11,6 +11,7 @@ use crate::head::{BlobRef, BundleHead};
 use crate::header::BatchHeader;
 use crate::id::NodeId;
 use crate::notice::Notice;
+use crate::paged::{Paged, Paging};
 
 /// A bundle whose envelope is stored and was verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,8 +47,8 @@ pub struct Recovered {
     pub log_ages: Vec<(u64, Duration)>,
     /// See [`crate::Write::Held`]; none of a log that never said so.
     pub held: Option<u64>,
-    /// Every batch of the log in local order.
-    pub log: Vec<BatchHeader>,
+    /// Every batch of the log in local order. The indexes of the log are paged as this is.
+    pub log: Paged<BatchHeader>,
     /// The register of every channel, by name.
     pub channels: BTreeMap<String, ChannelRecord>,
     /// Every notice in force.
@@ -74,7 +75,7 @@ impl Recovered {
             lamport: 0,
             log_ages: Vec::new(),
             held: None,
-            log: Vec::new(),
+            log: Paged::new(Paging::default()),
             channels: BTreeMap::new(),
             notices: Vec::new(),
             heads: Vec::new(),

@@ -5,13 +5,14 @@
 //! and torn temporary files are never seen.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::num::NonZeroU16;
 use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_core::{ActivationRecord, Ticket};
 use cairn_gossip::{
     BatchHeader, BundleHead, ChannelRecord, Cursor, Dropped, DroppedKeys, HeldBundle, NodeId,
-    Notice, SignedBatch, Stream, id,
+    Notice, Paged, Paging, SignedBatch, Stream, id,
 };
 use cairn_merkle::Digest;
 
@@ -272,6 +273,10 @@ impl Disk {
                 blobs: bundle::open(digest, envelope).ok()?,
             })
         });
+        // Small pages, so that short runs read from them too.
+        let page_entries = NonZeroU16::MIN.saturating_add(15);
+        let mut log = Paged::new(Paging { page_entries, swap: None });
+        log.extend(self.log.iter().map(|(_, header)| header.clone()));
         let replica = cairn_gossip::Recovered {
             node: NodeId::of_key(&self.key),
             former: self.former.clone(),
@@ -283,7 +288,7 @@ impl Disk {
             lamport: self.lamport,
             log_ages: self.log_ages.clone(),
             held: self.held,
-            log: self.log.iter().map(|(_, header)| header.clone()).collect(),
+            log,
             channels: self.channels.clone(),
             notices: self.notices.values().cloned().collect(),
             heads: self.heads.values().cloned().collect(),

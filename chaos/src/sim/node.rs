@@ -249,12 +249,12 @@ impl World {
         // A crash may come between a write and the moment when the node hears that it is done, maybe under
         // the name that it had then.
         let cairn_gossip::Recovered { node: own, former, log, .. } = &recovered.replica;
-        let first = |header: &&BatchHeader| {
+        let first = |header: &BatchHeader| {
             let origin = header.stream.origin;
             header.first_seq == 1 && (origin == *own || former.contains(&origin))
         };
         for BatchHeader { stream, .. } in log.iter().filter(first) {
-            self.begun.entry(stream.life.epoch).or_default().insert(*stream);
+            self.begun.entry(stream.life.epoch).or_default().insert(stream);
         }
         let (verify, sign) = (Box::new(Verifier), Box::new(Signer(node.disk.key)));
         node.agent = Some(Agent::new(config, verify, sign, recovered, seed));

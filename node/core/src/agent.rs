@@ -62,12 +62,12 @@ impl Agent {
         seed: u64,
     ) -> Agent {
         let Recovered { replica, cursors, activations } = recovered;
-        let mut log = Log::default();
+        let mut log = Log::new(replica.log.paging());
         replica.dropped.iter().for_each(|life| log.skip(life));
         let dropped = replica.dropped_keys.iter().flat_map(|(_, batch)| &batch.keys);
-        let mut keys: BTreeSet<_> = dropped.map(|(_, key)| key).collect();
-        for (local, header) in (replica.log_first..).zip(&replica.log) {
-            log.push_header(local, header, &mut keys);
+        let mut keys: BTreeSet<_> = dropped.map(|(_, key)| key.clone()).collect();
+        for (local, header) in (replica.log_first..).zip(replica.log.iter()) {
+            log.push_header(local, &header, &mut keys);
             let is_own = header.stream.origin == replica.node;
             if is_own && header.first_seq == 1 && replica.held.is_some_and(|held| local >= held) {
                 log.lives.began_alone(header.stream, local);

@@ -489,7 +489,7 @@ impl Session {
             if self.seen.contains(&item.dot) && !is_blind {
                 continue;
             }
-            let concerned = log.concerns(item, &self.topics, &self.seen);
+            let concerned = log.concerns(&item, &self.topics, &self.seen);
             self.seen.advance(item.dot.stream, item.dot.seq);
             log.lives.pass(&mut self.cursor, &self.seen, &item.dot);
             if !concerned {

@@ -1,15 +1,17 @@
 //! The node's causal local order, without payloads: what sessions walk along.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use cairn_gossip::{Batch, BatchHeader, Cursor, Dot, Dropped, EventKey, Lives, VersionVector};
+use cairn_gossip::{
+    Batch, BatchHeader, Cursor, Dot, Dropped, EventKey, Lives, Paged, Paging, Places, VersionVector,
+};
+use serde::{Deserialize, Serialize};
 
 use crate::output::Gap;
 
-/// What a session must know of one delivered event: about 64 bytes each. How many there are is
-/// bounded by the retention of the log itself.
-#[derive(Clone, Copy, Debug)]
+/// One delivered event, as far as a session must know it.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Item {
     /// Place of its batch in the local order.
     pub(crate) local: u64,
@@ -30,11 +32,12 @@ impl Item {
 }
 
 /// Every delivered event in local order, its topic and its key.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Log {
     /// Place of the first item.
     start: usize,
-    items: VecDeque<Item>,
+    items: Paged<Item>,
+    places: Places,
     /// Everything that was ever in `items`, as a vector.
     delivered: VersionVector,
     pub(crate) lives: Lives,
@@ -52,6 +55,23 @@ pub(crate) struct Log {
 }
 
 impl Log {
+    pub(crate) fn new(paging: &Paging) -> Log {
+        Log {
+            start: 0,
+            items: Paged::new(paging.clone()),
+            places: Places::new(paging.clone()),
+            delivered: VersionVector::new(),
+            lives: Lives::default(),
+            topics: Vec::new(),
+            topic_ids: BTreeMap::new(),
+            key_ids: BTreeMap::new(),
+            copies: BTreeMap::new(),
+            keys: 0,
+            gone: VersionVector::new(),
+            losses: 0,
+        }
+    }
+
     /// Adds a batch at the end of the order. `suppressed` tells, event by event, whether another
     /// copy of its key came first. O(events × log n).
     pub(crate) fn push(&mut self, local: u64, batch: &Batch, suppressed: &[bool]) {
@@ -64,7 +84,7 @@ impl Log {
             let dot = batch.dot(index);
             let topic = self.topic_id(&event.topic);
             let key = event.key.as_ref().filter(|_| !is_old).map(|key| self.copy(key, dot));
-            self.items.push_back(Item {
+            self.append(Item {
                 local,
                 index: index as u32,
                 dot,
@@ -72,17 +92,16 @@ impl Log {
                 key,
                 suppressed: suppressed.get(index).copied().unwrap_or(false),
             });
-            self.delivered.advance(dot.stream, dot.seq);
         }
     }
 
     /// Adds a batch that was delivered before a restart. The order is the same, so the same copy
     /// of a key wins: the first. `known` are the keys before it.
-    pub(crate) fn push_header<'a>(
+    pub(crate) fn push_header(
         &mut self,
         local: u64,
-        header: &'a BatchHeader,
-        known: &mut BTreeSet<&'a EventKey>,
+        header: &BatchHeader,
+        known: &mut BTreeSet<EventKey>,
     ) {
         if header.first_seq == 1 {
             self.lives.began(header.stream, header.parent);
@@ -94,7 +113,7 @@ impl Log {
                 seq: header.first_seq.saturating_add(u64::from(index)),
             };
             let key = keys.next_if(|(at, _)| *at == index).map(|(_, key)| key);
-            let suppressed = key.is_some_and(|key| !known.insert(key));
+            let suppressed = key.is_some_and(|key| !known.insert(key.clone()));
             let item = Item {
                 local,
                 index,
@@ -103,9 +122,14 @@ impl Log {
                 key: key.map(|key| self.copy(key, dot)),
                 suppressed,
             };
-            self.items.push_back(item);
-            self.delivered.advance(dot.stream, dot.seq);
+            self.append(item);
         }
+    }
+
+    fn append(&mut self, item: Item) {
+        self.places.push(item.dot, self.end() as u64);
+        self.items.push(item);
+        self.delivered.advance(item.dot.stream, item.dot.seq);
     }
 
     fn topic_id(&mut self, topic: &str) -> u32 {
@@ -136,6 +160,7 @@ impl Log {
     pub(crate) fn forget(&mut self, first: u64) {
         while let Some(old) = self.items.pop_front_if(|item| item.local < first) {
             self.start += 1;
+            self.places.drop_oldest(&old.dot.stream);
             self.gone.advance(old.dot.stream, old.dot.seq);
             old.key.into_iter().for_each(|key| self.forget_copy(key, &old.dot));
         }
@@ -205,7 +230,7 @@ impl Log {
     }
 
     /// The event at a place in the order.
-    pub(crate) fn item(&self, position: usize) -> Option<&Item> {
+    pub(crate) fn item(&self, position: usize) -> Option<Item> {
         self.items.get(position.checked_sub(self.start)?)
     }
 
@@ -220,20 +245,12 @@ impl Log {
     }
 
     /// The place of the first event that is not in `seen`, which has all that is gone; the end when
-    /// there is none. O(streams and events from there on): who has everything costs no walk.
+    /// there is none. O(streams × log n).
     pub(crate) fn first_unseen(&self, seen: &VersionVector) -> usize {
         let unseen = self.delivered.missing_from(seen).into_iter();
-        let unseen = unseen.map(|range| range.last - range.first + 1);
-        let mut unseen = unseen.fold(0, u64::saturating_add);
-        let mut position = self.end();
-        for item in self.items.iter().rev() {
-            if unseen == 0 {
-                break;
-            }
-            position -= 1;
-            unseen -= u64::from(!seen.contains(&item.dot));
-        }
-        position
+        let firsts = unseen.map(|range| Dot { stream: range.stream, seq: range.first });
+        let first = firsts.filter_map(|dot| self.places.seek(&dot)).min();
+        first.map_or(self.end(), |position| position as usize)
     }
 
     /// Everything in the order, as a vector.

@@ -253,6 +253,10 @@ impl Running {
                 let now = self.clock.now();
                 let mut outputs = std::mem::take(&mut self.outputs);
                 self.core.handle(input, now, &mut outputs);
+                if let Some(error) = self.store.clone().index_failure() {
+                    outputs.clear();
+                    self.fail(error);
+                }
                 for output in outputs.drain(..) {
                     self.perform(output);
                 }
@@ -348,7 +352,7 @@ impl Running {
     /// acknowledged. The next start goes by what is on disk.
     pub(super) fn fail(&mut self, error: &dyn std::error::Error) {
         let reason = crate::stage::with_sources(error);
-        tracing::error!(reason, "a write failed: stopping, the next start recovers from disk");
+        tracing::error!(reason, "the disk failed: stopping, the next start recovers from disk");
         self.stopping = Some(Ended::because(reason));
     }
 

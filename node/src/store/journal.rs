@@ -10,7 +10,7 @@ use cairn_core::ActivationRecord;
 use cairn_gossip::event::format1::{OldSignedBatch, OldVector};
 use cairn_gossip::{
     BatchHeader, BundleHead, ChannelRecord, Cursor, Directive, Dropped, DroppedKeys, NodeId,
-    Notice, SignedBatch, SignedDirective, VersionVector,
+    Notice, Paged, Paging, SignedBatch, SignedDirective, VersionVector,
 };
 use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction};
 use serde::de::DeserializeOwned;
@@ -40,7 +40,7 @@ pub(super) const HISTORY_MAX: u64 = 1_000;
 /// What the tables held when they were opened.
 pub(super) struct Recorded {
     pub(super) meta: Meta,
-    pub(super) log: Vec<BatchHeader>,
+    pub(super) log: Paged<BatchHeader>,
     pub(super) dropped: Vec<Dropped>,
     pub(super) dropped_keys: Vec<(u64, DroppedKeys)>,
     pub(super) channels: BTreeMap<String, ChannelRecord>,
@@ -61,10 +61,14 @@ pub(super) struct Journal {
 impl Journal {
     /// Open or create, check the format and the owner, and make the count of starts durable:
     /// nothing is read or given out before that.
-    pub(super) fn open(dir: &Path, node: NodeId) -> Result<(Journal, Recorded), StoreError> {
+    pub(super) fn open(
+        dir: &Path,
+        node: NodeId,
+        paging: Paging,
+    ) -> Result<(Journal, Recorded), StoreError> {
         let journal = Journal::of(dir)?;
         let meta = journal.begin(dir, node)?;
-        let recorded = journal.recorded(meta, node)?;
+        let recorded = journal.recorded(meta, node, paging)?;
         Ok((journal, recorded))
     }
 
@@ -103,9 +107,9 @@ impl Journal {
         Ok(meta)
     }
 
-    fn recorded(&self, meta: Meta, node: NodeId) -> Result<Recorded, StoreError> {
+    fn recorded(&self, meta: Meta, node: NodeId, paging: Paging) -> Result<Recorded, StoreError> {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
-        let mut log = Vec::new();
+        let mut log = Paged::new(paging);
         let table = tx.open_table(LOG).map_err(StoreError::database("open log"))?;
         for (expected, row) in
             (meta.log_first..).zip(table.iter().map_err(StoreError::database("read log"))?)

@@ -17,6 +17,7 @@ mod meta;
 mod record;
 mod retained;
 mod room;
+mod swap;
 #[cfg(test)]
 mod tests;
 mod versions;
@@ -29,7 +30,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use cairn_core::Recovered;
-use cairn_gossip::{BundleHead, NodeId, SignedBatch, SignedDirective};
+use cairn_gossip::{BundleHead, NodeId, Paging, SignedBatch, SignedDirective};
 use cairn_merkle::Digest;
 
 pub use content::OpenEnvelope;
@@ -40,6 +41,7 @@ pub use error::StoreError;
 use journal::Journal;
 pub use retained::AsideKey;
 pub(crate) use room::make_room;
+use swap::SwapFile;
 pub use write::{Persist, TicketId};
 pub use writer::{Done, Writer};
 
@@ -60,6 +62,7 @@ pub struct Store {
 struct Inner {
     dir: Arc<StateDir>,
     journal: Journal,
+    swap: Arc<SwapFile>,
     /// See [`Store::spare`].
     spared: Mutex<BTreeSet<Digest>>,
 }
@@ -76,8 +79,10 @@ impl Store {
         open: OpenEnvelope<'_>,
     ) -> Result<(Store, Recovered), StoreError> {
         make_room(dir.root());
+        let swap = SwapFile::new(&dir.path("tmp"));
+        let paging = Paging { swap: Some(swap.clone()), ..Paging::default() };
         // The database checks a part of what it reads, and gives up with a panic on the rest.
-        let opened = catch_unwind(AssertUnwindSafe(|| Journal::open(dir.root(), node)));
+        let opened = catch_unwind(AssertUnwindSafe(|| Journal::open(dir.root(), node, paging)));
         let (journal, recorded) = opened.unwrap_or_else(|_| {
             let (table, key, reason) = ("all", String::new(), "it does not open".to_owned());
             Err(StoreError::Damaged { table, key, reason })
@@ -106,7 +111,8 @@ impl Store {
         };
         let recovery =
             Recovered { replica, cursors: recorded.cursors, activations: recorded.activations };
-        Ok((Store { inner: Arc::new(Inner { dir, journal, spared: Mutex::default() }) }, recovery))
+        let inner = Inner { dir, journal, swap, spared: Mutex::default() };
+        Ok((Store { inner: Arc::new(inner) }, recovery))
     }
 
     /// After [`Store::open`] found the database damaged: puts it aside and begins a new one, for a node
@@ -173,6 +179,11 @@ impl Store {
     /// for removals from now on, until the next call; what was spared goes at a later start.
     pub fn spare(&self, digests: BTreeSet<Digest>) {
         *self.inner.spared.lock().unwrap_or_else(PoisonError::into_inner) = digests;
+    }
+
+    /// The reason, once a page of the log's indexes could not be read: nothing that the core says counts then.
+    pub fn index_failure(&self) -> Option<&StoreError> {
+        self.inner.swap.failure()
     }
 
     /// The directory.

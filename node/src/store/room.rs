@@ -38,6 +38,11 @@ fn free_bytes(state: &Path) -> u64 {
     }
 }
 
+/// Whether there is room for what could stay in memory as well.
+pub(super) fn has_spare_room(state: &Path) -> bool {
+    free_bytes(state) >= 2 * CALLERS_LEAVE_BYTES
+}
+
 /// Before anything is written at a start: gives up the reserve of a state directory whose disk is full.
 pub(crate) fn make_room(state: &Path) {
     if free_bytes(state) < WRITES_LEAVE_BYTES {

@@ -8,9 +8,9 @@ use bytes::Bytes;
 use cairn_gossip::{
     Address, Alarm, Batch, BatchHeader, BlobRef, Body, BundleHead, BundleRef, ChannelRecord,
     Config, Copied, Directive, Dot, Dropped, DroppedKeys, Epoch, Event, Fault, Frame, HeldBundle,
-    Input, Level, NodeId, Noted, Notice, Output, Peer, Publish, PublishError, Published, Recovered,
-    Replica, Sign, Signature, SignedBatch, SignedDirective, Stream, Time, Token, Verify,
-    VersionVector, Write, frame, id, piece,
+    Input, Level, NodeId, Noted, Notice, Output, Paged, Paging, Peer, Publish, PublishError,
+    Published, Recovered, Replica, Sign, Signature, SignedBatch, SignedDirective, Stream, Time,
+    Token, Verify, VersionVector, Write, frame, id, piece,
 };
 use cairn_merkle::Digest;
 
@@ -148,6 +148,8 @@ impl Disk {
         });
         let length =
             |(digest, bytes): (&Digest, &Bytes)| (*digest, u32::try_from(bytes.len()).unwrap());
+        let mut log = Paged::new(Paging::default());
+        log.extend(self.log.iter().map(|signed| BatchHeader::read(signed).unwrap()));
         Recovered {
             log_first: self.log_first,
             dropped: self.dropped.values().copied().collect(),
@@ -156,7 +158,7 @@ impl Disk {
             log_ages: self.log_ages.clone(),
             held: self.held,
             notices: self.notices.values().cloned().collect(),
-            log: self.log.iter().map(|signed| BatchHeader::read(signed).unwrap()).collect(),
+            log,
             channels: self.channels.clone(),
             heads: self.heads.values().cloned().collect(),
             bundles: bundles.collect(),

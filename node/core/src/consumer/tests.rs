@@ -37,7 +37,7 @@ impl Bench {
         config.consumers_max = 3;
         let stored = stored.iter().map(|(name, cursor)| ((*name).to_owned(), cursor.clone()));
         Bench {
-            log: Log::default(),
+            log: Log::new(&cairn_gossip::Paging::default()),
             next_local: 0,
             consumers: Consumers::new(&config, stored.collect()),
             out: Vec::new(),

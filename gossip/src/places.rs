@@ -1,0 +1,42 @@
+//! Where the entries of each stream stand in a log of all streams.
+
+use std::collections::BTreeMap;
+
+use crate::id::{Dot, Stream};
+use crate::paged::{Paged, Paging};
+
+/// An index from dots to places. A lookup is O(log n) and reads one page at most.
+#[derive(Debug)]
+pub struct Places {
+    paging: Paging,
+    /// Sequence numbers and places, both ascending.
+    streams: BTreeMap<Stream, Paged<(u64, u64)>>,
+}
+
+impl Places {
+    /// An empty index.
+    pub fn new(paging: Paging) -> Places {
+        Places { paging, streams: BTreeMap::new() }
+    }
+
+    /// Adds a stream's next entry, which ends with the event `last`.
+    pub fn push(&mut self, last: Dot, place: u64) {
+        let stream = self.streams.entry(last.stream);
+        stream.or_insert_with(|| Paged::new(self.paging.clone())).push((last.seq, place));
+    }
+
+    /// Drops a stream's oldest entry.
+    pub fn drop_oldest(&mut self, stream: &Stream) {
+        let Some(entries) = self.streams.get_mut(stream) else { return };
+        entries.drop_front();
+        if entries.is_empty() {
+            self.streams.remove(stream);
+        }
+    }
+
+    /// The place of the first entry with this event or a later one of its stream.
+    pub fn seek(&self, dot: &Dot) -> Option<u64> {
+        let entries = self.streams.get(&dot.stream)?;
+        entries.get(entries.partition_point(|(seq, _)| *seq < dot.seq)).map(|(_, place)| place)
+    }
+}

@@ -1,0 +1,139 @@
+//! The file for pages of the log's indexes. It has no name and is never synced: each start derives the indexes
+//! from the log.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+
+use cairn_gossip::paged::{Page, Swap};
+use cairn_merkle::Digest;
+
+use super::error::StoreError;
+use super::room::has_spare_room;
+
+const BLOCK_BYTES: usize = 4_096;
+
+/// Pages in blocks that are used again, so the file is no larger than the indexes ever were.
+#[derive(Debug)]
+pub(super) struct SwapFile {
+    dir: PathBuf,
+    /// Made for the first page.
+    file: OnceLock<Arc<File>>,
+    blocks: Mutex<Blocks>,
+    failure: OnceLock<StoreError>,
+}
+
+#[derive(Debug, Default)]
+struct Blocks {
+    end: u64,
+    free: Vec<u64>,
+}
+
+#[derive(Debug)]
+struct Swapped {
+    swap: Arc<SwapFile>,
+    file: Arc<File>,
+    offsets: Vec<u64>,
+    length_bytes: usize,
+    digest: Digest,
+}
+
+impl SwapFile {
+    pub(super) fn new(dir: &Path) -> Arc<SwapFile> {
+        let (file, blocks, failure) = Default::default();
+        Arc::new(SwapFile { dir: dir.to_owned(), file, blocks, failure })
+    }
+
+    /// The reason, once a page could not be read back.
+    pub(super) fn failure(&self) -> Option<&StoreError> {
+        self.failure.get()
+    }
+
+    fn blocks(&self) -> MutexGuard<'_, Blocks> {
+        self.blocks.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn allocate(&self) -> u64 {
+        let mut blocks = self.blocks();
+        blocks.free.pop().unwrap_or_else(|| {
+            blocks.end += BLOCK_BYTES as u64;
+            blocks.end - BLOCK_BYTES as u64
+        })
+    }
+
+    fn try_write(self: Arc<Self>, page: &[u8]) -> io::Result<Arc<dyn Page>> {
+        if !has_spare_room(&self.dir) {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        let file = match self.file.get() {
+            Some(file) => file.clone(),
+            None => {
+                let file = tempfile::tempfile_in(&self.dir)?;
+                self.file.get_or_init(|| Arc::new(file)).clone()
+            }
+        };
+        let offsets = page.chunks(BLOCK_BYTES).map(|_| self.allocate()).collect();
+        let (length_bytes, digest) = (page.len(), Digest::of(page));
+        let swapped = Swapped { swap: self, file, offsets, length_bytes, digest };
+        for (block, offset) in page.chunks(BLOCK_BYTES).zip(&swapped.offsets) {
+            swapped.file.write_all_at(block, *offset)?;
+        }
+        Ok(Arc::new(swapped))
+    }
+}
+
+impl Swap for SwapFile {
+    fn write(self: Arc<Self>, page: &[u8]) -> Option<Arc<dyn Page>> {
+        let written = self.try_write(page);
+        written.inspect_err(|error| tracing::debug!(%error, "an index page stays in memory")).ok()
+    }
+}
+
+impl Swapped {
+    fn try_read(&self) -> io::Result<Vec<u8>> {
+        let mut page = vec![0; self.length_bytes];
+        for (block, offset) in page.chunks_mut(BLOCK_BYTES).zip(&self.offsets) {
+            self.file.read_exact_at(block, *offset)?;
+        }
+        match Digest::of(&page) == self.digest {
+            true => Ok(page),
+            false => Err(io::Error::other("the disk changed it")),
+        }
+    }
+}
+
+impl Page for Swapped {
+    fn read(&self) -> Option<Vec<u8>> {
+        let failed = StoreError::io("read the log's index in", &self.swap.dir);
+        self.try_read().map_err(|error| self.swap.failure.get_or_init(|| failed(error))).ok()
+    }
+}
+
+impl Drop for Swapped {
+    fn drop(&mut self) {
+        self.swap.blocks().free.append(&mut self.offsets);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn blocks_are_used_again_and_damage_is_a_failure() {
+        let dir = tempfile::tempdir().unwrap();
+        let swap = SwapFile::new(dir.path());
+        let bytes = |first: u8| (first..=250).cycle().take(10_000).collect::<Vec<_>>();
+        let kept = swap.clone().write(&bytes(0)).unwrap();
+        for first in 1..20 {
+            assert_eq!(swap.clone().write(&bytes(first)).unwrap().read(), Some(bytes(first)));
+        }
+        assert_eq!((kept.read(), swap.blocks().end), (Some(bytes(0)), 6 * 4_096));
+        assert!(swap.failure().is_none());
+        swap.file.get().unwrap().write_all_at(b"rot", 5_000).unwrap();
+        assert_eq!(kept.read(), None);
+        assert!(swap.failure().is_some());
+    }
+}
