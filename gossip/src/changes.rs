@@ -1,16 +1,22 @@
 //! What nodes say about themselves, told by what changed since they said it last.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
 use crate::element::Element;
+use crate::fault::Fault;
 use crate::id::NodeId;
 use crate::patch;
 use crate::status::{NodeStatus, STATUS_BYTES_MAX};
 
 /// Bytes of earlier changes in a message that later ones may repeat.
 const SHARED_BYTES_MAX: usize = 512;
+
+/// Most bytes of patches in a message once it is unpacked: more fit no frame of protocol 2.
+const UNPACKED_BYTES_MAX: usize = 64 * 1024;
 
 /// Names one run of a node among all that are known, in few bytes.
 pub(crate) fn run(node: &NodeId, boot: u64) -> u32 {
@@ -43,6 +49,62 @@ pub struct Sayings {
     /// Changes of records that the receiver has.
     #[serde(with = "crate::element")]
     pub changes: Vec<Change>,
+}
+
+/// [`Sayings`] with every patch once: in a release all nodes change in the same way. Ten bytes a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Packed {
+    #[serde(with = "crate::element")]
+    whole: Vec<NodeStatus>,
+    /// The distinct pairs of [`Change::steps`] and [`Change::patch`].
+    edits: Vec<(u64, Bytes)>,
+    changes: Vec<PackedChange>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct PackedChange {
+    #[serde(with = "postcard::fixint::le")]
+    run: u32,
+    seq: u64,
+    check: [u8; 4],
+    /// Index into [`Packed::edits`].
+    edit: usize,
+}
+
+impl From<&Sayings> for Packed {
+    fn from(sayings: &Sayings) -> Packed {
+        let (mut edits, mut known, mut changes) = (Vec::new(), BTreeMap::new(), Vec::new());
+        for &Change { run, seq, steps, check, ref patch } in &sayings.changes {
+            let edit = *known.entry((steps, &patch[..])).or_insert_with(|| {
+                edits.push((steps, patch.clone()));
+                edits.len() - 1
+            });
+            changes.push(PackedChange { run, seq, check, edit });
+        }
+        Packed { whole: sayings.whole.clone(), edits, changes }
+    }
+}
+
+impl Packed {
+    /// The sayings that were packed.
+    ///
+    /// # Errors
+    /// A change names an edit that is not there, or all patches together are longer than a frame.
+    pub fn unpack(&self) -> Result<Sayings, Fault> {
+        let unpacked = |&PackedChange { run, seq, check, edit }: &PackedChange| {
+            let (steps, patch) = self.edits.get(edit).cloned().ok_or_else(|| {
+                Fault::malformed("bulletin", &format!("edit {edit} of {}", self.edits.len()))
+            })?;
+            Ok(Change { run, seq, steps, check, patch })
+        };
+        let changes = self.changes.iter().map(unpacked).collect::<Result<Vec<_>, Fault>>()?;
+        let bytes: usize = changes.iter().map(|change| change.patch.len()).sum();
+        if bytes > UNPACKED_BYTES_MAX {
+            let (actual, max) = (bytes as u64, UNPACKED_BYTES_MAX as u64);
+            return Err(Fault::OverLimit { what: "bytes of status changes", actual, max });
+        }
+        Ok(Sayings { whole: self.whole.clone(), changes })
+    }
 }
 
 impl Element for Change {
@@ -99,6 +161,22 @@ fn check(status: &NodeStatus) -> [u8; 4] {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn packing_loses_nothing_and_unpacking_is_bounded() {
+        let change = |n: u8| {
+            let patch = vec![n % 2; 12].into();
+            Change { run: u32::MAX - u32::from(n), seq: 9, steps: 2, check: [n; 4], patch }
+        };
+        let sayings = Sayings { whole: Vec::new(), changes: (0..100).map(change).collect() };
+        let mut packed = Packed::from(&sayings);
+        assert_eq!(packed.unpack(), Ok(sayings));
+        assert!(postcard::to_stdvec(&packed).unwrap().len() < 1_050);
+        packed.edits[0].1 = vec![0; 2_000].into();
+        assert!(matches!(packed.unpack(), Err(Fault::OverLimit { .. })));
+        packed.edits.pop();
+        assert!(matches!(packed.unpack(), Err(Fault::Malformed { .. })));
+    }
 
     #[test]
     fn a_release_is_told_once_and_then_named() {

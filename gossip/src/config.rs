@@ -56,7 +56,7 @@ pub struct Config {
     /// between shares it. It repairs what the eager push lost, so it bounds the extra delay of a
     /// lost frame.
     pub pulse_after_change: Duration,
-    /// Peers that hear of a change by pulse: the next one on the ring, the rest at random.
+    /// Peers that hear of a change by pulse: the neighbours on the ring, further ones at random.
     pub pulse_fanout: usize,
     /// Most streams in one summary page. 1,024 keeps a page under 30 KiB.
     pub summary_streams_max: usize,

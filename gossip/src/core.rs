@@ -17,6 +17,7 @@ use self::spread::Heard;
 use crate::address::Address;
 use crate::anti_entropy::AntiEntropy;
 use crate::bundles::Bundles;
+use crate::changes::Sayings;
 use crate::channel::Channels;
 use crate::config::Config;
 use crate::content::{Content, ContentKey};
@@ -329,7 +330,11 @@ impl Core {
             }
             Due::ChangePulse => {
                 self.change_armed = false;
-                for peer in self.view.next_and_some(self.own, fx.config.pulse_fanout, fx) {
+                let peers = match self.differences {
+                    0 => self.view.neighbours_first(self.own, fx.config.pulse_fanout, fx),
+                    _ => self.view.some(fx.config.pulse_fanout, fx),
+                };
+                for peer in peers {
                     self.pulse(peer, fx);
                 }
             }
@@ -431,10 +436,12 @@ impl Core {
                 self.statuses.said(peer, sayings, false, self.membership.others(), fx);
             }
             Body::Bulletin { teller, number, sayings } => {
-                let (peers, others): (Vec<_>, _) =
-                    (self.view.up().collect(), self.membership.others());
-                self.statuses.bulletin(peer, (teller, number, sayings), &peers, others, fx);
+                self.bulletin(peer, (teller, number, sayings), fx);
             }
+            Body::PackedBulletin { teller, number, packed } => match packed.unpack() {
+                Ok(sayings) => self.bulletin(peer, (teller, number, sayings), fx),
+                Err(fault) => fx.fault(peer, fault),
+            },
             Body::StatusSum(sum) => {
                 self.statuses.compared(peer, sum, self.membership.others(), fx);
             }
@@ -455,7 +462,15 @@ impl Core {
         }
     }
 
+    fn bulletin(&mut self, peer: Peer, bulletin: (Peer, u64, Sayings), fx: &mut Fx<'_>) {
+        let peers: Vec<_> = self.view.up().collect();
+        self.statuses.bulletin(peer, bulletin, &peers, self.membership.others(), fx);
+    }
+
     fn members_changed(&mut self, fx: &mut Fx<'_>) {
+        for trees in [&mut self.trees, &mut self.statuses.trees] {
+            trees.keep_parents(|peer| self.membership.is_member(peer));
+        }
         self.statuses.members(self.membership.others(), fx.now);
         let fed: Vec<_> = self.view.up().collect();
         let joined = self.view.update(self.own.node, self.membership.others(), fx);

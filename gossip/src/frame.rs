@@ -16,7 +16,7 @@ use cairn_merkle::{Digest, Prefix};
 use serde::{Deserialize, Serialize};
 
 use crate::address::Address;
-use crate::changes::Sayings;
+use crate::changes::{Packed, Sayings};
 use crate::directive::ChannelRecord;
 use crate::dropped::Dropped;
 use crate::element::Element;
@@ -40,8 +40,8 @@ pub const FLAG_TRACE: u8 = 1;
 /// The oldest protocol that this release speaks. The first release's, 1, ended with it: its agents
 /// could speak on one machine only.
 pub const PROTOCOL_MIN: u16 = 2;
-/// The newest protocol that this release speaks.
-pub const PROTOCOL_MAX: u16 = 2;
+/// The newest protocol that this release speaks: 2, and [`Body::PackedBulletin`].
+pub const PROTOCOL_MAX: u16 = 3;
 /// Most bytes of batches that one [`Body::Events`] is packed with.
 pub const EVENTS_BYTES_MAX: usize = 56 * 1024;
 /// Most bytes of content in one [`Body::BlobTell`].
@@ -355,12 +355,21 @@ pub enum Body {
         /// Whether it is the answer.
         is_answer: bool,
     },
+    /// A [`Body::Bulletin`] in fewer bytes, from protocol 3 on.
+    PackedBulletin {
+        /// Who gathered it.
+        teller: Peer,
+        /// Grows with every bulletin of that run.
+        number: u64,
+        /// What they say.
+        packed: Packed,
+    },
 }
 
 /// Most lives in a [`Body::Gone`], so that it fits a frame. The rest follows in others.
 pub const GONE_MAX: usize = 512;
 /// How many kinds of frames this release knows.
-pub const KINDS: u8 = 32;
+pub const KINDS: u8 = 33;
 /// Their names, for figures.
 pub const KIND_NAMES: [&str; KINDS as usize] = [
     "hello",
@@ -395,6 +404,7 @@ pub const KIND_NAMES: [&str; KINDS as usize] = [
     "status",
     "status_bulletin",
     "echo",
+    "status_packed",
 ];
 /// A whole frame of a kind that is never given out: everybody skips it. It says that a link is
 /// wanted while there is nothing else to say.
@@ -406,6 +416,16 @@ impl Frame {
     /// A frame without a trace.
     pub fn new(body: Body) -> Frame {
         Frame { trace: None, body }
+    }
+
+    /// The frame to send instead to a peer whose `protocol` lacks this one.
+    pub fn downgraded(&self, protocol: u16) -> Option<Frame> {
+        match self.body {
+            Body::PackedBulletin { teller, number, ref packed } if protocol < 3 => {
+                Some(Frame::new(Body::Bulletin { teller, number, sayings: packed.unpack().ok()? }))
+            }
+            _ => None,
+        }
     }
 
     /// The whole frame with its length, ready to be written.

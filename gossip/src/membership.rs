@@ -192,7 +192,8 @@ impl Membership {
         }
     }
 
-    fn is_member(&self, peer: &Peer) -> bool {
+    /// Whether this very run of a node is alive.
+    pub(crate) fn is_member(&self, peer: &Peer) -> bool {
         self.members.get(&peer.node).is_some_and(|member| member.peer == *peer)
     }
 

@@ -32,8 +32,6 @@ const REFUTE_PAUSE: Duration = Duration::from_secs(1);
 /// How long news gathers before it is told: a release that arrives and becomes active is one change, and a
 /// person does not notice.
 const GATHER: Duration = Duration::from_millis(40);
-/// The same at the node that tells everybody.
-const GATHER_ALL: Duration = Duration::from_millis(100);
 
 /// How long a node of which others speak may take to become a member here. Statuses are faster than
 /// membership: who has just joined is not down.
@@ -118,8 +116,9 @@ impl Statuses {
             self.told.entry(old.node).or_insert(old);
         }
         if !std::mem::replace(&mut self.gathers, true) {
-            let is_teller = self.teller == self.run.node;
-            fx.arm(if is_teller { GATHER_ALL } else { GATHER }, Due::Statuses);
+            // The teller waits for what gathers on each level of its tree.
+            let levels = (self.known.len() + 2).ilog2();
+            fx.arm(GATHER * if self.teller == self.run.node { levels } else { 1 }, Due::Statuses);
         }
     }
 
@@ -170,7 +169,9 @@ impl Statuses {
         }
     }
 
-    /// A peer tells the whole records that it was asked for.
+    /// A peer tells whole records that were lacking here. They go on towards the teller like changes: their
+    /// way there may lead through this node, where they would be no news any more. A node that is not in the
+    /// teller's tree yet is on nobody's way, and asks for all records at once.
     pub(crate) fn told(
         &mut self,
         peer: Peer,
@@ -178,9 +179,10 @@ impl Statuses {
         alive: &BTreeMap<NodeId, Member>,
         fx: &mut Fx<'_>,
     ) {
+        let is_in_tree = self.teller == self.run.node || self.trees.parent(&self.teller).is_some();
         match too_much(told.iter()) {
             Some(fault) => fx.fault(peer, fault),
-            None => self.heard(peer, told, true, alive, fx),
+            None => self.heard(peer, told, !is_in_tree, alive, fx),
         }
     }
 
@@ -332,15 +334,17 @@ mod tests {
 
     /// To whom what of whom was told: whole records, and changes.
     fn told(around: &mut Surroundings) -> Vec<(u8, Vec<u8>, usize)> {
+        let said = |to: Peer, sayings: crate::changes::Sayings| {
+            let whole = sayings.whole.iter().map(|status| status.node.0[0]).collect();
+            (to.node.0[0], whole, sayings.changes.len())
+        };
         let sent = around.out.drain(..).filter_map(|output| match output {
             Output::Send { to, frame: Frame { body, .. }, .. } => match body {
                 Body::Status(told) => {
                     Some((to.node.0[0], told.iter().map(|status| status.node.0[0]).collect(), 0))
                 }
-                Body::Bulletin { sayings, .. } | Body::Changes(sayings) => {
-                    let whole = sayings.whole.iter().map(|status| status.node.0[0]).collect();
-                    Some((to.node.0[0], whole, sayings.changes.len()))
-                }
+                Body::PackedBulletin { packed, .. } => Some(said(to, packed.unpack().unwrap())),
+                Body::Changes(sayings) => Some(said(to, sayings)),
                 _ => None,
             },
             _ => None,
@@ -383,6 +387,27 @@ mod tests {
         assert_eq!(statuses.teller, peer(1).node);
     }
 
+    #[test]
+    fn a_record_that_was_asked_for_goes_on_to_the_teller() {
+        let (mut around, all) = (Surroundings::new(), alive(&[0, 2, 3]));
+        let mut statuses = Statuses::new(peer(1));
+        statuses.members(&all, Time::ZERO);
+        statuses.trees.connected(peer(2));
+        statuses.trees.first(peer(0).node, peer(2));
+        statuses.told(peer(3), vec![status(3)], &all, &mut around.fx(Time::ZERO));
+        statuses.gathered(&[peer(2), peer(3)], false, &mut around.fx(Time::ZERO));
+        assert_eq!(told(&mut around), [(2, vec![3], 0)]);
+    }
+
+    #[test]
+    fn a_peer_that_lacks_our_own_record_is_told_it() {
+        let (mut around, mut statuses) = (Surroundings::new(), Statuses::new(peer(1)));
+        statuses.set("lost on its way".into(), &mut around.fx(Time::ZERO));
+        statuses.gathered(&[], false, &mut around.fx(Time::ZERO));
+        statuses.others_know(peer(2), &[], &mut around.fx(Time::ZERO));
+        assert_eq!(told(&mut around), [(2, vec![1], 0)]);
+    }
+
     /// Carries what nodes say to each other, until all is quiet.
     fn talk(
         nodes: &mut [(Statuses, BTreeMap<NodeId, Member>)],
@@ -400,7 +425,8 @@ mod tests {
                 Body::StatusKnown(places) => statuses.others_know(from, &places, fx),
                 Body::StatusAsk(runs) => statuses.asked_for(from, &runs, fx),
                 Body::Status(told) => statuses.told(from, told, alive, fx),
-                Body::Bulletin { teller, number, sayings } => {
+                Body::PackedBulletin { teller, number, packed } => {
+                    let sayings = packed.unpack().unwrap();
                     statuses.bulletin(from, (teller, number, sayings), &[], alive, fx);
                 }
                 other => panic!("{other:?}"),

@@ -69,8 +69,19 @@ impl Trees {
 
     /// A peer sends no news any more: those that came by it are wanted from all others again.
     pub(crate) fn unfed(&mut self, peer: &Peer) {
-        let orphans: BTreeSet<NodeId> =
-            self.parents.extract_if(.., |_, parent| parent == peer).map(|(node, _)| node).collect();
+        self.keep_parents(|parent| parent != peer);
+    }
+
+    /// The same for every peer that is not alive: the link to a host without power stands for another minute.
+    pub(crate) fn keep_parents(&mut self, is_alive: impl Fn(&Peer) -> bool) {
+        let orphans: BTreeSet<NodeId> = self
+            .parents
+            .extract_if(.., |_, parent| !is_alive(parent))
+            .map(|(node, _)| node)
+            .collect();
+        if orphans.is_empty() {
+            return;
+        }
         for (to, link) in &mut self.links {
             let wanted = link.refused.extract_if(.., |node| orphans.contains(node));
             for node in wanted {

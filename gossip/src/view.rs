@@ -213,11 +213,13 @@ impl View {
         some
     }
 
-    /// The same, but the first is the next one on the ring: when all nodes choose so, none is left out.
-    pub(crate) fn next_and_some(&self, own: Peer, count: usize, fx: &mut Fx<'_>) -> Vec<Peer> {
-        let next = self.up().find(|peer| *peer > own).or(self.up().next());
-        let others = self.some(count, fx).into_iter().filter(|peer| Some(*peer) != next);
-        next.into_iter().chain(others).take(count).collect()
+    /// The same, but first the neighbours on the ring: when all nodes choose so, none is left out.
+    pub(crate) fn neighbours_first(&self, own: Peer, count: usize, fx: &mut Fx<'_>) -> Vec<Peer> {
+        let after = self.up().find(|peer| *peer > own).or(self.up().next());
+        let before = self.up().take_while(|peer| *peer < own).last().or(self.up().last());
+        let mut chosen = BTreeSet::new();
+        let peers = after.into_iter().chain(before).chain(self.some(count, fx));
+        peers.filter(|peer| chosen.insert(*peer)).take(count).collect()
     }
 
     /// Every peer and whether its connection stands, in order.

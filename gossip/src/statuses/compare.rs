@@ -61,7 +61,8 @@ impl Statuses {
         fx.send(peer, Body::StatusKnown(places.take(RUNS_MAX).collect()), Class::Bulk);
     }
 
-    /// A peer says which records it has: we ask for those that we lack.
+    /// A peer says which records it has: we ask for those that we lack. It is told our own if it lacks that:
+    /// perhaps nobody else has it, and few would ever ask here.
     pub(crate) fn others_know(&mut self, peer: Peer, places: &[(u32, u64)], fx: &mut Fx<'_>) {
         let runs = self.runs();
         let lacks = |(run, seq): &&(u32, u64)| {
@@ -70,6 +71,10 @@ impl Statuses {
         };
         let lacking: Vec<u32> = places.iter().filter(lacks).map(|(run, _)| *run).collect();
         self.ask(peer, lacking, fx);
+        let own = (run(&self.own.node, self.own.boot), self.own.seq);
+        if self.own.seq > 0 && self.is_quiet() && !places.contains(&own) {
+            fx.send(peer, Body::Status(vec![self.own.clone()]), Class::Bulk);
+        }
     }
 
     /// Asks a peer for whole records, unless another one was asked a moment ago.

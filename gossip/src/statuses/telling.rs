@@ -34,7 +34,8 @@ impl Statuses {
             for sayings in self.sayings(&news, &told, None) {
                 self.bulletins_count += 1;
                 let number = self.bulletins_count;
-                let bulletin = Body::Bulletin { teller: self.run, number, sayings };
+                let bulletin =
+                    Body::PackedBulletin { teller: self.run, number, packed: (&sayings).into() };
                 self.pass_on(self.run.node, &bulletin, None, to, fx);
             }
             return;
@@ -108,7 +109,7 @@ impl Statuses {
         }
         self.bulletins.insert(node, place);
         self.trees.first(node, peer);
-        let bulletin = Body::Bulletin { teller, number, sayings: sayings.clone() };
+        let bulletin = Body::PackedBulletin { teller, number, packed: (&sayings).into() };
         self.pass_on(node, &bulletin, Some(peer), to, fx);
         self.said(peer, sayings, true, alive, fx);
     }

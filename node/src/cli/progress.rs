@@ -14,9 +14,11 @@ use crate::agent::{CoordinatorStatus, FETCH_CODE, Trial, is_passing};
 use crate::duration;
 use crate::text::words;
 
-/// How often the agent is asked while nodes converge. Each answer costs the agent some
-/// microseconds; a person and a pipeline do not notice less.
-const POLL_PERIOD: Duration = Duration::from_millis(10);
+/// Pause between two questions to the agent while nodes converge: a millisecond a node, since every answer
+/// lists them all and is made on the loop that passes the release on.
+fn poll_period(nodes: usize) -> Duration {
+    Duration::from_millis(nodes.clamp(10, 500) as u64)
+}
 
 /// The parts of `GET /v1/status` that matter here.
 #[derive(Debug, Deserialize)]
@@ -198,7 +200,7 @@ impl Wait {
                 )
                 .hint("it goes on without you: `cairn status` shows how far it is"));
             }
-            tokio::time::sleep(POLL_PERIOD).await;
+            tokio::time::sleep(poll_period(states.len())).await;
         }
     }
 

@@ -31,6 +31,8 @@ pub struct Greeted {
     pub(super) peer: Peer,
     /// Where it can be dialled.
     pub(super) addr: Address,
+    /// The highest one that both sides speak.
+    pub(super) protocol: u16,
     pub(super) stream: SecureStream,
 }
 
@@ -57,26 +59,27 @@ impl Greeter {
             let Some(Frame { body: Body::Hello(hello), .. }) = first else {
                 return Err(LinkError::NoHello);
             };
-            self.check(&hello, side.other(), &binding)?;
-            Ok(Greeted { peer: hello.peer(), addr: hello.addr, stream })
+            let protocol = self.check(&hello, side.other(), &binding)?;
+            Ok(Greeted { peer: hello.peer(), addr: hello.addr, protocol, stream })
         };
         let late = |_| LinkError::Timeout { what: "greet", limit: self.within };
         timeout(self.within, greeting).await.map_err(late)?
     }
 
-    fn check(&self, hello: &Hello, side: LinkSide, binding: &[u8; 32]) -> Result<(), LinkError> {
+    /// Returns the protocol to speak.
+    fn check(&self, hello: &Hello, side: LinkSide, binding: &[u8; 32]) -> Result<u16, LinkError> {
         if hello.cluster != self.hello.cluster {
             let (actual, expected) = (hello.cluster, self.hello.cluster);
             return Err(LinkError::OtherCluster { actual, expected });
         }
-        if hello.protocol().is_none() {
+        let Some(protocol) = hello.protocol() else {
             let (min, max) = (hello.protocol_min, hello.protocol_max);
             let (own_min, own_max) = (PROTOCOL_MIN, PROTOCOL_MAX);
             return Err(LinkError::OtherProtocol { min, max, own_min, own_max });
-        }
+        };
         if !proves_link(&hello.key, side, binding, &hello.proof) {
             return Err(LinkError::Forged { node: hello.peer().node });
         }
-        Ok(())
+        Ok(protocol)
     }
 }

@@ -33,6 +33,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, SystemTime};
 
+use cairn_gossip::frame::PROTOCOL_MIN;
 use cairn_gossip::{Address, Class, Frame, Hello, Input, Peer};
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, mpsc};
@@ -135,6 +136,8 @@ pub struct Links {
 struct Link {
     queue: Arc<Queue>,
     kept: Arc<AtomicBool>,
+    /// The oldest one, until the peer has greeted.
+    protocol: u16,
     /// The newest is the last.
     connections: Vec<Standing>,
 }
@@ -221,19 +224,19 @@ impl Links {
         class: Class,
         frame: &Frame,
     ) -> Result<(), LinkError> {
-        let queue = match (self.links.get(&peer), at) {
-            (Some(link), _) => link.queue.clone(),
-            (None, Some(addr)) => self.reach(peer, addr).queue.clone(),
+        let link = match (self.links.get(&peer), at) {
+            (Some(link), _) => link,
+            (None, Some(addr)) => self.reach(peer, addr),
             (None, None) => return Ok(()),
         };
-        let bytes = match frame.encode() {
+        let bytes = match frame.downgraded(link.protocol).as_ref().unwrap_or(frame).encode() {
             Ok(bytes) => bytes,
             Err(error) => {
                 tracing::error!(%peer, %error, "a frame of ours is left out");
                 return Ok(());
             }
         };
-        if let Err(full) = queue.push(class, bytes) {
+        if let Err(full) = link.queue.push(class, bytes) {
             self.give_up(&peer);
             self.metrics.link_dropped();
             let (queued_bytes, bytes_max) = (full.queued_bytes, full.bytes_max);
@@ -359,7 +362,7 @@ impl Links {
 
     /// A connection stands, and its other end is known.
     fn stands(&mut self, greeted: Greeted, told: &mut Vec<Input>) {
-        let Greeted { peer, addr, stream } = greeted;
+        let Greeted { peer, addr, protocol, stream } = greeted;
         if peer == self.own {
             return;
         }
@@ -374,6 +377,7 @@ impl Links {
         self.count += 1;
         let id = self.count;
         let link = self.link(peer);
+        link.protocol = protocol;
         let (stop, proof) = (Arc::new(Notify::new()), stream.proof().clone());
         let (queue, kept) = (link.queue.clone(), link.kept.clone());
         let first = link.connections.is_empty();
@@ -414,6 +418,7 @@ impl Links {
             Link {
                 queue: Arc::new(Queue::new(one, total.clone(), all, metrics.clone())),
                 kept: Arc::default(),
+                protocol: PROTOCOL_MIN,
                 connections: Vec::new(),
             }
         })

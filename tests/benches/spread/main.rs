@@ -38,7 +38,8 @@ const REST: Duration = Duration::from_secs(15);
 const REST_SHORT: Duration = Duration::from_secs(5);
 
 const EVENT_BYTES: [(usize, &str); 2] = [(500, "500 B"), (16_000, "16 KB")];
-const EVENT_ROUNDS: usize = 120;
+/// The listeners never ack, and an agent gives a consumer 256 events without: all rounds together stay below.
+const EVENT_ROUNDS: usize = 112;
 const WARM_UP: usize = 10;
 /// Other programs take part in every so many rounds: one of theirs takes as long as many of ours.
 const OTHERS_EVERY: usize = 8;

@@ -157,6 +157,8 @@ impl Run<'_> {
             return Ok(None);
         }
         (self.tell)("at rest");
+        // Links of the time when all joined stay for most of a minute, and are no part of rest.
+        sleep(length * 3).await;
         let (before, began) = (self.fleet.sent_bytes()?, Instant::now());
         sleep(length).await;
         let sent = (self.fleet.sent_bytes()? - before) as f64;

@@ -42,7 +42,7 @@ pub struct Scenario {
     pub about: String,
     /// How many agents, each on a host of its own.
     pub hosts: u8,
-    /// How long to measure the fleet at rest before anything happens.
+    /// How long to measure the fleet at rest before anything happens, after three times as long to calm down.
     #[serde(default, deserialize_with = "length")]
     pub rest: Duration,
     /// What games publish meanwhile.
