@@ -156,5 +156,9 @@ fn agree(options: &Options) -> Result<usize, String> {
         started.elapsed().as_secs_f64(),
         names.join(" = "),
     );
+    let programs = options.programs;
+    println!(
+        "figure: back ends compared on {programs} random rule sets | {differences} differ | 0"
+    );
     Ok(differences)
 }

@@ -49,7 +49,6 @@ fn main() {
         trie.insert(*key, *value);
     }
     let update = started.elapsed() / CHANGES;
-    println!("change one key of {KEYS}: {update:?} (budget 10 µs)");
 
     let leaves: Vec<[u8; 32]> = trie.iter().map(|(_, value)| value.0).collect();
     let started = Instant::now();
@@ -57,7 +56,10 @@ fn main() {
     let rebuild = started.elapsed();
     assert!(rebuilt.root().is_some());
     println!("rs_merkle, which rebuilds for a change: {rebuild:?}");
-    println!("ratio: {:.0}", rebuild.as_secs_f64() / update.as_secs_f64());
+    let ratio = rebuild.as_secs_f64() / update.as_secs_f64();
+    println!(
+        "figure: trie of {KEYS} keys, one changed | {update:.1?}; rs_merkle {ratio:.0}× | 10 µs"
+    );
 
     let (mut round_trips_max, mut bytes_max, mut bytes_sum) = (0, 0, 0);
     const RUNS: u32 = 50;
@@ -87,10 +89,13 @@ fn main() {
         bytes_sum += bytes;
     }
     println!(
-        "diff of 10 among {KEYS}, {RUNS} runs: at most {round_trips_max} round trips and \
-         {bytes_max} bytes (mean {}), {:?} of both sides' time (budget 4 and 20,000)",
+        "mean of {RUNS} diffs: {} bytes, {:?} of both sides' time",
         bytes_sum / RUNS as usize,
         spent / RUNS
+    );
+    println!(
+        "figure: diff of two such tries, 10 keys differ | {round_trips_max} round trips, \
+         {bytes_max} B | 4, 20 KB"
     );
     assert!(round_trips_max <= 4 && bytes_max <= 20_000, "over budget");
 }

@@ -60,8 +60,8 @@ fn measure(calls: u32, mut call: impl FnMut(u32)) -> (f64, f64) {
 }
 
 fn report(what: &str, (nanoseconds, allocations): (f64, f64), budget: Option<f64>) {
-    let budget = budget.map_or_else(String::new, |budget| format!("  (budget {budget} ns)"));
-    println!("{what:<52} {nanoseconds:9.2} ns  {allocations:5.2} alloc{budget}");
+    let budget = budget.map_or_else(String::new, |budget| format!(" | {budget} ns"));
+    println!("figure: {what} | {nanoseconds:.2} ns, {allocations:.0} allocations{budget}");
 }
 
 fn compare(op: BinaryOp, left: Expr, right: Expr) -> Expr {

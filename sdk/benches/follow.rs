@@ -1,6 +1,6 @@
 //! What a game pays for new versions: 500 of them go live under one that ticks 60 times a second.
 //!
-//! `cargo bench -p cairn-sdk --bench follow`. Prints the processor time that the game's thread spends in
+//! `cargo xtask bench follow`. Prints the processor time that the game's thread spends in
 //! `tick()` and in the evaluation after it, for frames that bring a new version and for all others, and how
 //! much memory the process has after each hundred. The run fails when such a frame costs more than its budget.
 
@@ -182,5 +182,6 @@ fn main() {
         println!("{count} frames {which}: median {median:?}, p99 {late:?}, worst {worst:?}");
         worst
     });
+    println!("figure: game frame that swaps in a new version, worst | {worst:.0?} | {BUDGET:?}");
     assert!(worst <= BUDGET, "a frame costs more than {BUDGET:?} because of a new version");
 }

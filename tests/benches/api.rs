@@ -84,6 +84,11 @@ fn main() -> Result<()> {
             }
         }
     }
+    for (door, nanos) in DOORS.iter().zip(medians[0]) {
+        if let Some(nanos) = nanos {
+            println!("figure: agent CPU per evaluation: {door} | {:.2} µs", nanos / 1e3);
+        }
+    }
     if let [ours, rival] = &medians[..] {
         for (door, (ours, rival)) in DOORS.iter().zip(ours.iter().zip(rival)) {
             if let (Some(ours), Some(rival)) = (ours, rival) {

@@ -50,7 +50,7 @@ async fn main() -> Result<()> {
     let joined = Instant::now();
     let longest = has_all(&late).await?;
     println!(
-        "a fifth agent has all of them after {:.2} s; its loop answered after {:.1} ms at most",
+        "figure: a new agent catches up on {EVENTS} events | {:.2} s, longest stall {:.1} ms",
         joined.elapsed().as_secs_f64(),
         longest.as_secs_f64() * 1e3
     );

@@ -67,7 +67,7 @@ fn sizes(sources: &[Source]) -> Result<()> {
     })?;
     let source_bytes: usize = sources.iter().map(|source| source.text.len()).sum();
     println!("example: {} files, {source_bytes} source bytes", sources.len());
-    println!("compile to bundle: {}", spread(&mut times));
+    println!("figure: the example compiled to a bundle | {}", spread(&mut times));
     println!("code fragments: {} of together {} bytes", of(true).0, of(true).1);
     println!("data fragments: {} of together {} bytes", of(false).0, of(false).1);
     println!("image: {} bytes", image.len());
@@ -215,8 +215,8 @@ async fn fleet(count: usize, sources: &[Source]) -> Result<()> {
         previous = next;
     }
     println!("delta (one loot weight), each agent: {}", spread(&mut all));
-    println!("delta, last agent: {}", spread(&mut last));
-    println!("rollback, last agent: {}", spread(&mut back));
+    println!("figure: one changed weight live on {count} agents | {}", spread(&mut last));
+    println!("figure: rollback on {count} agents | {}", spread(&mut back));
     for handle in agents.handles {
         handle.shutdown().await;
     }
@@ -253,7 +253,7 @@ async fn memory() -> Result<()> {
         lines.filter_map(|line| line.split_whitespace().nth(1)?.parse::<u64>().ok()).sum()
     };
     println!(
-        "\none agent, example live, idle: {:.1} MB resident, {:.1} MB private dirty",
+        "\nfigure: idle agent | {:.1} MB resident, {:.1} MB private dirty | 8 MB dirty",
         kib("Rss:") as f64 / 1024.0,
         // The program's own pages are clean: all agents of a machine share them.
         kib("Private_Dirty:") as f64 / 1024.0

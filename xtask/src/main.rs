@@ -7,6 +7,7 @@
 
 mod bench;
 mod fetch;
+mod figures;
 mod fuzz;
 mod kube;
 mod npm;
@@ -28,10 +29,11 @@ Usage: cargo xtask <command>
   sim [args]      run the simulation: --seed N replays one, --seeds A..B a range, --help lists more
   agree [args]    hold the back ends against each other on random rule sets: --programs N,
                   --inputs N, --seed N repeats one, --help lists more
-  bench [name]    produce the figures of docs/figures.md: trie, eval, api, fleet, catching_up (default: all)
+  bench [name]    run benches and write their rows of docs/figures.md: trie, eval, follow, api, fleet,
+                  catching_up (default: these), and the long ones: seeds, regions, month, agree
   bench spread [part]
                   fifty processes of ours, of another version that CAIRN_RIVAL names, of serf and of
-                  chitchat: idle, event, weight; takes root
+                  chitchat: idle, event, weight; takes root; a part alone writes no rows
   bench rivals [section]
                   ours beside other engines, and the compiler's figures: decide, compile, sim
   package [deb|tar|image]

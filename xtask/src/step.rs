@@ -1,8 +1,9 @@
 //! One step: a named child process whose failure ends the command.
 
 use std::ffi::OsStr;
+use std::io::{self, BufRead as _, BufReader};
 use std::path::PathBuf;
-use std::process::Command;
+use std::process::{Command, ExitStatus, Stdio};
 use std::time::Instant;
 
 /// The workspace's root, wherever xtask is called from.
@@ -30,11 +31,38 @@ pub(crate) fn cargo() -> Command {
 /// # Errors
 /// That it could not be started, or how it ended, with the command line.
 pub(crate) fn run(title: &str, command: &mut Command) -> Result<(), String> {
+    step(title, command, Command::status)
+}
+
+/// Like [`run`], and returns a copy of the standard output.
+///
+/// # Errors
+/// Those of [`run`].
+pub(crate) fn tee(title: &str, command: &mut Command) -> Result<String, String> {
+    let mut output = String::new();
+    step(title, command, |command| {
+        let mut child = command.stdout(Stdio::piped()).spawn()?;
+        let stdout = BufReader::new(child.stdout.take().expect("it is piped"));
+        for line in stdout.split(b'\n').map_while(Result::ok) {
+            let line = String::from_utf8_lossy(&line) + "\n";
+            print!("{line}");
+            output += &line;
+        }
+        child.wait()
+    })?;
+    Ok(output)
+}
+
+fn step(
+    title: &str,
+    command: &mut Command,
+    execute: impl FnOnce(&mut Command) -> io::Result<ExitStatus>,
+) -> Result<(), String> {
     let line = line_of(command);
     eprintln!("\n== {title}: {line}");
     let started = Instant::now();
     let status =
-        command.status().map_err(|error| format!("{title}: cannot start `{line}`: {error}"))?;
+        execute(command).map_err(|error| format!("{title}: cannot start `{line}`: {error}"))?;
     if !status.success() {
         return Err(format!("{title} failed ({status}): {line}"));
     }

@@ -13,7 +13,7 @@ use cairn_ruleset::lang::{self, Source};
 use cairn_ruleset::manifest::{FragmentKind, Provenance};
 use cairn_sdk::{Code, Context, Engine, Evaluator, Version, seal_code};
 
-use crate::rounds::{head, time};
+use crate::rounds::{best_ms, time};
 use crate::rules;
 use crate::support::{private_dir, write_private};
 
@@ -105,7 +105,6 @@ impl Stage {
 }
 
 pub fn run() {
-    head("Compiling");
     let before = sources(&rules::thousand());
     let built = bundle(&before);
     let fragments = code(&built);
@@ -157,10 +156,10 @@ pub fn run() {
     assert!(kib > 127.0);
     let file = [Source { name: "large.rules.hcl".to_owned(), text: text.clone() }];
     let what = format!("a file of {kib:.1} KiB, its tree at the limit, parsed and checked");
-    time(&what, ROUNDS, Some(10.0), || check(&file));
-    time("hcl-edit: the same file parsed", ROUNDS, None, || {
-        text.parse::<hcl_edit::structure::Body>().expect("HCL")
-    });
+    let ours = time(&what, ROUNDS, Some(10.0), || check(&file));
+    let what = "hcl-edit: the same file, parsed only";
+    let rival = best_ms(what, ROUNDS, || text.parse::<hcl_edit::structure::Body>().expect("HCL"));
+    println!("figure: {what} | {:.2}×", rival / ours);
 }
 
 /// The file with as many rules as the limit of its syntax tree lets through.

@@ -129,7 +129,7 @@ pub fn run() {
         engines::regorus(&inputs),
         engines::cedar(&inputs),
     ];
-    compare("One rule in one call", 2, 1.0, INPUTS, contenders);
+    compare("one rule", 2, 1.0, INPUTS, contenders);
 
     let table = inputs.clone();
     let conditions: Vec<_> = (0..MANY).map(bounds).collect();
@@ -158,5 +158,5 @@ pub fn run() {
         ours("**ours, as a game gets it**", rules::many, chosen, &inputs, odd).budget(1.5),
         ours("ours, opcode interpreter", rules::many, interpreted, &inputs, odd),
     ];
-    compare("293 conditions in one call, each", 2, MANY as f64, INPUTS, contenders);
+    compare("293 rules, each", 2, MANY as f64, INPUTS, contenders);
 }

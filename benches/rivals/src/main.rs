@@ -1,8 +1,7 @@
 //! Cairn beside its rivals, in one process, in turn. `cargo xtask bench rivals [SECTION...]`.
 //!
 //! Sections: `decide` (one condition, 293 conditions), `compile` (bundles, machine code, an edit, a
-//! large file), `sim` (a million rolls by the real program). Without arguments, all of them. What is
-//! printed can be pasted into `docs/figures.md`.
+//! large file), `sim` (a million rolls by the real program). Without arguments, all of them.
 
 #![allow(clippy::disallowed_methods, reason = "a bench reads the real clock")]
 

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 use cairn_ruleset::lang::{self, Source};
 
-use crate::rounds::{head, time};
+use crate::rounds::time;
 
 /// What xtask built before.
 const PROGRAM: &str = "CAIRN_UNDER_TEST";
@@ -42,7 +42,6 @@ pub fn run() {
         let status = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         assert!(status.status().expect("it starts").success());
     };
-    head("Rolling");
     let what = format!(
         "`cairn sim {} --runs {RUNS}`, {} entries, the whole process",
         largest.name,

@@ -40,7 +40,7 @@ impl Contender {
     }
 }
 
-/// Times contenders and prints a table of them, in multiples of `contenders[unit]`. A call's time is
+/// Times contenders and prints their figures, in multiples of `contenders[unit]`. A call's time is
 /// divided by `per`.
 ///
 /// # Panics
@@ -72,17 +72,17 @@ pub fn compare(title: &str, unit: usize, per: f64, inputs: usize, mut contenders
         }
     }
     let ours = times[unit].iter().copied().fold(f64::MAX, f64::min);
-    println!("\n### {title}\n\n| who | best | median | against ours | allocations a call |");
-    println!("|---|---|---|---|---|");
     for (index, contender) in contenders.iter().enumerate() {
         let times = &mut times[index];
         times.sort_by(f64::total_cmp);
         let (best, median) = (times[0], times[ROUNDS / 2]);
         let each = allocations[index] as f64 / (batches[index] * ROUNDS) as f64;
-        let budget = contender.budget_ns.map_or_else(String::new, |b| format!(" (budget {b})"));
-        let ratio = best / ours;
+        let budget = contender.budget_ns.map_or_else(String::new, |ns| format!(" | {ns} ns"));
         let name = contender.name;
-        println!("| {name} | {best:.2} ns{budget} | {median:.2} ns | {ratio:.2} | {each:.1} |");
+        println!("{name}: best {best:.2} ns, median {median:.2} ns, {each:.1} allocations a call");
+        let value =
+            if index == unit { format!("{best:.2} ns") } else { format!("{:.2}×", best / ours) };
+        println!("figure: {title}: {name} | {value}{budget}");
         assert!(contender.allocates || each == 0.0, "{name} allocates {each} times a call");
     }
 }
@@ -98,14 +98,17 @@ fn ticks() -> f64 {
 /// Milliseconds of a tick: 100 a second on every Linux that this runs on.
 const TICK_MS: f64 = 10.0;
 
-pub fn head(title: &str) {
-    println!("\n### {title}\n\n| what | best | median | processor, mean | budget |");
-    println!("|---|---|---|---|---|");
+/// Times something that takes milliseconds, prints its figure and returns it.
+pub fn time<T>(what: &str, rounds: usize, budget_ms: Option<f64>, work: impl FnMut() -> T) -> f64 {
+    let best = best_ms(what, rounds, work);
+    let budget = budget_ms.map_or_else(String::new, |ms| format!(" | {ms:.0} ms"));
+    println!("figure: {what} | {best:.1} ms{budget}");
+    best
 }
 
-/// Times something that takes milliseconds, and prints its line below [`head`]. The processor time
-/// counts all threads and children: on a busy machine it says more than the clock.
-pub fn time<T>(what: &str, rounds: usize, budget_ms: Option<f64>, mut work: impl FnMut() -> T) {
+/// The best time of some rounds. Prints it with the median and the processor time, which counts all
+/// threads and children: on a busy machine that says more than the clock.
+pub fn best_ms<T>(what: &str, rounds: usize, mut work: impl FnMut() -> T) -> f64 {
     let mut times = Vec::with_capacity(rounds);
     let before = ticks();
     for _ in 0..rounds {
@@ -117,7 +120,7 @@ pub fn time<T>(what: &str, rounds: usize, budget_ms: Option<f64>, mut work: impl
     }
     let processor = (ticks() - before) * TICK_MS / rounds as f64;
     times.sort_by(f64::total_cmp);
-    let budget = budget_ms.map_or_else(|| "none".to_owned(), |budget| format!("{budget:.0} ms"));
     let (best, median) = (times[0], times[rounds / 2]);
-    println!("| {what} | {best:.2} ms | {median:.2} ms | {processor:.1} ms | {budget} |");
+    println!("{what}: best {best:.2} ms, median {median:.2} ms, processor {processor:.1} ms");
+    best
 }

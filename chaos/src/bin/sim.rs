@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use cairn_chaos::sim::{self, BUGS, Counts, Planted, Report, Shows, SimConfig, Sizes};
+use cairn_chaos::sim::{self, BUGS, Counts, Planted, Report, Shows, SimConfig, Sizes, Spread};
 
 const USAGE: &str = "\
 usage: sim --seed N [options]          replay one seed and tell everything that happens
@@ -191,7 +191,9 @@ fn main() -> ExitCode {
     match options.task {
         Task::Judge => judge(&options),
         Task::Spread => {
-            println!("{}", sim::spread(options.first, options.nodes.unwrap_or(500)));
+            let spread = sim::spread(options.first, options.nodes.unwrap_or(500));
+            println!("{spread}");
+            print_spread_figures(&spread);
             ExitCode::SUCCESS
         }
         Task::Hunt => hunt(&options),
@@ -235,9 +237,45 @@ fn judge(options: &Options) -> ExitCode {
         total.happenings as f64 / wall / 1e6,
     );
     println!("{}\n{:?}", total.counts, total.largest);
+    if !options.is_single {
+        print_seeds_figure(&options.config, &total, wall);
+    }
     match total.failed.is_empty() {
         true => ExitCode::SUCCESS,
         false => ExitCode::from(3),
+    }
+}
+
+/// The rows of `--spread` for `docs/figures.md`.
+fn print_spread_figures(spread: &Spread) {
+    let nodes = spread.nodes;
+    for wave in &spread.waves {
+        let [_, most, last] = wave.times.map(|time| time.as_millis());
+        let mut cells = format!("p99 {most} ms, max {last} ms");
+        if wave.missed > 0 {
+            cells += &format!(", {} missed", wave.missed);
+        }
+        if wave.name.starts_with("next event") {
+            cells += &format!(", {:.2} sends per node | p99 120 ms, 1.2", wave.cost.payloads);
+        }
+        println!("figure: {nodes} nodes: {} | {cells}", wave.name);
+    }
+    let agreed = spread.agreed.map_or("never".to_owned(), |time| format!("{time:?}"));
+    println!("figure: {nodes} nodes: convergence after a fifth is lost | {agreed}");
+}
+
+/// The row of `--seeds` for `docs/figures.md`: sizes with `--days`, else speed.
+fn print_seeds_figure(config: &SimConfig, total: &Total, wall_seconds: f64) {
+    if config.epoch.is_some() {
+        let days = config.duration.as_secs() / DAY.as_secs();
+        let Sizes { vector, cursor_bytes, log_bytes, .. } = total.largest;
+        println!(
+            "figure: peak state in {days} days of churn | vector {vector} entries, \
+             cursor {cursor_bytes} B, log {log_bytes} B"
+        );
+    } else {
+        let rate = total.node_hours / wall_seconds;
+        println!("figure: simulated node-hours per second | {rate:.0} | 50");
     }
 }
 

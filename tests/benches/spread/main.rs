@@ -72,6 +72,7 @@ async fn main() -> Result<()> {
 
     let table = unless_stopped(measure(wanted)).await?;
     table.print();
+    table.print_figures(NODES);
     let drawing = Path::new(env!("CARGO_TARGET_TMPDIR")).join("spread.svg");
     std::fs::write(&drawing, table.draw())?;
     println!("\nThe same, drawn: {}", drawing.display());

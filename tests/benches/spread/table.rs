@@ -14,6 +14,9 @@ struct Row {
     figures: Vec<Option<f64>>,
 }
 
+/// The row that has a budget, and the budget.
+const BUDGET: (&str, &str) = ("event of 500 B, median", "25 ms");
+
 /// Of the drawing, in its own units.
 const WIDTH: usize = 760;
 const BARS_FROM: usize = 210;
@@ -55,6 +58,25 @@ impl Table {
                 _ => String::new(),
             };
             println!("| {} | {} | {ratio} |", row.what, figures.join(" | "));
+        }
+    }
+
+    /// Medians and idle costs for `docs/figures.md`, the other contenders as multiples of the first.
+    pub(crate) fn print_figures(&self, nodes: usize) {
+        let is_headline =
+            |row: &&Row| row.what.ends_with("median") || row.what.starts_with("at rest");
+        for row in self.rows.iter().filter(is_headline) {
+            let Some(ours) = row.figures[0] else { continue };
+            let mut cells = row.show(Some(ours));
+            for (name, figure) in self.contenders.iter().zip(&row.figures).skip(1) {
+                if let Some(figure) = figure {
+                    cells += &format!("; {name} {:.2}×", figure / ours);
+                }
+            }
+            if row.what == BUDGET.0 {
+                cells += &format!(" | {}", BUDGET.1);
+            }
+            println!("figure: {nodes} processes: {} | {cells}", row.what);
         }
     }
 
