@@ -13,7 +13,7 @@ use cairn_merkle::Digest;
 
 use self::events::drop_before;
 use self::notices::Notices;
-use self::spread::Heard;
+use self::spread::{Heard, Route};
 use crate::address::Address;
 use crate::anti_entropy::AntiEntropy;
 use crate::bundles::Bundles;
@@ -315,7 +315,7 @@ impl Core {
             Due::Pulse => {
                 for peer in self.view.some(1, fx) {
                     self.pulse(peer, fx);
-                    if self.statuses.is_quiet() {
+                    if self.statuses.is_quiet(fx.now) {
                         self.statuses.compare(peer, self.membership.others(), fx);
                     }
                 }
@@ -351,6 +351,7 @@ impl Core {
             }
             Due::Diff(peer, nonce) => self.sessions.timer(peer, nonce, fx),
             Due::Fetch(digest, nonce) => self.transfer.timer(digest, nonce, &mut self.bundles, fx),
+            Due::Flood(channel) => self.flood_if_missed(&channel, fx),
             Due::Retry => self.transfer.retry(&mut self.bundles, fx),
             Due::Statuses => self.tell_statuses(false, fx),
         }
@@ -379,7 +380,7 @@ impl Core {
             Body::Events { batches, repair, ack } => {
                 self.events(peer, batches, (repair, ack), trace, fx);
             }
-            Body::Channel(record) => self.offered(peer, record, trace, None, fx),
+            Body::Channel(record) => self.offered(peer, record, trace, Route::Flood, fx),
             Body::News { origin, records } => {
                 self.record_tell(peer, records, Some(origin), trace, fx);
             }

@@ -44,6 +44,8 @@ pub(crate) enum Due {
     Diff(Peer, u64),
     /// A piece of content may have been lost.
     Fetch(Digest, u64),
+    /// A tree may have failed to bring this channel's record, which a comparison found.
+    Flood(String),
     /// Look again for sources.
     Retry,
     /// What nodes said meanwhile is told on.

@@ -31,7 +31,11 @@ const REFUTE_PAUSE: Duration = Duration::from_secs(1);
 
 /// How long news gathers before it is told: a release that arrives and becomes active is one change, and a
 /// person does not notice.
-const GATHER: Duration = Duration::from_millis(40);
+const GATHER: Duration = Duration::from_millis(60);
+/// The same for others' news, at each node on their way to the teller.
+const GATHER_RELAYED: Duration = Duration::from_millis(20);
+/// How long a change usually takes to the teller and back.
+const TOLD_WITHIN: Duration = Duration::from_millis(500);
 
 /// How long a node of which others speak may take to become a member here. Statuses are faster than
 /// membership: who has just joined is not down.
@@ -60,6 +64,8 @@ pub(crate) struct Statuses {
     told: BTreeMap<NodeId, NodeStatus>,
     /// News will be told in a moment.
     gathers: bool,
+    /// Until then this node's last change, and those of others with the same cause, may be on their way.
+    quiet_at: Time,
     /// The way of bulletins.
     pub(crate) trees: Trees,
     /// This node and its run.
@@ -88,6 +94,7 @@ impl Statuses {
             news: BTreeMap::new(),
             told: BTreeMap::new(),
             gathers: false,
+            quiet_at: Time::ZERO,
             trees: Trees::new(Kind::Statuses, run.node),
             run,
             teller: run.node,
@@ -106,6 +113,7 @@ impl Statuses {
         let (boot, seq) = self.next_place();
         let new = NodeStatus { boot, seq, bytes, ..self.own.clone() };
         let old = std::mem::replace(&mut self.own, new);
+        self.quiet_at = fx.now.plus(TOLD_WITHIN);
         self.is_news(old, None, fx);
     }
 
@@ -116,9 +124,15 @@ impl Statuses {
             self.told.entry(old.node).or_insert(old);
         }
         if !std::mem::replace(&mut self.gathers, true) {
-            // The teller waits for what gathers on each level of its tree.
-            let levels = (self.known.len() + 2).ilog2();
-            fx.arm(GATHER * if self.teller == self.run.node { levels } else { 1 }, Due::Statuses);
+            let after = if self.teller == self.run.node {
+                // Until a release is heard of from the longest branches of its tree.
+                GATHER + GATHER_RELAYED * 2 * (self.known.len() + 2).ilog2()
+            } else if from.is_some() {
+                GATHER_RELAYED
+            } else {
+                GATHER
+            };
+            fx.arm(after, Due::Statuses);
         }
     }
 
@@ -404,7 +418,7 @@ mod tests {
         let (mut around, mut statuses) = (Surroundings::new(), Statuses::new(peer(1)));
         statuses.set("lost on its way".into(), &mut around.fx(Time::ZERO));
         statuses.gathered(&[], false, &mut around.fx(Time::ZERO));
-        statuses.others_know(peer(2), &[], &mut around.fx(Time::ZERO));
+        statuses.others_know(peer(2), &[], &mut around.fx(Time::ZERO.plus(TOLD_WITHIN)));
         assert_eq!(told(&mut around), [(2, vec![1], 0)]);
     }
 

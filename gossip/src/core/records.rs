@@ -3,13 +3,14 @@
 use cairn_merkle::Digest;
 
 use super::Core;
+use super::spread::{Route, TREE_GRACE};
 use crate::bundles::check_named;
 use crate::channel::Offered;
 use crate::content::ContentKey;
 use crate::directive::{ChannelRecord, SignedDirective};
 use crate::fault::Fault;
 use crate::frame::{Body, Record};
-use crate::fx::{Done, Fx};
+use crate::fx::{Done, Due, Fx};
 use crate::head::{BlobRef, BundleHead};
 use crate::id::{NodeId, Peer};
 use crate::output::{Alarm, Class, Output, ProposeError};
@@ -83,14 +84,13 @@ impl Core {
     }
 
     /// A peer offers a channel's record. A higher one is passed on at once, before our own fsync
-    /// and outside every budget: `along` the tree that brought it. One that no tree brought shows that a tree
-    /// is broken, and goes over every link until it meets nodes that have it.
+    /// and outside every budget, by the route that brought it.
     pub(crate) fn offered(
         &mut self,
         peer: Peer,
         record: ChannelRecord,
         trace: Option<&str>,
-        along: Option<NodeId>,
+        route: Route,
         fx: &mut Fx<'_>,
     ) {
         let span = tracing::debug_span!("hop", from = %peer, trace);
@@ -99,22 +99,25 @@ impl Core {
         let digest = record.newest().map(SignedDirective::digest).unwrap_or_default();
         match self.channels.offer(record.clone(), owned, self.verify.as_ref(), fx) {
             Ok((channel, Offered::Taken)) => {
-                match along {
-                    Some(origin) => self.relay(origin, digest, &channel, peer, trace, fx),
-                    None => self.tell_all(&Body::Channel(record), Some(peer), trace, fx),
+                match route {
+                    Route::Tree(origin) => self.relay(origin, digest, &channel, peer, trace, fx),
+                    Route::Flood => self.tell_all(&Body::Channel(record), Some(peer), trace, fx),
+                    Route::Repair => fx.arm(TREE_GRACE, Due::Flood(channel.clone())),
                 }
                 self.retain(fx);
                 self.source_of_channel(&channel, peer, trace, fx);
             }
             Ok((channel, Offered::Same)) => {
-                if let Some(origin) = along {
+                if let Route::Tree(origin) = route {
                     self.relay(origin, digest, &channel, peer, trace, fx);
                 }
                 self.source_of_channel(&channel, peer, trace, fx);
             }
             Ok((channel, Offered::Lower)) => {
                 // Pushed by somebody who is behind: it hears what is in force.
-                if let Some(higher) = self.channels.highest(&channel).filter(|_| along.is_some()) {
+                if let Some(higher) =
+                    self.channels.highest(&channel).filter(|_| route != Route::Repair)
+                {
                     fx.send(peer, Body::Channel(higher.clone()), Class::Directive);
                 }
             }
@@ -325,7 +328,9 @@ impl Core {
     ) {
         for record in records {
             match record {
-                Record::Channel(record) => self.offered(peer, record, trace, along, fx),
+                Record::Channel(record) => {
+                    self.offered(peer, record, trace, along.map_or(Route::Repair, Route::Tree), fx);
+                }
                 Record::Bundle(head) => {
                     let digest = head.bundle.digest;
                     self.head(peer, head, trace, along, fx);

@@ -2,6 +2,7 @@
 //! its predecessor does not say.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_merkle::Digest;
@@ -18,6 +19,21 @@ use crate::patch;
 const HEARD_MAX: usize = 64;
 /// Most bytes of a signed directive, encoded.
 const SIGNED_BYTES_MAX: usize = DIRECTIVE_BYTES_MAX + 128;
+
+/// How long a tree may still take with a directive that a comparison found: in every release some pulse meets
+/// it on its way. About one hop between regions.
+pub(crate) const TREE_GRACE: Duration = Duration::from_millis(100);
+
+/// The way by which a channel's record came.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Route {
+    /// Along the tree of the node that proposed it.
+    Tree(NodeId),
+    /// By a comparison of content.
+    Repair,
+    /// Over every link, because a tree failed. A flood ends at the nodes that have the record.
+    Flood,
+}
 
 /// Along whose trees the newest records came first. Several nodes may tell the same one, each along its own.
 #[derive(Debug, Default)]
@@ -94,6 +110,14 @@ impl Core {
         }
     }
 
+    /// Floods a channel's record unless a tree has brought it by now: the rest of a broken branch lacks it too.
+    pub(crate) fn flood_if_missed(&self, channel: &str, fx: &mut Fx<'_>) {
+        let Some(record) = self.channels.highest(channel) else { return };
+        if record.newest().is_some_and(|newest| self.heard.origin(&newest.digest()).is_none()) {
+            self.tell_all(&Body::Channel(record.clone()), None, None, fx);
+        }
+    }
+
     /// A record came that is known here.
     pub(crate) fn heard_again(&mut self, origin: NodeId, digest: &Digest, from: Peer) {
         if self.heard.origin(digest) == Some(origin) {
@@ -122,7 +146,7 @@ impl Core {
             Some(ChannelRecord::following(Some(&record), next))
         });
         match record {
-            Some(record) => self.offered(peer, record, trace, Some(origin), fx),
+            Some(record) => self.offered(peer, record, trace, Route::Tree(origin), fx),
             None => fx.send(peer, Body::ChannelAsk { channel }, Class::Directive),
         }
     }

@@ -11,6 +11,7 @@ use crate::id::{NodeId, Peer};
 use crate::membership::Member;
 use crate::output::Class;
 use crate::status::{NodeStatus, STATUSES_MAX};
+use crate::time::Time;
 
 /// How long a peer may take to tell what it was asked for, before another one is.
 const ANSWERS_WITHIN: Duration = Duration::from_millis(500);
@@ -37,8 +38,8 @@ impl Statuses {
     }
 
     /// Whether nothing is about to be told: then a difference is one.
-    pub(crate) fn is_quiet(&self) -> bool {
-        !self.gathers
+    pub(crate) fn is_quiet(&self, now: Time) -> bool {
+        !self.gathers && now >= self.quiet_at
     }
 
     /// Sends the sum of what is known.
@@ -72,7 +73,7 @@ impl Statuses {
         let lacking: Vec<u32> = places.iter().filter(lacks).map(|(run, _)| *run).collect();
         self.ask(peer, lacking, fx);
         let own = (run(&self.own.node, self.own.boot), self.own.seq);
-        if self.own.seq > 0 && self.is_quiet() && !places.contains(&own) {
+        if self.own.seq > 0 && self.is_quiet(fx.now) && !places.contains(&own) {
             fx.send(peer, Body::Status(vec![self.own.clone()]), Class::Bulk);
         }
     }

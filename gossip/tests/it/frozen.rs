@@ -217,7 +217,7 @@ fn a_directive_with_a_mandate() {
 
 /// One frame of each kind: agents of this release and of every later one exchange them.
 #[test]
-fn frames_of_protocol_2() {
+fn frames_of_protocols_2_and_3() {
     let (origin, digest) = (NodeId([0xaa; 16]), Digest([3; 32]));
     let (root, bytes_sent) = (Digest([5; 32]), Bytes::from_static(&[1, 9, 0, 40]));
     let peer = Peer { node: origin, boot: id::boot(3, 9) };
@@ -291,12 +291,14 @@ fn frames_of_protocol_2() {
         Body::StatusKnown(vec![(7, 12), (8, 300)]),
         Body::StatusAsk(vec![7, 8]),
         Body::Status(vec![status(2, "two")]),
-        Body::Bulletin { teller: peer, number: 300, sayings },
+        Body::Bulletin { teller: peer, number: 300, sayings: sayings.clone() },
         Body::Echo { is_answer: true },
+        Body::PackedBulletin { teller: peer, number: 300, packed: (&sayings).into() },
     ];
     let written = frames.iter().map(|body| hex(&Frame::new(body.clone()).encode().unwrap()));
     let written: Vec<String> = written.collect();
-    let samples: Vec<&str> = include_str!("frozen/protocol-2.hex").lines().collect();
+    let samples = [include_str!("frozen/protocol-2.hex"), include_str!("frozen/protocol-3.hex")];
+    let samples: Vec<&str> = samples.into_iter().flat_map(str::lines).collect();
     assert_eq!(written, samples, "\n{}", written.join("\n"));
     assert_eq!(frames.len(), usize::from(KINDS), "one of each");
     for (sample, body) in samples.iter().zip(frames) {

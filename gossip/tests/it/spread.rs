@@ -111,8 +111,66 @@ fn a_changed_number_costs_little_on_the_wire() {
         release(&mut net, number, &mut record);
         println!("{number}: {} bytes a node, {:?}", bytes(&net), net.sent);
     }
-    assert!(bytes(&net) <= 5_000, "{} bytes a node: {:?}", bytes(&net), net.sent);
+    assert!(bytes(&net) <= 3_000, "{} bytes a node: {:?}", bytes(&net), net.sent);
     assert!(net.roots_agree());
+}
+
+/// A fleet whose trees have grown, and a directive that goes back.
+fn before_a_rollback() -> (Net, ChannelRecord) {
+    let (mut net, mut record) = (joined(), None);
+    (1..=3).for_each(|number| release(&mut net, number, &mut record));
+    let back = directive(record.as_ref(), 4, &net.add_version(7, 2).bundle);
+    net.run(2_000);
+    net.sent.clear();
+    (net, back)
+}
+
+fn all_have(net: &Net, record: &ChannelRecord) -> bool {
+    net.nodes.values().all(|node| node.replica.channel("hunt/prod") == Some(record))
+}
+
+#[test]
+fn a_directive_is_sent_once_to_every_node_also_behind_those_that_the_coordinator_told() {
+    let (mut net, back) = before_a_rollback();
+    for watcher in 1..=10 {
+        net.input(watcher, Input::Watched { record: back.clone(), trace: None });
+    }
+    net.run(5);
+    net.input(7, Input::Propose { record: back.clone(), trace: None });
+    net.until(50, "it is pushed to all", |net| all_have(net, &back));
+    net.run(1_000);
+    assert!(sends(&net, "next") + sends(&net, "channel") <= 1.05, "{:?}", net.sent);
+}
+
+#[test]
+fn a_directive_reaches_all_when_its_proposer_is_gone() {
+    let (mut net, back) = before_a_rollback();
+    net.crash(7);
+    net.input(3, Input::Watched { record: back.clone(), trace: None });
+    net.until(450, "one pulse later all have it", |net| all_have(net, &back));
+}
+
+#[test]
+fn a_directive_passes_a_host_that_hangs() {
+    for hung in [1, 2, 3, 6, 8, 20] {
+        let (mut net, back) = before_a_rollback();
+        // Its links stand, and nobody has noticed.
+        net.nodes.remove(&hung);
+        net.input(7, Input::Propose { record: back.clone(), trace: None });
+        net.until(600, "the others have it", |net| all_have(net, &back));
+    }
+}
+
+#[test]
+fn a_calm_cluster_dials_nobody_and_still_notices_who_hangs() {
+    let mut net = joined();
+    net.run(30_000);
+    let links = net.links.len();
+    net.run(120_000);
+    assert_eq!(net.links.len(), links);
+    assert!(links < usize::from(NODES) * usize::from(NODES - 1) / 2, "nobody is left to dial");
+    net.nodes.remove(&9);
+    net.until(20_000, "all miss it", Net::joined);
 }
 
 #[test]

@@ -118,6 +118,27 @@ async fn closed_after(stream: &mut (impl AsyncReadExt + AsyncWriteExt + Unpin), 
 }
 
 #[tokio::test]
+async fn a_peer_gets_bulletins_in_the_protocol_that_it_speaks() {
+    let mut one = end(1, limits()).await;
+    let (teller, number, sayings) = (one.own, 1, cairn_gossip::changes::Sayings::default());
+    let packed = Frame::new(Body::PackedBulletin { teller, number, packed: (&sayings).into() });
+    let plain = Frame::new(Body::Bulletin { teller, number, sayings });
+    let mut streams = [member(&one).await, member(&one).await];
+    for (stream, (protocol, expected)) in streams.iter_mut().zip([(2, &plain), (3, &packed)]) {
+        let identity = Identity::from_seed([protocol; 32]);
+        let hello = Hello { protocol_max: protocol.into(), ..hello(&identity, 1, &one.addr) };
+        let hello = greeting(stream, &identity, hello);
+        stream.write_all(&hello).await.unwrap();
+        stream.flush().await.unwrap();
+        let Input::Connected { peer, .. } = one.next().await else { panic!("no link") };
+        one.links.send(peer, None, Class::Bulk, &packed).unwrap();
+        let mut next = async || super::reader::next(stream, &mut Vec::new(), PATIENCE).await;
+        assert!(matches!(next().await, Ok(Some(Frame { body: Body::Hello(_), .. }))));
+        assert_eq!(next().await.unwrap().as_ref(), Some(expected));
+    }
+}
+
+#[tokio::test]
 async fn one_connection_carries_both_directions_in_order() {
     let (mut one, mut two) = (end(1, limits()).await, end(2, limits()).await);
     one.join(&mut two).await;

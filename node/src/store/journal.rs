@@ -301,8 +301,13 @@ impl Writing<'_> {
             let Ok(directive) = Directive::decode(&signed.body) else { continue };
             let generation = directive.generation;
             let value = encoded("history", &format!("{name} {generation}"), signed)?;
-            let written = table.insert((name, generation), value.as_slice());
-            written.map_err(StoreError::database("write history"))?;
+            // Most of a chain came with the record before.
+            let kept =
+                table.get((name, generation)).map_err(StoreError::database("read history"))?;
+            if kept.is_none_or(|kept| kept.value() != value) {
+                let written = table.insert((name, generation), value.as_slice());
+                written.map_err(StoreError::database("write history"))?;
+            }
             newest = newest.max(generation);
         }
         let kept = newest.saturating_sub(HISTORY_MAX) + 1;

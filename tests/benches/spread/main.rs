@@ -32,8 +32,9 @@ const NODES: usize = 50;
 /// consumer. `weight`: a version with another loot weight, and the way back.
 const PARTS: [&str; 3] = ["idle", "event", "weight"];
 
-/// After the start, until nothing more comes of it.
-const SETTLE: Duration = Duration::from_secs(8);
+/// After the start, until nothing more comes of it: the links over which all joined stay for most of a minute.
+/// What is left of that would be deducted from every other figure.
+const SETTLE: Duration = Duration::from_secs(70);
 const REST: Duration = Duration::from_secs(15);
 const REST_SHORT: Duration = Duration::from_secs(5);
 
@@ -226,7 +227,7 @@ enum Step {
 
 const STEPS: [(Step, &str); 3] = [
     (Step::Publish, "one changed weight, published"),
-    (Step::RollOut, "the same, live everywhere"),
+    (Step::RollOut, "one changed weight, live everywhere"),
     (Step::GoBack, "way back, live everywhere"),
 ];
 
@@ -257,6 +258,9 @@ async fn weights(contenders: &mut [Contender], since: Instant, table: &mut Table
             put_times(who, what, &mut times[who][number], table);
             one.put_cost(who, what, spent[who][number], WEIGHT_ROUNDS, table);
         }
+        let [mut whole, rollout, _] = spent[who];
+        whole.add(rollout);
+        one.put_cost(who, "one changed weight, published and live", whole, WEIGHT_ROUNDS, table);
     }
     Ok(())
 }

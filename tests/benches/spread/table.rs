@@ -14,8 +14,16 @@ struct Row {
     figures: Vec<Option<f64>>,
 }
 
-/// The row that has a budget, and the budget.
-const BUDGET: (&str, &str) = ("event of 500 B, median", "25 ms");
+/// Rows that have a budget.
+const BUDGETS: [(&str, &str); 7] = [
+    ("at rest, on the wire a node", "2 KB/s"),
+    ("at rest, private dirty memory", "8 MB"),
+    ("event of 500 B, median", "25 ms"),
+    ("event of 16 KB, median", "35 ms"),
+    ("one changed weight, live everywhere, median", "60 ms"),
+    ("way back, live everywhere, median", "40 ms"),
+    ("one changed weight, published and live, on the wire a node", "4 KB"),
+];
 
 /// Of the drawing, in its own units.
 const WIDTH: usize = 760;
@@ -61,11 +69,10 @@ impl Table {
         }
     }
 
-    /// Medians and idle costs for `docs/figures.md`, the other contenders as multiples of the first.
+    /// The rows with a budget for `docs/figures.md`, the other contenders as multiples of the first.
     pub(crate) fn print_figures(&self, nodes: usize) {
-        let is_headline =
-            |row: &&Row| row.what.ends_with("median") || row.what.starts_with("at rest");
-        for row in self.rows.iter().filter(is_headline) {
+        for (what, budget) in BUDGETS {
+            let Some(row) = self.rows.iter().find(|row| row.what == what) else { continue };
             let Some(ours) = row.figures[0] else { continue };
             let mut cells = row.show(Some(ours));
             for (name, figure) in self.contenders.iter().zip(&row.figures).skip(1) {
@@ -73,10 +80,7 @@ impl Table {
                     cells += &format!("; {name} {:.2}×", figure / ours);
                 }
             }
-            if row.what == BUDGET.0 {
-                cells += &format!(" | {}", BUDGET.1);
-            }
-            println!("figure: {nodes} processes: {} | {cells}", row.what);
+            println!("figure: {nodes} processes: {what} | {cells} | {budget}");
         }
     }
 

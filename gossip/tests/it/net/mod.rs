@@ -196,7 +196,7 @@ pub(crate) struct Net {
     queue: BTreeMap<(Time, u64), (u8, u64, Happening)>,
     order: u64,
     pub(crate) cut: BTreeSet<(u8, u8)>,
-    links: BTreeSet<(u8, u8)>,
+    pub(crate) links: BTreeSet<(u8, u8)>,
     /// One frame in so many is lost; 0 for none.
     pub(crate) lose_one_in: u64,
     chance: u64,
