@@ -118,6 +118,11 @@ impl Replica {
         members
     }
 
+    /// The number of members beside this node. O(1).
+    pub fn others_count(&self) -> usize {
+        self.core.membership.others().len()
+    }
+
     /// What a node said about itself last, as far as it reached this node.
     pub fn status(&self, node: &NodeId) -> Option<&NodeStatus> {
         self.core.statuses.of(node)

@@ -16,8 +16,13 @@ use crate::consumer::{Effects, Seen};
 use crate::http::{Connection, Endpoint};
 use crate::recorder::{Recorder, payload_hash};
 
-/// How many requests one publisher has under way.
+/// How many requests a publisher without a rate has under way.
 const CONCURRENT_COUNT: usize = 8;
+
+/// One with a rate keeps it while answers take up to so long, as players do not wait for each other.
+const KEEPS_RATE_FOR: Duration = Duration::from_secs(5);
+/// Beyond so many requests under way it falls behind all the same.
+const CONCURRENT_COUNT_MAX: usize = 128;
 
 /// Every so many events, an acked one is published again under its key: the first id must come back.
 const REPEAT_EVERY: usize = 50;
@@ -56,7 +61,8 @@ pub async fn publish(
 ) -> Result<()> {
     let (next, began) = (Arc::new(AtomicUsize::new(0)), Instant::now());
     let mut lanes = JoinSet::new();
-    for _ in 0..CONCURRENT_COUNT {
+    let count = KEEPS_RATE_FOR.as_nanos().checked_div(plan.gap.as_nanos()).unwrap_or(0);
+    for _ in 0..usize::try_from(count)?.clamp(CONCURRENT_COUNT, CONCURRENT_COUNT_MAX) {
         let lane = Lane { plan: plan.clone(), began, api: api.clone(), connection: None };
         lanes.spawn(lane.run(Arc::clone(&next), Arc::clone(&done)));
     }

@@ -418,7 +418,7 @@ impl Running {
         let stats = self.core.replica().stats();
         self.metrics.duplicates_total(stats.duplicates + stats.suppressed);
         self.metrics.queue_bytes(self.links.queued_bytes());
-        self.metrics.members(self.core.replica().members().len().saturating_sub(1));
+        self.metrics.members(self.core.replica().others_count());
         self.metrics.divergence(self.core.replica().differs_for(self.clock.now()));
         self.metrics.root(&self.core.replica().root());
         self.metrics.coordinator(self.coordination.reachable());

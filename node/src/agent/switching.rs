@@ -208,7 +208,7 @@ impl Running {
 
     fn knows_others(&self) -> bool {
         let replica = self.core.replica();
-        let members = replica.members().len() > 1 || !replica.down().is_empty();
+        let members = replica.others_count() > 0 || !replica.down().is_empty();
         members || !replica.config().seeds.is_empty() || !self.coordination.seeds.is_empty()
     }
 

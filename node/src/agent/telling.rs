@@ -228,7 +228,7 @@ impl Running {
                 Some(reason) => format!("unreachable: {reason}; serving the last known good"),
             },
         });
-        let peers = self.core.replica().members().len().saturating_sub(1);
+        let peers = self.core.replica().others_count();
         let unreached = self.seed_statuses().into_iter().next().filter(|_| peers == 0);
         checks.push(Check {
             name: "peers".to_owned(),

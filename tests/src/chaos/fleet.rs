@@ -160,8 +160,12 @@ impl Fleet {
         let _ = std::fs::remove_file(&ready);
         let log =
             std::fs::File::options().create(true).append(true).open(self.file(number, "log"))?;
-        let mut command = self.network.run(Some(number + 1), &self.binary);
+        // This process plays the games of all hosts: with the share of one agent it would publish a tenth of
+        // what the scenario says.
+        let mut command = self.network.run(Some(number + 1), Path::new("nice"));
         command
+            .args(["-n", "19"])
+            .arg(&self.binary)
             .args(["agent", "--channel", CHANNEL, "--etcd", &self.coordinator])
             .args(["--gossip", &format!("0.0.0.0:{GOSSIP_PORT}"), "--api", "127.0.0.1:7600"])
             .args(["--name", &format!("host-{number}")])
