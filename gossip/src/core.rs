@@ -301,11 +301,12 @@ impl Core {
     fn timer(&mut self, token: Token, fx: &mut Fx<'_>) {
         let Some(due) = fx.pending.fired(token) else { return };
         match due {
-            Due::Swim(timer) => {
+            Due::Swim(timer, due) => {
                 // A probe's connection also tells how far a member is.
-                let explores = self.view.too_far(self.own.node, self.membership.others()).is_some();
+                let explores = !self.membership.is_starved(fx.now)
+                    && self.view.too_far(self.own.node, self.membership.others()).is_some();
                 let wanted = |peer: &Peer| explores && !self.view.has_measured(peer);
-                if self.membership.timer(&timer, wanted, fx) {
+                if self.membership.timer((&timer, due), wanted, fx) {
                     self.members_changed(fx);
                 }
             }
@@ -565,7 +566,11 @@ impl Core {
         if !self.change_armed {
             self.change_armed = true;
             let doubled = 2_u32.saturating_pow(self.differences.min(16));
-            let after = fx.config.pulse_after_change.saturating_mul(doubled);
+            let after = match self.membership.is_starved(fx.now) {
+                // Pushes are late then, not lost: repair would send them all twice.
+                true => fx.config.pulse_period,
+                false => fx.config.pulse_after_change.saturating_mul(doubled),
+            };
             let after = fx.jitter(after.min(fx.config.pulse_period), 4);
             fx.arm(after, Due::ChangePulse);
         }

@@ -20,8 +20,8 @@ use crate::time::Time;
 /// What an armed timer is for. A timer that fires after its reason went away changes nothing.
 #[derive(Debug)]
 pub(crate) enum Due {
-    /// One of foca's own.
-    Swim(foca::Timer<Identity>),
+    /// One of foca's own, and when it is due.
+    Swim(foca::Timer<Identity>, Time),
     /// Announce to the seeds that are no members.
     Announce,
     /// Spread news of members now instead of at foca's next period.

@@ -73,6 +73,8 @@ pub(crate) struct Membership {
     open: BTreeMap<Peer, Address>,
     /// Members that the last list of a peer lacked, until they are probed.
     unlisted: BTreeSet<Peer>,
+    /// Until when this node takes itself for short of processor time.
+    starved_until: Time,
 }
 
 impl Membership {
@@ -91,6 +93,7 @@ impl Membership {
             seeds: config.seeds.iter().map(|seed| (seed.clone(), None)).collect(),
             open: BTreeMap::new(),
             unlisted: BTreeSet::new(),
+            starved_until: Time::ZERO,
         }
     }
 
@@ -201,11 +204,12 @@ impl Membership {
     /// whether the members changed.
     pub(crate) fn timer(
         &mut self,
-        timer: &Timer<Identity>,
+        (timer, due): (&Timer<Identity>, Time),
         wanted: impl Fn(&Peer) -> bool,
         fx: &mut Fx<'_>,
     ) -> bool {
-        if self.is_refuted(timer) {
+        self.note_lateness(due, fx);
+        if self.is_refuted(timer) || self.is_excused(timer, fx.now) {
             return false;
         }
         if let Err(error) = self.foca.handle_timer(timer.clone(), &mut self.runtime) {
@@ -249,7 +253,7 @@ impl Membership {
             fx.out.push(Output::Send { to, at, frame, class: Class::Member });
         }
         while let Some((after, timer)) = self.runtime.to_schedule() {
-            fx.arm(after, Due::Swim(timer));
+            fx.arm(after, Due::Swim(timer, fx.now.plus(after)));
         }
         let mut changed = false;
         while self.runtime.to_notify().is_some() {

@@ -1,4 +1,4 @@
-//! Whom SWIM probes.
+//! Whom SWIM probes, and whom it suspects.
 //!
 //! foca goes round all members. Over TCP that is a TLS handshake for nearly every probe of a large fleet:
 //! ten times all else that an idle node sends. So while there is no news of members, a node probes its two
@@ -10,8 +10,10 @@ use std::collections::BTreeSet;
 use foca::{Codec as _, Message, PostcardCodec, State, Timer};
 
 use super::{Membership, ring, without_news};
+use crate::fx::Fx;
 use crate::id::Peer;
 use crate::identity::Identity;
+use crate::time::Time;
 
 impl Membership {
     /// Lets foca choose again until its probe is worth sending. It has no hook for the choice, but a probe
@@ -55,6 +57,30 @@ impl Membership {
             unlisted.remove(&listed.id().peer);
         }
         self.unlisted = unlisted;
+    }
+
+    /// A timer that is late by a good part of a probe's patience shows that this node is short of processor time
+    /// (local health, as in Dadgar, Phillips, Currey: *Lifeguard*, 2018).
+    pub(super) fn note_lateness(&mut self, due: Time, fx: &Fx<'_>) {
+        if fx.now.since(due) > fx.config.probe_rtt / 8 {
+            self.starved_until = fx.now.plus(fx.config.suspect_timeout);
+        }
+    }
+
+    /// Whether this node was short of processor time a moment ago.
+    pub(crate) fn is_starved(&self, now: Time) -> bool {
+        now < self.starved_until
+    }
+
+    /// Whether a probe ends without a verdict, as it does in foca without this timer. A starved node may not have
+    /// read the answer yet, and a false suspicion costs every node handshakes, which starve more of them. So it
+    /// suspects only neighbours whose link is gone; the link to one that hangs ends at its idle timeout.
+    pub(super) fn is_excused(&self, timer: &Timer<Identity>, now: Time) -> bool {
+        let Timer::SendIndirectProbe { probed_id: Identity { peer, .. }, .. } = timer else {
+            return false;
+        };
+        let is_neighbour = || ring(self.own.node, &self.members).iter().any(|n| n.peer == *peer);
+        self.is_starved(now) && (self.open.contains_key(peer) || !is_neighbour())
     }
 
     /// Whether a timer ends a suspicion that was refuted. foca would tell the member that it is down all the

@@ -164,6 +164,12 @@ impl Running {
                 event = events.recv(), if takes => {
                     // Nobody holds a handle any more: nobody can ask for a stop either.
                     self.happened(event.unwrap_or(Event::Shutdown));
+                    // Publishes that wait together become one batch: one signature for every node to check.
+                    for _ in 0..BURST_MAX {
+                        let next = self.stopping.is_none().then(|| events.try_recv());
+                        let Some(Ok(event)) = next else { break };
+                        self.happened(event);
+                    }
                 }
                 Some(_) = self.tasks.join_next(), if !self.tasks.is_empty() => {}
             }
