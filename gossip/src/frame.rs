@@ -585,7 +585,9 @@ mod tests {
         assert_eq!(with(5, 2), Ok(None), "an unknown flag");
         assert_eq!(decoded(&SILENCE), Ok(None));
         // The last kind is known: the count is right.
-        let last = Frame::new(Body::Echo { is_answer: true }).encode().unwrap();
+        let (teller, packed) =
+            (Peer { node: NodeId([1; 16]), boot: 1 }, (&Sayings::default()).into());
+        let last = Frame::new(Body::PackedBulletin { teller, number: 1, packed }).encode().unwrap();
         assert_eq!(last[4], KINDS - 1);
     }
 

@@ -174,6 +174,19 @@ fn a_calm_cluster_dials_nobody_and_still_notices_who_hangs() {
 }
 
 #[test]
+fn a_starved_cluster_suspects_only_who_is_gone() {
+    let mut net = joined();
+    net.run(30_000);
+    let links = net.links.len();
+    // No probe is answered in time.
+    net.lateness = (300_000, 1_500_000);
+    net.run(60_000);
+    assert_eq!(net.links.len(), links, "a suspicion was spread");
+    net.crash(9);
+    net.until(60_000, "all miss it", Net::joined);
+}
+
+#[test]
 fn an_idle_cluster_says_little() {
     let mut net = joined();
     for n in 1..=NODES {

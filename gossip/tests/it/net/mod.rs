@@ -196,6 +196,8 @@ pub(crate) struct Net {
     queue: BTreeMap<(Time, u64), (u8, u64, Happening)>,
     order: u64,
     pub(crate) cut: BTreeSet<(u8, u8)>,
+    /// How late timers fire, and how late frames are read, in microseconds.
+    pub(crate) lateness: (u64, u64),
     pub(crate) links: BTreeSet<(u8, u8)>,
     /// One frame in so many is lost; 0 for none.
     pub(crate) lose_one_in: u64,
@@ -241,6 +243,7 @@ impl Net {
             cut: BTreeSet::new(),
             links: BTreeSet::new(),
             lose_one_in: 0,
+            lateness: (0, 0),
             chance: 88_172_645_463_325_252,
             frames: 0,
             sent: BTreeMap::new(),
@@ -486,7 +489,7 @@ impl Net {
     }
 
     fn arm(&mut self, n: u8, token: Token, at: Time) {
-        let micros = u64::try_from(at.since(self.now).as_micros()).unwrap() + 1;
+        let micros = u64::try_from(at.since(self.now).as_micros()).unwrap() + 1 + self.lateness.0;
         self.later(n, micros, Happening::Input(Box::new(Input::Timer(token))));
     }
 
@@ -524,7 +527,7 @@ impl Net {
         if !self.links.contains(&(n.min(to), n.max(to))) {
             self.connect(n, to, None);
         }
-        let delay = 1_000 + self.random(500);
+        let delay = 1_000 + self.random(500) + self.lateness.1;
         let received = Input::Received { from: self.peer(n), frame };
         self.later(to, delay, Happening::Input(Box::new(received)));
     }
