@@ -79,7 +79,7 @@ impl Journal {
 
 #[cfg(test)]
 mod tests {
-    use cairn_gossip::{BundleRef, NodeId, Signature};
+    use cairn_gossip::{BundleRef, NodeId, Paging, Signature};
     use cairn_merkle::Digest;
 
     use super::*;
@@ -99,13 +99,13 @@ mod tests {
     fn a_version_is_known_longer_than_its_bundle_and_keeps_its_first_content() {
         let dir = tempfile::tempdir().unwrap();
         let node = NodeId([1; 16]);
-        let (journal, _) = Journal::open(dir.path(), node).unwrap();
+        let (journal, _) = Journal::open(dir.path(), node, Paging::default()).unwrap();
         let (first, told) = (head("1.0.0", b"first"), head("0.9.0", b"told"));
         journal.commit(|tx| tx.head(&first)).unwrap();
         journal.commit(|tx| tx.remove_head(&first.bundle.digest)).unwrap();
         journal.keep_versions(&[head("1.0.0", b"second"), told.clone()]).unwrap();
         drop(journal);
-        let (journal, _) = Journal::open(dir.path(), node).unwrap();
+        let (journal, _) = Journal::open(dir.path(), node, Paging::default()).unwrap();
         assert_eq!(journal.version("hunt", "1.0.0").unwrap(), Some(first.clone()));
         assert_eq!(journal.versions().unwrap(), [told, first]);
         assert_eq!(journal.version("hunt", "1.1.0").unwrap(), None);
