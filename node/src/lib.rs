@@ -21,6 +21,7 @@
 //! | [`config`] | the settings of `cairn agent`: flag, variable, file, default |
 //! | [`service`] | what a supervisor such as systemd is told |
 //! | [`api`], [`cli`] | what people and game servers talk to |
+//! | [`client`], [`failure`], [`exit`] | how commands and pages ask an agent, and how they end when that fails |
 //! | [`console`] | a fleet as people look at it: the page, the same in a terminal |
 //! | [`lsp`] | the language server for editors |
 //! | [`telemetry`] | logs, traces, metrics |
@@ -40,6 +41,8 @@ pub mod agent;
 pub mod api;
 pub mod base64url;
 pub mod cli;
+pub mod client;
+mod clock;
 pub mod compile;
 pub mod config;
 pub mod console;
@@ -48,6 +51,8 @@ pub mod coordinator;
 pub mod descriptors;
 pub mod diagnostics;
 pub mod duration;
+pub mod exit;
+pub mod failure;
 pub mod github;
 pub mod handled;
 pub mod identity;

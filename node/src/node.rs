@@ -11,6 +11,7 @@ use serde::Serialize;
 use crate::agent::{self, AgentConfig, AgentHandle, StartError};
 use crate::api::server::Bound;
 use crate::api::{ApiConfig, ApiError, ApiServer};
+use crate::console;
 use crate::controller::{self, ControllerHandle};
 use crate::telemetry::{self, TelemetryError};
 
@@ -92,7 +93,7 @@ impl Node {
                 return Err(error.into());
             }
         };
-        let api = ApiServer::start(agent.clone(), bound);
+        let api = ApiServer::start(agent.clone(), bound, console::own::routes);
         let controller = controller::spawn(agent.clone());
         Ok(Node { agent, api, controller: Some(controller) })
     }

@@ -12,10 +12,6 @@ use proc_macro2::{Delimiter, TokenStream, TokenTree};
 /// By module: the modules that it needs, and one file that says so.
 type Needs = BTreeMap<String, BTreeMap<String, PathBuf>>;
 
-/// What is still to be untied: the console of a fleet and the command line use each other, and so do it
-/// and the API that serves an agent's own page.
-const STILL: (&str, [&str; 4]) = ("node", ["api", "cli", "console", "node"]);
-
 #[test]
 fn no_modules_go_in_circles() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the workspace");
@@ -24,10 +20,7 @@ fn no_modules_go_in_circles() {
     let mut found = String::new();
     for folder in crates {
         for circle in circles(&needs(&root.join(&folder).join("src"))) {
-            let is_known = |module: &String| STILL.1.contains(&module.as_str());
-            if folder != STILL.0 || !circle.0.iter().all(is_known) {
-                found.push_str(&format!("\n{folder}: {}", circle.1));
-            }
+            found.push_str(&format!("\n{folder}: {circle}"));
         }
     }
     assert!(found.is_empty(), "modules need each other:{found}");
@@ -47,7 +40,7 @@ fn a_circle_is_seen() {
         "//! See [`crate::a`].\nuse crate::{Else};\n#[cfg(test)] mod tests { use crate::a; }",
     );
     write("d.rs", "use super::d as own; #[cfg(test)] use crate::b::Shown;");
-    let shown: Vec<String> = circles(&needs(folder.path())).map(|circle| circle.1).collect();
+    let shown: Vec<String> = circles(&needs(folder.path())).collect();
     assert_eq!(shown, ["a needs c (a.rs), c needs b (c.rs), b needs a (b.rs)"]);
 }
 
@@ -59,8 +52,8 @@ fn members(root: &Path) -> Vec<String> {
     list.split('"').skip(1).step_by(2).map(str::to_owned).collect()
 }
 
-/// The modules of each circle, once, and the shortest way round in words.
-fn circles(needs: &Needs) -> impl Iterator<Item = (BTreeSet<String>, String)> {
+/// Each circle once, as the shortest way round in words.
+fn circles(needs: &Needs) -> impl Iterator<Item = String> {
     let mut seen = BTreeSet::new();
     let ways = needs.keys().filter_map(|module| way_back(needs, module));
     ways.filter_map(move |way| {
@@ -69,7 +62,7 @@ fn circles(needs: &Needs) -> impl Iterator<Item = (BTreeSet<String>, String)> {
         let steps =
             steps.map(|(from, to)| format!("{from} needs {to} ({})", needs[*from][*to].display()));
         let words = steps.collect::<Vec<_>>().join(", ");
-        seen.insert(modules.clone()).then_some((modules, words))
+        seen.insert(modules).then_some(words)
     })
 }
 

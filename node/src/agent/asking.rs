@@ -9,10 +9,10 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::error::{ConsumeError, PublishError};
 use super::event::Request;
-use super::perform::wall_ms;
 use super::publishing::place;
 use super::request::{ConsumeRequest, Consumer, PublishEvent, Published};
 use super::running::{Adding, Proposing, Running, Session};
+use crate::clock::wall_ms;
 use crate::store::{Persist, TicketId};
 
 impl Running {

@@ -1,7 +1,7 @@
 //! Doing what the core says.
 
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use cairn_core::{ConsumerError, Input, Output};
 use cairn_gossip::frame::pack_events;
@@ -13,6 +13,7 @@ use super::event::Event;
 use super::publishing::place;
 use super::request::{Delivery, Published};
 use super::running::Running;
+use crate::clock::wall_ms;
 use crate::identity::blobs_of;
 use crate::link::LinkQueue;
 use crate::store::{Persist, TicketId};
@@ -306,12 +307,6 @@ fn publish_error(error: &cairn_gossip::PublishError) -> PublishError {
         Core::Timeout { .. } => PublishError::Unconfirmed { reason: error.to_string() },
         other => PublishError::Refused { reason: other.to_string(), hint: other.hint() },
     }
-}
-
-/// Milliseconds since the Unix epoch, by this machine's clock. For people and figures only.
-pub(super) fn wall_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
 fn since(time_ms: u64) -> Duration {

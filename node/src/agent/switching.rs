@@ -13,8 +13,8 @@ use tokio::sync::oneshot;
 
 use super::error::KillError;
 use super::kills::{KillStatus, Kills};
-use super::perform::wall_ms;
 use super::running::Running;
+use crate::clock::wall_ms;
 use crate::kill::Kill;
 
 /// How long a version that is ready waits for the first peer. A node that reaches nobody is slower by

@@ -214,6 +214,14 @@ pub struct Proposed {
 }
 
 impl Channel {
+    /// The newest version that was live before and is not quarantined: who goes back twice, or at the same
+    /// time as somebody else, must not end where both wanted to leave.
+    pub fn before(&self) -> Option<&BundleRef> {
+        let left =
+            |version: &BundleRef| self.quarantined.iter().any(|one| one.digest == version.digest);
+        self.versions.iter().skip(1).find(|version| !left(version))
+    }
+
     /// Reads a record that this node has verified.
     ///
     /// # Errors

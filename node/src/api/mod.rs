@@ -13,7 +13,6 @@ pub mod bundle;
 pub mod bundles;
 pub mod channels;
 mod connections;
-mod console;
 pub mod consumers;
 pub mod cursor;
 pub mod etag;

@@ -8,13 +8,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Router;
 use tokio::net::{TcpListener, UnixListener, UnixStream};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::connections::{self, Limits};
 use super::remote::Remote;
-use super::{Api, access, console, host, probes, router};
+use super::{Api, access, host, probes, router};
 use crate::agent::AgentHandle;
 use crate::secure::HttpsServer;
 
@@ -143,13 +144,13 @@ pub struct ApiServer {
 }
 
 impl ApiServer {
-    /// Serves `agent` on sockets that are bound.
-    pub fn start(agent: AgentHandle, bound: Bound) -> ApiServer {
+    /// Serves `agent` on sockets that are bound, and `pages` beside it to browsers on this machine.
+    pub fn start(agent: AgentHandle, bound: Bound, pages: fn(Api) -> Router) -> ApiServer {
         let (stop, stopping) = watch::channel(false);
         let metrics = agent.metrics().clone();
         let api = Api { agent, stopping: stopping.clone() };
         let local = router(api.clone())
-            .merge(console::routes(api.clone()))
+            .merge(pages(api.clone()))
             .layer(axum::middleware::from_fn(host::guard));
         // No web page reaches the Unix socket, and its clients name whatever host they like.
         let on_socket = router(api.clone());

@@ -11,19 +11,19 @@ use cairn_ruleset::scope::{self, Scope};
 use cairn_ruleset::trust::{Keyring, Role};
 use tokio::signal::unix::Signal;
 
-use super::address::{API_PORT, GOSSIP_PORT};
 use super::config;
 use super::coordinator;
-use super::exit::Exit;
-use super::failure::Failure;
 use super::keys;
 use super::output::{self, Format};
 use super::place;
 use super::signal::Stop;
 use crate::agent::{self, AgentConfig, AgentHandle, Compile, Defects, Limits};
 use crate::api::{ApiConfig, ApiError};
+use crate::client::address::{API_PORT, GOSSIP_PORT};
 use crate::config::Settings;
 use crate::descriptors;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::node::{self, Node, NodeError};
 use crate::secure::{
     CertificateFiles, CredentialFiles, Credentials, HttpsServer, NamePattern, PkiFiles, SecureError,

@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use cairn_ruleset::breaking::{Finding, compare};
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::Failure;
 use super::output::{self, Format};
 use super::version::Version;
 use crate::diagnostics::plural;
+use crate::exit::Exit;
+use crate::failure::Failure;
 
 const EXAMPLES: &str = "Examples:
   cairn breaking hunt-1.4.1.bundle rules/          before a release

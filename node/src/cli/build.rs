@@ -9,11 +9,11 @@ use cairn_ruleset::trust::Role;
 use cairn_ruleset::upload::Upload;
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::Failure;
 use super::node::KeyArgs;
 use super::output::{self, Format};
 use super::{keys, local};
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::{compile, duration, trust};
 
 const EXAMPLES: &str = "Examples:

@@ -10,11 +10,11 @@ use cairn_ruleset::schedule;
 use cairn_ruleset::value::duration_text;
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::Failure;
 use super::output::{self, Format};
 use super::version::Version;
 use crate::diagnostics::plural;
+use crate::exit::Exit;
+use crate::failure::Failure;
 
 const EXAMPLES: &str = "Examples:
   cairn calendar rules/ --from 2026-12-01 --to 2026-12-31 --zone Europe/Paris

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use super::client::Client;
-use super::exit::Exit;
-use super::failure::Failure;
 use crate::api::channels::Channel;
+use crate::client::Client;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::suggest;
 
 /// How long an agent may take to hear what the coordinator has.

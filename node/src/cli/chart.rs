@@ -10,11 +10,11 @@ use cairn_merkle::Digest;
 use serde::Serialize;
 
 use super::channel;
-use super::exit::Exit;
-use super::failure::Failure;
 use super::node::{ChannelArgs, NodeArgs};
 use super::output::{self, Format};
 use crate::api::versions::{Version, Versions};
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::{duration, suggest};
 
 const EXAMPLES: &str = "Example:

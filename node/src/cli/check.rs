@@ -7,11 +7,11 @@ use cairn_ruleset::cost::Cost;
 use serde::Serialize;
 
 use super::cost::{self, CostReport};
-use super::exit::Exit;
-use super::failure::Failure;
 use super::local;
 use super::output::{self, Output};
 use crate::diagnostics::{self, Finding, Tally, plural};
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::sources::{self, Overlooked, Which};
 use crate::{compile, github, sarif};
 

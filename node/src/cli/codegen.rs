@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use cairn_ruleset::codegen::{Language, generate, schema_hash};
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::Failure;
 use super::output::{self, Format};
 use super::version::Version;
+use crate::exit::Exit;
+use crate::failure::Failure;
 
 const EXAMPLES: &str = "Examples:
   cairn codegen rules/ --lang rust --out src/hunt.rs

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use clap::Command;
 use clap_complete::Shell;
 
-use super::exit::Exit;
-use super::failure::Failure;
 use super::output;
+use crate::exit::Exit;
+use crate::failure::Failure;
 
 const EXAMPLES: &str = "Examples:
   cairn completions bash > /etc/bash_completion.d/cairn

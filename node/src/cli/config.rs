@@ -8,10 +8,10 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::agent;
-use super::exit::Exit;
-use super::failure::Failure;
 use super::output::{self, Format, Output};
 use crate::config::{ConfigError, Layer, Settings};
+use crate::exit::Exit;
+use crate::failure::Failure;
 
 /// Shown before the usage.
 pub const EXAMPLES: &str = "Examples:

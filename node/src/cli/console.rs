@@ -17,11 +17,12 @@ use serde::Serialize;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
-use super::exit::Exit;
-use super::failure::Failure;
 use super::node::{ChannelArgs, KeyArgs, NodeArgs};
 use super::output::{self, Format};
 use super::signal::Stop;
+use crate::client::escape;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use desk::Desk;
 
 const EXAMPLES: &str = "Examples:
@@ -70,7 +71,7 @@ pub async fn run(args: Args, format: Format) -> Result<Exit, Failure> {
     let desk = Arc::new(Desk::new(args.keys, args.node, addr.port(), asked));
     let mut url = format!("http://{addr}/open?key={}", desk.session());
     if let Some(channel) = &args.channel.channel {
-        url.push_str(&format!("&channel={}", super::events::escape(channel)));
+        url.push_str(&format!("&channel={}", escape(channel)));
     }
     match format {
         Format::Json => output::json(&Ready { url: &url })?,

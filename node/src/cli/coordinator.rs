@@ -7,11 +7,11 @@ use cairn_gossip::Address;
 use clap::builder::BoolishValueParser;
 use zeroize::Zeroizing;
 
-use super::failure::Failure;
 use crate::config::Settings;
 use crate::coordinator::Coordinator;
 use crate::coordinator::embedded::Embedded;
 use crate::coordinator::etcd::{Etcd, EtcdConfig};
+use crate::failure::Failure;
 
 /// One of them is needed.
 #[derive(Debug, clap::Args)]

@@ -2,7 +2,7 @@
 
 use cairn_ruleset::import::sheet::guarded;
 
-use super::failure::Failure;
+use crate::failure::Failure;
 
 /// Rows as CSV. Text of rules never becomes a formula: an apostrophe stands before it then, also where a
 /// spreadsheet of another country would cut the text.

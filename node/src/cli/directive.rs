@@ -1,6 +1,6 @@
 //! Making, signing and sending the next generation of a channel.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_gossip::directive::{DIRECTIVE_FORMAT, before, released};
@@ -8,13 +8,14 @@ use cairn_gossip::rollout::PLAN_REACH;
 use cairn_gossip::{BundleRef, Directive, Quarantined, Rollout};
 use hyper::Method;
 
-use super::client::{Answer, Client};
-use super::exit::Exit;
-use super::failure::Failure;
 use super::node::KeyArgs;
 use super::signer::Signer;
 use crate::agent::CoordinatorStatus;
 use crate::api::channels::{Channel, Proposed};
+use crate::client::{Answer, Client};
+use crate::clock::wall_ms;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::identity;
 
 /// The writer of what `cairn rollout` puts on record.
@@ -90,7 +91,7 @@ pub fn next(channel: &Channel, intent: Intent, change: Change) -> Directive {
         actor: intent.actor,
         writer: intent.writer.to_owned(),
         reason: intent.reason,
-        time_ms: now_ms(),
+        time_ms: wall_ms(),
         before: before(standing(channel), &target),
         quarantined,
         plan: None,
@@ -195,12 +196,6 @@ pub fn key_dir(keys: &KeyArgs) -> Result<std::path::PathBuf, Failure> {
     })
 }
 
-/// Milliseconds since the Unix epoch, for the record only.
-pub fn now_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
-}
-
 #[cfg(test)]
 mod tests {
     use cairn_gossip::{ChannelRecord, Gates, Signature, SignedDirective, Step};
@@ -264,7 +259,7 @@ mod tests {
         let (out, back, steps) = (ROLLOUT, ROLLBACK, "in steps");
         let check = |changes: &[(&str, &'static str)], expected: Option<&str>| {
             let now = after(changes);
-            let before = crate::cli::rollback::before(&now).map(|version| version.version.as_str());
+            let before = now.before().map(|version| version.version.as_str());
             assert_eq!(before, expected, "{changes:?}");
         };
         check(&[("1", out)], None);

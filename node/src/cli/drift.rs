@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use cairn_ruleset::import::{Input, leaves};
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::Failure;
 use super::output::{self, Format};
 use crate::diagnostics::plural;
+use crate::exit::Exit;
+use crate::failure::Failure;
 
 const EXAMPLES: &str = "Examples:
   cairn drift staging.yaml prod.yaml       files of values that the chart `cairn` is installed with

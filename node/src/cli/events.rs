@@ -4,12 +4,13 @@ use cairn_core::Gap;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::exit::Exit;
-use super::failure::Failure;
 use super::node::NodeArgs;
 use super::output::{self, Format};
 use crate::api::aside::{self, Decided, Decision};
 use crate::api::events::{Accepted, parse_level};
+use crate::client::escape;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::text::words;
 
 const EXAMPLES: &str = "Examples:
@@ -281,30 +282,15 @@ fn parse_key(text: &str) -> Result<(String, u64), String> {
     }
 }
 
-/// Percent-encodes everything but what may stand in a path and in a query as it is.
-pub fn escape(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => {
-                escaped.push(char::from(byte));
-            }
-            _ => escaped.push_str(&format!("%{byte:02X}")),
-        }
-    }
-    escaped
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn keys_and_escapes() {
+    fn keys() {
         assert_eq!(parse_key("a:b:7"), Ok(("a:b".to_owned(), 7)));
         for wrong in ["", "a", ":1", "a:x"] {
             assert!(parse_key(wrong).is_err(), "{wrong}");
         }
-        assert_eq!(escape("a/b c*ü"), "a%2Fb%20c%2A%C3%BC");
     }
 }

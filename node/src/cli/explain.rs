@@ -3,10 +3,10 @@
 use cairn_ruleset::lang::{self, Code};
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::Failure;
 use super::output::{self, Format};
 use crate::diagnostics;
+use crate::exit::Exit;
+use crate::failure::Failure;
 
 const EXAMPLES: &str = "Examples:
   cairn explain C0412                what the code means, an example, the fix

@@ -8,12 +8,12 @@ use cairn_ruleset::lang::Source;
 use serde::Serialize;
 
 use super::csv;
-use super::exit::Exit;
-use super::failure::Failure;
 use super::import::write;
 use super::node::{ChannelArgs, NodeArgs, or_rules};
 use super::output::{self, Format};
 use super::version::Version;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::suggest;
 
 const EXAMPLES: &str = "Examples:

@@ -9,12 +9,12 @@ use cairn_ruleset::lang::limits::SOURCE_BYTES_MAX;
 use cairn_ruleset::lang::{self, FormatError, Source};
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::Failure;
 use super::local;
 use super::output::{self, Format};
 use super::replace::replace;
 use crate::diagnostics::{self, Finding, plural};
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::sources::{self, Found, Which};
 
 const EXAMPLES: &str = "Examples:

@@ -3,15 +3,15 @@
 use cairn_gossip::BundleRef;
 use cairn_ruleset::value::instant_text;
 
-use super::client::Client;
-use super::exit::Exit;
-use super::failure::Failure;
 use super::node::{ChannelArgs, NodeArgs};
 use super::output::{self, Format};
 use super::version::Version;
 use super::{channel, plan};
 use crate::api::channels::History;
 use crate::api::versions::Versions;
+use crate::client::Client;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::suggest;
 
 const EXAMPLES: &str = "Examples:

@@ -8,10 +8,10 @@ use cairn_ruleset::import;
 use cairn_ruleset::lang::Source;
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::Failure;
 use super::import::write;
 use super::output::{self, Format};
+use crate::exit::Exit;
+use crate::failure::Failure;
 
 const EXAMPLES: &str = "Examples:
   cairn init my-game     a new folder with a spawn rate, a loot table, a timer and their tests

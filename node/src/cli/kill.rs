@@ -7,14 +7,15 @@ use cairn_ruleset::value::instant_text;
 use hyper::Method;
 use serde::Serialize;
 
-use super::client::{Answer, Client};
-use super::exit::Exit;
-use super::failure::Failure;
 use super::node::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs, actor, said};
 use super::output::{self, Format};
-use super::{channel, directive, events, keys};
+use super::{channel, directive, keys};
 use crate::agent::KillStatus;
 use crate::api::kills::{Kills, Switched};
+use crate::client::{Answer, Client, escape};
+use crate::clock::wall_ms;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::kill::Kill;
 use crate::text::words;
 use crate::{duration, suggest, trust};
@@ -119,7 +120,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         off: true,
         reason: reason.clone(),
         actor: actor(args.actor.as_deref()),
-        time_ms: directive::now_ms(),
+        time_ms: wall_ms(),
         lasts_ms,
         ends: None,
     };
@@ -151,7 +152,7 @@ pub async fn unkill(args: &UnkillArgs, format: Format) -> Result<Exit, Failure> 
         off: false,
         reason: args.record.reason.clone(),
         actor: args.record.actor(),
-        time_ms: directive::now_ms(),
+        time_ms: wall_ms(),
         lasts_ms: None,
         ends: None,
     };
@@ -165,7 +166,7 @@ fn next(before: Option<&KillStatus>) -> u32 {
 async fn read(client: &Client, channel: Option<&str>) -> Result<Kills, Failure> {
     let mut path = "/v1/kills".to_owned();
     if let Some(channel) = channel {
-        path.push_str(&format!("?channel={}", events::escape(channel)));
+        path.push_str(&format!("?channel={}", escape(channel)));
     }
     client.read(&path).await
 }

@@ -8,11 +8,11 @@ use cairn_ruleset::envelope::MANIFEST_DOMAIN;
 use cairn_ruleset::ir::Program;
 use cairn_ruleset::upload::Upload;
 
-use super::exit::Exit;
-use super::failure::Failure;
 use super::{output, version};
 use crate::compile::{self, CompileError, Judged};
 use crate::diagnostics::{self, Tally};
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::live::Live;
 use crate::sources::{self, Fault, Overlooked, SourcesError};
 

@@ -2,8 +2,8 @@
 
 use std::io::{self, BufReader};
 
-use super::exit::Exit;
-use super::failure::Failure;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::lsp;
 
 const EXAMPLES: &str = "Examples:

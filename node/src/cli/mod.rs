@@ -1,9 +1,8 @@
 //! The command line: one binary, `cairn`, one file per verb.
 //!
 //! Data goes to stdout, progress and hints to stderr, and the exit code says how it ended, see
-//! [`exit::Exit`]. With `-o json` an error is one JSON document on stdout.
+//! [`Exit`]. With `-o json` an error is one JSON document on stdout.
 
-pub mod address;
 pub mod agent;
 pub mod breaking;
 pub mod bridge;
@@ -12,7 +11,6 @@ pub mod calendar;
 pub mod channel;
 pub mod chart;
 pub mod check;
-pub mod client;
 pub mod codegen;
 pub mod completions;
 pub mod config;
@@ -26,10 +24,8 @@ pub mod doctor;
 pub mod drift;
 pub mod eval;
 pub mod events;
-pub mod exit;
 pub mod explain;
 pub mod export;
-pub mod failure;
 pub mod fmt;
 pub mod given;
 pub mod history;
@@ -69,8 +65,8 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::agent::Defects;
 use crate::config::Settings;
-use exit::Exit;
-use failure::Failure;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use output::{Format, Output};
 
 /// Examples come first: most people copy one and change it.

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::address::Address;
-use super::client::{Client, Https};
-use super::exit::Exit;
-use super::failure::Failure;
 use super::keys;
+use crate::client::address::Address;
+use crate::client::{Client, Https};
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::secure::{CredentialFiles, Credentials, HttpsClient, SecureError};
 use crate::trust;
 

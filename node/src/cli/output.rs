@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
 use clap::ValueEnum;
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::Failure;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::text;
 
 /// `-o`: the JSON is a superset of the table.

@@ -8,12 +8,12 @@ use cairn_ruleset::plan::{self, Action, Change, Decision, Kind, Plan};
 use cairn_ruleset::sim::ROLLS_PER_PLAYER;
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::Failure;
 use super::node::{ChannelArgs, NodeArgs};
 use super::output::{self, Format};
 use super::version::Version;
 use crate::diagnostics;
+use crate::exit::Exit;
+use crate::failure::Failure;
 
 const EXAMPLES: &str = "Examples:
   cairn plan rules/                                what differs from the live version

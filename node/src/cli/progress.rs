@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
-use super::client::Client;
-use super::exit::Exit;
-use super::failure::Failure;
 use super::output::{self, Format};
 use crate::agent::{CoordinatorStatus, FETCH_CODE, Trial, is_passing};
+use crate::client::Client;
 use crate::duration;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::text::words;
 
 /// Pause between two questions to the agent while nodes converge: a millisecond a node, since every answer

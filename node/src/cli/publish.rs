@@ -16,13 +16,14 @@ use cairn_ruleset::upload::Upload;
 use hyper::Method;
 use serde::{Deserialize, Serialize};
 
-use super::client::Answer;
-use super::exit::Exit;
-use super::failure::Failure;
 use super::node::{KeyArgs, NodeArgs};
 use super::output::{self, Format};
 use super::{build, directive, keys, local};
 use crate::api::bundles::UPLOAD_BYTES_MAX;
+use crate::client::Answer;
+use crate::clock::wall_ms;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::identity::{self, Package};
 use crate::{compile, duration, trust};
 
@@ -72,7 +73,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         output::note(&format!("warning: {warning}"));
     }
     let envelope = Envelope::seal(&manifest, &[&key]).map_err(|error| refused(&error))?;
-    let head = identity::seal_head(&envelope, &manifest, directive::now_ms(), &key);
+    let head = identity::seal_head(&envelope, &manifest, wall_ms(), &key);
     let upload = Upload::new(envelope, blobs).map_err(|error| refused(&error))?;
     let body = Package { head, upload: Bytes::from(upload.encode()) }.encode();
     let headers = [("content-type", "application/octet-stream".to_owned())];

@@ -8,8 +8,6 @@ use serde_json::{Map, Value};
 use super::eval::{
     CONTEXT_EXAMPLE, PITY_EXAMPLE, instant, misses, object, problem, switched_off, warn_of, written,
 };
-use super::exit::Exit;
-use super::failure::Failure;
 use super::given::GivenArgs;
 use super::node::{ChannelArgs, NodeArgs, or_rules};
 use super::output::{self, Format};
@@ -18,6 +16,9 @@ use super::version::Version;
 use crate::api::evaluate::refused;
 use crate::api::pity::Unknown;
 use crate::api::roll::{Fallen, Request};
+use crate::client::escape;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::live::{Live, PityMap};
 
 const EXAMPLES: &str = "Examples:
@@ -96,7 +97,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         None => {
             let mut path = "/v1/roll".to_owned();
             if let Some(channel) = &args.channel.channel {
-                path.push_str(&format!("?channel={}", super::events::escape(channel)));
+                path.push_str(&format!("?channel={}", escape(channel)));
             }
             args.node.client()?.post(&path, &[], request).await.map_err(or_rules)?
         }

@@ -3,9 +3,6 @@
 use cairn_gossip::BundleRef;
 use cairn_gossip::rollout::CONTROLLER;
 
-use super::client::Client;
-use super::exit::Exit;
-use super::failure::Failure;
 use super::node::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs};
 use super::output::{self, Format};
 use super::steps::StepArgs;
@@ -13,6 +10,9 @@ use super::version::Version;
 use super::{channel, directive, plan, progress, rollout};
 use crate::api::channels::Channel;
 use crate::api::versions::Versions;
+use crate::client::Client;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::suggest;
 use crate::text::words;
 
@@ -140,7 +140,7 @@ async fn target(client: &Client, now: &Channel, to: Option<&str>) -> Result<Bund
             .hint("roll one out first"));
     }
     let Some(version) = to else {
-        return before(now).cloned().ok_or_else(|| nothing_before(now));
+        return now.before().cloned().ok_or_else(|| nothing_before(now));
     };
     if let Some(found) = now.versions.iter().find(|known| known.version == version) {
         return Ok(found.clone());
@@ -159,13 +159,6 @@ async fn target(client: &Client, now: &Channel, to: Option<&str>) -> Result<Bund
         ))
         .hint(suggest::hint(version, known()))),
     }
-}
-
-/// The newest version that was live before and is not quarantined: who goes back twice, or at the same
-/// time as somebody else, must not end where both wanted to leave.
-pub(crate) fn before(now: &Channel) -> Option<&BundleRef> {
-    let left = |version: &BundleRef| now.quarantined.iter().any(|one| one.digest == version.digest);
-    now.versions.iter().skip(1).find(|version| !left(version))
 }
 
 fn nothing_before(now: &Channel) -> Failure {

@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use cairn_gossip::{BundleRef, Pace, rollout::CONTROLLER};
 
-use super::client::Client;
-use super::exit::Exit;
-use super::failure::Failure;
 use super::node::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs, actor, said};
 use super::output::{self, Format};
 use super::steps::StepArgs;
 use super::{channel, directive, progress, rollback, steps};
 use crate::api::channels::{Channel, History, Node, Progress, Step as Generation};
 use crate::api::versions::Versions;
+use crate::client::Client;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::text::words;
 use crate::{duration, suggest};
 

@@ -4,7 +4,7 @@ use std::io::IsTerminal as _;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use super::failure::Failure;
+use crate::failure::Failure;
 
 /// Waits for SIGINT (Ctrl-C), SIGTERM (a supervisor) or SIGHUP (the terminal is gone). A SIGHUP that
 /// was ignored when the process began stays so: `nohup` asks for that.

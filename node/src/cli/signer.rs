@@ -10,10 +10,10 @@ use cairn_ruleset::key::SecretKey;
 use cairn_ruleset::trust::Role;
 use hyper::Method;
 
-use super::client::Client;
-use super::exit::Exit;
-use super::failure::Failure;
 use super::keys;
+use crate::client::Client;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::trust;
 
 /// The file beside `bridge.key` that lets it sign.

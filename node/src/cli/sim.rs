@@ -25,8 +25,6 @@ use serde_json::value::RawValue;
 
 use super::csv;
 use super::eval::{CONTEXT_EXAMPLE, decoded, object, problem, written};
-use super::exit::Exit;
-use super::failure::Failure;
 use super::given::GivenArgs;
 use super::node::{ChannelArgs, NodeArgs, or_rules};
 use super::output::{self, Format, Output};
@@ -36,6 +34,8 @@ use super::signal::Stop;
 use super::version::Version;
 use crate::api::evaluate::{Request, refused};
 use crate::duration;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::live::{EvalRequest, LeftOut};
 
 const EXAMPLES: &str = "Examples:

@@ -2,12 +2,12 @@
 
 use serde_json::Value;
 
-use super::exit::Exit;
-use super::failure::Failure;
 use super::node::NodeArgs;
 use super::output::{self, Format};
 use crate::agent::is_passing;
 use crate::diagnostics::plural;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::text::words;
 
 const EXAMPLES: &str = "Examples:

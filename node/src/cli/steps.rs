@@ -6,8 +6,8 @@ use cairn_gossip::rollout::{Share, WHOLE, rank};
 use cairn_gossip::{BundleRef, Gates, NodeId, Pace, Rollout, Step};
 use serde::Deserialize;
 
-use super::client::Client;
-use super::failure::Failure;
+use crate::client::Client;
+use crate::failure::Failure;
 
 /// What a release in steps goes through when nobody says it.
 const STEPS: [Step; 4] = [Step::Part(100), Step::Part(1_000), Step::Part(5_000), Step::Part(WHOLE)];

@@ -4,13 +4,13 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use super::dev::watch::{Edit, Watch};
-use super::exit::Exit;
-use super::failure::Failure;
 use super::local;
 use super::output::{self, Output};
 use super::signal::Stop;
 use super::testing::{Coverage, Report, json, junit, run_cases, text};
 use crate::compile;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::sources::{self, SourcesError};
 
 const EXAMPLES: &str = "Examples:

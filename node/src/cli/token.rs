@@ -5,11 +5,11 @@ use std::time::{Duration, SystemTime};
 use cairn_ruleset::trust::Role;
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::Failure;
 use super::node::KeyArgs;
 use super::output::{self, Format};
 use super::{directive, keys};
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::token::{self, TTL_MAX, TokenRole};
 use crate::{duration, trust};
 

@@ -17,12 +17,12 @@ use cairn_ruleset::reads::Reads;
 use cairn_ruleset::upload::{UPLOAD_BYTES_MAX, Upload};
 use hyper::Method;
 
-use super::client::Client;
-use super::exit::Exit;
-use super::failure::Failure;
 use super::local;
 use super::node::{ChannelArgs, NodeArgs};
+use crate::client::{Client, escape};
 use crate::compile;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::live::{Live, Runner};
 
 /// A version, opened up.
@@ -205,7 +205,7 @@ fn file(path: &Path) -> Result<Vec<u8>, Failure> {
 async fn fetched(node: &NodeArgs, channel: &ChannelArgs) -> Result<bytes::Bytes, Failure> {
     let mut path = "/v1/bundle".to_owned();
     if let Some(channel) = &channel.channel {
-        path.push_str(&format!("?channel={}", super::events::escape(channel)));
+        path.push_str(&format!("?channel={}", escape(channel)));
     }
     let client = node.client()?;
     let answer = client.send(Method::GET, &path, &[], bytes::Bytes::new()).await?.success()?;

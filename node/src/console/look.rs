@@ -17,11 +17,10 @@ use super::survey::survey;
 use super::view::{Mood, View};
 use crate::api::channels::{Channel, History, Progress, Step};
 use crate::api::kills::Kills;
-use crate::cli::client::{Answer, Client};
-use crate::cli::directive::now_ms;
-use crate::cli::events::escape;
-use crate::cli::exit::Exit;
-use crate::cli::failure::Failure;
+use crate::client::{Answer, Client, escape};
+use crate::clock::wall_ms;
+use crate::exit::Exit;
+use crate::failure::Failure;
 
 /// How old a view may be.
 pub const PERIOD: Duration = Duration::from_secs(1);
@@ -119,7 +118,7 @@ impl<A: Ask> Lookout<A> {
                 let first = answers.status.channels.first().map(|own| own.channel.clone());
                 let before = watched.channels.remove(&name);
                 let mut memory = before.map(|before| before.memory).unwrap_or_default();
-                let view = survey(&answers, &mut memory, now_ms());
+                let view = survey(&answers, &mut memory, wall_ms());
                 let seen = Arc::new(Seen { view, lost: None });
                 let history = (answers.channel.generation, answers.history);
                 watched.first = first;

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! All of that is pure. [`look`] asks an agent, as often as somebody watches; [`site`] serves the page. An
-//! agent's own page is in `api::console` and only reads; an operator's, with forms that do what the
+//! agent's own page is in [`own`] and only reads; an operator's, with forms that do what the
 //! command line does, in `cli::console`.
 
 pub mod answers;
@@ -16,6 +16,7 @@ pub mod fleet;
 pub mod look;
 pub mod memory;
 pub mod offer;
+pub mod own;
 pub mod page;
 pub mod parts;
 pub mod site;

@@ -7,7 +7,7 @@ use super::parts::bar;
 use super::view::{
     Change, Fleet, Mood, Release, Spread, Stage, Trouble, View, When, Zone, ago, grouped, lasting,
 };
-use crate::cli::events::escape;
+use crate::client::escape;
 use crate::text::words;
 
 /// Of one kind on the page; the rest is counted.

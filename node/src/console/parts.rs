@@ -4,7 +4,7 @@ use std::path::Path;
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
-use crate::cli::failure::Failure;
+use crate::failure::Failure;
 
 /// The one style sheet.
 pub const STYLE: &str = include_str!("style.css");

@@ -21,8 +21,8 @@ use super::look::{Ask, Lookout, MOVING_PERIOD, Seen, Which};
 use super::page::{Desk, Frame, beside, page, sections, sentence, title};
 use super::parts::{POLICY, STYLE};
 use crate::api::query::Query;
-use crate::cli::exit::Exit;
-use crate::cli::failure::Failure;
+use crate::exit::Exit;
+use crate::failure::Failure;
 
 const SCRIPT: &str = include_str!("live.js");
 

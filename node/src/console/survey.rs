@@ -11,7 +11,6 @@ use super::verdict::verdict;
 use super::view::{Change, Off, Release, Stage, View};
 use crate::agent::KillStatus;
 use crate::api::channels::{Progress, Rollout, Step};
-use crate::cli::rollback::before;
 use crate::duration;
 
 /// Generations that are shown; `cairn history` has all.
@@ -46,7 +45,7 @@ pub fn survey(answers: &Answers, memory: &mut Memory, now_ms: u64) -> View {
         generation: channel.generation,
         frozen: channel.frozen,
         decides: status.coordinator.reachable,
-        before: before(channel).map(|before| before.version.clone()),
+        before: channel.before().map(|before| before.version.clone()),
         release,
         fleet: fleet(&placed, channel.version.as_deref(), memory.reached()),
         spread: memory.spread(),

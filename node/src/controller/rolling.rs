@@ -1,7 +1,7 @@
 //! Whoever leads moves the releases in steps, confirms what bridges released, and writes broken glass again that
 //! others had not heard of: it asks the pure parts, signs and proposes.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use cairn_gossip::rollout::Move;
 use cairn_gossip::{Directive, SignedDirective};
@@ -9,6 +9,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use super::rollout::{Decision, Rollouts};
 use crate::agent::{AgentHandle, Overlooked, ProposeError, Release, Releases, Stopped};
+use crate::clock::wall_ms;
 use crate::identity::sign_directive;
 
 /// How often the nodes' words are looked at.
@@ -89,11 +90,6 @@ fn moved(release: &Release, way: Move, reason: String) -> Option<Next> {
 fn confirmed(signed: &SignedDirective) -> Option<Next> {
     let directive = Directive::decode(&signed.body).ok()?;
     Some((directive.confirmed(signed, wall_ms())?, directive.generation))
-}
-
-fn wall_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
 fn again(Overlooked { glass, record }: &Overlooked) -> Option<Next> {

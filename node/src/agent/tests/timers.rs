@@ -10,9 +10,9 @@ use cairn_ruleset::lang::Source;
 use cairn_ruleset::limits::DIALECT;
 use serde::Deserialize;
 
-use super::super::perform::wall_ms;
 use super::fleet::{Bundle, CHANNEL, Fleet, PATIENCE, config, consumer, next};
 use crate::agent::{AgentHandle, Consumer};
+use crate::clock::wall_ms;
 use crate::controller;
 use crate::identity::sign_directive;
 

@@ -3,14 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use super::{Account, Bridge, Server};
-use crate::cli::address::Address;
 use crate::cli::directive;
-use crate::cli::exit::Exit;
-use crate::cli::failure::Failure;
 use crate::cli::node::{KeyArgs, NodeArgs};
 use crate::cli::output::{self, Format};
 use crate::cli::signal::Stop;
 use crate::cli::signer::Signer;
+use crate::client::address::Address;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::telemetry::{self, LogFormat};
 
 const EXAMPLES: &str = "Examples:

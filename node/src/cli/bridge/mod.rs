@@ -26,8 +26,8 @@ pub use self::object::RulesetRelease;
 use self::releasing::Releasing;
 use self::server::Change;
 pub use self::server::{Account, Server, ServerError};
-use crate::cli::client::Client;
 use crate::cli::node::KeyArgs;
+use crate::client::Client;
 
 /// How long a watch may be silent before everything is read again. An API server whose own etcd hangs keeps
 /// a watch open and tells nothing; a list says so.

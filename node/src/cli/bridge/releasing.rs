@@ -15,13 +15,14 @@ use super::{Bridge, Server};
 use crate::api::channels::Channel;
 use crate::api::versions::Versions;
 use crate::cli::directive::{self, Change, Intent};
-use crate::cli::exit::Exit;
-use crate::cli::failure::Failure;
 use crate::cli::progress::{self, State};
 use crate::cli::signer::Signer;
 use crate::cli::steps::StepArgs;
 use crate::cli::{channel, rollout};
+use crate::clock::wall_ms;
 use crate::duration;
+use crate::exit::Exit;
+use crate::failure::Failure;
 
 /// Which program the record names.
 const WRITER: &str = "kubernetes";
@@ -411,7 +412,7 @@ fn status(object: &RulesetRelease, report: &Report, is_done: bool) -> Status {
 fn conditions(generation: i64, known: &[Condition], report: &Report) -> Vec<Condition> {
     let condition = |kind: &str, status: &str| {
         let since = known.iter().find(|known| known.kind == kind && known.status == status);
-        let now = || instant_text(i64::try_from(directive::now_ms()).unwrap_or(i64::MAX));
+        let now = || instant_text(i64::try_from(wall_ms()).unwrap_or(i64::MAX));
         Condition {
             kind: kind.to_owned(),
             status: status.to_owned(),

@@ -8,13 +8,13 @@ use std::time::Duration;
 use cairn_merkle::Digest;
 use tokio::sync::mpsc::UnboundedSender;
 
-use super::super::exit::Exit;
-use super::super::failure::Failure;
 use super::super::node::{KeyArgs, NodeArgs};
 use super::super::{Change, directive, signer::Signer};
 use super::words::shown;
 use crate::console::offer::Act;
 use crate::console::page::{self, Deed, Outcome};
+use crate::exit::Exit;
+use crate::failure::Failure;
 
 /// What was asked for and is still shown; the oldest goes first.
 const DEEDS_MAX: usize = 2;

@@ -2,15 +2,15 @@
 
 use maud::{Markup, html};
 
-use super::super::failure::Failure;
 use super::words::{Fields, shown, words};
 use crate::api::channels::Quarantined;
 use crate::api::versions::Version;
-use crate::cli::events::escape;
+use crate::client::escape;
 use crate::console::memory::when;
 use crate::console::offer::Act;
 use crate::console::page::sentence;
 use crate::console::view::{View, ago, grouped};
+use crate::failure::Failure;
 
 /// What a release goes through unless somebody says otherwise.
 const STEPS: &str = "10%,50%,100%";

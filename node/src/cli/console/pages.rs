@@ -13,9 +13,6 @@ use axum::routing::get;
 use maud::{Markup, html};
 use serde::Deserialize;
 
-use super::super::client::Client;
-use super::super::events::escape;
-use super::super::failure::Failure;
 use super::super::version::Version;
 use super::super::{channel, history, plan};
 use super::desk::Desk;
@@ -25,11 +22,13 @@ use crate::api::channels::History;
 use crate::api::host;
 use crate::api::query::{Path, Query};
 use crate::api::versions::Versions;
+use crate::client::{Client, escape};
 use crate::console::changes::changes;
 use crate::console::look::{Lookout, Seen};
 use crate::console::offer::Act;
 use crate::console::page::beside;
 use crate::console::site::{self, Site, guarded, refused};
+use crate::failure::Failure;
 
 /// How long a form waits to be able to show what it changes. Who is in a hurry is not kept.
 const COMPARE_TIMEOUT: Duration = Duration::from_secs(3);

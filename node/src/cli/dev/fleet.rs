@@ -15,10 +15,10 @@ use super::report::{Report, Step};
 use crate::agent::AgentConfig;
 use crate::api::ApiConfig;
 use crate::cli::agent::refused;
-use crate::cli::failure::Failure;
 use crate::cli::keys;
 use crate::coordinator::Coordinator;
 use crate::coordinator::embedded::Embedded;
+use crate::failure::Failure;
 use crate::node::Node;
 use crate::trust;
 

@@ -17,13 +17,13 @@ use std::time::Instant;
 use serde::Serialize;
 
 use crate::agent::Defects;
-use crate::cli::exit::Exit;
-use crate::cli::failure::Failure;
 use crate::cli::local;
 use crate::cli::output::Format;
 use crate::cli::signal::Stop;
 use crate::compile;
 use crate::descriptors;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::node::{self, Place};
 use crate::sources;
 use crate::telemetry::{self, LogFormat};

@@ -14,10 +14,11 @@ use super::fleet::Fleet;
 use super::report::{Activation, Report, Step};
 use crate::agent::{AddBundleError, AgentHandle, ProposeError};
 use crate::api::channels::Channel;
-use crate::cli::directive::{self, now_ms};
-use crate::cli::exit::Exit;
-use crate::cli::failure::Failure;
+use crate::cli::directive;
 use crate::cli::{keys, local};
+use crate::clock::wall_ms;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::node::Node;
 use crate::{compile, identity, trust};
 
@@ -98,7 +99,7 @@ impl<'a> Releases<'a> {
             })?;
             let envelope = Envelope::seal(&built.manifest, &[&self.publisher])
                 .map_err(|error| Failure::new(Exit::Findings, error.to_string()))?;
-            let head = identity::seal_head(&envelope, &built.manifest, now_ms(), &self.publisher);
+            let head = identity::seal_head(&envelope, &built.manifest, wall_ms(), &self.publisher);
             report.say(&Step::Signed {
                 version: &version,
                 digest: envelope.digest(),
@@ -195,8 +196,8 @@ impl<'a> Releases<'a> {
         let channel = Channel::of(self.fleet.channel(), record.as_ref()).ok();
         let steps = channel.iter().flat_map(|channel| &channel.chain);
         let step = steps.into_iter().find(|step| step.generation == generation);
-        let signed_ms = step.map_or_else(now_ms, |step| step.time_ms);
-        let since = Duration::from_millis(now_ms().saturating_sub(signed_ms));
+        let signed_ms = step.map_or_else(wall_ms, |step| step.time_ms);
+        let since = Duration::from_millis(wall_ms().saturating_sub(signed_ms));
         let began = Instant::now().checked_sub(since).unwrap_or_else(Instant::now);
         let nodes = self.activations(generation, began).await;
         let version = self.live_version().unwrap_or_default();

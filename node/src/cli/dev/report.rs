@@ -8,11 +8,11 @@ use cairn_merkle::Digest;
 use cairn_ruleset::ir::Program;
 use serde_json::{Value, json};
 
-use crate::cli::failure::Failure;
 use crate::cli::output::{self, Format};
 use crate::compile::Judged;
 use crate::diagnostics::{self, Tally, plural};
 use crate::duration::show;
+use crate::failure::Failure;
 use crate::node::Place;
 use crate::sources::Overlooked;
 use crate::text::words;

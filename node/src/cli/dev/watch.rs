@@ -22,7 +22,7 @@ use notify::event::{AccessKind, AccessMode, EventKind, ModifyKind};
 use notify::{RecommendedWatcher, RecursiveMode, Watcher as _};
 use tokio::sync::mpsc;
 
-use crate::cli::failure::Failure;
+use crate::failure::Failure;
 use crate::sources::{self, Overlooked, SourcesError};
 
 /// Notifications waiting to be looked at. More are dropped: one is enough to look again.

@@ -10,13 +10,13 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::address::Address;
 use super::agent;
-use super::exit::Exit;
-use super::failure::Failure;
 use super::node::NodeArgs;
 use super::output::{self, Format};
+use crate::client::address::Address;
 use crate::config::Settings;
+use crate::exit::Exit;
+use crate::failure::Failure;
 
 const EXAMPLES: &str = "Examples:
   cairn doctor                           this host: settings, keys, disk, agent, clock, members, etcd

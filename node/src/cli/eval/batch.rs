@@ -17,10 +17,10 @@ use super::{CONTEXT_BYTES_MAX, evaluate_here};
 use crate::api::BODY_BYTES_MAX;
 use crate::api::evaluate::{REQUESTS_COUNT_MAX, answered};
 use crate::api::problem::Problem;
-use crate::cli::client::Client;
-use crate::cli::failure::Failure;
 use crate::cli::node::or_rules;
 use crate::cli::{local, output};
+use crate::client::Client;
+use crate::failure::Failure;
 use crate::live::Live;
 
 /// Bytes of the requests of one batch: what an agent takes, less what is put around them.

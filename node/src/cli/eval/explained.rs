@@ -7,8 +7,8 @@ use cairn_ruleset::ir::{FieldDef, On, Program};
 use cairn_ruleset::lang::{Clause, Owner, Part, Span, Trace};
 use cairn_ruleset::reads::Reads;
 
-use crate::cli::failure::Failure;
 use crate::cli::roll::listed;
+use crate::failure::Failure;
 
 /// What is explained: its expressions, and what they are evaluated for.
 pub(super) struct Subject<'a> {

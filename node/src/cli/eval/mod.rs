@@ -16,13 +16,14 @@ mod why;
 use crate::api::evaluate::{Outcome, Request, refused};
 use crate::api::pity::Unknown;
 use crate::api::problem::Problem;
-use crate::cli::exit::Exit;
-use crate::cli::failure::Failure;
 use crate::cli::given::GivenArgs;
 use crate::cli::local;
 use crate::cli::node::{ChannelArgs, NodeArgs, or_rules};
 use crate::cli::output::{self, Format};
 use crate::cli::place::PlaceArgs;
+use crate::client::escape;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::live::{Live, PityMap};
 
 const EXAMPLES: &str = "Examples:
@@ -95,7 +96,7 @@ pub struct Args {
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let mut path = "/v1/evaluate".to_owned();
     if let Some(channel) = &args.channel.channel {
-        path.push_str(&format!("?channel={}", crate::cli::events::escape(channel)));
+        path.push_str(&format!("?channel={}", escape(channel)));
     }
     if let Some(file) = &args.batch {
         let evaluator = match &args.rules {

@@ -16,12 +16,12 @@ use serde::Serialize;
 use super::explained::{Judged, Subject, fields, find, is_rule, on_named, on_text};
 use super::{Args, problem, request_for};
 use crate::api::evaluate::{Request, refused};
-use crate::cli::exit::Exit;
-use crate::cli::failure::Failure;
 use crate::cli::local;
 use crate::cli::output::{self, Format};
 use crate::cli::testing::{Place, words};
 use crate::compile;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::live::{EvalRequest, wall_ms};
 use crate::sources;
 

@@ -9,8 +9,8 @@ use zip::ZipArchive;
 use zip::result::ZipError;
 
 use super::folder::{self, Found};
-use crate::cli::exit::Exit;
-use crate::cli::failure::Failure;
+use crate::exit::Exit;
+use crate::failure::Failure;
 
 /// Most files of an archive.
 const ENTRY_COUNT_MAX: usize = 200_000;

@@ -9,9 +9,9 @@ use cairn_ruleset::import::{DOCUMENT_BYTES_MAX, DOCUMENT_COUNT_MAX, Input};
 
 use super::archive;
 use crate::cli::eval::decoded;
-use crate::cli::exit::Exit;
-use crate::cli::failure::Failure;
 use crate::cli::output;
+use crate::exit::Exit;
+use crate::failure::Failure;
 
 /// Deepest folder that is entered.
 const FOLDER_DEPTH_MAX: usize = 32;

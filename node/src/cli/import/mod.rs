@@ -12,10 +12,10 @@ use cairn_ruleset::import::{self, Fate, ImportError, Imported, Input, Item, Repo
 use cairn_ruleset::lang::Source;
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::Failure;
 use super::output::{self, Format};
 use crate::diagnostics::plural;
+use crate::exit::Exit;
+use crate::failure::Failure;
 
 const EXAMPLES: &str = "Examples:
   cairn import minecraft data/                      what would be carried over, and what not

@@ -10,8 +10,8 @@ use calamine::{Data, DataRef, Reader as _, SheetType, SheetVisible, Sheets};
 use encoding_rs::{Encoding, UTF_16BE, UTF_16LE, WINDOWS_1252};
 use zip::ZipArchive;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::Failure;
+use crate::exit::Exit;
+use crate::failure::Failure;
 
 /// Largest file.
 const FILE_BYTES_MAX: u64 = 16 << 20;

@@ -12,12 +12,12 @@ use serde::Serialize;
 
 use super::sheet::{Titled, read};
 use super::write;
-use crate::cli::exit::Exit;
-use crate::cli::failure::Failure;
 use crate::cli::local;
 use crate::cli::output::{self, Format};
 use crate::compile;
 use crate::diagnostics::plural;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::sources::{self, SourcesError};
 
 pub(super) const EXAMPLES: &str = "Examples:

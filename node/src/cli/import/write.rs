@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use cairn_ruleset::lang::Source;
 use tempfile::NamedTempFile;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::Failure;
+use crate::exit::Exit;
+use crate::failure::Failure;
 
 /// Writes all files below a folder, which is made when it is not there.
 ///

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use cairn_ruleset::trust::{KeyEntry, Role};
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::Failure;
 use super::output::Format;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::trust::TrustDirError;
 
 mod allow;

@@ -11,12 +11,12 @@ use super::{Args, request_on};
 use crate::api::evaluate::refused;
 use crate::cli::csv;
 use crate::cli::eval::{CONTEXT_EXAMPLE, object, problem};
-use crate::cli::exit::Exit;
-use crate::cli::failure::Failure;
 use crate::cli::node::or_rules;
 use crate::cli::output::{self, Format};
 use crate::cli::plan;
 use crate::cli::version::Version;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::live::{EvalRequest, Live, PityMap};
 
 /// Evaluations of each trigger where nobody says how many.

@@ -8,7 +8,7 @@ use cairn_ruleset::lang::{Source, Trace};
 use serde::Serialize;
 
 use super::{Place, words};
-use crate::cli::failure::Failure;
+use crate::failure::Failure;
 
 /// A clause that was not seen both ways.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

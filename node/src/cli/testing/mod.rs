@@ -24,9 +24,9 @@ pub use coverage::{Coverage, Missing};
 pub use place::Place;
 pub use words::words;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::Failure;
 use crate::compile;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::live::Live;
 
 /// What came of one case.

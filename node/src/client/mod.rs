@@ -1,5 +1,7 @@
 //! The HTTP client of the verbs: one request, one connection.
 
+pub mod address;
+
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,10 +12,10 @@ use hyper_util::rt::TokioIo;
 use serde::de::DeserializeOwned;
 use tokio::net::{TcpStream, UnixStream};
 
-use super::address::Address;
-use super::exit::Exit;
-use super::failure::Failure;
+use self::address::Address;
 use crate::api::problem::Problem;
+use crate::exit::Exit;
+use crate::failure::Failure;
 use crate::secure::HttpsClient;
 use crate::text::words;
 
@@ -238,5 +240,29 @@ impl Answer {
             false => format!("{}: {}", problem.title, words(&problem.detail)),
         };
         Err(Failure { hint: problem.hint, ..Failure::new(exit, message) })
+    }
+}
+
+/// Percent-encodes everything but what may stand in a path and in a query as it is.
+pub fn escape(text: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for byte in text.bytes() {
+        match byte {
+            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => {
+                escaped.push(char::from(byte));
+            }
+            _ => escaped.push_str(&format!("%{byte:02X}")),
+        }
+    }
+    escaped
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn escapes() {
+        assert_eq!(escape("a/b c*ü"), "a%2Fb%20c%2A%C3%BC");
     }
 }

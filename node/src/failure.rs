@@ -3,8 +3,8 @@
 
 use serde::Serialize;
 
-use super::exit::Exit;
 use crate::diagnostics::Finding;
+use crate::exit::Exit;
 
 /// An error that ends a verb.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

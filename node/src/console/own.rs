@@ -12,11 +12,11 @@ use http_body_util::BodyExt as _;
 use hyper::service::Service as _;
 use hyper_util::service::TowerToHyperService;
 
-use super::Api;
-use crate::cli::client::Answer;
-use crate::cli::failure::Failure;
-use crate::console::look::{Ask, Lookout};
-use crate::console::site::{self, Site, guarded};
+use super::look::{Ask, Lookout};
+use super::site::{self, Site, guarded};
+use crate::api::{self, Api};
+use crate::client::Answer;
+use crate::failure::Failure;
 
 /// The API, asked without a connection.
 struct Own {
@@ -40,8 +40,8 @@ impl Ask for Own {
 }
 
 /// The page's routes.
-pub(super) fn routes(api: Api) -> Router {
-    let routes = TowerToHyperService::new(super::router(api.clone()));
+pub fn routes(api: Api) -> Router {
+    let routes = TowerToHyperService::new(api::router(api.clone()));
     let lookout = Lookout::new(Own { api, routes });
     let site = Site { lookout, base: "/console", desk: None };
     site::routes(Arc::new(site)).layer(map_response(guarded))
