@@ -1,8 +1,8 @@
 //! C++17: one header, no dependency but the standard library.
 
-use super::model::{Context, Model, Outcome, Ty};
-use super::names::{Scope, pascal, snake};
-use super::writer::{Writer, comment, quoted};
+use super::names::{Scope, pascal, snake, snake_setter};
+use super::spelling::{Context, Counter, Enum, Field, Head, Kind, Outcome, Spelling, Timer, Value};
+use super::text::{each, only, strings};
 use crate::ir::INSTANT_MAX;
 use crate::layout::{ABI, MADE_FOR_AT, NOW_AT, PLAYER_AT, SEED_AT};
 
@@ -18,251 +18,216 @@ const KEYWORDS: &str = "\
     unsigned using virtual void volatile wchar_t while xor xor_eq std decode assert errno far \
     huge i386 interface linux major makedev max min minor near small stderr stdin stdout unix";
 
-pub(super) fn file(model: &Model) -> String {
-    let mut w = Writer::new("    ");
-    w.lines(&model.head("//"));
-    w.lines(
-        "#pragma once
-
-#include <array>
-#include <cstddef>
-#include <cstdint>
-#include <map>
-#include <optional>
-#include <string_view>
-",
-    );
-    // Inside `cairn`, for a rule set may be called like a function of the C library.
-    w.line(format!("namespace cairn::{} {{", Scope::new(KEYWORDS).take(snake(&model.ruleset))));
-    w.line("");
-    w.line("/// Compare with the hash of the version that is loaded, and generate again when they differ.");
-    w.line(format!("inline constexpr std::string_view schema = \"{}\";", model.hash));
-    w.line("/// The context schema.");
-    w.line(format!("inline constexpr std::string_view context = {};", quoted(&model.context)));
-    // Of our own, and the template parameters that would hide a type.
-    let mut types = Scope::new(KEYWORDS).with("Params Read ValuesByName");
-    let mut constants = Scope::new("schema context param_names cairn");
-    let enums = types.all(model.enums.iter().map(|e| e.name.as_str()), pascal);
-    for (def, name) in model.enums.iter().zip(&enums) {
-        let values = Scope::new(KEYWORDS).all(def.values.iter().map(String::as_str), pascal);
-        w.line("");
-        w.line(format!("/// `{}`.", comment(&def.name)));
-        w.line(format!("enum class {name} : std::uint16_t {{"));
-        for (index, ident) in values.iter().enumerate() {
-            w.line(format!("{ident} = {index},"));
-        }
-        w.line("};");
-        w.line("");
-        w.line(format!(
-            "inline constexpr std::array<std::string_view, {}> {} = {{",
-            values.len(),
-            constants.take(format!("{}_names", snake(&def.name)))
-        ));
-        for value in &def.values {
-            w.line(format!("{},", quoted(value)));
-        }
-        w.line("};");
-    }
-    for def in &model.contexts {
-        let name = types.take(format!("{}Context", pascal(&def.name)));
-        context(&mut w, def, &name, &enums);
-    }
-    params(&mut w, model, &enums);
-    for def in &model.outcomes {
-        let name = types.take(Model::outcome_name(def));
-        outcome(&mut w, def, &name, &enums, model);
-    }
-    w.lines("\n}");
-    w.finish()
-}
-
-fn type_of(ty: Ty, enums: &[String]) -> String {
-    ty.name(enums, ["bool", "std::int64_t"])
-}
-
-/// The least number has no literal of its own.
-fn int(value: i64) -> String {
-    if value == i64::MIN { "INT64_MIN".to_owned() } else { format!("INT64_C({value})") }
-}
-
-fn context(w: &mut Writer, def: &Context, name: &str, enums: &[String]) {
-    let bytes = def.bytes;
-    w.line("");
-    w.line(format!(
-        "/// What a game supplies for `{}`: the bytes that fragments read.",
-        comment(&def.name)
-    ));
-    w.line(format!("class {name} {{"));
-    w.lines("public:");
-    w.line(format!("static constexpr std::string_view name = {};", quoted(&def.name)));
-    w.line(format!("static constexpr std::uint32_t trigger = {};", def.index));
-    w.line(format!("static constexpr std::size_t size = {bytes};"));
-    w.line("/// Nothing set; the seed, the player, the time and counters are 0, timers follow their schedule.");
-    w.line(format!("{name}() {{"));
-    w.line(format!("put(0, UINT64_C({ABI}) | std::uint64_t{{trigger}} << 32);"));
-    w.line(format!("put({MADE_FOR_AT}, UINT64_C({:#x}));", def.made_for));
-    w.line("}");
-    for (about, method, at) in [
-        ("What chance is drawn from.", "seed", SEED_AT),
-        ("Whose evaluation it is.", "player", PLAYER_AT),
-    ] {
-        w.line(format!("/// {about}"));
-        w.line(format!("void {method}(std::uint64_t value) {{ put({at}, value); }}"));
-    }
-    w.line(
-        "/// Milliseconds since 1970. False, and nothing set, before that and after the year 9999.",
-    );
-    w.line("[[nodiscard]] bool now_ms(std::int64_t value) {");
-    w.line(format!("if (value < 0 || value > {}) return false;", int(INSTANT_MAX)));
-    w.line(format!("put({NOW_AT}, static_cast<std::uint64_t>(value));"));
-    w.lines("return true;\n}");
-    let mut methods = Scope::new("seed player now_ms bytes put name trigger size");
-    for (number, field) in def.fields.iter().enumerate() {
-        let method = methods.take(format!("set_{}", snake(&field.name)));
-        let ty = type_of(field.ty, enums);
-        w.line(format!(
-            "/// `{}`: {}. False, and nothing set, outside that.",
-            comment(&field.name),
-            comment(&field.doc)
-        ));
-        w.line(format!("[[nodiscard]] bool {method}({ty} value) {{"));
-        match field.ty {
-            Ty::Number if field.min > i64::MIN || field.max < i64::MAX => {
-                w.line(format!(
-                    "if (value < {} || value > {}) return false;",
-                    int(field.min),
-                    int(field.max)
-                ));
-            }
-            Ty::Number | Ty::Bool => {}
-            Ty::Enum(_) => {
-                w.line(format!(
-                    "if (static_cast<std::uint16_t>(value) > {}) return false;",
-                    field.max
-                ));
-            }
-        }
-        w.line(format!("put({}, static_cast<std::uint64_t>(value));", field.offset));
-        w.line(format!("set_ |= UINT64_C(1) << {number};"));
-        w.lines("return true;\n}");
-    }
-    for (counter, offset, max) in &def.counters {
-        let method = methods.take(format!("rate_{}", snake(counter)));
-        w.line(format!(
-            "/// Hits in the window of `{}`; more than {max} count as {max}.",
-            comment(counter)
-        ));
-        w.line(format!(
-            "void {method}(std::uint64_t count) {{ put({offset}, count < {max} ? count : {max}); }}"
-        ));
-    }
-    for timer in &def.timers {
-        let method = methods.take(format!("active_{}", snake(&timer.name)));
-        w.line(format!(
-            "/// Whether `{}` is active, whatever its schedule says.",
-            comment(&timer.name)
-        ));
-        w.line(format!("void {method}(bool active) {{"));
-        w.line(format!("put({}, active ? 1 : 0);", timer.offset));
-        if let Some((at, bit)) = timer.set {
-            w.line(format!("bytes_[{at}] = static_cast<std::uint8_t>(bytes_[{at}] | {bit});"));
-        }
-        w.line("}");
-    }
-    w.line("/// The bytes, once every field is set; else null.");
-    w.line(format!("const std::array<std::uint8_t, size>* bytes() const {{ return set_ == UINT64_C({}) ? &bytes_ : nullptr; }}", def.all_set()));
-    w.line("");
-    w.line("private:");
-    w.line("void put(std::size_t at, std::uint64_t value) {");
-    w.line("for (std::size_t byte = 0; byte < 8; ++byte) {");
-    w.line("bytes_[at + byte] = static_cast<std::uint8_t>(value >> (8 * byte));");
-    w.lines("}\n}");
-    w.line("std::array<std::uint8_t, size> bytes_{};");
-    w.line("std::uint64_t set_ = 0;");
-    w.line("};");
-}
-
-fn params(w: &mut Writer, model: &Model, enums: &[String]) {
-    w.lines("\n/// Names of the parameters, by index.");
-    w.line(format!(
-        "inline constexpr std::array<std::string_view, {}> param_names = {{",
-        model.params.len()
-    ));
-    for param in &model.params {
-        w.line(format!("{},", quoted(&param.name)));
-    }
-    w.lines(
-        "};
-
-/// Parameters by index, through whatever reads them raw: `std::optional<std::int64_t>(std::uint16_t)`.
-template <typename Read>
-class Params {
-public:
-explicit Params(Read read) : read_(read) {}",
-    );
+pub(super) const SPELLING: Spelling = Spelling {
+    indent: "    ",
+    flag: "bool",
+    number: "std::int64_t",
+    // The least number has no literal of its own.
+    literal: |value| {
+        if value == i64::MIN { "INT64_MIN".to_owned() } else { format!("INT64_C({value})") }
+    },
+    setter: snake_setter,
+    member: snake,
+    // Names of our own, and the template parameters that would hide a type.
+    not_types: &[KEYWORDS, "Params Read ValuesByName param_names"],
     // Parameters and locals of our own would shadow a method.
-    let mut methods = Scope::new(KEYWORDS).with("read read_ raw");
-    for (index, param) in model.params.iter().enumerate() {
-        let ty = type_of(param.ty, enums);
-        let method = methods.take(snake(&param.name));
-        w.line(format!("/// `{}`: {}.", comment(&param.name), comment(&param.doc)));
-        w.line(format!("std::optional<{ty}> {method}() const {{"));
-        w.line(format!("const std::optional<std::int64_t> raw = read_({index});"));
-        w.line("if (!raw) return std::nullopt;");
-        w.line(decoded(param.ty, "*raw", enums, model));
-        w.line("}");
-    }
-    w.lines("\nprivate:\nRead read_;\n};");
+    not_params: &[KEYWORDS, "read read_ raw"],
+    not_values: &[KEYWORDS, "label"],
+    members_hide_type: false,
+    head,
+    enumeration,
+    context,
+    params,
+    outcome,
+    foot: "\n\n}",
+};
+
+fn head(Head { banner, ruleset, context, hash }: &Head) -> String {
+    // Inside `cairn`, for a rule set may be called like a function of the C library.
+    let namespace = Scope::new(KEYWORDS).take(snake(ruleset));
+    format!(
+        r#"{banner}
+        #pragma once
+
+        #include <array>
+        #include <cstddef>
+        #include <cstdint>
+        #include <map>
+        #include <optional>
+        #include <string_view>
+        namespace cairn::{namespace} {{
+
+            /// Compare with the hash of the version that is loaded, and generate again when they differ.
+            inline constexpr std::string_view schema = "{hash}";
+            /// The context schema.
+            inline constexpr std::string_view context = {context};"#
+    )
+}
+
+fn enumeration(Enum { name, ident, values }: &Enum, types: &mut Scope) -> String {
+    let mut scope = Scope::new(KEYWORDS);
+    let members = each(values.iter().enumerate(), |(index, value)| {
+        format!("{} = {index},", scope.take(pascal(value)))
+    });
+    let names = types.take(format!("{}_names", snake(name)));
+    let (count, values) = (values.len(), strings(values));
+    format!(
+        "/// `{name}`.
+        enum class {ident} : std::uint16_t {{{members}
+        }};
+
+        inline constexpr std::array<std::string_view, {count}> {names} = {{{values}
+        }};"
+    )
+}
+
+fn context(def: &Context, _: &mut Scope) -> String {
+    let Context { name, quoted, ident, index, bytes, made_for, all_set, .. } = def;
+    let setters =
+        [each(&def.fields, field), each(&def.counters, counter), each(&def.timers, timer)];
+    let setters = setters.concat();
+    format!(
+        "/// What a game supplies for `{name}`: the bytes that fragments read.
+        class {ident} {{
+            public:
+            static constexpr std::string_view name = {quoted};
+            static constexpr std::uint32_t trigger = {index};
+            static constexpr std::size_t size = {bytes};
+            /// Nothing set; the seed, the player, the time and counters are 0, timers follow their schedule.
+            {ident}() {{
+                put(0, UINT64_C({ABI}) | std::uint64_t{{trigger}} << 32);
+                put({MADE_FOR_AT}, UINT64_C({made_for:#x}));
+            }}
+            /// What chance is drawn from.
+            void seed(std::uint64_t value) {{ put({SEED_AT}, value); }}
+            /// Whose evaluation it is.
+            void player(std::uint64_t value) {{ put({PLAYER_AT}, value); }}
+            /// Milliseconds since 1970. False, and nothing set, before that and after the year 9999.
+            [[nodiscard]] bool now_ms(std::int64_t value) {{
+                if (value < 0 || value > INT64_C({INSTANT_MAX})) return false;
+                put({NOW_AT}, static_cast<std::uint64_t>(value));
+                return true;
+            }}{setters}
+            /// The bytes, once every field is set; else null.
+            const std::array<std::uint8_t, size>* bytes() const {{ return set_ == UINT64_C({all_set}) ? &bytes_ : nullptr; }}
+
+            private:
+            void put(std::size_t at, std::uint64_t value) {{
+                for (std::size_t byte = 0; byte < 8; ++byte) {{
+                    bytes_[at + byte] = static_cast<std::uint8_t>(value >> (8 * byte));
+                }}
+            }}
+            std::array<std::uint8_t, size> bytes_{{}};
+            std::uint64_t set_ = 0;
+        }};"
+    )
+}
+
+fn field(Field { value, min, max, range, offset }: &Field) -> String {
+    let Value { name, ident, index, kind, ty, doc, .. } = value;
+    let outside = match kind {
+        Kind::Number if *range != (i64::MIN, i64::MAX) => {
+            Some(format!("value < {min} || value > {max}"))
+        }
+        Kind::Number | Kind::Flag => None,
+        Kind::Enum(_) => Some(format!("static_cast<std::uint16_t>(value) > {}", range.1)),
+    };
+    let check = each(outside, |outside| format!("if ({outside}) return false;"));
+    format!(
+        "/// `{name}`: {doc}. False, and nothing set, outside that.
+        [[nodiscard]] bool {ident}({ty} value) {{{check}
+            put({offset}, static_cast<std::uint64_t>(value));
+            set_ |= UINT64_C(1) << {index};
+            return true;
+        }}"
+    )
+}
+
+fn counter(Counter { name, ident, offset, max }: &Counter) -> String {
+    format!(
+        "/// Hits in the window of `{name}`; more than {max} count as {max}.
+        void {ident}(std::uint64_t count) {{ put({offset}, count < {max} ? count : {max}); }}"
+    )
+}
+
+fn timer(Timer { name, ident, offset, set }: &Timer) -> String {
+    let set = each(set, |(at, bit)| {
+        format!("bytes_[{at}] = static_cast<std::uint8_t>(bytes_[{at}] | {bit});")
+    });
+    format!(
+        "/// Whether `{name}` is active, whatever its schedule says.
+        void {ident}(bool active) {{
+            put({offset}, active ? 1 : 0);{set}
+        }}"
+    )
 }
 
 /// A statement that gives a raw value its type.
-fn decoded(ty: Ty, raw: &str, enums: &[String], model: &Model) -> String {
-    match ty {
-        Ty::Bool => format!("return {raw} != 0;"),
-        Ty::Number => format!("return {raw};"),
-        Ty::Enum(index) => {
-            let count = model.enums.get(index).map_or(0, |def| def.values.len());
-            let ty = type_of(ty, enums);
-            format!(
-                "return {raw} >= 0 && {raw} < {count} ? std::optional<{ty}>(static_cast<{ty}>({raw})) : std::nullopt;"
-            )
-        }
+fn decoded(Value { kind, ty, .. }: &Value, raw: &str) -> String {
+    match kind {
+        Kind::Flag => format!("return {raw} != 0;"),
+        Kind::Number => format!("return {raw};"),
+        Kind::Enum(count) => format!(
+            "return {raw} >= 0 && {raw} < {count} ? std::optional<{ty}>(static_cast<{ty}>({raw})) : std::nullopt;"
+        ),
     }
 }
 
-fn outcome(w: &mut Writer, def: &Outcome, name: &str, enums: &[String], model: &Model) {
-    let fields =
-        Scope::new(KEYWORDS).with("label").all(def.values.iter().map(|v| v.name.as_str()), snake);
-    w.line("");
-    w.line(format!("/// `{}`.", comment(&def.name)));
-    w.line(format!("struct {name} {{"));
-    w.line(format!("static constexpr std::string_view label = {};", quoted(&def.name)));
-    for (value, field) in def.values.iter().zip(&fields) {
-        w.line(format!("/// `{}`: {}.", comment(&value.name), comment(&value.doc)));
-        w.line(format!("std::optional<{}> {field};", type_of(value.ty, enums)));
-    }
-    w.line("/// From names and raw values, as a map has them or an outcome of cairn.hpp; nothing when one that");
-    w.line("/// always comes is missing or unknown.");
-    w.line("template <typename ValuesByName = std::map<std::string_view, std::int64_t>>");
-    w.line(format!("static std::optional<{name}> decode(const ValuesByName& values) {{"));
-    w.line(format!("{name} decoded;"));
-    if def.values.is_empty() {
-        w.line("static_cast<void>(values);");
-    }
-    for (value, field) in def.values.iter().zip(&fields) {
-        w.line(format!(
-            "if (const auto found = values.find({}); found != values.end()) {{",
-            quoted(&value.name)
-        ));
-        w.line(format!(
-            "decoded.{field} = [](std::int64_t raw) -> std::optional<{}> {{ {} }}(found->second);",
-            type_of(value.ty, enums),
-            decoded(value.ty, "raw", enums, model)
-        ));
-        w.line("}");
-        if !value.optional {
-            w.line(format!("if (!decoded.{field}) return std::nullopt;"));
-        }
-    }
-    w.lines("return decoded;\n}\n};");
+fn params(params: &[Value]) -> String {
+    let (count, names) = (params.len(), each(params, |param| format!("{},", param.quoted)));
+    let methods = each(params, |param| {
+        let (Value { name, ident, index, ty, doc, .. }, decoded) = (param, decoded(param, "*raw"));
+        format!(
+            "/// `{name}`: {doc}.
+            std::optional<{ty}> {ident}() const {{
+                const std::optional<std::int64_t> raw = read_({index});
+                if (!raw) return std::nullopt;
+                {decoded}
+            }}"
+        )
+    });
+    format!(
+        "/// Names of the parameters, by index.
+        inline constexpr std::array<std::string_view, {count}> param_names = {{{names}
+        }};
+
+        /// Parameters by index, through whatever reads them raw: `std::optional<std::int64_t>(std::uint16_t)`.
+        template <typename Read>
+        class Params {{
+            public:
+            explicit Params(Read read) : read_(read) {{}}{methods}
+
+            private:
+            Read read_;
+        }};"
+    )
+}
+
+fn outcome(Outcome { name, quoted, ident, values }: &Outcome, _: &mut Scope) -> String {
+    let members = each(values, |Value { name, ident, ty, doc, .. }| {
+        format!("/// `{name}`: {doc}.\nstd::optional<{ty}> {ident};")
+    });
+    let unused = only(values.is_empty(), "static_cast<void>(values);");
+    let reads = each(values, |value| {
+        let (Value { quoted, ident, ty, optional, .. }, decoded) = (value, decoded(value, "raw"));
+        let check = only(!optional, &format!("if (!decoded.{ident}) return std::nullopt;"));
+        format!(
+            "if (const auto found = values.find({quoted}); found != values.end()) {{
+                decoded.{ident} = [](std::int64_t raw) -> std::optional<{ty}> {{ {decoded} }}(found->second);
+            }}{check}"
+        )
+    });
+    format!(
+        "/// `{name}`.
+        struct {ident} {{
+            static constexpr std::string_view label = {quoted};{members}
+            /// From names and raw values, as a map has them or an outcome of cairn.hpp; nothing when one that
+            /// always comes is missing or unknown.
+            template <typename ValuesByName = std::map<std::string_view, std::int64_t>>
+            static std::optional<{ident}> decode(const ValuesByName& values) {{
+                {ident} decoded;{unused}{reads}
+                return decoded;
+            }}
+        }};"
+    )
 }

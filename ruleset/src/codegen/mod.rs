@@ -9,18 +9,18 @@
 mod cpp;
 mod csharp;
 mod go;
-mod model;
 mod names;
 mod rust;
+mod spelling;
 #[cfg(test)]
 mod tests;
+mod text;
 mod ts;
-mod writer;
+mod walk;
 
-pub use model::schema_hash;
+pub use walk::schema_hash;
 
 use crate::contents::Contents;
-use model::Model;
 
 /// A language that can be generated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,12 +40,12 @@ pub enum Language {
 /// One source file.
 #[must_use]
 pub fn generate(contents: &Contents, language: Language) -> String {
-    let model = Model::of(contents);
-    match language {
-        Language::Rust => rust::file(&model),
-        Language::TypeScript => ts::file(&model),
-        Language::Go => go::file(&model),
-        Language::CSharp => csharp::file(&model),
-        Language::Cpp => cpp::file(&model),
-    }
+    let spelling = match language {
+        Language::Rust => &rust::SPELLING,
+        Language::TypeScript => &ts::SPELLING,
+        Language::Go => &go::SPELLING,
+        Language::CSharp => &csharp::SPELLING,
+        Language::Cpp => &cpp::SPELLING,
+    };
+    walk::file(contents, spelling)
 }

@@ -43,6 +43,16 @@ pub(super) fn upper(name: &str) -> String {
     snake(name).to_ascii_uppercase()
 }
 
+/// `set_boss_kill`.
+pub(super) fn snake_setter(verb: &str, name: &str) -> String {
+    format!("{verb}_{}", snake(name))
+}
+
+/// `SetBossKill`.
+pub(super) fn pascal_setter(verb: &str, name: &str) -> String {
+    capital(verb) + &pascal(name)
+}
+
 /// Identifiers of one scope: each is given out once.
 pub(super) struct Scope {
     taken: BTreeSet<String>,
@@ -52,6 +62,11 @@ impl Scope {
     /// A scope in which the words of `reserved` (keywords, names of our own) are taken.
     pub(super) fn new(reserved: &str) -> Scope {
         Scope { taken: reserved.split_whitespace().map(str::to_owned).collect() }
+    }
+
+    /// The same for several lists of words.
+    pub(super) fn of(reserved: &[&str]) -> Scope {
+        Scope::new(&reserved.join(" "))
     }
 
     /// The same with more words.

@@ -1,8 +1,8 @@
 //! TypeScript, ES2020: no dependency; 64-bit numbers are `bigint`.
 
-use super::model::{Context, Model, Outcome, Ty};
-use super::names::{Scope, camel, pascal};
-use super::writer::{Writer, comment, quoted};
+use super::names::{Scope, camel};
+use super::spelling::{Context, Counter, Enum, Field, Head, Kind, Outcome, Spelling, Timer, Value};
+use super::text::{each, only, quoted, strings};
 use crate::ir::INSTANT_MAX;
 use crate::layout::{ABI, MADE_FOR_AT, NOW_AT, PLAYER_AT, SEED_AT};
 
@@ -16,213 +16,195 @@ const INHERITED: &str = "\
     constructor hasOwnProperty isPrototypeOf propertyIsEnumerable read toLocaleString toString \
     valueOf";
 
-pub(super) fn file(model: &Model) -> String {
-    let mut w = Writer::new("  ");
-    w.lines(&model.head("//"));
-    w.line("");
-    w.line("/** Compare with the hash of the version that is loaded, and generate again when they differ. */");
-    w.line(format!("export const SCHEMA = \"{}\";", model.hash));
-    w.line("/** The context schema. */");
-    w.line(format!("export const CONTEXT = {};", quoted(&model.context)));
-    w.lines(
-        "
-function inRange(name: string, value: unknown, raw: bigint, min: bigint, max: bigint): void {
-if (raw < min || raw > max) {
-throw new RangeError(`${name} is ${String(value)}, allowed are ${min} to ${max}`);
-}
-}",
-    );
-    let mut types = Scope::new(TYPES);
-    let enums = types.all(model.enums.iter().map(|e| e.name.as_str()), pascal);
-    for (def, name) in model.enums.iter().zip(&enums) {
-        w.line("");
-        w.line(format!("/** `{}`, by index. */", comment(&def.name)));
-        w.line(format!("export const {name} = ["));
-        for value in &def.values {
-            w.line(format!("{},", quoted(value)));
-        }
-        w.line("] as const;");
-        w.line(format!("export type {name} = (typeof {name})[number];"));
-    }
-    for def in &model.contexts {
-        let name = types.take(format!("{}Context", pascal(&def.name)));
-        context(&mut w, def, &name, &enums);
-    }
-    params(&mut w, model, &enums);
-    for def in &model.outcomes {
-        let name = types.take(Model::outcome_name(def));
-        outcome(&mut w, def, &name, &enums, &mut types);
-    }
-    w.finish()
+pub(super) const SPELLING: Spelling = Spelling {
+    indent: "  ",
+    flag: "boolean",
+    number: "bigint",
+    literal: |value| format!("{value}n"),
+    setter: |verb, name| camel(&format!("{verb} {name}")),
+    member: camel,
+    not_types: &[TYPES],
+    not_params: &[INHERITED],
+    not_values: &[],
+    members_hide_type: false,
+    head,
+    enumeration,
+    context,
+    params,
+    outcome,
+    foot: "",
+};
+
+fn head(Head { banner, context, hash, .. }: &Head) -> String {
+    format!(
+        r#"{banner}
+
+        /** Compare with the hash of the version that is loaded, and generate again when they differ. */
+        export const SCHEMA = "{hash}";
+        /** The context schema. */
+        export const CONTEXT = {context};
+
+        function inRange(name: string, value: unknown, raw: bigint, min: bigint, max: bigint): void {{
+          if (raw < min || raw > max) {{
+            throw new RangeError(`${{name}} is ${{String(value)}}, allowed are ${{min}} to ${{max}}`);
+          }}
+        }}"#
+    )
 }
 
-fn type_of(ty: Ty, enums: &[String]) -> String {
-    ty.name(enums, ["boolean", "bigint"])
+fn enumeration(Enum { name, ident, values }: &Enum, _: &mut Scope) -> String {
+    let values = strings(values);
+    format!(
+        "/** `{name}`, by index. */
+        export const {ident} = [{values}
+        ] as const;
+        export type {ident} = (typeof {ident})[number];"
+    )
 }
 
-/// `raw`, which may be undefined, as its type.
-fn decoded(ty: Ty, enums: &[String]) -> String {
-    match ty {
-        Ty::Bool => "raw === undefined ? undefined : raw !== 0n".to_owned(),
-        Ty::Number => "raw".to_owned(),
-        Ty::Enum(_) => {
-            format!("raw === undefined ? undefined : {}[Number(raw)]", type_of(ty, enums))
-        }
-    }
-}
-
-fn context(w: &mut Writer, def: &Context, name: &str, enums: &[String]) {
-    w.line("");
-    w.line(format!(
-        "/** What a game supplies for `{}`: the bytes that fragments read. */",
-        comment(&def.name)
-    ));
-    w.line(format!("export class {name} {{"));
-    w.line(format!("static readonly TRIGGER_NAME = {};", quoted(&def.name)));
-    w.line(format!("static readonly TRIGGER = {};", def.index));
-    w.line(format!("private readonly raw = new Uint8Array({});", def.bytes));
-    w.line("private readonly view = new DataView(this.raw.buffer);");
-    w.line("private set = 0n;");
-    w.line("/** Nothing set; the seed, the player, the time and counters are 0, timers follow their schedule. */");
-    w.line("constructor() {");
-    w.line(format!("this.view.setUint32(0, {ABI}, true);"));
-    w.line(format!("this.view.setUint32(4, {}, true);", def.index));
-    w.line(format!("this.view.setBigUint64({MADE_FOR_AT}, {}n, true);", def.made_for));
-    w.line("}");
-    for (about, method, at, max) in [
+fn context(def: &Context, _: &mut Scope) -> String {
+    let Context { name, quoted, ident, index, bytes, made_for, all_set, .. } = def;
+    let common = [
         ("What chance is drawn from: 64 bits, unsigned.", "seed", SEED_AT, u64::MAX),
         ("Whose evaluation it is: 64 bits, unsigned.", "player", PLAYER_AT, u64::MAX),
         ("Milliseconds since 1970, up to the year 9999.", "nowMs", NOW_AT, INSTANT_MAX as u64),
-    ] {
-        w.line(format!("/** {about} Throws a RangeError outside that. */"));
-        w.line(format!("{method}(value: bigint): this {{"));
-        w.line(format!("inRange(\"{method}\", value, value, 0n, {max}n);"));
-        w.line(format!("this.view.setBigUint64({at}, value, true);"));
-        w.lines("return this;\n}");
-    }
-    let mut methods = Scope::new("seed player nowMs bytes");
-    for (number, field) in def.fields.iter().enumerate() {
-        let method = methods.take(camel(&format!("set {}", field.name)));
-        let ty = type_of(field.ty, enums);
-        w.line(format!(
-            "/** `{}`: {}. Throws a RangeError outside that. */",
-            comment(&field.name),
-            comment(&field.doc)
-        ));
-        w.line(format!("{method}(value: {ty}): this {{"));
-        match field.ty {
-            Ty::Bool => w.line("const raw = value ? 1n : 0n;"),
-            Ty::Number => w.line("const raw = value;"),
-            Ty::Enum(_) => w.line(format!("const raw = BigInt({ty}.indexOf(value));")),
-        }
-        w.line(format!(
-            "inRange({}, value, raw, {}n, {}n);",
-            quoted(&field.name),
-            field.min,
-            field.max
-        ));
-        w.line(format!("this.view.setBigInt64({}, raw, true);", field.offset));
-        w.line(format!("this.set |= 1n << {number}n;"));
-        w.lines("return this;\n}");
-    }
-    for (counter, offset, max) in &def.counters {
-        let method = methods.take(camel(&format!("rate {counter}")));
-        w.line(format!(
-            "/** Hits in the window of `{}`; more than {max} count as {max}. */",
-            comment(counter)
-        ));
-        w.line(format!("{method}(count: bigint): this {{"));
-        w.line(format!(
-            "inRange({}, count, count, 0n, {}n);",
-            quoted(&format!("rate of {counter}")),
-            u64::MAX
-        ));
-        w.line(format!("this.view.setBigUint64({offset}, count < {max}n ? count : {max}n, true);"));
-        w.lines("return this;\n}");
-    }
-    for timer in &def.timers {
-        let method = methods.take(camel(&format!("active {}", timer.name)));
-        w.line(format!(
-            "/** Whether `{}` is active, whatever its schedule says. */",
-            comment(&timer.name)
-        ));
-        w.line(format!("{method}(active: boolean): this {{"));
-        w.line(format!("this.view.setBigUint64({}, active ? 1n : 0n, true);", timer.offset));
-        if let Some((at, bit)) = timer.set {
-            w.line(format!("this.view.setUint8({at}, this.view.getUint8({at}) | {bit});"));
-        }
-        w.lines("return this;\n}");
-    }
-    w.line("/** The bytes, once every field is set. */");
-    w.line("bytes(): Uint8Array | undefined {");
-    w.line(format!("return this.set === {}n ? this.raw : undefined;", def.all_set()));
-    w.lines("}\n}");
+    ];
+    let common = each(common, |(about, method, at, max)| {
+        format!(
+            r#"/** {about} Throws a RangeError outside that. */
+            {method}(value: bigint): this {{
+              inRange("{method}", value, value, 0n, {max}n);
+              this.view.setBigUint64({at}, value, true);
+              return this;
+            }}"#
+        )
+    });
+    let setters =
+        [each(&def.fields, field), each(&def.counters, counter), each(&def.timers, timer)];
+    let setters = setters.concat();
+    format!(
+        "/** What a game supplies for `{name}`: the bytes that fragments read. */
+        export class {ident} {{
+          static readonly TRIGGER_NAME = {quoted};
+          static readonly TRIGGER = {index};
+          private readonly raw = new Uint8Array({bytes});
+          private readonly view = new DataView(this.raw.buffer);
+          private set = 0n;
+          /** Nothing set; the seed, the player, the time and counters are 0, timers follow their schedule. */
+          constructor() {{
+            this.view.setUint32(0, {ABI}, true);
+            this.view.setUint32(4, {index}, true);
+            this.view.setBigUint64({MADE_FOR_AT}, {made_for}n, true);
+          }}{common}{setters}
+          /** The bytes, once every field is set. */
+          bytes(): Uint8Array | undefined {{
+            return this.set === {all_set}n ? this.raw : undefined;
+          }}
+        }}"
+    )
 }
 
-fn params(w: &mut Writer, model: &Model, enums: &[String]) {
-    w.lines("\n/** Names of the parameters, by index. */");
-    w.line("export const PARAMS = [");
-    for param in &model.params {
-        w.line(format!("{},", quoted(&param.name)));
-    }
-    w.lines(
-        "] as const;
-
-/** Parameters by index, through whatever reads them raw. */
-export class Params {
-constructor(private readonly read: (index: number) => bigint | undefined) {}",
-    );
-    let mut methods = Scope::new(INHERITED);
-    for (index, param) in model.params.iter().enumerate() {
-        let ty = type_of(param.ty, enums);
-        let method = methods.take(camel(&param.name));
-        w.line(format!("/** `{}`: {}. */", comment(&param.name), comment(&param.doc)));
-        w.line(format!("{method}(): {ty} | undefined {{"));
-        w.line(format!("const raw = this.read({index});"));
-        w.line(format!("return {};", decoded(param.ty, enums)));
-        w.line("}");
-    }
-    w.line("}");
+fn field(Field { value, min, max, offset, .. }: &Field) -> String {
+    let Value { name, quoted, ident, index, kind, ty, doc, .. } = value;
+    let raw = match kind {
+        Kind::Flag => "value ? 1n : 0n",
+        Kind::Number => "value",
+        Kind::Enum(_) => &format!("BigInt({ty}.indexOf(value))"),
+    };
+    format!(
+        "/** `{name}`: {doc}. Throws a RangeError outside that. */
+        {ident}(value: {ty}): this {{
+          const raw = {raw};
+          inRange({quoted}, value, raw, {min}, {max});
+          this.view.setBigInt64({offset}, raw, true);
+          this.set |= 1n << {index}n;
+          return this;
+        }}"
+    )
 }
 
-fn outcome(w: &mut Writer, def: &Outcome, name: &str, enums: &[String], types: &mut Scope) {
-    let fields = Scope::new("").all(def.values.iter().map(|v| v.name.as_str()), camel);
-    w.line("");
-    w.line(format!("/** `{}`. */", comment(&def.name)));
-    w.line(format!("export interface {name} {{"));
-    for (value, field) in def.values.iter().zip(&fields) {
-        w.line(format!("/** `{}`: {}. */", comment(&value.name), comment(&value.doc)));
-        let optional = if value.optional { "?" } else { "" };
-        let or = if value.optional { " | undefined" } else { "" };
-        w.line(format!("{field}{optional}: {}{or};", type_of(value.ty, enums)));
+fn counter(Counter { name, ident, offset, max }: &Counter) -> String {
+    let (what, most) = (quoted(&format!("rate of {name}")), u64::MAX);
+    format!(
+        "/** Hits in the window of `{name}`; more than {max} count as {max}. */
+        {ident}(count: bigint): this {{
+          inRange({what}, count, count, 0n, {most}n);
+          this.view.setBigUint64({offset}, count < {max}n ? count : {max}n, true);
+          return this;
+        }}"
+    )
+}
+
+fn timer(Timer { name, ident, offset, set }: &Timer) -> String {
+    let set = each(set, |(at, bit)| {
+        format!("this.view.setUint8({at}, this.view.getUint8({at}) | {bit});")
+    });
+    format!(
+        "/** Whether `{name}` is active, whatever its schedule says. */
+        {ident}(active: boolean): this {{
+          this.view.setBigUint64({offset}, active ? 1n : 0n, true);{set}
+          return this;
+        }}"
+    )
+}
+
+/// `raw`, which may be undefined, as its type.
+fn decoded(Value { kind, ty, .. }: &Value) -> String {
+    match kind {
+        Kind::Flag => "raw === undefined ? undefined : raw !== 0n".to_owned(),
+        Kind::Number => "raw".to_owned(),
+        Kind::Enum(_) => format!("raw === undefined ? undefined : {ty}[Number(raw)]"),
     }
-    w.lines("}\n");
-    let label = types.take(format!("{name}Label"));
-    w.line(format!("/** Label of {{@link {name}}}. */"));
-    w.line(format!("export const {label} = {};", quoted(&def.name)));
-    w.line("/** From names and raw values; undefined when one that always comes is missing or unknown. */");
-    w.line(format!(
-        "export function decode{name}(values: ReadonlyMap<string, bigint>): {name} | undefined {{"
-    ));
-    if def.values.is_empty() {
-        w.line("void values;");
-    }
-    let mut raws = Vec::new();
-    for (number, value) in def.values.iter().enumerate() {
-        let local = format!("value{number}");
-        w.line(format!(
-            "const {local} = ((raw: bigint | undefined): {} | undefined => {})(values.get({}));",
-            type_of(value.ty, enums),
-            decoded(value.ty, enums),
-            quoted(&value.name)
-        ));
-        if !value.optional {
-            w.line(format!("if ({local} === undefined) return undefined;"));
-        }
-        raws.push(local);
-    }
-    let members: Vec<String> =
-        fields.iter().zip(&raws).map(|(field, local)| format!("{field}: {local}")).collect();
-    w.line(format!("return {{ {} }};", members.join(", ")));
-    w.line("}");
+}
+
+fn params(params: &[Value]) -> String {
+    let names = each(params, |param| format!("{},", param.quoted));
+    let methods = each(params, |param| {
+        let (Value { name, ident, index, ty, doc, .. }, decoded) = (param, decoded(param));
+        format!(
+            "/** `{name}`: {doc}. */
+            {ident}(): {ty} | undefined {{
+              const raw = this.read({index});
+              return {decoded};
+            }}"
+        )
+    });
+    format!(
+        "/** Names of the parameters, by index. */
+        export const PARAMS = [{names}
+        ] as const;
+
+        /** Parameters by index, through whatever reads them raw. */
+        export class Params {{
+          constructor(private readonly read: (index: number) => bigint | undefined) {{}}{methods}
+        }}"
+    )
+}
+
+fn outcome(Outcome { name, quoted, ident, values }: &Outcome, types: &mut Scope) -> String {
+    let label = types.take(format!("{ident}Label"));
+    let fields = each(values, |Value { name, ident, ty, doc, optional, .. }| match optional {
+        true => format!("/** `{name}`: {doc}. */\n{ident}?: {ty} | undefined;"),
+        false => format!("/** `{name}`: {doc}. */\n{ident}: {ty};"),
+    });
+    let unused = only(values.is_empty(), "void values;");
+    let locals = each(values, |value| {
+        let (Value { quoted, index, ty, optional, .. }, decoded) = (value, decoded(value));
+        let check = only(!optional, &format!("if (value{index} === undefined) return undefined;"));
+        let read = format!("(raw: bigint | undefined): {ty} | undefined => {decoded}");
+        format!("const value{index} = ({read})(values.get({quoted}));{check}")
+    });
+    let members = values.iter().map(|Value { ident, index, .. }| format!("{ident}: value{index}"));
+    let members = members.collect::<Vec<_>>().join(", ");
+    format!(
+        "/** `{name}`. */
+        export interface {ident} {{{fields}
+        }}
+        /** Label of {{@link {ident}}}. */
+        export const {label} = {quoted};
+        /** From names and raw values; undefined when one that always comes is missing or unknown. */
+        export function decode{ident}(values: ReadonlyMap<string, bigint>): {ident} | undefined {{{unused}{locals}
+          return {{ {members} }};
+        }}"
+    )
 }
