@@ -1,28 +1,12 @@
-//! Cron expressions, field by field: which one is wrong, its value, and what it may be.
+//! Mistakes in cron expressions: the field, its value, what it may be, and what may have been meant.
 //!
-//! What passes here is read by [`crate::schedule::Plan`], which has the last word.
+//! [`crate::schedule::cron`] finds them. What passes here goes to [`crate::schedule::Plan`], which has the last
+//! word.
 
-/// One of the five fields.
-struct Field {
-    name: &'static str,
-    least: u32,
-    most: u32,
-    /// Names of its values, from the least on.
-    words: &'static [&'static str],
-}
+use crate::schedule::cron::{DAYS, FIELDS, Field, MONTHS, Mistake, number};
 
-const DAYS: [&str; 7] = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
-const MONTHS: [&str; 12] =
-    ["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"];
-
-const FIELDS: [Field; 5] = [
-    Field { name: "minute", least: 0, most: 59, words: &[] },
-    Field { name: "hour", least: 0, most: 23, words: &[] },
-    Field { name: "day of the month", least: 1, most: 31, words: &[] },
-    Field { name: "month", least: 1, most: 12, words: &MONTHS },
-    // Sunday is 7 as well.
-    Field { name: "day of the week", least: 0, most: 7, words: &DAYS },
-];
+/// The fields as authors are told them.
+const NAMES: [&str; 5] = ["minute", "hour", "day of the month", "month", "day of the week"];
 
 /// Abbreviations of other crons.
 const SHORT: [(&str, &str); 7] = [
@@ -63,7 +47,7 @@ pub(super) fn check(expression: &str) -> Result<(), Wrong> {
         });
         let short = short.map(|(_, meant)| (*meant).to_owned());
         let mut meant = [seconds, days, short, clock(&fields)].into_iter().flatten();
-        let order = "minute, hour, day of the month, month, day of the week";
+        let order = NAMES.join(", ");
         let s = if fields.len() == 1 { "" } else { "s" };
         let message = format!("{} field{s} instead of 5: {order}", fields.len());
         let meant = meant.find(|meant| check(meant).is_ok());
@@ -71,6 +55,7 @@ pub(super) fn check(expression: &str) -> Result<(), Wrong> {
     }
     for (index, (text, field)) in fields.iter().zip(&FIELDS).enumerate() {
         for part in text.split(',') {
+            let Err(mistake) = field.part(part) else { continue };
             // Midnight at the end of a day is the beginning of the next one.
             let every_day = fields[2..] == ["*"; 3];
             // `21 30`: the hour first, as people say it.
@@ -86,7 +71,8 @@ pub(super) fn check(expression: &str) -> Result<(), Wrong> {
                 });
             }
             let late = index == 1 && part == "24" && !every_day;
-            field.part(part).map_err(|(message, meant)| Wrong {
+            let (message, meant) = advise(field, NAMES[index], part, &mistake);
+            return Err(Wrong {
                 message: match late {
                     true => format!("{message}: midnight is hour 0 of the day after"),
                     false => message,
@@ -100,7 +86,7 @@ pub(super) fn check(expression: &str) -> Result<(), Wrong> {
                     fields[index] = &list;
                     fields.join(" ")
                 }),
-            })?;
+            });
         }
     }
     Ok(())
@@ -129,135 +115,81 @@ pub(super) fn either(expression: &str) -> Option<(&str, &str)> {
     }
 }
 
-/// A number of digits alone: `+5` is one for `parse` only.
-fn number(text: &str) -> Option<u32> {
-    text.parse().ok().filter(|_| !text.starts_with('+'))
+/// The words for a mistake in one element of a list, and what may be meant in the element's place.
+fn advise(field: &Field, name: &str, part: &str, mistake: &Mistake) -> (String, Option<String>) {
+    let (is_weekday, is_plain) = (field.most == 7, !part.contains('/'));
+    match *mistake {
+        Mistake::Step(step) => {
+            (format!("the step of the {name} is `{step}`, no whole number from 1"), None)
+        }
+        Mistake::Value(text, at) => {
+            let (message, meant) = no_value(field, name, text);
+            // A range that ends with midnight would run backwards.
+            let meant = meant.filter(|_| at == 0 || number(text) != Some(24));
+            let meant = match part.to_ascii_lowercase().as_str() {
+                "weekend" | "weekends" if is_weekday => Some("SAT,SUN".to_owned()),
+                "weekday" | "weekdays" if is_weekday => Some("MON-FRI".to_owned()),
+                _ => meant.map(|meant| [&part[..at], &meant, &part[at + text.len()..]].concat()),
+            };
+            (message, meant)
+        }
+        // `FRI-SUN`: Sunday is the last day here, which crons count as 7 and call 0.
+        Mistake::Backwards(range, first, 0) if is_weekday => {
+            let meant = match range.split_once('-') {
+                Some((low, _)) if first != 6 => format!("{low}-SAT,SUN"),
+                _ => "SAT,SUN".to_owned(),
+            };
+            let message = "a week begins with Sunday here, so a range cannot end with it";
+            (message.to_owned(), is_plain.then_some(meant))
+        }
+        Mistake::Backwards(range, first, last) => {
+            let meant = is_plain.then(|| around(field, first, last));
+            (format!("the {name} `{range}` runs backwards"), meant)
+        }
+    }
 }
 
-impl Field {
-    /// One element of a list; an error comes with what may be meant in its place.
-    fn part(&self, part: &str) -> Result<(), (String, Option<String>)> {
-        let (range, step) = match part.split_once('/') {
-            Some((range, step)) => (range, Some(step)),
-            None => (part, None),
-        };
-        if let Some(step) = step
-            && number(step).is_none_or(|step| step == 0)
-        {
-            let name = self.name;
-            return Err((
-                format!("the step of the {name} is `{step}`, no whole number from 1"),
-                None,
-            ));
-        }
-        if range == "*" {
-            return Ok(());
-        }
-        let week = match part.to_ascii_lowercase().as_str() {
-            "weekend" | "weekends" => Some("SAT,SUN"),
-            "weekday" | "weekdays" => Some("MON-FRI"),
-            _ => None,
-        };
-        if let Some(week) = week.filter(|_| self.most == 7) {
-            return self
-                .value(part)
-                .map(|_| ())
-                .map_err(|(message, _)| (message, Some(week.to_owned())));
-        }
-        let tail = step.map_or(String::new(), |step| format!("/{step}"));
-        let with = |meant: Option<String>| meant.map(|meant| meant + &tail);
-        let Some((low, high)) = range.split_once('-') else {
-            return match self.value(range) {
-                Ok(_) => Ok(()),
-                Err((message, meant)) => Err((message, with(meant))),
-            };
-        };
-        let first = self.value(low).map_err(|(message, meant)| {
-            (message, with(meant.map(|meant| format!("{meant}-{high}"))))
-        })?;
-        let last = self.value(high).map_err(|(message, meant)| {
-            // A range that ends with midnight would run backwards.
-            let meant = meant.filter(|_| high.trim_start_matches('0') != "24");
-            (message, with(meant.map(|meant| format!("{low}-{meant}"))))
-        })?;
-        if first <= last || (last == 0 && self.most == 7) {
-            return self.to_sunday(low, first, last, step.is_none());
-        }
-        Err((format!("the {} `{range}` runs backwards", self.name), self.around(first, last, step)))
-    }
+/// A range that goes past the last value and on from the first, as a list.
+fn around(field: &Field, first: u32, last: u32) -> String {
+    let most = if field.most == 7 { 6 } else { field.most };
+    let text = |value: u32| {
+        let word = value.checked_sub(field.least).and_then(|at| field.names.get(at as usize));
+        word.map_or(value.to_string(), |word| (*word).to_owned())
+    };
+    let range = |from: u32, to: u32| match from == to {
+        true => text(from),
+        false => format!("{}-{}", text(from), text(to)),
+    };
+    format!("{},{}", range(first.min(most), most), range(field.least, last))
+}
 
-    /// `FRI-SUN`: Sunday is the last day here, which crons count as 7 and call 0.
-    fn to_sunday(
-        &self,
-        low: &str,
-        first: u32,
-        last: u32,
-        plain: bool,
-    ) -> Result<(), (String, Option<String>)> {
-        if self.most != 7 || last != 0 || first == 0 {
-            return Ok(());
-        }
-        let meant = plain.then(|| match first {
-            6 => "SAT,SUN".to_owned(),
-            _ => format!("{low}-SAT,SUN"),
-        });
-        Err(("a week begins with Sunday here, so a range cannot end with it".to_owned(), meant))
+/// The words for what is neither a number nor a name of the field, and the value that may be meant.
+fn no_value(field: &Field, name: &str, text: &str) -> (String, Option<String>) {
+    let Field { least, most, names, .. } = *field;
+    if let Some(value) = number(text) {
+        let meant = (value == 24 && most == 23).then(|| "0".to_owned());
+        return (format!("the {name} is {value}, allowed are {least} to {most}"), meant);
     }
-
-    /// A range that goes past the last value and on from the first, as a list.
-    fn around(&self, first: u32, last: u32, step: Option<&str>) -> Option<String> {
-        if step.is_some() {
-            return None;
-        }
-        let most = if self.most == 7 { 6 } else { self.most };
-        let text = |value: u32| {
-            let word =
-                (value.checked_sub(self.least)).and_then(|index| self.words.get(index as usize));
-            word.map_or(value.to_string(), |word| (*word).to_owned())
-        };
-        let range = |from: u32, to: u32| match from == to {
-            true => text(from),
-            false => format!("{}-{}", text(from), text(to)),
-        };
-        Some(format!("{},{}", range(first.min(most), most), range(self.least, last)))
+    if text.is_empty() {
+        return (format!("the {name} has an element that is empty"), None);
     }
-
-    /// A number or a name.
-    fn value(&self, text: &str) -> Result<u32, (String, Option<String>)> {
-        let (name, least, most) = (self.name, self.least, self.most);
-        if let Some(value) = number(text) {
-            if (least..=most).contains(&value) {
-                return Ok(value);
-            }
-            let meant = (value == 24 && most == 23).then(|| "0".to_owned());
-            return Err((format!("the {name} is {value}, allowed are {least} to {most}"), meant));
-        }
-        if text.is_empty() {
-            return Err((format!("the {name} has an element that is empty"), None));
-        }
-        let upper = text.to_ascii_uppercase();
-        let known = |words: &[&str]| words.iter().position(|word| upper == *word);
-        if let Some(index) = known(self.words) {
-            return Ok(least + index as u32);
-        }
-        let longer = self.words.iter().find(|word| upper.starts_with(**word));
-        let meant = match longer {
-            Some(word) => Some((*word).to_owned()),
-            None if most == 23 => twelve_hours(&upper),
-            None => None,
-        };
-        let allowed = match (self.words.first(), self.words.last()) {
-            (Some(first), Some(last)) => format!("{least} to {most} or {first} to {last}"),
-            _ => format!("{least} to {most}"),
-        };
-        let is = match (known(&DAYS), known(&MONTHS)) {
-            (Some(_), _) => ", a day of the week",
-            (_, Some(_)) => ", a month",
-            _ => "",
-        };
-        let shown: String = text.chars().take(20).collect();
-        Err((format!("the {name} is `{shown}`{is}; allowed are {allowed}"), meant))
-    }
+    let upper = text.to_ascii_uppercase();
+    let meant = match names.iter().find(|word| upper.starts_with(**word)) {
+        Some(word) => Some((*word).to_owned()),
+        None if most == 23 => twelve_hours(&upper),
+        None => None,
+    };
+    let allowed = match (names.first(), names.last()) {
+        (Some(first), Some(last)) => format!("{least} to {most} or {first} to {last}"),
+        _ => format!("{least} to {most}"),
+    };
+    let is = match upper.as_str() {
+        word if DAYS.contains(&word) => ", a day of the week",
+        word if MONTHS.contains(&word) => ", a month",
+        _ => "",
+    };
+    let shown: String = text.chars().take(20).collect();
+    (format!("the {name} is `{shown}`{is}; allowed are {allowed}"), meant)
 }
 
 /// `7PM` as an hour of 24.

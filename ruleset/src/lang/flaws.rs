@@ -1,5 +1,6 @@
 //! The words for malformed tokens.
 
+use super::foreign::Advice;
 use super::limits::NAME_BYTES_MAX;
 use super::limits::STRING_BYTES_MAX;
 use super::{Code, Diagnostic, Span};
@@ -37,25 +38,16 @@ pub(super) fn describe(code: Code, span: Span, text: &str, before: &str) -> Diag
                     .cause("a minus sign before another one has a blank behind it: `a - -b`")
                     .help("a comment begins with `#` or `//`");
             }
-            if let Some(operator) = super::foreign::meant_operator(text) {
-                return Diagnostic::error(code, span, format!("`{shown}` means nothing here"))
+            let found = Diagnostic::error(code, span, format!("`{shown}` means nothing here"));
+            return match super::foreign::advice(text) {
+                Advice::Write(operator) => found
                     .cause("operators are written as in HCL")
                     .help(format!("write `{operator}`"))
-                    .edit(span, operator);
-            }
-            let help = match text {
-                "**" | "^" => "write the product out: `x * x`",
-                "@" => "write a text between double quotes, as in `context = \"hunt@1\"`",
-                "$" => "a reference says what it refers to: `trigger.level`, `param.bonus`",
-                _ if text.starts_with('\'') => "write strings with double quotes",
-                "~" => "write `!=` for what is not equal; else remove it",
-                _ => "remove it",
+                    .edit(span, operator),
+                Advice::Help(help) => found
+                    .cause("no part of the language is written so outside strings and comments")
+                    .help(help),
             };
-            (
-                format!("`{shown}` means nothing here"),
-                "no part of the language is written so outside strings and comments",
-                help.to_owned(),
-            )
         }
         Code::NonAsciiName => {
             return non_ascii(span, text, "");

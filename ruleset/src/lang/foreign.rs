@@ -4,6 +4,7 @@
 //! error and not one more for every token after it. Each look is bounded: none depends on how long
 //! the text is.
 
+use self::Advice::{Help, Write};
 use super::lexer::TokenKind;
 use super::limits::NAME_BYTES_MAX;
 
@@ -137,23 +138,38 @@ pub(super) fn latin(c: char) -> char {
     ALIKE.iter().find(|(_, alike)| alike.contains(c)).map_or(c, |(latin, _)| *latin)
 }
 
-/// Operators of other languages, with the one that is meant: its token, and how it is written where
-/// that is all there is to say.
-const OPERATORS: [(&str, TokenKind, Option<&str>); 14] = [
-    ("===", TokenKind::Equal, Some("==")),
-    ("!==", TokenKind::NotEqual, Some("!=")),
-    ("<>", TokenKind::NotEqual, Some("!=")),
-    ("≠", TokenKind::NotEqual, Some("!=")),
-    ("=>", TokenKind::GreaterEqual, Some(">=")),
-    ("≥", TokenKind::GreaterEqual, Some(">=")),
-    ("=<", TokenKind::LessEqual, Some("<=")),
-    ("≤", TokenKind::LessEqual, Some("<=")),
-    ("**", TokenKind::Star, None),
-    ("×", TokenKind::Star, Some("*")),
-    ("÷", TokenKind::Slash, Some("/")),
-    ("−", TokenKind::Minus, Some("-")),
-    ("&", TokenKind::And, Some("&&")),
-    ("|", TokenKind::Or, Some("||")),
+/// What an author is told about a sign of another language.
+#[derive(Clone, Copy)]
+pub(super) enum Advice {
+    /// It is written so here, which is also the edit.
+    Write(&'static str),
+    /// No edit says it.
+    Help(&'static str),
+}
+
+const PRODUCT: Advice = Help("write the product out: `x * x`");
+
+/// Signs of other languages: the operator that each is read as, if one is surely meant, and the advice.
+const SIGNS: [(&str, Option<TokenKind>, Advice); 19] = [
+    ("===", Some(TokenKind::Equal), Write("==")),
+    ("!==", Some(TokenKind::NotEqual), Write("!=")),
+    ("<>", Some(TokenKind::NotEqual), Write("!=")),
+    ("≠", Some(TokenKind::NotEqual), Write("!=")),
+    ("=>", Some(TokenKind::GreaterEqual), Write(">=")),
+    ("≥", Some(TokenKind::GreaterEqual), Write(">=")),
+    ("=<", Some(TokenKind::LessEqual), Write("<=")),
+    ("≤", Some(TokenKind::LessEqual), Write("<=")),
+    ("**", Some(TokenKind::Star), PRODUCT),
+    ("×", Some(TokenKind::Star), Write("*")),
+    ("÷", Some(TokenKind::Slash), Write("/")),
+    ("−", Some(TokenKind::Minus), Write("-")),
+    ("&", Some(TokenKind::And), Write("&&")),
+    ("|", Some(TokenKind::Or), Write("||")),
+    ("＝", None, Write("=")),
+    ("^", None, PRODUCT),
+    ("@", None, Help("write a text between double quotes, as in `context = \"hunt@1\"`")),
+    ("$", None, Help("a reference says what it refers to: `trigger.level`, `param.bonus`")),
+    ("~", None, Help("write `!=` for what is not equal; else remove it")),
 ];
 
 /// The operator of another language at the start of `rest`: its length, and the token that is meant.
@@ -161,15 +177,17 @@ pub(super) fn operator(rest: &str) -> Option<(usize, TokenKind)> {
     if rest.starts_with("&&") || rest.starts_with("||") {
         return None;
     }
-    let known = OPERATORS.iter().find(|(text, ..)| rest.starts_with(text));
-    known.map(|(text, kind, _)| (text.len(), *kind))
+    let (text, kind, _) = SIGNS.iter().find(|(text, ..)| rest.starts_with(text))?;
+    Some((text.len(), (*kind)?))
 }
 
-/// How the operator is written here that another language writes as `text`.
-pub(super) fn meant_operator(text: &str) -> Option<&'static str> {
-    // A sign of full width is read as what it is.
-    let known = OPERATORS.iter().find(|(known, ..)| *known == text);
-    known.map_or((text == "＝").then_some("="), |(_, _, meant)| *meant)
+/// The advice about a sign that means nothing here.
+pub(super) fn advice(text: &str) -> Advice {
+    match SIGNS.iter().find(|(known, ..)| *known == text) {
+        Some((.., advice)) => *advice,
+        None if text.starts_with('\'') => Help("write strings with double quotes"),
+        None => Help("remove it"),
+    }
 }
 
 /// The attribute that is meant by `name`, and whether its value is written alike.

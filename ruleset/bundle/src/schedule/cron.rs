@@ -1,27 +1,44 @@
-//! The five fields of a cron expression as sets of numbers, read by ourselves before the library sees
-//! them: so that what never comes is known without a search of centuries. Authors hear of mistakes
-//! from the compiler, which knows what they may have meant; here a bundle is held to the same words.
+//! The one reader of cron: the five fields of an expression as sets of numbers. The library sees only those,
+//! so that what never comes is known without a search of centuries. What an author may have meant by a
+//! [`Mistake`] is the compiler's business.
 
-/// What a field may hold.
-struct Field {
+/// One of the five fields, and what it may hold.
+#[derive(Debug)]
+pub struct Field {
     name: &'static str,
-    least: u32,
-    most: u32,
+    /// Its least value.
+    pub least: u32,
+    /// Its greatest value. Sunday is 7 as well as 0.
+    pub most: u32,
     /// Names of its values, from the least on.
-    names: &'static [&'static str],
+    pub names: &'static [&'static str],
 }
 
-const DAYS: [&str; 7] = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
-const MONTHS: [&str; 12] =
+/// Names of the days of the week.
+pub const DAYS: [&str; 7] = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
+/// Names of the months.
+pub const MONTHS: [&str; 12] =
     ["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"];
 
-const FIELDS: [Field; 5] = [
+/// In the order of an expression.
+pub const FIELDS: [Field; 5] = [
     Field { name: "minute", least: 0, most: 59, names: &[] },
     Field { name: "hour", least: 0, most: 23, names: &[] },
     Field { name: "day of month", least: 1, most: 31, names: &[] },
     Field { name: "month", least: 1, most: 12, names: &MONTHS },
     Field { name: "day of week", least: 0, most: 7, names: &DAYS },
 ];
+
+/// Why an element of a field's list cannot be read, with the text at fault.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Mistake<'a> {
+    /// No whole number from 1.
+    Step(&'a str),
+    /// No value of the field, at this byte of the element.
+    Value(&'a str, usize),
+    /// A range whose first value is above its last.
+    Backwards(&'a str, u32, u32),
+}
 
 /// Why an expression is not taken.
 #[derive(Debug, PartialEq, Eq)]
@@ -85,7 +102,7 @@ impl Field {
         let mut bits = 0;
         for part in text.split(',') {
             let (first, last, step) =
-                self.part(part).filter(|_| part != "*" || text == "*").ok_or_else(|| {
+                self.part(part).ok().filter(|_| part != "*" || text == "*").ok_or_else(|| {
                     let Field { name, least, most, .. } = self;
                     format!("the {name} `{text}` is no list of {least} to {most}")
                 })?;
@@ -95,18 +112,28 @@ impl Field {
     }
 
     /// First, last and step of an element of a list.
-    fn part(&self, part: &str) -> Option<(u32, u32, usize)> {
-        let (range, step) =
-            part.split_once('/').map_or((part, None), |(range, step)| (range, Some(step)));
+    ///
+    /// # Errors
+    /// Its first mistake, that of the step before all.
+    pub fn part<'a>(&self, part: &'a str) -> Result<(u32, u32, usize), Mistake<'a>> {
+        let (range, step) = match part.split_once('/') {
+            Some((range, step)) => {
+                (range, Some(number(step).filter(|step| *step > 0).ok_or(Mistake::Step(step))?))
+            }
+            None => (part, None),
+        };
+        let value = |text, at| self.value(text).ok_or(Mistake::Value(text, at));
         let (first, last) = match range.split_once('-') {
             _ if range == "*" => (self.least, if self.most == 7 { 6 } else { self.most }),
-            Some((first, last)) => (self.value(first)?, self.value(last)?),
+            Some((first, last)) => (value(first, 0)?, value(last, first.len() + 1)?),
             // `5/15` begins at 5 and goes on to the end.
-            None if step.is_some() => (self.value(range)?, self.most),
-            None => (self.value(range)?, self.value(range)?),
+            None if step.is_some() => (value(range, 0)?, self.most),
+            None => (value(range, 0)?, value(range, 0)?),
         };
-        let step = step.map_or(Some(1), |step| number(step).filter(|step| *step > 0))?;
-        (first <= last).then_some((first, last, step as usize))
+        match first <= last {
+            true => Ok((first, last, step.unwrap_or(1) as usize)),
+            false => Err(Mistake::Backwards(range, first, last)),
+        }
     }
 
     fn value(&self, text: &str) -> Option<u32> {
@@ -117,7 +144,7 @@ impl Field {
 }
 
 /// Digits alone: a sign is not one.
-fn number(text: &str) -> Option<u32> {
+pub fn number(text: &str) -> Option<u32> {
     text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok())?
 }
 

@@ -14,7 +14,7 @@
 
 mod calendar;
 mod change;
-mod cron;
+pub mod cron;
 mod plan;
 mod windows;
 mod zone;
