@@ -105,7 +105,7 @@ struct Emitted {
 }
 
 /// An item of a loot roll.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Dropped {
     /// Its name.
     pub item: String,

@@ -67,30 +67,33 @@ struct Answer {
 }
 
 /// What a roll gives, as JSON.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct Fallen {
-    loot: Vec<Dropped>,
+    /// What fell.
+    pub loot: Vec<Dropped>,
     /// What the player has missed now.
-    #[serde(skip_serializing_if = "PityMap::is_empty")]
-    pity: PityMap,
+    #[serde(default, skip_serializing_if = "PityMap::is_empty")]
+    pub pity: PityMap,
     /// Misses that were given for what this version does not know; they are in `pity` as they were.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    unknown_pity: Vec<Unknown>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unknown_pity: Vec<Unknown>,
     /// Conditional entries that could not fall.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    left_out: Vec<Absent>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub left_out: Vec<Absent>,
     /// Rules that roll the table and are switched off.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    off: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub off: Vec<String>,
 }
 
 /// An entry that could not fall, as JSON.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Absent {
-    table: String,
-    entry: String,
+    /// Its table.
+    pub table: String,
+    /// Its name.
+    pub entry: String,
     /// False when neither its table nor a rule that rolls it is on the given trigger, or none was given.
-    judged: bool,
+    pub judged: bool,
 }
 
 impl From<LeftOut> for Absent {

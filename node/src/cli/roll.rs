@@ -14,12 +14,11 @@ use super::output::{self, Format};
 use super::place::PlaceArgs;
 use super::version::Version;
 use crate::api::evaluate::refused;
-use crate::api::pity::Unknown;
-use crate::api::roll::{Fallen, Request};
+use crate::api::roll::{Absent, Fallen, Request};
 use crate::client::escape;
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::live::{Live, PityMap};
+use crate::live::Live;
 
 const EXAMPLES: &str = "Examples:
   cairn roll crypt_rare --seed 7 --count 10
@@ -105,17 +104,15 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     match format {
         Format::Json => output::json(&answer)?,
         Format::Table => {
-            output::line(&show(&answer));
-            let unknown: Vec<Unknown> =
-                serde_json::from_value(answer["unknown_pity"].clone()).unwrap_or_default();
-            warn_of(&unknown);
-            if let Some(note) = left_out(args, &answer) {
+            let fallen: Fallen = serde_json::from_value(answer)
+                .map_err(|error| Failure::internal(format!("the answer is no roll: {error}")))?;
+            output::line(&show(&fallen));
+            warn_of(&fallen.unknown_pity);
+            if let Some(note) = left_out(args, &fallen.left_out) {
                 output::note(&note);
             }
-            let off: Vec<String> =
-                serde_json::from_value(answer["off"].clone()).unwrap_or_default();
-            if !off.is_empty() {
-                output::note(&switched_off(&off));
+            if !fallen.off.is_empty() {
+                output::note(&switched_off(&fallen.off));
             }
         }
     }
@@ -164,18 +161,10 @@ fn on_folder(live: &Live, request: &str) -> Result<Value, Failure> {
     Ok(answer)
 }
 
-fn show(answer: &Value) -> String {
-    let rows: Vec<Vec<String>> = answer["loot"]
-        .as_array()
-        .map_or(&[][..], Vec::as_slice)
-        .iter()
-        .map(|drop| {
-            vec![drop["item"].as_str().unwrap_or("?").to_owned(), drop["count"].to_string()]
-        })
-        .collect();
-    let mut text = output::table(&["ITEM", "COUNT"], &rows);
-    let pity: PityMap = serde_json::from_value(answer["pity"].clone()).unwrap_or_default();
-    if let Some(misses) = misses(&pity) {
+fn show(fallen: &Fallen) -> String {
+    let rows = fallen.loot.iter().map(|drop| vec![drop.item.clone(), drop.count.to_string()]);
+    let mut text = output::table(&["ITEM", "COUNT"], &rows.collect::<Vec<_>>());
+    if let Some(misses) = misses(&fallen.pity) {
         text.push_str("\n\n");
         text.push_str(&misses);
     }
@@ -183,13 +172,12 @@ fn show(answer: &Value) -> String {
 }
 
 /// What could not fall, and what would let it.
-fn left_out(args: &Args, answer: &Value) -> Option<String> {
-    let all = answer["left_out"].as_array()?;
+fn left_out(args: &Args, all: &[Absent]) -> Option<String> {
     let names = |judged: bool| {
-        let of = all.iter().filter(|out| out["judged"].as_bool() == Some(judged));
-        let name = |out: &Value| match (out["table"].as_str(), out["entry"].as_str()) {
-            (Some(table), Some(entry)) if table != args.table => format!("{table}.{entry}"),
-            (_, entry) => entry.unwrap_or("?").to_owned(),
+        let of = all.iter().filter(|out| out.judged == judged);
+        let name = |Absent { table, entry, .. }: &Absent| match *table == args.table {
+            true => entry.clone(),
+            false => format!("{table}.{entry}"),
         };
         of.map(name).collect::<Vec<String>>()
     };
