@@ -227,6 +227,13 @@ impl Replica {
         self.core.held.before()
     }
 
+    /// Own batches that no other node is known to hold: the place of each, and how many events it has. It walks
+    /// the log from [`Replica::held_before`] on.
+    pub fn unheld(&self) -> impl Iterator<Item = (u64, u32)> {
+        let own = self.core.log.own_batches(self.held_before()..self.core.log.next_local());
+        own.map(|(place, _, count)| (place, count))
+    }
+
     /// Whether a peer told since the start which events there are, or nobody was there to tell it.
     pub fn has_compared(&self) -> bool {
         self.core.has_compared

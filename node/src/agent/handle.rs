@@ -304,7 +304,7 @@ impl AgentHandle {
         let _ = self.shared.internal.send(Event::ReadFilesAgain);
     }
 
-    /// Stop: close links, finish what the writer has begun, release the state directory.
+    /// Stop: hand own events over, close links, finish what the writer has begun, release the state directory.
     /// Returns when all of that is done. Idempotent over all clones.
     pub async fn shutdown(self) {
         let _ = self.shared.events.send(Event::Shutdown).await;

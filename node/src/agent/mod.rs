@@ -48,6 +48,7 @@ mod files;
 mod games;
 mod handle;
 mod kills;
+mod leaving;
 mod members;
 mod opening;
 mod peers;
@@ -269,6 +270,7 @@ pub async fn start(config: AgentConfig) -> Result<AgentHandle, StartError> {
         told: Vec::new(),
         delivered_count: 0,
         stopping: None,
+        leaving: None,
         leaves: false,
         switching: switching::Switching::new(kills),
         controller: config.controller.clone(),

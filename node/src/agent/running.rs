@@ -19,6 +19,7 @@ use super::coordination::Coordination;
 use super::error::{AddBundleError, ConsumeError, ProposeError, PublishError};
 use super::event::Event;
 use super::handle::Ended;
+use super::leaving::Leaving;
 use super::members::Newest;
 use super::preparing::Preparing;
 use super::publishing::Place;
@@ -127,6 +128,7 @@ pub(super) struct Running {
     pub(super) told: Vec<cairn_gossip::Input>,
     pub(super) delivered_count: u64,
     pub(super) stopping: Option<Ended>,
+    pub(super) leaving: Option<Leaving>,
     /// It stops because somebody wants it to: the others are told, and miss nobody.
     pub(super) leaves: bool,
     pub(super) switching: Switching,
@@ -144,7 +146,8 @@ impl Running {
     ) -> Ended {
         while self.stopping.is_none() {
             let look_at = self.coordination.look_at.min(self.switching.look_at);
-            let due = [self.timers.next(), self.retries.next()].into_iter().flatten();
+            let leaves_at = self.leaving.map(|leaving| leaving.until);
+            let due = [self.timers.next(), self.retries.next(), leaves_at].into_iter().flatten();
             let next = due.fold(look_at, Time::min);
             let sleep = tokio::time::sleep_until(self.clock.instant(next));
             // While the disk is behind, only what the disk, the clock and our own tasks say is
@@ -161,18 +164,20 @@ impl Running {
                         self.happened(Event::Link(event));
                     }
                 }
-                event = events.recv(), if takes => {
+                event = events.recv(), if takes && self.leaving.is_none() => {
                     // Nobody holds a handle any more: nobody can ask for a stop either.
                     self.happened(event.unwrap_or(Event::Shutdown));
                     // Publishes that wait together become one batch: one signature for every node to check.
                     for _ in 0..BURST_MAX {
-                        let next = self.stopping.is_none().then(|| events.try_recv());
+                        let goes_on = self.stopping.is_none() && self.leaving.is_none();
+                        let next = goes_on.then(|| events.try_recv());
                         let Some(Ok(event)) = next else { break };
                         self.happened(event);
                     }
                 }
                 Some(_) = self.tasks.join_next(), if !self.tasks.is_empty() => {}
             }
+            self.look_at_leaving();
         }
         self.stop().await
     }
@@ -239,10 +244,7 @@ impl Running {
             }
             Event::SetAside(left) => self.retaining.set_aside = left,
             Event::ReadFilesAgain => self.read_files_again(self.clock.now()),
-            Event::Shutdown => {
-                self.leaves = true;
-                self.stopping = Some(Ended::because("it was asked to"));
-            }
+            Event::Shutdown => self.leave(),
         }
     }
 

@@ -2,6 +2,7 @@
 
 mod faults;
 mod fleet;
+mod leaving;
 mod newer;
 mod retention;
 mod timers;

@@ -1,0 +1,49 @@
+//! What becomes of an agent's own events when it is told to stop.
+
+use futures::future::join_all;
+
+use super::super::{AgentHandle, MemberState};
+use super::fleet::{self, Fleet, event};
+
+/// Waits until the only other member is in this state.
+async fn other_is(agent: &AgentHandle, state: MemberState) {
+    let seen = async {
+        while agent.status().await.unwrap().members.first().map(|one| one.state) != Some(state) {
+            // Nothing tells when a member's record arrives.
+            tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(fleet::PATIENCE, seen).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stop_waits_until_a_peer_has_caught_up() {
+    // Many rounds of repair, each of which waits for the one before.
+    const EVENTS: u64 = 1_000;
+    let fleet = Fleet::start(1).await;
+    let (first, payload) = (fleet.agents[0].clone(), "x".repeat(8_000));
+    let published = join_all((0..EVENTS).map(|_| first.publish_event(event("spawn", &payload))));
+    assert!(published.await.iter().all(Result::is_ok));
+    let second = fleet.start_one(1).await;
+    other_is(&first, MemberState::Up).await;
+    first.clone().shutdown().await;
+    assert_eq!(second.status().await.unwrap().delivered_count, EVENTS);
+    assert_eq!(first.wait_stopped().await.reason, "it was asked to");
+    second.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_last_agent_says_how_many_events_it_alone_has() {
+    let mut fleet = Fleet::start(2).await;
+    let (last, other) = (fleet.agents.remove(0), fleet.agents.remove(0));
+    other_is(&last, MemberState::Up).await;
+    other_is(&other, MemberState::Up).await;
+    other.shutdown().await;
+    other_is(&last, MemberState::Stopped).await;
+    for payload in ["dragon", "lich"] {
+        last.publish_event(event("spawn", payload)).await.unwrap();
+    }
+    last.clone().shutdown().await;
+    let reason = last.wait_stopped().await.reason;
+    assert_eq!(reason, "it was asked to, with 2 events that no peer confirmed");
+}
