@@ -33,6 +33,9 @@ const EXAMPLES: &str = "Examples:
 /// The port of a page whose settings name none.
 const PORT: u16 = 7603;
 
+/// Changes that run at once, and as many again that wait. A form that asks for more is refused.
+const CHANGES_MAX: usize = 8;
+
 /// Show the fleet in a browser; release, go back and switch rules off there with your own key
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
@@ -67,7 +70,7 @@ pub async fn run(args: Args, format: Format) -> Result<Exit, Failure> {
     let listener = TcpListener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, args.port))).await;
     let listener = listener.map_err(taken)?;
     let addr = listener.local_addr().map_err(taken)?;
-    let (asked, mut changes) = mpsc::unbounded_channel();
+    let (asked, mut changes) = mpsc::channel(CHANGES_MAX);
     let desk = Arc::new(Desk::new(args.keys, args.node, addr.port(), asked));
     let mut url = format!("http://{addr}/open?key={}", desk.session());
     if let Some(channel) = &args.channel.channel {
@@ -89,7 +92,7 @@ pub async fn run(args: Args, format: Format) -> Result<Exit, Failure> {
                 let ended = |error| Failure::internal(format!("the page ended: {error}"));
                 return served.map(|()| Exit::Ok).map_err(ended);
             }
-            Some((id, change)) = changes.recv() => under_way.push(async move {
+            Some((id, change)) = changes.recv(), if under_way.len() < CHANGES_MAX => under_way.push(async move {
                 let began = Instant::now();
                 let result = change.run().await;
                 (id, began.elapsed(), result)

@@ -6,7 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use cairn_merkle::Digest;
-use tokio::sync::mpsc::UnboundedSender;
+use tokio::sync::mpsc::Sender;
 
 use super::super::node::{KeyArgs, NodeArgs};
 use super::super::{Change, directive, signer::Signer};
@@ -27,7 +27,7 @@ pub(super) struct Desk {
     node: NodeArgs,
     port: u16,
     deeds: Mutex<VecDeque<(u64, Deed)>>,
-    asked: UnboundedSender<(u64, Change)>,
+    asked: Sender<(u64, Change)>,
 }
 
 impl Desk {
@@ -36,7 +36,7 @@ impl Desk {
         keys: KeyArgs,
         node: NodeArgs,
         port: u16,
-        asked: UnboundedSender<(u64, Change)>,
+        asked: Sender<(u64, Change)>,
     ) -> Desk {
         Desk { secret: rand::random(), keys, node, port, deeds: Mutex::default(), asked }
     }
@@ -81,7 +81,7 @@ impl Desk {
     /// Hands over what a form asked for. It goes on when the browser is closed.
     ///
     /// # Errors
-    /// What the command line says to these words.
+    /// What the command line says to these words; or that too many changes wait.
     pub(super) fn begin(&self, words: &[String]) -> Result<(), Failure> {
         let program = [OsString::from("cairn")].into_iter();
         let mut all: Vec<OsString> = program.chain(words.iter().map(OsString::from)).collect();
@@ -92,9 +92,16 @@ impl Desk {
             all.push(word);
         }
         let change = Change::parse(all)?;
-        let id = self.note(shown(words));
-        // Nobody receives it when the console ends: then nothing was begun.
-        self.asked.send((id, change)).map_err(|_| Failure::internal("the console ends"))
+        let place = self.asked.try_reserve().map_err(|_| {
+            let waiting = self.asked.max_capacity();
+            Failure::new(
+                Exit::Conflict,
+                format!("{waiting} changes wait already, which is the limit"),
+            )
+            .hint("nothing was changed; try again when they are done")
+        })?;
+        place.send((self.note(shown(words)), change));
+        Ok(())
     }
 
     /// What became of something that was asked for.
