@@ -1,14 +1,14 @@
 //! What only somebody can tell who looks again and again: how fast a generation got round, since when
 //! something is wrong, what happened meanwhile. Pure.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use cairn_ruleset::value::instant_text;
 
 use super::answers::Answers;
 use super::fleet::Placed;
 use super::trouble::troubles;
-use super::view::{Events, News, Spread, Stage, Trouble, When};
+use super::view::{Events, News, SPANS_MS, Spread, Stage, Trouble, When};
 use crate::diagnostics::plural;
 
 /// What happened that is remembered; the oldest goes first.
@@ -28,6 +28,8 @@ pub struct Memory {
     began_ms: Option<u64>,
     spread: Spread,
     reached: BTreeMap<String, u64>,
+    /// Nodes that the newest generation was for when it came, and that were not seen to have it yet.
+    awaited: BTreeSet<String>,
     /// Since when the step in force holds.
     holds_since: Option<u64>,
     first_seen: BTreeMap<String, u64>,
@@ -46,6 +48,7 @@ impl Memory {
             self.began_ms = self.looked_ms;
             self.generation = generation;
             (self.spread, self.reached) = (Spread::default(), BTreeMap::new());
+            self.awaited = nodes.iter().map(|node| node.id.clone()).collect();
             self.holds_since = None;
             if let Some(what) = what.filter(|_| !is_first) {
                 self.tell(what, now_ms);
@@ -79,6 +82,12 @@ impl Memory {
         spread.half_ms = spread.half_ms.or(share(50));
         spread.most_ms = spread.most_ms.or(share(99));
         spread.all_ms = spread.all_ms.or(share(100));
+        let span = SPANS_MS.partition_point(|end| *end < took);
+        for node in nodes.iter().filter(|node| node.stage == Stage::Serves) {
+            if self.awaited.remove(&node.id) {
+                spread.arrivals.entry(node.zone.clone()).or_default()[span] += 1;
+            }
+        }
         for (zone, _) in zones.into_iter().filter(|(_, has)| *has) {
             self.reached.entry(zone.to_owned()).or_insert(took);
         }

@@ -13,6 +13,7 @@
 pub mod answers;
 pub mod changes;
 pub mod fleet;
+mod heat;
 pub mod look;
 pub mod memory;
 pub mod offer;

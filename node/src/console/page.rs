@@ -2,6 +2,7 @@
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
+use super::heat::heat_map;
 use super::offer::{Act, offers};
 use super::parts::bar;
 use super::view::{
@@ -361,7 +362,7 @@ fn fleet(fleet: &Fleet, spread: Option<&Spread>) -> Markup {
             }
             @if fleet.nodes == 0 { p { "No node serves this channel yet." } }
             ul class="zones" { @for zone in &fleet.zones { (one_zone(zone, fleet)) } }
-            @if let Some(spread) = spread { p class="soft" { (spread_words(spread)) } }
+            @if let Some(spread) = spread { p class="soft" { (spread_words(spread)) } (heat_map(spread, &fleet.zones)) }
         }
     }
 }

@@ -252,3 +252,25 @@ fn who_looks_again_knows_how_fast_a_generation_got_round_and_what_happened() {
     let later = survey(&answers, &mut memory, 9_000);
     assert_eq!(later.troubles[0].since_ms, 1_500);
 }
+
+#[test]
+fn nodes_are_counted_once_by_zone_and_by_the_time_that_they_took() {
+    let (mut answers, mut memory) = (answers(6), Memory::default());
+    survey(&answers, &mut memory, 1_000);
+    answers.channel.generation = 8;
+    answers.status.channels[0].active_generation = 8;
+    let mut look = |serving: usize, now_ms: u64| {
+        let members = &mut answers.status.members[..serving];
+        members.iter_mut().for_each(|member| member.channels[0].active_generation = 8);
+        survey(&answers, &mut memory, now_ms)
+    };
+    let early = look(2, 1_500);
+    assert!(!page(&early, &Frame::default()).contains("heat"), "one span is one sentence");
+    look(4, 3_000);
+    look(5, 60_000);
+    let view = look(5, 61_000);
+    let arrivals = &view.spread.as_ref().unwrap().arrivals;
+    assert_eq!((arrivals["eu"], arrivals["us"]), ([2, 0, 1, 0, 0, 0], [1, 0, 1, 0, 0, 1]));
+    let all = r#"all nodes</th><td class="heat2">3</td><td></td><td class="heat1">2</td>"#;
+    assert!(page(&view, &Frame::default()).contains(all));
+}

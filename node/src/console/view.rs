@@ -2,6 +2,8 @@
 //!
 //! Plain data: the page and the terminal are made from it and from nothing else.
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 
 /// Everything that is shown of a channel.
@@ -191,7 +193,15 @@ pub struct Spread {
     pub most_ms: Option<u64>,
     /// All.
     pub all_ms: Option<u64>,
+    /// By zone: how many nodes were first seen to have it within each of [`SPANS_MS`], and how many later.
+    pub arrivals: BTreeMap<String, Arrivals>,
 }
+
+/// The ends of the spans of time in which arrivals are counted.
+pub const SPANS_MS: [u64; 5] = [500, 1_500, 3_000, 10_000, 30_000];
+
+/// Nodes by the time that they took.
+pub type Arrivals = [usize; SPANS_MS.len() + 1];
 
 /// Something that somebody should look at.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]

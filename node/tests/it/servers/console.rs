@@ -141,6 +141,7 @@ fn an_operator_releases_goes_back_and_kills_with_the_keyboard_alone() {
     });
     let mut drive = node();
     drive.arg(script(home.path())).arg(given.to_string()).env("HOME", home.path());
+    with(&mut drive);
     let mut drive = drive.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let (mut said, mut wrong) = (String::new(), String::new());
     drive.stdout.take().unwrap().read_to_string(&mut said).unwrap();

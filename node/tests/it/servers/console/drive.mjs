@@ -152,19 +152,23 @@ async function time(what) {
 }
 
 /**
- * A real agent's answers, in which its members are many times as many. With each answer others lag.
+ * A real agent's answers, in which its members are many times as many. With each answer others lag, and a new
+ * generation comes to one zone after the other.
  * @param {string} agent
  */
 async function crowd(agent) {
-  let looks = 0;
+  let [looks, generation, since] = [0, 0, -Infinity];
   const server = createServer(async (request, response) => {
     const answer = await fetch(`${agent}${request.url}`);
     const body = await answer.json();
     if (request.url === "/v1/status") {
       looks += 1;
       const [one] = body.members;
+      if (generation > 0 && one.channels[0].active_generation > generation) since = looks;
+      generation = one.channels[0].active_generation;
       body.members = Array.from({ length: NODES - 1 }, (_, index) => {
         const lags = index % 500 === looks % 500;
+        const waits = looks - since < (index % ZONES) / 2 + (index % 5) - 2;
         const late = { ...one.channels[0], active_generation: one.channels[0].active_generation - 1 };
         return {
           ...one,
@@ -173,7 +177,7 @@ async function crowd(agent) {
           zone: `region-${index % ZONES}`,
           state: lags ? "lagging" : "up",
           detail: lags ? `${late.channel} is at generation ${late.active_generation}` : null,
-          channels: [lags ? late : one.channels[0]],
+          channels: [lags || waits ? late : one.channels[0]],
         };
       });
     }
@@ -195,9 +199,13 @@ async function large() {
     origins.push(new URL(String(first)).origin);
     await page.goto(String(first));
     await says(/of 5,000 nodes serve .* lag behind/);
+    const back = spawn(given.cairn, ["rollout", "2.0.0", "--override", "--reason", "a large fleet"], { stdio: ["ignore", "ignore", "inherit"] });
+    check((await once(back, "exit"))[0] === 0, "2.0.0 is not released again");
+    await page.locator(".heat", { hasText: `region-${ZONES - 1}` }).waitFor({ timeout: 60_000 });
     await look("large");
     const session = await page.context().newCDPSession(page);
-    await session.send("Performance.enable");
+    // Processor time of the page's thread: what else the machine does has no part in it.
+    await session.send("Performance.enable", { timeDomain: "threadTicks" });
     const spent = async () => {
       const { metrics } = await session.send("Performance.getMetrics");
       return metrics.find((metric) => metric.name === "TaskDuration")?.value ?? NaN;

@@ -1,0 +1,48 @@
+//! How fast the newest generation came to each zone: a table of zones by time, shaded by its figures.
+
+use maud::{Markup, html};
+
+use super::view::{Arrivals, SPANS_MS, Spread, Zone, grouped};
+
+/// Shades beside none: a cell's share of its row, in so many steps.
+const SHADES: usize = 3;
+
+/// A row for each of `zones`, and one for all of them, which is the fleet's histogram. Nothing where all nodes fall
+/// into one span: a sentence says that.
+pub(super) fn heat_map(spread: &Spread, zones: &[Zone]) -> Markup {
+    let all: Arrivals = std::array::from_fn(|at| spread.arrivals.values().map(|row| row[at]).sum());
+    if all.iter().filter(|count| **count > 0).count() < 2 {
+        return html! {};
+    }
+    let seconds = |ms: u64| ms as f64 / 1_000.0;
+    let named = zones.iter().filter(|zone| zones.len() > 1 && !zone.name.is_empty());
+    html! {
+        table class="heat" {
+            caption { "Nodes by the seconds within which they had it" }
+            tr {
+                td {}
+                @for end in SPANS_MS { th scope="col" { (seconds(end)) } }
+                th scope="col" { "more" }
+            }
+            @for zone in named {
+                @if let Some(arrivals) = spread.arrivals.get(&zone.name) { (row(&zone.name, arrivals)) }
+            }
+            (row("all nodes", &all))
+        }
+    }
+}
+
+fn row(name: &str, arrivals: &Arrivals) -> Markup {
+    let nodes: usize = arrivals.iter().sum();
+    html! {
+        tr {
+            th scope="row" { (name) }
+            @for count in arrivals {
+                @match count {
+                    0 => td {}
+                    _ => td class=(format!("heat{}", (count * SHADES).div_ceil(nodes))) { (grouped(count)) }
+                }
+            }
+        }
+    }
+}
