@@ -23,6 +23,25 @@ function show(stale) {
 }
 
 /**
+ * Makes a node like another by changing as little as it can: the browser lays out only that, and what
+ * somebody has selected stays selected.
+ * @param {ChildNode} old
+ * @param {ChildNode} fresh
+ */
+function morph(old, fresh) {
+  if (old.isEqualNode(fresh)) return;
+  if (old instanceof Text && fresh instanceof Text) {
+    old.data = fresh.data;
+  } else if (old.cloneNode().isEqualNode(fresh.cloneNode())) {
+    const [olds, freshes] = [[...old.childNodes], [...fresh.childNodes]];
+    freshes.forEach((child, at) => (olds[at] ? morph(olds[at], child) : old.appendChild(child)));
+    olds.slice(freshes.length).forEach((child) => child.remove());
+  } else {
+    old.replaceWith(fresh);
+  }
+}
+
+/**
  * Puts a section in the place of the one with its id. Who was in it with the keyboard stays there.
  * @param {string} html
  */
@@ -37,10 +56,10 @@ function put(html) {
   for (const details of old.querySelectorAll("details[open]")) {
     fresh.querySelector(`#${CSS.escape(details.id)}`)?.setAttribute("open", "");
   }
-  old.replaceWith(fresh);
-  if (focused === old && fresh instanceof HTMLElement) fresh.focus({ preventScroll: true });
-  if (!href) return;
-  const same = fresh.querySelector(`[href="${CSS.escape(href)}"]`);
+  morph(old, fresh);
+  if (!focused || focused.isConnected) return;
+  const section = old.isConnected ? old : fresh;
+  const same = href ? section.querySelector(`[href="${CSS.escape(href)}"]`) : section;
   if (same instanceof HTMLElement) same.focus({ preventScroll: true });
 }
 
@@ -57,7 +76,7 @@ function follow(from) {
   });
   source.addEventListener("tick", (event) => {
     hear();
-    document.title = event.data;
+    if (document.title !== event.data) document.title = event.data;
   });
   source.addEventListener("error", () => {
     // Else the browser tries again by itself.

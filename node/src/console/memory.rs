@@ -103,9 +103,9 @@ impl Memory {
                 (Some(before), now) if *before == now => continue,
                 (_, Stage::Down) => "went DOWN",
                 (_, Stage::Fails) => "failed the release",
-                (_, Stage::Unwell) => "needs a look",
+                (_, Stage::Unwell) => "began to need a look",
                 (Some(Stage::Down), _) => "came back",
-                (Some(before), _) if is_bad(*before) => "is well again",
+                (Some(before), _) if is_bad(*before) => "recovered",
                 _ => continue,
             };
             told.entry(what).or_default().push(&node.name);
@@ -114,7 +114,7 @@ impl Memory {
             .into_iter()
             .map(|(what, names)| match names.len() {
                 0..=NAMED_MAX => format!("{} {what}", names.join(", ")),
-                count => format!("{}: {what}", plural(count, "node")),
+                count => format!("{} {what}", plural(count, "node")),
             })
             .collect();
         told.into_iter().for_each(|text| self.tell(text, now_ms));

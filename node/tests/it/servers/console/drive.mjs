@@ -215,10 +215,10 @@ async function large() {
     await page.evaluate((updates) => new Promise((resolve) => {
       let left = updates;
       const observer = new MutationObserver((changes) => {
-        const isUpdate = changes.some((change) => [...change.addedNodes].some((node) => node instanceof Element && node.id === "troubles"));
+        const isUpdate = changes.some((change) => document.getElementById("troubles")?.contains(change.target));
         if (isUpdate && (left -= 1) === 0) resolve(null);
       });
-      observer.observe(document.body, { childList: true, subtree: true });
+      observer.observe(document.body, { characterData: true, childList: true, subtree: true });
     }), UPDATES);
     figures["an update of 5,000 nodes costs the browser ms"] = (await spent() - before) * 1000 / UPDATES;
     // A stream that is cut off would be an error in the browser's log.
