@@ -41,7 +41,7 @@ pub struct Args {
     /// The key of that certificate, PEM
     #[arg(long, env = "CAIRN_ETCD_KEY_FILE", value_name = "FILE")]
     etcd_key_file: Option<PathBuf>,
-    /// A coordinator inside this process, kept in the state directory: for a single machine
+    /// A coordinator inside this process, kept in the state directory: for a fleet of one agent
     #[arg(long, env = "CAIRN_EMBEDDED", value_parser = BoolishValueParser::new())]
     embedded: bool,
 }
@@ -74,7 +74,7 @@ impl Args {
         if endpoints.is_empty() {
             return Err(super::agent::missing(
                 "--etcd (CAIRN_ETCD_ENDPOINTS)",
-                "the endpoints of the coordinator, or --embedded for a single machine",
+                "the endpoints of the coordinator, or --embedded for a fleet of one agent",
             ));
         }
         let mut config = EtcdConfig::new(endpoints);

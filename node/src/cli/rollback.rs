@@ -25,7 +25,10 @@ const EXAMPLES: &str = "Examples:
 
 /// Go back to an earlier version, at once and everywhere; what it leaves is not rolled out again by mistake
 #[derive(Debug, clap::Args)]
-#[command(before_help = EXAMPLES)]
+#[command(before_help = EXAMPLES, mut_arg("reason", |reason| {
+    // A plan puts nothing on record.
+    reason.required(false).required_unless_present("plan").default_value_if("plan", "true", "plan")
+}))]
 pub struct Args {
     /// The version to go back to; without it, the one that was live before and is not quarantined
     #[arg(long, value_name = "VERSION")]

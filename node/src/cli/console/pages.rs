@@ -75,7 +75,7 @@ async fn admit(State(desk): State<Arc<Desk>>, request: Request, next: Next) -> R
     }
     let body = html! {
         h1 { "This page has another address" }
-        p { "Open the one that " code { "cairn console" } " printed when it was started." }
+        p { "Open the one that " code { "cairn console" } " printed when it was started, and keep the cookie that it sets." }
     };
     (StatusCode::FORBIDDEN, Html(beside("Cairn", "", false, &body))).into_response()
 }

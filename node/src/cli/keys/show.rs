@@ -69,7 +69,7 @@ impl Serialize for Problem {
 
 #[derive(Serialize)]
 struct Root {
-    /// The key's id; the next root is known by its digest until its key is here.
+    /// The key's id; of the next root its digest, which every directory knows.
     id: String,
     /// The file with the secret key; none when it is kept elsewhere.
     file: Option<String>,
@@ -168,8 +168,7 @@ fn examine(dir: &Path, keyring: &Keyring) -> Result<Shown, Failure> {
     let root = Root { id: root.id().to_string(), file: file_of(&|key| *key == root) };
     let next_root = keyring.next_root().map(|next| {
         let here = held.iter().find(|held| digest_of(&held.key) == next);
-        let id = here.map_or_else(|| next.to_string(), |held| held.key.id().to_string());
-        Root { id, file: here.map(|held| held.file.clone()) }
+        Root { id: next.to_string(), file: here.map(|held| held.file.clone()) }
     });
     let listed = keyring
         .list()

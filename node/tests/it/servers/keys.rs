@@ -114,6 +114,7 @@ fn a_new_directory_can_do_everything_and_a_copy_for_agents_little() {
 
     keys.copy_for_agent("agent");
     assert_eq!(can(&keys.json(&["show", "agent"])), ["run an agent"]);
+    assert_eq!(keys.json(&["show", "agent"])["next_root"]["id"], shown["next_root"]["id"]);
     let text = keys.ok(&["show", "agent"]);
     assert!(text.contains("publisher.key is missing") && text.contains("elsewhere"), "{text}");
 
