@@ -23,10 +23,10 @@ pub(super) struct Leaving {
 impl Running {
     /// Somebody wants the agent to stop.
     pub(super) fn leave(&mut self) {
-        let replica = self.core.replica();
+        // No event is acked from here on: it would not be waited for.
+        self.publishes.clear();
         // All alone no event was ever held elsewhere, and nobody expects it.
-        let has_others = replica.others_count() > 0 || !replica.down().is_empty();
-        let last = has_others.then(|| replica.unheld().last()).flatten();
+        let last = self.knows_others().then(|| self.core.replica().unheld().last()).flatten();
         let place = last.map_or(0, |(place, _)| place + 1);
         self.leaving = Some(Leaving { until: self.clock.now().plus(HAND_OVER_WITHIN), place });
     }
@@ -40,7 +40,7 @@ impl Running {
         let replica = self.core.replica();
         let mut reason = "it was asked to".to_owned();
         if replica.held_before() < place {
-            if self.clock.now() < until && self.somebody_stays() {
+            if self.clock.now() < until && self.somebody_may_come() {
                 return;
             }
             let events: usize = replica.unheld().map(|(_, count)| count as usize).sum();
@@ -55,10 +55,13 @@ impl Running {
         self.stopping = Some(Ended::because(reason));
     }
 
-    /// Whether there is a member that has not said that it stops, too.
-    fn somebody_stays(&self) -> bool {
-        let members = self.core.replica().members().into_iter().map(|member| member.peer.node);
-        let mut others = members.filter(|node| *node != self.node);
-        others.any(|node| !self.member_state(&node).is_some_and(|told| told.leaves))
+    /// False once every other node has said that it stops. Who is down, or was never met, may come in time.
+    fn somebody_may_come(&self) -> bool {
+        let replica = self.core.replica();
+        let members = replica.members().into_iter().map(|member| member.peer.node);
+        let down = replica.down().into_iter().map(|(status, _)| status.node);
+        let mut others = members.chain(down).filter(|node| *node != self.node).peekable();
+        let stays = |node| !self.member_state(&node).is_some_and(|told| told.leaves);
+        others.peek().is_none() || others.any(stays)
     }
 }

@@ -206,7 +206,7 @@ impl Running {
         self.switching.look_at = self.switching.look_at.min(until);
     }
 
-    fn knows_others(&self) -> bool {
+    pub(super) fn knows_others(&self) -> bool {
         let replica = self.core.replica();
         let members = replica.others_count() > 0 || !replica.down().is_empty();
         members || !replica.config().seeds.is_empty() || !self.coordination.seeds.is_empty()

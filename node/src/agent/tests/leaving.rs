@@ -3,7 +3,7 @@
 use futures::future::join_all;
 
 use super::super::{AgentHandle, MemberState};
-use super::fleet::{self, Fleet, event};
+use super::fleet::{self, Fleet, config, event};
 
 /// Waits until the only other member is in this state.
 async fn other_is(agent: &AgentHandle, state: MemberState) {
@@ -46,4 +46,18 @@ async fn the_last_agent_says_how_many_events_it_alone_has() {
     last.clone().shutdown().await;
     let reason = last.wait_stopped().await.reason;
     assert_eq!(reason, "it was asked to, with 2 events that no peer confirmed");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_agent_that_never_reached_its_seed_gives_up_and_says_so() {
+    let fleet = Fleet::start(0).await;
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let dir = fleet.dir.path().join("node-0");
+    let mut config = config(&fleet.keys, &dir, fleet.coordinator.clone(), &[]);
+    config.seeds = vec![silent.local_addr().unwrap().into()];
+    let agent = super::super::start(config).await.unwrap();
+    agent.publish_event(event("spawn", "dragon")).await.unwrap();
+    agent.clone().shutdown().await;
+    let reason = agent.wait_stopped().await.reason;
+    assert_eq!(reason, "it was asked to, with 1 event that no peer confirmed");
 }
