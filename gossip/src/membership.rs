@@ -75,6 +75,8 @@ pub(crate) struct Membership {
     unlisted: BTreeSet<Peer>,
     /// Until when this node takes itself for short of processor time.
     starved_until: Time,
+    /// Peers whose connection stands, and since when they are probed without a word from them.
+    unanswered: BTreeMap<Peer, Time>,
 }
 
 impl Membership {
@@ -94,6 +96,7 @@ impl Membership {
             open: BTreeMap::new(),
             unlisted: BTreeSet::new(),
             starved_until: Time::ZERO,
+            unanswered: BTreeMap::new(),
         }
     }
 
@@ -134,6 +137,7 @@ impl Membership {
     /// The connection to a peer ended.
     pub(crate) fn disconnected(&mut self, peer: &Peer) {
         self.open.remove(peer);
+        self.unanswered.remove(peer);
     }
 
     /// Looks for seeds that are no members, a few at a time, and comes back.
@@ -209,14 +213,14 @@ impl Membership {
         fx: &mut Fx<'_>,
     ) -> bool {
         self.note_lateness(due, fx);
-        if self.is_refuted(timer) || self.is_excused(timer, fx.now) {
+        if self.is_refuted(timer) || self.is_excused(timer, fx) {
             return false;
         }
         if let Err(error) = self.foca.handle_timer(timer.clone(), &mut self.runtime) {
             tracing::debug!(%error, "membership timer");
         }
         if matches!(timer, Timer::ProbeRandomMember(_)) {
-            self.skip_probes(timer, wanted);
+            self.skip_probes(timer, wanted, fx.now);
         }
         self.drain(fx)
     }
@@ -232,6 +236,7 @@ impl Membership {
             }
             // foca's own errors are everyday: a packet for an earlier life of ours, junk members.
             Ok(header) => {
+                self.unanswered.remove(&peer);
                 self.compare_lists(peer, &header.message, reader);
                 if let Err(error) = self.foca.handle_data(packet, &mut self.runtime) {
                     tracing::debug!(from = %peer, %error, "membership packet");

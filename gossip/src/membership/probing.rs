@@ -18,7 +18,12 @@ use crate::time::Time;
 impl Membership {
     /// Lets foca choose again until its probe is worth sending. It has no hook for the choice, but a probe
     /// timer that comes early makes it drop the probe under way, suspect nobody and take the next member.
-    pub(super) fn skip_probes(&mut self, timer: &Timer<Identity>, wanted: impl Fn(&Peer) -> bool) {
+    pub(super) fn skip_probes(
+        &mut self,
+        timer: &Timer<Identity>,
+        wanted: impl Fn(&Peer) -> bool,
+        now: Time,
+    ) {
         use foca::Runtime as _;
 
         let neighbours: Vec<Peer> =
@@ -33,6 +38,9 @@ impl Membership {
                 || wanted(&to.peer)
                 || without_news(&ping).is_none();
             if is_worth {
+                if self.open.contains_key(&to.peer) {
+                    self.unanswered.entry(to.peer).or_insert(now);
+                }
                 return self.runtime.send_to(to, &ping);
             }
             let timers: Vec<_> = std::iter::from_fn(|| self.runtime.to_schedule()).collect();
@@ -74,13 +82,15 @@ impl Membership {
 
     /// Whether a probe ends without a verdict, as it does in foca without this timer. A starved node may not have
     /// read the answer yet, and a false suspicion costs every node handshakes, which starve more of them. So it
-    /// suspects only neighbours whose link is gone; the link to one that hangs ends at its idle timeout.
-    pub(super) fn is_excused(&self, timer: &Timer<Identity>, now: Time) -> bool {
+    /// suspects only neighbours whose link is gone, or that were silent for as long as two suspicions last.
+    pub(super) fn is_excused(&self, timer: &Timer<Identity>, fx: &Fx<'_>) -> bool {
         let Timer::SendIndirectProbe { probed_id: Identity { peer, .. }, .. } = timer else {
             return false;
         };
         let is_neighbour = || ring(self.own.node, &self.members).iter().any(|n| n.peer == *peer);
-        self.is_starved(now) && (self.open.contains_key(peer) || !is_neighbour())
+        let patience = fx.config.suspect_timeout.saturating_mul(2);
+        let hangs = self.unanswered.get(peer).is_some_and(|since| fx.now.since(*since) > patience);
+        self.is_starved(fx.now) && (self.open.contains_key(peer) && !hangs || !is_neighbour())
     }
 
     /// Whether a timer ends a suspicion that was refuted. foca would tell the member that it is down all the

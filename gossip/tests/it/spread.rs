@@ -187,6 +187,17 @@ fn a_starved_cluster_suspects_only_who_is_gone() {
 }
 
 #[test]
+fn a_starved_cluster_misses_who_hangs() {
+    let mut net = joined();
+    net.run(30_000);
+    (net.lateness, net.hung) = ((300_000, 1_500_000), Some(9));
+    net.until(90_000, "all miss it", |net| {
+        let mut others = net.nodes.iter().filter(|(n, _)| **n != 9);
+        others.all(|(_, node)| node.replica.members().len() == usize::from(NODES) - 1)
+    });
+}
+
+#[test]
 fn an_idle_cluster_says_little() {
     let mut net = joined();
     for n in 1..=NODES {

@@ -198,6 +198,8 @@ pub(crate) struct Net {
     pub(crate) cut: BTreeSet<(u8, u8)>,
     /// How late timers fire, and how late frames are read, in microseconds.
     pub(crate) lateness: (u64, u64),
+    /// Does nothing any more, while its links stand.
+    pub(crate) hung: Option<u8>,
     pub(crate) links: BTreeSet<(u8, u8)>,
     /// One frame in so many is lost; 0 for none.
     pub(crate) lose_one_in: u64,
@@ -244,6 +246,7 @@ impl Net {
             links: BTreeSet::new(),
             lose_one_in: 0,
             lateness: (0, 0),
+            hung: None,
             chance: 88_172_645_463_325_252,
             frames: 0,
             sent: BTreeMap::new(),
@@ -348,7 +351,7 @@ impl Net {
             }
             let (n, life, happening) = entry.remove();
             self.now = at;
-            if self.nodes.get(&n).is_none_or(|node| node.life != life) {
+            if self.hung == Some(n) || self.nodes.get(&n).is_none_or(|node| node.life != life) {
                 continue;
             }
             match happening {
