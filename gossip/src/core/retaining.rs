@@ -58,7 +58,7 @@ impl Core {
         let (events_max, bytes_max) = (fx.config.log_events_max, fx.config.log_bytes_max);
         let old = self.ages.older_than(fx.config.log_age_max, fx.now);
         let mut first = old;
-        if self.log.is_full(events_max, bytes_max) {
+        if self.log.is_full(events_max, bytes_max) && !self.is_pinned(fx) {
             // Some more than needed: else every event that comes would drop another one.
             let kept = |max: u64| max - (max / 16).max(1).min(max);
             let fits = self.log.fits(kept(events_max), kept(bytes_max), fx.now, YOUNG);
@@ -74,6 +74,14 @@ impl Core {
             self.write_dropped(lives, fx);
             fx.out.push(Output::Forgotten { first: self.log.first() });
         }
+    }
+
+    /// Whether the oldest batch is an own one that has to stay. Then nothing can go, and each refused publish
+    /// is spared a walk through index pages on disk.
+    fn is_pinned(&self, fx: &Fx<'_>) -> bool {
+        let mut own = self.log.own_batches(self.held.before()..self.log.first() + 1);
+        self.held.alone_for(fx.now).is_some_and(|alone| alone < fx.config.alone_max)
+            && own.any(|(_, epoch, _)| epoch >= self.log.vector.floor())
     }
 
     /// The log is to begin at `first`. Returns where it can without losing own events that no other node

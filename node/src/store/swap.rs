@@ -113,6 +113,13 @@ impl Page for Swapped {
 
 impl Drop for Swapped {
     fn drop(&mut self) {
+        // A start pages out more than it keeps. Where the file system refuses, the blocks are only used again.
+        #[cfg(target_os = "linux")]
+        for offset in &self.offsets {
+            use rustix::fs::{FallocateFlags as Flags, fallocate};
+            let hole = Flags::PUNCH_HOLE | Flags::KEEP_SIZE;
+            let _ = fallocate(&self.file, hole, *offset, BLOCK_BYTES as u64);
+        }
         self.swap.blocks().free.append(&mut self.offsets);
     }
 }
