@@ -269,8 +269,10 @@ fn print_seeds_figure(config: &SimConfig, total: &Total, wall_seconds: f64) {
     if config.epoch.is_some() {
         let days = config.duration.as_secs() / DAY.as_secs();
         let Sizes { vector, cursor_bytes, log_bytes, .. } = total.largest;
+        let Counts { crashes, replaced, .. } = total.counts;
+        let restarts = crashes - replaced;
         println!(
-            "figure: peak state in {days} days of churn | vector {vector} entries, \
+            "figure: peak state in {days} days, {restarts} restarts, {replaced} replaced hosts | vector {vector} entries, \
              cursor {cursor_bytes} B, log {log_bytes} B"
         );
     } else {

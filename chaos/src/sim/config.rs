@@ -196,12 +196,15 @@ impl Faults {
     pub(crate) fn month(epoch: Duration) -> Faults {
         let seconds = Duration::from_secs;
         let hours = |hours: u64| seconds(3_600 * hours);
+        // Nothing strikes a host that is away, and with long epochs some are away for a week: then it takes
+        // more strikes for 5,000 restarts and 2,000 replaced hosts.
+        let (crash, replace) = if epoch > hours(2) { (250, 700) } else { (380, 1_050) };
         Faults {
             every: vec![
                 (Fault::CutLinks, hours(1)),
                 (Fault::Partition, hours(12)),
-                (Fault::Crash, seconds(380)),
-                (Fault::Replace, seconds(1_050)),
+                (Fault::Crash, seconds(crash)),
+                (Fault::Replace, seconds(replace)),
                 (Fault::CutSession, hours(2)),
                 (Fault::Timer, hours(24)),
                 (Fault::Release, hours(7 * 24)),
