@@ -222,6 +222,7 @@ impl Context {
     ///
     /// # Errors
     /// `Unknown` past the last counter, `OutOfRange` for a negative count.
+    #[inline]
     pub fn rate(&mut self, counter: u16, count: i64) -> Result<&mut Context> {
         let Some(max) = self.version.image().counter_max(counter) else {
             return Err(self.version.unknown("counter", &counter.to_string()));

@@ -129,10 +129,19 @@ impl Outcome {
         }
         let masks = (first_mask, meta.masks.len() as u32);
         let fired = |rule: u16| slot(usize::from(rule) / 64) as u64 >> (rule % 64) & 1 == 1;
-        for rule in 0..meta.rules.len() as u16 {
-            if fired(rule) {
-                self.fired.push((fragment, rule));
+        let before = self.fired.len();
+        for word in 0..shape.words {
+            let mut bits = slot(word) as u64;
+            while bits != 0 {
+                let rule = word * 64 + bits.trailing_zeros() as usize;
+                if rule < meta.rules.len() {
+                    self.fired.push((fragment, rule as u16));
+                }
+                bits &= bits - 1;
             }
+        }
+        if self.fired.len() == before {
+            return;
         }
         for record in shape.records.iter().filter(|record| fired(record.rule)) {
             let at = record.slot as usize;

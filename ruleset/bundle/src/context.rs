@@ -34,11 +34,13 @@ impl<'a> ContextView<'a> {
     /// Views bytes that hold at least `slots` slots; `None` when they are too few or carry
     /// another layout version.
     #[must_use]
+    #[inline]
     pub fn new(bytes: &'a [u8], slots: usize) -> Option<ContextView<'a>> {
         let view = ContextView { bytes };
         (bytes.len() >= context_bytes(slots) && view.half(ABI_AT) == ABI).then_some(view)
     }
 
+    #[inline]
     fn half(&self, at: u32) -> u32 {
         let at = at as usize;
         self.bytes
@@ -47,6 +49,7 @@ impl<'a> ContextView<'a> {
             .map_or(0, u32::from_le_bytes)
     }
 
+    #[inline]
     fn word(&self, at: usize) -> u64 {
         self.bytes
             .get(at..at + 8)
@@ -56,30 +59,35 @@ impl<'a> ContextView<'a> {
 
     /// Index of the trigger.
     #[must_use]
+    #[inline]
     pub fn trigger(&self) -> u32 {
         self.half(TRIGGER_AT)
     }
 
     /// Milliseconds since the Unix epoch.
     #[must_use]
+    #[inline]
     pub fn now_ms(&self) -> i64 {
         self.word(NOW_AT as usize) as i64
     }
 
     /// The seed.
     #[must_use]
+    #[inline]
     pub fn seed(&self) -> u64 {
         self.word(SEED_AT as usize)
     }
 
     /// The player's id.
     #[must_use]
+    #[inline]
     pub fn player(&self) -> u64 {
         self.word(PLAYER_AT as usize)
     }
 
     /// What the code that wrote the bytes knows; `None` when it does not say.
     #[must_use]
+    #[inline]
     pub fn made_for(&self) -> Option<MadeFor> {
         let word = self.word(MADE_FOR_AT as usize);
         let made = MadeFor {
@@ -92,6 +100,7 @@ impl<'a> ContextView<'a> {
 
     /// Whether the game says if a timer is active, instead of its schedule.
     #[must_use]
+    #[inline]
     pub fn sets_timer(&self, timer: usize) -> bool {
         let byte = self.bytes.get(SET_AT as usize + timer / 8).filter(|_| timer < SET_TIMERS_MAX);
         byte.is_some_and(|bits| bits >> (timer % 8) & 1 == 1)
@@ -99,6 +108,7 @@ impl<'a> ContextView<'a> {
 
     /// Slot number `slot`; 0 past the end.
     #[must_use]
+    #[inline]
     pub fn slot(&self, slot: usize) -> i64 {
         self.word(slot_at(slot)) as i64
     }

@@ -246,12 +246,15 @@ impl<'a> Writer<'a> {
 
     /// A player's misses, but for those that are 0.
     pub fn misses(&mut self, misses: &[u32]) {
-        let some = || (0u32..).zip(misses).filter(|(_, count)| **count > 0);
-        self.count(some().count());
-        for (slot, count) in some() {
-            self.u32(slot);
+        let at = self.outbox.len();
+        self.count(0);
+        let mut some = 0;
+        for (slot, count) in misses.iter().enumerate().filter(|(_, count)| **count > 0) {
+            self.count(slot);
             self.u32(*count);
+            some += 1;
         }
+        put_length(self.outbox, at, some);
     }
 
     fn u16(&mut self, value: u16) {
