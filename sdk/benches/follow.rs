@@ -12,7 +12,7 @@ mod support;
 use std::fs::OpenOptions;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use cairn_ruleset::ir::{BinaryOp, Expr, INSTANT_MAX, Program};
 use cairn_ruleset::lang::{self, Source};
@@ -120,6 +120,8 @@ fn play(mut reader: Reader) -> [Vec<Duration>; 2] {
     reader.evaluator().expect("an evaluator");
     while version.generation < VERSIONS {
         std::thread::sleep(FRAME);
+        // The time that it is, as in a game: for that the SDK's thread has asked the schedules.
+        let now_ms = UNIX_EPOCH.elapsed().expect("a clock that is set").as_millis() as i64;
         let before = spent();
         let is_new = reader.tick().expect("whole files");
         if is_new {
@@ -130,7 +132,7 @@ fn play(mut reader: Reader) -> [Vec<Duration>; 2] {
             // Every range of the example has 1 in it.
             context.set(field, 1).expect("a value in range");
         }
-        context.now_ms(1_700_000_000_000).expect("an instant");
+        context.now_ms(now_ms).expect("an instant");
         let evaluator = reader.evaluator().expect("an evaluator");
         evaluator.eval(&context, &mut outcome).expect("an outcome");
         let took = spent() - before;
@@ -182,6 +184,7 @@ fn main() {
         println!("{count} frames {which}: median {median:?}, p99 {late:?}, worst {worst:?}");
         worst
     });
-    println!("figure: game frame that swaps in a new version, worst | {worst:.0?} | {BUDGET:?}");
+    let worst_ms = worst.as_secs_f64() * 1e3;
+    println!("figure: game frame that swaps in a new version, worst | {worst_ms:.2} ms | 1 ms");
     assert!(worst <= BUDGET, "a frame costs more than {BUDGET:?} because of a new version");
 }

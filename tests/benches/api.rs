@@ -84,20 +84,15 @@ fn main() -> Result<()> {
             }
         }
     }
-    for (door, nanos) in DOORS.iter().zip(medians[0]) {
-        if let Some(nanos) = nanos {
-            println!("figure: agent CPU per evaluation: {door} | {:.2} µs", nanos / 1e3);
-        }
-    }
-    if let [ours, rival] = &medians[..] {
-        for (door, (ours, rival)) in DOORS.iter().zip(ours.iter().zip(rival)) {
-            if let (Some(ours), Some(rival)) = (ours, rival) {
-                println!("{door} against the other one: {:.2}", ours / rival);
-            }
-        }
-        if let (Some(frames), Some(batches)) = (ours[0], rival[1]) {
-            println!("socket against the other one's batches: {:.3}", frames / batches);
-        }
+    for (at, door) in DOORS.iter().enumerate() {
+        let Some(ours) = medians[0][at] else { continue };
+        // Who has no socket is measured by its batches over HTTP.
+        let rivals = agents.iter().zip(&medians).skip(1).filter_map(|(agent, theirs)| {
+            Some(format!("; {} {:.1}×", agent.name, theirs[at].or(theirs[1])? / ours))
+        });
+        let rivals: String = rivals.collect();
+        let budget = if at == 0 { " | 1 µs" } else { "" };
+        println!("figure: agent CPU per evaluation: {door} | {:.2} µs{rivals}{budget}", ours / 1e3);
     }
     Ok(())
 }
@@ -140,7 +135,7 @@ impl Agent {
             Ok(stream)
         };
         let frames = Frames::open(dial()?)?;
-        let name = binary.display().to_string();
+        let name = binary.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let http = (0..CONNECTIONS).map(|_| dial()).collect::<Result<_>>()?;
         Ok(Agent { name, dev, http, frames, took: Default::default(), _home: home })
     }

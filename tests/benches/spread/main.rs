@@ -102,12 +102,12 @@ async fn contenders() -> Result<Vec<Contender>> {
     let built = || PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
     let ours = named("CAIRN_UNDER_TEST").unwrap_or_else(built);
     let mut all = Vec::new();
-    for (name, binary) in [("this version", Some(ours)), ("the other one", named("CAIRN_RIVAL"))] {
-        let Some(binary) = binary else { continue };
+    let rival = named("CAIRN_RIVAL").map(|binary| (name_of(&binary), binary));
+    for (name, binary) in [("this version".to_owned(), ours)].into_iter().chain(rival) {
         let started = agents::start(&binary, NODES).await;
         let (machine, messages, releases) =
             started.with_context(|| binary.display().to_string())?;
-        all.push(contender(name, machine, messages, Some(releases)));
+        all.push(contender(&name, machine, messages, Some(releases)));
     }
     if let Some(program) = named("CAIRN_SERF") {
         let (machine, messages) = serf::start(&program, NODES).await.context("serf")?;
@@ -118,6 +118,11 @@ async fn contenders() -> Result<Vec<Contender>> {
         all.push(contender("chitchat", machine, messages, None));
     }
     Ok(all)
+}
+
+/// Another `cairn` is called after its file.
+fn name_of(binary: &Path) -> String {
+    binary.file_name().unwrap_or_default().to_string_lossy().into_owned()
 }
 
 fn contender(
