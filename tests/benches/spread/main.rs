@@ -1,5 +1,6 @@
-//! What it takes to tell a whole fleet something: 50 processes of this version, 50 of another one, and 50
-//! of other programs that spread messages, in turn.
+//! What it takes to tell a whole fleet something: 50 processes of this version, 50 of another one, in turn;
+//! then 50 of each other program that spreads messages. Those come one after the other: chitchat at rest takes
+//! a whole processor, which would be in everybody's times.
 //!
 //! `cargo xtask bench spread [part…]`; the parts are in [`PARTS`]. `CAIRN_UNDER_TEST` names another build
 //! of this version. `CAIRN_RIVAL` names another `cairn`, `CAIRN_SERF` serf's program, `CAIRN_CHITCHAT`
@@ -42,15 +43,18 @@ const EVENT_BYTES: [(usize, &str); 2] = [(500, "500 B"), (16_000, "16 KB")];
 /// The listeners never ack, and an agent gives a consumer 256 events without: all rounds together stay below.
 const EVENT_ROUNDS: usize = 112;
 const WARM_UP: usize = 10;
-/// Other programs take part in every so many rounds: one of theirs takes as long as many of ours.
-const OTHERS_EVERY: usize = 8;
+/// Of other programs: one of their rounds takes as long as many of ours.
+const OTHERS_ROUNDS: usize = 14;
+/// Messages that a fleet may lose before it is given no more of that size.
+const LOST_MAX: usize = 3;
 
 const WEIGHT_ROUNDS: usize = 10;
 /// After each command, for what follows it: nodes tell each other that it is done.
 const AFTERWARDS: Duration = Duration::from_millis(800);
 
 struct Contender {
-    name: String,
+    /// Its column of the table.
+    who: usize,
     machine: Machine,
     messages: Messages,
     /// Only of Cairn.
@@ -81,43 +85,56 @@ async fn main() -> Result<()> {
 }
 
 async fn measure(wanted: impl Fn(&str) -> bool) -> Result<Table> {
-    let began = Instant::now();
-    let mut contenders = contenders().await?;
-    let mut table = Table::new(contenders.iter().map(|one| one.name.clone()).collect());
-    tokio::time::sleep(SETTLE).await;
-    rest(&mut contenders, began, wanted("idle").then_some(&mut table)).await?;
-    if wanted("event") {
-        for (bytes, size) in EVENT_BYTES {
-            events(&mut contenders, began, bytes, size, &mut table).await?;
-        }
+    let named = |variable| std::env::var_os(variable).map(PathBuf::from);
+    let built = || PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
+    let ours = ("this version".to_owned(), named("CAIRN_UNDER_TEST").unwrap_or_else(built));
+    let rival = named("CAIRN_RIVAL").map(|binary| (name_of(&binary), binary));
+    let cairns: Vec<_> = [ours].into_iter().chain(rival).collect();
+    let others = [("serf", named("CAIRN_SERF")), ("chitchat", named("CAIRN_CHITCHAT"))];
+    let others = others.into_iter().filter_map(|(name, program)| Some((name.to_owned(), program?)));
+    let others: Vec<_> = others.collect();
+    let mut table = Table::new(cairns.iter().chain(&others).map(|one| one.0.clone()).collect());
+
+    let mut contenders = Vec::new();
+    for (who, (name, binary)) in cairns.iter().enumerate() {
+        let (machine, messages, releases) =
+            agents::start(binary, NODES).await.with_context(|| name.clone())?;
+        let (releases, rest) = (Some(releases), Cost::default());
+        contenders.push(Contender { who, machine, messages, releases, rest });
     }
-    if wanted("weight") {
-        weights(&mut contenders, began, &mut table).await?;
+    compare(contenders, &wanted, &mut table).await?;
+    for (who, (name, program)) in (cairns.len()..).zip(others) {
+        let started = match name.as_str() {
+            "serf" => serf::start(&program, NODES).await,
+            _ => programs::start(&program, NODES).await,
+        };
+        let (machine, messages) = started.context(name)?;
+        let alone = Contender { who, machine, messages, releases: None, rest: Cost::default() };
+        compare(vec![alone], &wanted, &mut table).await?;
     }
     Ok(table)
 }
 
-async fn contenders() -> Result<Vec<Contender>> {
-    let named = |variable| std::env::var_os(variable).map(PathBuf::from);
-    let built = || PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
-    let ours = named("CAIRN_UNDER_TEST").unwrap_or_else(built);
-    let mut all = Vec::new();
-    let rival = named("CAIRN_RIVAL").map(|binary| (name_of(&binary), binary));
-    for (name, binary) in [("this version".to_owned(), ours)].into_iter().chain(rival) {
-        let started = agents::start(&binary, NODES).await;
-        let (machine, messages, releases) =
-            started.with_context(|| binary.display().to_string())?;
-        all.push(contender(&name, machine, messages, Some(releases)));
+/// Measures fleets in turn, and ends them.
+async fn compare(
+    mut contenders: Vec<Contender>,
+    wanted: impl Fn(&str) -> bool,
+    table: &mut Table,
+) -> Result<()> {
+    let began = Instant::now();
+    let is_cairn = contenders.iter().all(|one| one.releases.is_some());
+    tokio::time::sleep(if is_cairn { SETTLE } else { REST }).await;
+    rest(&mut contenders, began, wanted("idle").then_some(&mut *table)).await?;
+    if wanted("event") {
+        let rounds = if is_cairn { EVENT_ROUNDS } else { OTHERS_ROUNDS };
+        for size in EVENT_BYTES {
+            events(&mut contenders, began, size, rounds, table).await?;
+        }
     }
-    if let Some(program) = named("CAIRN_SERF") {
-        let (machine, messages) = serf::start(&program, NODES).await.context("serf")?;
-        all.push(contender("serf", machine, messages, None));
+    if wanted("weight") && is_cairn {
+        weights(&mut contenders, began, table).await?;
     }
-    if let Some(program) = named("CAIRN_CHITCHAT") {
-        let (machine, messages) = programs::start(&program, NODES).await.context("chitchat")?;
-        all.push(contender("chitchat", machine, messages, None));
-    }
-    Ok(all)
+    Ok(())
 }
 
 /// Another `cairn` is called after its file.
@@ -125,19 +142,10 @@ fn name_of(binary: &Path) -> String {
     binary.file_name().unwrap_or_default().to_string_lossy().into_owned()
 }
 
-fn contender(
-    name: &str,
-    machine: Machine,
-    messages: Messages,
-    releases: Option<Releases>,
-) -> Contender {
-    Contender { name: name.to_owned(), machine, messages, releases, rest: Cost::default() }
-}
-
 impl Contender {
     /// Puts what was spent beyond its rest, for each node and each of `times`.
-    fn put_cost(&self, who: usize, what: &str, cost: Cost, times: usize, table: &mut Table) {
-        let (bytes, processor) = cost.beyond(self.rest);
+    fn put_cost(&self, what: &str, cost: Cost, times: usize, table: &mut Table) {
+        let (who, (bytes, processor)) = (self.who, cost.beyond(self.rest));
         let shares = (self.machine.node_count() * times) as f64;
         table.put(who, &format!("{what}, on the wire a node"), "KB", bytes / shares / 1e3);
         table.put(who, &format!("{what}, processor a node"), "ms", processor / shares * 1e3);
@@ -157,7 +165,8 @@ async fn rest(
         one.rest = after.since(*before);
     }
     let Some(table) = table else { return Ok(()) };
-    for (who, one) in contenders.iter().enumerate() {
+    for one in contenders {
+        let who = one.who;
         let shares = one.rest.time.as_secs_f64() * one.machine.node_count() as f64;
         table.put(who, "at rest, on the wire a node", "B/s", one.rest.wire_bytes / shares);
         let processor = one.rest.processor.as_secs_f64() * 1e3 / shares;
@@ -175,40 +184,38 @@ fn costs(contenders: &[Contender], since: Instant) -> Result<Vec<Cost>> {
 async fn events(
     contenders: &mut [Contender],
     since: Instant,
-    bytes: usize,
-    size: &str,
+    (bytes, size): (usize, &str),
+    rounds: usize,
     table: &mut Table,
 ) -> Result<()> {
     let mut letters = StdRng::seed_from_u64(1);
-    let mut times = vec![Vec::<Duration>::new(); contenders.len()];
-    let mut lost = vec![0_usize; contenders.len()];
+    // Of each fleet the times, and how many messages it lost.
+    let mut seen = vec![(Vec::<Duration>::new(), 0); contenders.len()];
     let mut costs_before = costs(contenders, since)?;
-    for round in 0..WARM_UP + EVENT_ROUNDS {
+    for round in 0..WARM_UP + rounds {
         if round == WARM_UP {
             costs_before = costs(contenders, since)?;
         }
         // No number twice in a fleet's life.
         let number = bytes * 1_000 + round;
-        for (who, one) in contenders.iter_mut().enumerate() {
-            if one.releases.is_none() && !round.is_multiple_of(OTHERS_EVERY) {
-                continue;
-            }
+        let fleets = contenders.iter_mut().zip(&mut seen);
+        for (one, (times, lost)) in fleets.filter(|(_, (_, lost))| *lost < LOST_MAX) {
             match one.messages.spread(number, bytes, &mut letters).await? {
-                Some(time) if round >= WARM_UP => times[who].push(time),
+                Some(time) if round >= WARM_UP => times.push(time),
                 Some(_) => {}
-                None => lost[who] += 1,
+                None => *lost += 1,
             }
         }
     }
-    let costs_after = costs(contenders, since)?;
-    for (who, one) in contenders.iter().enumerate() {
-        let what = format!("event of {size}");
-        put_times(who, &what, &mut times[who], table);
-        if lost.iter().any(|lost| *lost > 0) {
-            table.put(who, &format!("{what}, not everywhere after 15 s"), "", lost[who] as f64);
+    let what = format!("event of {size}");
+    for ((one, (mut times, lost)), before) in contenders.iter().zip(seen).zip(costs_before) {
+        put_times(one.who, &what, &mut times, table);
+        if lost > 0 {
+            table.put(one.who, &format!("{what}, not everywhere after 15 s"), "", lost as f64);
         }
-        let cost = costs_after[who].since(costs_before[who]);
-        one.put_cost(who, &what, cost, times[who].len().max(1), table);
+        if !times.is_empty() {
+            one.put_cost(&what, one.machine.cost(since)?.since(before), times.len(), table);
+        }
     }
     Ok(())
 }
@@ -258,14 +265,14 @@ async fn weights(contenders: &mut [Contender], since: Instant, table: &mut Table
             }
         }
     }
-    for (who, one) in contenders.iter().enumerate().filter(|(_, one)| one.releases.is_some()) {
+    for (who, one) in contenders.iter().enumerate() {
         for (number, (_, what)) in STEPS.iter().enumerate() {
-            put_times(who, what, &mut times[who][number], table);
-            one.put_cost(who, what, spent[who][number], WEIGHT_ROUNDS, table);
+            put_times(one.who, what, &mut times[who][number], table);
+            one.put_cost(what, spent[who][number], WEIGHT_ROUNDS, table);
         }
         let [mut whole, rollout, _] = spent[who];
         whole.add(rollout);
-        one.put_cost(who, "one changed weight, published and live", whole, WEIGHT_ROUNDS, table);
+        one.put_cost("one changed weight, published and live", whole, WEIGHT_ROUNDS, table);
     }
     Ok(())
 }
