@@ -15,6 +15,7 @@ use cairn::coordinator::embedded::Embedded;
 use cairn::trust;
 use cairn_gossip::Level;
 use cairn_ruleset::trust::Keyring;
+use cairn_tests::fleet::CHANNEL;
 use futures::{StreamExt, TryStreamExt, stream};
 
 const AGENTS: usize = 4;
@@ -64,7 +65,8 @@ async fn start(directory: &Path, trust: &Keyring, peers: &[AgentHandle]) -> Resu
     let name = format!("node-{}", peers.len());
     let coordinator = Embedded::in_memory();
     let state = directory.join(&name);
-    let mut config = AgentConfig::new(state, name, trust.clone(), coordinator, Vec::new());
+    let channels = vec![CHANNEL.to_owned()];
+    let mut config = AgentConfig::new(state, name, trust.clone(), coordinator, channels);
     config.seeds = peers.iter().take(3).map(|peer| peer.gossip_addr().into()).collect();
     agent::start(config).await.context("an agent does not start")
 }

@@ -48,7 +48,7 @@ const OTHERS_ROUNDS: usize = 14;
 /// Messages that a fleet may lose before it is given no more of that size.
 const LOST_MAX: usize = 3;
 
-const WEIGHT_ROUNDS: usize = 10;
+const WEIGHT_ROUNDS: usize = 30;
 /// After each command, for what follows it: nodes tell each other that it is done.
 const AFTERWARDS: Duration = Duration::from_millis(800);
 
