@@ -73,8 +73,8 @@ async function tabTo(text) {
 async function open(button) {
   await tabTo(button);
   await page.keyboard.press("Enter");
-  await page.locator("#cancel").waitFor();
-  check((await focused()) === "Cancel", `${button} begins at ${await focused()}`);
+  // A browser gives the focus with a frame that it draws, which may be after the element is there.
+  await page.locator("#cancel:focus").waitFor();
 }
 
 /** Sends the form that is open. @param {string} reason */
@@ -244,7 +244,9 @@ for (const [path, method, headers] of /** @type {const} */ ([
   ["/", "GET", { ...known, "sec-fetch-site": "cross-site" }],
   ["/do/freeze?channel=treasure_hunt%2Fdev", "POST", { ...known, "content-type": "application/x-www-form-urlencoded" }],
 ])) {
-  const asked = request(new URL(path, given.url), { method, headers }).end("reason=none&token=none");
+  // Each on a connection of its own: a server may close one whose request it did not read to the end.
+  const asked = request(new URL(path, given.url), { method, headers, agent: false });
+  asked.end(method === "POST" ? "reason=none&token=none" : undefined);
   const [answer] = await once(asked, "response");
   answer.resume();
   check(answer.statusCode === 403, `${method} ${path} with ${JSON.stringify(headers)} is answered ${answer.statusCode}`);
@@ -279,8 +281,7 @@ await look("went-back");
 await open("Go back to 0.0.1");
 await look("back");
 await page.keyboard.press("Enter");
-await page.locator("#verdict").waitFor();
-check((await focused()).startsWith("Go back"), `after Cancel the keyboard is at ${await focused()}`);
+await page.locator("#acts :focus", { hasText: "Go back" }).waitFor();
 await open("Go back to 0.0.1");
 await send("drops too high");
 await says(/all 20 nodes serve 0\.0\.1/);
