@@ -149,6 +149,10 @@ pub struct Limits {
     pub deliveries_count_max: usize,
     /// Time for one compile child.
     pub compile_timeout: Duration,
+    /// Longest wait at a stop for another node to hold this one's events; then the log says how many none has.
+    /// Keep it well below the 30 s that systemd and Kubernetes give a stop. `None` where the events end with
+    /// the fleet anyway.
+    pub hand_over_timeout: Option<Duration>,
 }
 
 impl Default for Limits {
@@ -166,6 +170,7 @@ impl Default for Limits {
             connect_timeout: Duration::from_secs(3),
             deliveries_count_max: 256,
             compile_timeout: Duration::from_secs(60),
+            hand_over_timeout: Some(Duration::from_secs(10)),
         }
     }
 }

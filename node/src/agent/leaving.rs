@@ -1,15 +1,10 @@
 //! An agent that is told to stop first hands its own events over: a pod's disk goes with the pod.
 
-use std::time::Duration;
-
 use cairn_gossip::Time;
 
 use super::handle::Ended;
 use super::running::Running;
 use crate::diagnostics::plural;
-
-/// Longest wait for another node to hold them; well below the 30 s that systemd and Kubernetes give a stop.
-const HAND_OVER_WITHIN: Duration = Duration::from_secs(10);
 
 /// A stop that waits. Meanwhile the agent gossips, and takes no request.
 #[derive(Clone, Copy, Debug)]
@@ -26,9 +21,11 @@ impl Running {
         // No event is acked from here on: it would not be waited for.
         self.publishes.clear();
         // All alone no event was ever held elsewhere, and nobody expects it.
-        let last = self.knows_others().then(|| self.core.replica().unheld().last()).flatten();
+        let patience = self.limits.hand_over_timeout.filter(|_| self.knows_others());
+        let last = patience.and_then(|_| self.core.replica().unheld().last());
         let place = last.map_or(0, |(place, _)| place + 1);
-        self.leaving = Some(Leaving { until: self.clock.now().plus(HAND_OVER_WITHIN), place });
+        self.leaving =
+            Some(Leaving { until: self.clock.now().plus(patience.unwrap_or_default()), place });
     }
 
     /// Stops an agent that leaves, once a peer holds its events or nobody can be waited for.

@@ -55,6 +55,7 @@ async fn an_agent_that_never_reached_its_seed_gives_up_and_says_so() {
     let dir = fleet.dir.path().join("node-0");
     let mut config = config(&fleet.keys, &dir, fleet.coordinator.clone(), &[]);
     config.seeds = vec![silent.local_addr().unwrap().into()];
+    config.limits.hand_over_timeout = Some(std::time::Duration::from_millis(200));
     let agent = super::super::start(config).await.unwrap();
     agent.publish_event(event("spawn", "dragon")).await.unwrap();
     agent.clone().shutdown().await;

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 use super::Options;
 use super::report::{Report, Step};
-use crate::agent::AgentConfig;
+use crate::agent::{AgentConfig, Limits};
 use crate::api::ApiConfig;
 use crate::cli::agent::refused;
 use crate::cli::keys;
@@ -74,6 +74,7 @@ impl Fleet {
                 // Machine code is the same for all of them: the first one compiles it.
                 code_cache: Some(self.dir.path().join("code")),
                 defects: options.defects,
+                limits: Limits { hand_over_timeout: None, ..Limits::default() },
                 ..AgentConfig::new(state, name, trust, coordinator, channels)
             };
             std::fs::create_dir_all(&home).map_err(|error| {
