@@ -103,6 +103,8 @@ impl Bundle {
 #[derive(Debug, Default)]
 pub(crate) struct Bundles {
     heads: BTreeMap<Digest, BundleHead>,
+    /// Bundles whose head came since the content root was last fitted to them.
+    news: BTreeSet<Digest>,
     pub(crate) kept: BTreeMap<Digest, Bundle>,
     /// Durable blobs and their lengths.
     held: BTreeMap<Digest, u32>,
@@ -118,6 +120,7 @@ impl Bundles {
     ) -> Bundles {
         Bundles {
             heads: heads.into_iter().map(|head| (head.bundle.digest, head)).collect(),
+            news: BTreeSet::new(),
             kept: BTreeMap::new(),
             held: blobs,
             found: bundles.into_iter().map(|bundle| (bundle.digest, bundle)).collect(),
@@ -132,6 +135,7 @@ impl Bundles {
             return false;
         }
         fx.persist(vec![Write::Head(head.clone())], done);
+        self.news.insert(head.bundle.digest);
         self.heads.insert(head.bundle.digest, head);
         true
     }
@@ -163,11 +167,15 @@ impl Bundles {
                 kept.entry(digest).or_insert_with(|| head.bundle.clone());
             }
         }
+        let news = std::mem::take(&mut self.news);
         for (digest, named) in &kept {
-            if !self.kept.contains_key(digest) {
+            let is_new = !self.kept.contains_key(digest);
+            if is_new {
                 self.keep(named.clone(), content, fx);
             }
-            self.publish_value(digest, content);
+            if is_new || news.contains(digest) {
+                self.publish_value(digest, content);
+            }
         }
         let dropped: BTreeSet<Digest> = (self.kept.keys().chain(self.found.keys()))
             .chain(self.heads.keys())

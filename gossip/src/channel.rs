@@ -9,7 +9,7 @@ use cairn_merkle::Digest;
 
 use crate::bundles::check_named;
 use crate::directive::policy::is_vouched;
-use crate::directive::{CHAIN_MAX, ChannelRecord, Directive, SignedDirective};
+use crate::directive::{CHAIN_MAX, ChannelRecord, Directive, SignedDirective, versions};
 use crate::fault::Fault;
 use crate::fx::{Done, Fx};
 use crate::head::BundleRef;
@@ -22,6 +22,9 @@ pub(crate) struct Checked {
     record: ChannelRecord,
     directive: Directive,
     digest: Digest,
+    /// The target of each directive.
+    chained: Vec<Digest>,
+    /// Those and the versions that were live before, each once.
     targets: Vec<BundleRef>,
 }
 
@@ -86,14 +89,15 @@ impl Checked {
         is_vouched(&directives).map_err(denied)?;
         let mut targets: Vec<BundleRef> = Vec::with_capacity(length);
         let named = directives.iter().map(|directive| directive.target.clone());
-        for target in named.chain(record.versions()) {
+        for target in named.chain(versions(&directives)) {
             check_named(&target, "")?;
             if targets.iter().all(|known| known.digest != target.digest) {
                 targets.push(target);
             }
         }
         let digest = record.newest().map(|signed| signed.digest()).unwrap_or_default();
-        Ok(Checked { directive: newest.clone(), digest, targets, record })
+        let chained = directives.iter().map(|directive| directive.target.digest).collect();
+        Ok(Checked { directive: newest.clone(), digest, chained, targets, record })
     }
 
     fn order(&self) -> Order {
@@ -251,6 +255,11 @@ impl Channels {
     /// The highest record, durable or not: what a peer with a lower one should hear.
     pub(crate) fn highest(&self, name: &str) -> Option<&ChannelRecord> {
         self.registers.get(name)?.highest().map(|checked| &checked.record)
+    }
+
+    /// The targets of the directives in the highest record.
+    pub(crate) fn chained(&self, name: &str) -> &[Digest] {
+        self.registers.get(name).and_then(Register::highest).map_or(&[], |checked| &checked.chained)
     }
 
     /// The durable directive of a channel.

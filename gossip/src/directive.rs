@@ -4,6 +4,8 @@ mod glass;
 pub mod policy;
 pub mod rollout;
 
+use std::borrow::Borrow;
+
 use bytes::Bytes;
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
@@ -221,6 +223,14 @@ impl Directive {
         Ok(directive)
     }
 
+    /// Channel and generation of a directive, with which every format begins. Checks nothing else, and
+    /// allocates nothing.
+    pub fn peek(bytes: &[u8]) -> Option<(&str, u64)> {
+        let ((_format, channel, generation), _) =
+            postcard::take_from_bytes::<(u16, &str, u64)>(bytes).ok()?;
+        Some((channel, generation))
+    }
+
     fn check(&self, encoded_bytes: usize) -> Result<(), Fault> {
         let is_mandated = self.mandate.is_some();
         let bytes_max = match self.plan {
@@ -298,20 +308,7 @@ impl ChannelRecord {
     /// The versions that are or were live, the present one first, each once. Of those that never got
     /// through their steps only the present one is among them.
     pub fn versions(&self) -> Vec<BundleRef> {
-        let mut versions: Vec<BundleRef> = Vec::new();
-        for directive in self.chain.iter().filter_map(|d| Directive::decode(&d.body).ok()) {
-            let newest = versions.is_empty().then_some(&directive.target);
-            for version in newest.into_iter().chain(directive.standing()) {
-                if versions.iter().all(|known| known.digest != version.digest) {
-                    versions.push(version.clone());
-                }
-            }
-            // Those of the first release do not say what was live before them: the chain does.
-            if directive.format > 1 {
-                break;
-            }
-        }
-        versions
+        versions(self.chain.iter().filter_map(|d| Directive::decode(&d.body).ok()))
     }
 
     /// What [`Directive::before`] says in the directive that follows this record with `target`. A
@@ -345,6 +342,25 @@ impl ChannelRecord {
         }
         quarantined
     }
+}
+
+/// [`ChannelRecord::versions`] of a chain that is decoded.
+pub(crate) fn versions(chain: impl IntoIterator<Item = impl Borrow<Directive>>) -> Vec<BundleRef> {
+    let mut versions: Vec<BundleRef> = Vec::new();
+    for directive in chain {
+        let directive = directive.borrow();
+        let newest = versions.is_empty().then_some(&directive.target);
+        for version in newest.into_iter().chain(directive.standing()) {
+            if versions.iter().all(|known| known.digest != version.digest) {
+                versions.push(version.clone());
+            }
+        }
+        // Those of the first release do not say what was live before them: the chain does.
+        if directive.format > 1 {
+            break;
+        }
+    }
+    versions
 }
 
 /// The writer of what `cairn rollback` puts on record.
@@ -400,6 +416,16 @@ mod tests {
         check(&[("1", out), ("2", out), ("1", back), ("2", out)], &[]);
         check(&[("2", out), ("1", back), ("2", out), ("3", out), ("2", back)], &["3"]);
         check(&[("3", out), ("2", back), ("1", back)], &["2", "3"]);
+    }
+
+    #[test]
+    fn channel_and_generation_lead_in_the_first_format_and_in_this_one() {
+        let first = record(&[("1", ROLLBACK), ("2", ROLLBACK)]).chain.remove(0).body;
+        let now = Directive { format: DIRECTIVE_FORMAT, ..Directive::decode(&first).unwrap() };
+        for body in [first, now.encode().unwrap()] {
+            assert_eq!(Directive::peek(&body), Some(("hunt/prod", 2)));
+            assert_eq!(Directive::peek(&body[..5]), None);
+        }
     }
 
     #[test]

@@ -259,9 +259,12 @@ impl Verifier {
         self.role(role, &directive, &signed.digest())
     }
 
-    /// What an operator signed, or somebody whom an operator's policy lets.
-    fn decided(&self, signed: &SignedDirective) -> Result<Directive, Fault> {
-        let read = Directive::decode(&signed.body);
+    /// What an operator signed, or somebody whom an operator's policy lets. `read` is its body, decoded.
+    fn decided(
+        &self,
+        signed: &SignedDirective,
+        read: Result<Directive, Fault>,
+    ) -> Result<Directive, Fault> {
         let mandate = read.as_ref().ok().and_then(|directive| directive.mandate.as_deref());
         let Some(Mandate { policy, head }) = mandate else {
             self.directive_by(Role::Operator, signed)?;
@@ -323,10 +326,10 @@ impl Verify for Verifier {
     fn directive(&self, signed: &SignedDirective) -> Result<Directive, Fault> {
         let read = Directive::decode(&signed.body);
         let plan = read.as_ref().ok().and_then(|directive| directive.plan.as_deref());
-        let Some(plan) = plan else { return self.decided(signed) };
+        let Some(plan) = plan else { return self.decided(signed, read) };
         // Whoever leads moves along what others decided, and nowhere else.
         self.directive_by(Role::Controller, signed)?;
-        let plan = self.decided(plan)?;
+        let plan = self.decided(plan, Directive::decode(&plan.body))?;
         let directive = read?;
         let denied = |reason| Fault::KeyNotAllowed { what: "directive", reason };
         directive.carries_on(&plan).map_err(denied)?;

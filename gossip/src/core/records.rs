@@ -7,7 +7,7 @@ use super::spread::{Route, TREE_GRACE};
 use crate::bundles::check_named;
 use crate::channel::Offered;
 use crate::content::ContentKey;
-use crate::directive::{ChannelRecord, SignedDirective};
+use crate::directive::{ChannelRecord, Directive, SignedDirective};
 use crate::fault::Fault;
 use crate::frame::{Body, Record};
 use crate::fx::{Done, Due, Fx};
@@ -54,11 +54,8 @@ impl Core {
         trace: Option<String>,
         fx: &mut Fx<'_>,
     ) -> Option<String> {
-        let generation = |record: &ChannelRecord| {
-            let newest = record.newest().map(|d| crate::directive::Directive::decode(&d.body));
-            newest.and_then(Result::ok).map_or(0, |directive| directive.generation)
-        };
-        let actual = generation(&record);
+        let peeked = record.newest().and_then(|newest| Directive::peek(&newest.body));
+        let actual = peeked.map_or(0, |(_, generation)| generation);
         let directive = record.newest().map(SignedDirective::digest);
         let (channel, error) = match self.channels.offer(record, trace, self.verify.as_ref(), fx) {
             Ok((channel, Offered::Taken)) => {
@@ -137,14 +134,9 @@ impl Core {
         trace: Option<&str>,
         fx: &mut Fx<'_>,
     ) {
-        let named = self.channels.highest(channel).map_or(&[][..], |record| &record.chain);
-        let targets: Vec<Digest> = (named.iter())
-            .filter_map(|signed| crate::directive::Directive::decode(&signed.body).ok())
-            .map(|directive| directive.target.digest)
-            .collect();
         let mut news = false;
-        for digest in targets {
-            news |= self.bundles.source(&digest, peer, trace, fx.config.sources_max);
+        for digest in self.channels.chained(channel) {
+            news |= self.bundles.source(digest, peer, trace, fx.config.sources_max);
         }
         if news {
             self.transfer.pump(&mut self.bundles, fx);

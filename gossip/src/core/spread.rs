@@ -8,7 +8,7 @@ use bytes::Bytes;
 use cairn_merkle::Digest;
 
 use super::Core;
-use crate::directive::{ChannelRecord, DIRECTIVE_BYTES_MAX, SignedDirective};
+use crate::directive::{ChannelRecord, DIRECTIVE_BYTES_MAX, Directive, SignedDirective};
 use crate::frame::{Body, Record};
 use crate::fx::Fx;
 use crate::id::{NodeId, Peer};
@@ -163,11 +163,11 @@ fn news_of(origin: NodeId, record: &Record) -> Body {
     let whole = || Body::News { origin, records: vec![record.clone()] };
     let Record::Channel(ChannelRecord { chain }) = record else { return whole() };
     let [newest, before, ..] = &chain[..] else { return whole() };
-    let Ok(directive) = crate::directive::Directive::decode(&newest.body) else { return whole() };
+    let Some((channel, _)) = Directive::peek(&newest.body) else { return whole() };
     let patch = Bytes::from(patch::between(&encoded(before), &encoded(newest)));
     let digest = before.digest().0;
     let before = std::array::from_fn(|at| digest[at]);
-    Body::Next { origin, channel: directive.channel, before, patch }
+    Body::Next { origin, channel: channel.to_owned(), before, patch }
 }
 
 fn encoded(signed: &SignedDirective) -> Vec<u8> {

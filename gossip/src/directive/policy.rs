@@ -274,11 +274,10 @@ impl ChannelRecord {
     /// The newest directive when whoever leads should confirm it: a bridge put it on record, and the next
     /// ones of bridges would soon stand on nothing but their own.
     pub fn unconfirmed(&self) -> Option<&SignedDirective> {
-        let chain = self.chain.iter().map(|signed| Directive::decode(&signed.body));
-        let chain = chain.collect::<Result<Vec<_>, _>>().ok()?;
-        let in_a_row = chain.iter().take_while(|one| one.mandate.is_some()).count();
-        let is_due = in_a_row > 1 || in_a_row == chain.len();
-        self.newest().filter(|_| is_due && chain.first().is_some_and(|one| one.rollout.is_none()))
+        let chain = self.chain.iter().map_while(|signed| Directive::decode(&signed.body).ok());
+        let bridged: Vec<_> = chain.take_while(|one| one.mandate.is_some()).collect();
+        let is_due = bridged.len() > 1 || bridged.len() == self.chain.len();
+        self.newest().filter(|_| is_due && bridged.first().is_some_and(|one| one.rollout.is_none()))
     }
 }
 

@@ -563,6 +563,22 @@ fn heads_of_bundles_that_nobody_holds_are_replicated() {
 }
 
 #[test]
+fn an_earlier_head_of_a_kept_bundle_replaces_its_head_everywhere() {
+    let mut net = joined(2);
+    let mut head = net.add_bundle(1, 7, &[10]);
+    net.until(5_000, "2 has it", |net| net.nodes[&2].stored.contains(&head.bundle.digest));
+    net.partition(&[1], &[2]);
+    head.published_ms -= 1;
+    head.signature = sign(&head.key, &head.signed_bytes());
+    let frame = Frame::new(Body::News { origin: node(2), records: vec![Record::Head(head)] });
+    net.input(1, Input::Received { from: stranger(9), frame });
+    net.run(50);
+    assert!(!net.roots_agree());
+    net.cut.clear();
+    net.until(15_000, "told", Net::roots_agree);
+}
+
+#[test]
 fn a_late_node_gets_everything_through_the_trie() {
     let mut net = joined(3);
     let disk = net.crash(3);

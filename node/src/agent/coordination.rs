@@ -407,8 +407,8 @@ impl Running {
     pub(super) fn write_back_if_behind(&mut self, channel: &str, record: &ChannelRecord) {
         let known = &mut self.coordination;
         let stored = known.stored.get(channel);
-        let behind = stored.map(|(_, stored)| *stored).unwrap_or_default() < place(Some(record));
-        if !behind || !known.answers() || !known.is_ours_to_write() {
+        let stands_at = stored.map(|(_, stored)| *stored).unwrap_or_default();
+        if !known.answers() || !known.is_ours_to_write() || stands_at >= place(Some(record)) {
             return;
         }
         if !known.writing_back.insert(channel.to_owned()) {

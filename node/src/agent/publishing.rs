@@ -284,7 +284,7 @@ pub(super) fn place(record: Option<&ChannelRecord>) -> Place {
 }
 
 /// The generation at the top of a record, 0 for none and for what does not decode.
-pub(super) fn generation(record: Option<&ChannelRecord>) -> u64 {
+fn generation(record: Option<&ChannelRecord>) -> u64 {
     place(record).0
 }
 

@@ -7,7 +7,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::members;
-use super::publishing::generation;
 use super::request::{
     ChannelStatus, Check, MemberChannel, Progress, Readiness, Rejection, Status, Trial,
 };
@@ -145,8 +144,7 @@ impl Running {
     fn channel(&self, name: &str, core: &[CoreChannel]) -> ChannelStatus {
         let replica = self.core.replica();
         let directive = replica.directive(name);
-        let record = replica.channel(name);
-        let desired = generation(record);
+        let desired = directive.map_or(0, |directive| directive.generation);
         let core = core.iter().find(|channel| channel.channel == name);
         let live = self.live.load(name);
         let live_generation = live.as_ref().map_or(0, |live| live.generation());

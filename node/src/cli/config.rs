@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use clap::{ArgMatches, Command, FromArgMatches as _};
+use clap::{ArgMatches, FromArgMatches as _};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -36,11 +36,12 @@ impl From<clap::Error> for Refused {
 ///
 /// # Errors
 /// The first mistake.
-pub fn parse(command: Command, arguments: &[OsString]) -> Result<(ArgMatches, Settings), Refused> {
-    let matches = command.clone().try_get_matches_from(arguments)?;
+pub fn parse(arguments: &[OsString]) -> Result<(ArgMatches, Settings), Refused> {
+    let matches = super::command().try_get_matches_from(arguments)?;
     let Some((verb @ ("agent" | "config" | "doctor"), given)) = matches.subcommand() else {
         return Ok((matches, Settings::default()));
     };
+    let command = super::command();
     // Its arguments are the settings; a verb may have more of its own.
     let Some(agent) = command.find_subcommand("agent").cloned() else {
         return Ok((matches, Settings::default()));
@@ -76,11 +77,10 @@ pub fn mistake(named: Option<&Path>) -> Option<ConfigError> {
 /// The first mistake.
 pub fn again() -> Result<(agent::Args, Settings), Failure> {
     let arguments: Vec<OsString> = std::env::args_os().collect();
-    let (matches, settings) =
-        parse(super::command(), &arguments).map_err(|refused| match refused {
-            Refused::Line(error) => Failure::usage(error.to_string()),
-            Refused::File(failure, _) => failure,
-        })?;
+    let (matches, settings) = parse(&arguments).map_err(|refused| match refused {
+        Refused::Line(error) => Failure::usage(error.to_string()),
+        Refused::File(failure, _) => failure,
+    })?;
     let (_, given) = matches.subcommand().unwrap_or(("", &matches));
     let args = agent::Args::from_arg_matches(given);
     Ok((args.map_err(|error| Failure::usage(error.to_string()))?, settings))

@@ -176,7 +176,7 @@ pub fn main_with(defects: Defects) -> ExitCode {
         output::line(command().render_help().to_string().trim_end());
         return output::ending(Exit::Ok).into();
     }
-    let parsed = config::parse(command(), &arguments).and_then(|(mut matches, settings)| {
+    let parsed = config::parse(&arguments).and_then(|(mut matches, settings)| {
         Ok((Cli::from_arg_matches_mut(&mut matches)?, settings))
     });
     let (cli, settings) = match parsed {

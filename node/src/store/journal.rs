@@ -298,8 +298,7 @@ impl Writing<'_> {
             self.tx.open_table(HISTORY).map_err(StoreError::database("open history"))?;
         let mut newest = 0;
         for signed in &row.chain {
-            let Ok(directive) = Directive::decode(&signed.body) else { continue };
-            let generation = directive.generation;
+            let Some((_, generation)) = Directive::peek(&signed.body) else { continue };
             let value = encoded("history", &format!("{name} {generation}"), signed)?;
             // Most of a chain came with the record before.
             let kept =
