@@ -27,10 +27,11 @@ pub struct Context {
     /// Whether each field was set, and how many were not.
     set: Vec<bool>,
     unset: usize,
-    counters: usize,
-    timers: usize,
-    /// Whether the game set each timer.
+    /// The limit of each counter.
+    counters: Vec<i64>,
+    /// Whether the game set each timer, and any.
     said: Vec<bool>,
+    is_any_said: bool,
     /// The time, once there is one.
     now_ms: Option<i64>,
     /// What the schedules said when they were asked last.
@@ -81,9 +82,9 @@ impl Context {
             set: vec![false; fields.len()],
             fields,
             unset,
-            counters,
-            timers,
+            counters: (0..counters as u16).filter_map(|at| image.counter_max(at)).collect(),
             said: vec![false; timers],
+            is_any_said: false,
             now_ms: None,
             windows: None,
             shape: 0,
@@ -101,6 +102,7 @@ impl Context {
             slots.fill(0);
         }
         self.said.fill(false);
+        self.is_any_said = false;
         self.follow_schedules();
     }
 
@@ -138,7 +140,7 @@ impl Context {
         }
         self.put(NOW_AT as usize, now_ms.to_le_bytes());
         self.now_ms = Some(now_ms);
-        if self.timers > 0 && !self.windows.as_ref().is_some_and(|known| known.hold(now_ms)) {
+        if !self.said.is_empty() && !self.windows.as_ref().is_some_and(|known| known.hold(now_ms)) {
             self.follow_schedules();
         }
         Ok(self)
@@ -151,7 +153,7 @@ impl Context {
             self.version.windows_at(now_ms, &mut self.windows);
         }
         let Some(windows) = &self.windows else { return };
-        let first = slot_at(self.fields.len() + self.counters);
+        let first = slot_at(self.fields.len() + self.counters.len());
         let slots = self.bytes.get_mut(first..).unwrap_or_default().chunks_exact_mut(8);
         for ((slot, active), said) in slots.zip(windows.active()).zip(&self.said) {
             if !said {
@@ -224,7 +226,7 @@ impl Context {
     /// `Unknown` past the last counter, `OutOfRange` for a negative count.
     #[inline]
     pub fn rate(&mut self, counter: u16, count: i64) -> Result<&mut Context> {
-        let Some(max) = self.version.image().counter_max(counter) else {
+        let Some(&max) = self.counters.get(usize::from(counter)) else {
             return Err(self.version.unknown("counter", &counter.to_string()));
         };
         if count < 0 {
@@ -242,7 +244,7 @@ impl Context {
     /// As [`Context::rate`].
     pub fn rate_named(&mut self, counter: &str, count: i64) -> Result<&mut Context> {
         let image = self.version.image();
-        let index = (0..self.counters as u16)
+        let index = (0..self.counters.len() as u16)
             .find(|index| image.counter_limit(*index).is_some_and(|(name, _)| name == counter))
             .ok_or_else(|| self.version.unknown("counter", counter))?;
         self.rate(index, count)
@@ -257,7 +259,8 @@ impl Context {
             return Err(self.version.unknown("timer", &timer.to_string()));
         };
         *said = true;
-        let at = slot_at(self.fields.len() + self.counters + usize::from(timer));
+        self.is_any_said = true;
+        let at = slot_at(self.fields.len() + self.counters.len() + usize::from(timer));
         self.put(at, i64::from(active).to_le_bytes());
         Ok(self)
     }
@@ -281,8 +284,14 @@ impl Context {
     /// `RawContext` for another length or layout, `Unknown` for another trigger, `Shape` for other fields of
     /// it, `OutOfRange`. The context is then to be filled anew.
     pub fn load(&mut self, bytes: &[u8]) -> Result<&mut Context> {
-        self.now_ms = None;
-        self.clear();
+        if let Err(error) = self.take_over(bytes) {
+            self.clear();
+            return Err(error);
+        }
+        Ok(self)
+    }
+
+    fn take_over(&mut self, bytes: &[u8]) -> Result<()> {
         let view = ContextView::new(bytes, 0).ok_or_else(|| self.raw(bytes, self.bytes.len()))?;
         let (index, what) = match self.on {
             On::Trigger(index) => (index, "trigger"),
@@ -294,7 +303,7 @@ impl Context {
         let made_for = view.made_for();
         let (counters, timers) = match made_for {
             Some(made) => (usize::from(made.counters), usize::from(made.timers)),
-            None => (self.counters, self.timers),
+            None => (self.counters.len(), self.said.len()),
         };
         if let Some(made) = made_for
             && made.shape != self.shape()
@@ -308,23 +317,59 @@ impl Context {
             return Err(self.raw(bytes, needed_bytes));
         }
         self.seed(view.seed()).player(view.player());
-        for field in 0..fields {
-            self.set(field as u16, view.slot(field))?;
+        self.take_numbers(view, counters)?;
+        // Code of an earlier release does not tell an idle timer from one that was left alone.
+        let tells = made_for.is_some();
+        if tells && !view.sets_timers() && !self.is_any_said {
+            // The slots say what the schedules do, as for the context before.
+            return self.now_ms(view.now_ms()).map(drop);
         }
-        for counter in 0..counters.min(self.counters) {
-            self.rate(counter as u16, view.slot(fields + counter))?;
-        }
-        for timer in 0..timers.min(self.timers) {
+        self.said.fill(false);
+        self.is_any_said = false;
+        for timer in 0..timers.min(self.said.len()) {
             let active = view.slot(fields + counters + timer) != 0;
-            // Code of an earlier release does not tell an idle timer from one that was left alone.
-            if view.sets_timer(timer) || (made_for.is_none() && active) {
+            if view.sets_timer(timer) || (!tells && active) {
                 self.active(timer as u16, active)?;
             }
         }
         self.now_ms(view.now_ms())?;
-        // The schedules may hold on as they did for the context before, whose slots are gone.
+        // The schedules may hold on, and the slots are those of the context before.
         self.follow_schedules();
-        Ok(self)
+        Ok(())
+    }
+
+    /// Takes over the fields, and the first `counters` counters; later ones are 0.
+    fn take_numbers(&mut self, view: ContextView<'_>, counters: usize) -> Result<()> {
+        let fields = self.fields.len();
+        let (given, _) = view.slots().as_chunks();
+        let (given_fields, given) = given.split_at_checked(fields).unwrap_or_default();
+        let (own, _) = self.bytes.get_mut(slot_at(0)..).unwrap_or_default().as_chunks_mut();
+        let (own_fields, own) = own.split_at_mut_checked(fields).unwrap_or_default();
+        let mut fits = true;
+        for ((own, given), slot) in own_fields.iter_mut().zip(given_fields).zip(&self.fields) {
+            fits &= (slot.min..=slot.max).contains(&i64::from_le_bytes(*given));
+            *own = *given;
+        }
+        let given = given.get(..counters).unwrap_or_default();
+        for (at, (own, max)) in own.iter_mut().zip(&self.counters).enumerate() {
+            let count = given.get(at).map_or(0, |count| i64::from_le_bytes(*count));
+            fits &= count >= 0;
+            *own = count.min(*max).to_le_bytes();
+        }
+        if !fits {
+            // The setters find the first one that does not, and name it.
+            for field in 0..fields {
+                self.set(field as u16, view.slot(field))?;
+            }
+            for counter in 0..counters.min(self.counters.len()) {
+                self.rate(counter as u16, view.slot(fields + counter))?;
+            }
+        }
+        if self.unset > 0 {
+            self.set.fill(true);
+            self.unset = 0;
+        }
+        Ok(())
     }
 
     #[cold]

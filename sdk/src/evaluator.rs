@@ -6,11 +6,13 @@ use cairn_bundle::context::ContextView;
 use cairn_bundle::ir::{On, OnFault, Slot};
 use cairn_bundle::layout::{ABI, OutShape, context_bytes};
 use cairn_bundle::loot::Gives;
+use cairn_bundle::meta::RuleMeta;
 use cairn_bundle::page::Key;
 use cairn_bundle::scope::Scope;
 
 #[cfg(feature = "wasmtime")]
 use crate::Engine;
+use crate::outcome::Shape;
 use crate::runner::{Extent, Failure, Runner, Sandbox};
 use crate::{Code, Context, Error, Kills, LootRequest, Outcome, Result, Version};
 
@@ -23,17 +25,21 @@ pub struct Evaluator {
     page: Option<Key>,
     /// What is switched off; `None` after a call of [`Evaluator::kill`].
     kills: Option<Kills>,
-    /// Fragments by trigger, then by timer.
-    by_trigger: Vec<Vec<u16>>,
-    by_timer: Vec<Vec<u16>>,
+    fragments: Fragments,
     /// Tables of the last [`Evaluator::request`] with their eligible entries.
     masks: Vec<(u16, u64)>,
+}
+
+/// Which fragments run on what.
+struct Fragments {
+    by_trigger: Vec<Vec<u16>>,
+    by_timer: Vec<Vec<u16>>,
 }
 
 /// One fragment, instantiated.
 struct Unit {
     runner: Runner,
-    shape: OutShape,
+    shape: Shape,
     /// `None` until something of it is killed: the hot path looks no further.
     kills: Option<Box<Killed>>,
 }
@@ -103,8 +109,8 @@ impl Evaluator {
                 fragment: name.to_owned(),
                 digest: fragment.digest,
             })?;
-            let shape = OutShape::of(meta);
-            let extent = Extent { context: context_bytes(meta.slots()), out: shape.bytes() };
+            let out = OutShape::of(meta);
+            let extent = Extent { context: context_bytes(meta.slots()), out: out.bytes() };
             let runner = sandbox.instantiate(name, loaded, extent)?;
             match fragment.on {
                 On::Trigger(index) => by_trigger.get_mut(usize::from(index)),
@@ -112,7 +118,7 @@ impl Evaluator {
             }
             .into_iter()
             .for_each(|list| list.push(fragment.index));
-            units.push(Unit { runner, shape, kills: None });
+            units.push(Unit { runner, shape: Shape::new(meta, &out), kills: None });
         }
         let mut made = Evaluator {
             sandbox,
@@ -120,8 +126,7 @@ impl Evaluator {
             units,
             page: Some(version.page().key),
             kills: Some(Kills::default()),
-            by_trigger,
-            by_timer,
+            fragments: Fragments { by_trigger, by_timer },
             masks: Vec::new(),
         };
         made.write_page(&version.page().values);
@@ -231,10 +236,16 @@ impl Evaluator {
         self.admit(context)?;
         let bytes = context.bytes()?;
         outcome.clear(ContextView::new(bytes, 0).map_or(0, |view| view.seed()));
-        let mut step = 0;
-        while let Some(fragment) = self.on(context.on()).get(step).copied() {
-            self.eval_into(fragment, bytes, outcome)?;
-            step += 1;
+        for &fragment in self.fragments.on(context.on()) {
+            let Some(unit) = self.units.get_mut(usize::from(fragment)) else { continue };
+            let kills = unit.kills.as_deref();
+            if let Some(kills) = kills {
+                kills.tell(&self.version, fragment, outcome);
+            }
+            match decide(&mut self.sandbox, &mut unit.runner, kills, bytes) {
+                Ok(out) => outcome.take(fragment, &unit.shape, out),
+                Err(failure) => skip(&self.version, fragment, kills, failure, outcome)?,
+            }
         }
         Ok(())
     }
@@ -281,9 +292,7 @@ impl Evaluator {
             }
             step += 1;
         }
-        let mut step = 0;
-        while let Some(fragment) = self.on(context.on()).get(step).copied() {
-            step += 1;
+        for &fragment in self.fragments.on(context.on()) {
             let Some(meta) = version.fragments().get(usize::from(fragment)) else { continue };
             if !masks.iter().any(|(table, _)| meta.masks.contains(table)) {
                 continue;
@@ -312,46 +321,6 @@ impl Evaluator {
         })
     }
 
-    /// The fragments of a trigger or timer.
-    fn on(&self, on: On) -> &[u16] {
-        let list = match on {
-            On::Trigger(index) => self.by_trigger.get(usize::from(index)),
-            On::Timer(index) => self.by_timer.get(usize::from(index)),
-        };
-        list.map_or(&[], Vec::as_slice)
-    }
-
-    fn eval_into(&mut self, fragment: u16, bytes: &[u8], outcome: &mut Outcome) -> Result<()> {
-        let at = usize::from(fragment);
-        let Some((unit, meta)) = self.units.get_mut(at).zip(self.version.fragments().get(at))
-        else {
-            return Ok(());
-        };
-        let Unit { runner, shape, kills } = unit;
-        let kills = kills.as_deref();
-        if let Some(kills) = kills {
-            let off = (0..meta.rules.len() as u16).filter(|rule| kills.rule(usize::from(*rule)));
-            off.for_each(|rule| outcome.switched_off(fragment, rule));
-            if kills.fragment {
-                return Ok(());
-            }
-        }
-        match decide(&mut self.sandbox, runner, kills, bytes) {
-            Ok(out) => outcome.take(fragment, meta, shape, out),
-            Err(failure) => {
-                // A rule that is off cannot fail anybody.
-                let off = |rule| kills.is_some_and(|kills| kills.rule(rule));
-                let mut rules = meta.rules.iter().enumerate();
-                let strict = rules.any(|(at, rule)| rule.on_fault == OnFault::Fail && !off(at));
-                if strict || matches!(failure, Failure::Context { .. }) {
-                    return Err(failed(&self.version, fragment, failure));
-                }
-                outcome.fault(fragment);
-            }
-        }
-        Ok(())
-    }
-
     /// Runs one fragment on a context's bytes and returns its output as
     /// [`cairn_bundle::layout`] describes it. The hot path: no allocation, no system call. A
     /// killed fragment answers with an empty slice, killed rules have their bit cleared.
@@ -372,6 +341,16 @@ impl Evaluator {
     }
 }
 
+impl Fragments {
+    fn on(&self, on: On) -> &[u16] {
+        let list = match on {
+            On::Trigger(index) => self.by_trigger.get(usize::from(index)),
+            On::Timer(index) => self.by_timer.get(usize::from(index)),
+        };
+        list.map_or(&[], Vec::as_slice)
+    }
+}
+
 impl Killed {
     fn none(words: usize) -> Killed {
         Killed { fragment: false, allowed: vec![u64::MAX; words] }
@@ -381,6 +360,13 @@ impl Killed {
     fn rule(&self, at: usize) -> bool {
         let allowed = self.allowed.get(at / 64).is_none_or(|word| word >> (at % 64) & 1 == 1);
         self.fragment || !allowed
+    }
+
+    /// Lists the rules that are off.
+    #[cold]
+    fn tell(&self, version: &Version, fragment: u16, outcome: &mut Outcome) {
+        let off = (0..rules(version, fragment).len()).filter(|rule| self.rule(*rule));
+        off.for_each(|rule| outcome.switched_off(fragment, rule as u16));
     }
 
     /// What a fragment answers to a context, without the rules that are killed.
@@ -416,6 +402,30 @@ fn decide<'a>(
         None => sandbox.eval(runner, context).map(|out| &*out),
         Some(kills) => kills.decide(sandbox, runner, context),
     }
+}
+
+fn rules(version: &Version, fragment: u16) -> &[RuleMeta] {
+    version.fragments().get(usize::from(fragment)).map_or(&[], |meta| &meta.rules)
+}
+
+/// Goes on without a fragment that failed, unless one of its rules says otherwise.
+#[cold]
+fn skip(
+    version: &Version,
+    fragment: u16,
+    kills: Option<&Killed>,
+    failure: Failure,
+    outcome: &mut Outcome,
+) -> Result<()> {
+    // A rule that is off cannot fail anybody.
+    let off = |rule| kills.is_some_and(|kills| kills.rule(rule));
+    let mut rules = rules(version, fragment).iter().enumerate();
+    let strict = rules.any(|(at, rule)| rule.on_fault == OnFault::Fail && !off(at));
+    if strict || matches!(failure, Failure::Context { .. }) {
+        return Err(failed(version, fragment, failure));
+    }
+    outcome.fault(fragment);
+    Ok(())
 }
 
 #[cold]

@@ -97,6 +97,7 @@ mod private;
 mod reader;
 mod rolling;
 mod runner;
+mod tables;
 mod version;
 mod workshop;
 
@@ -119,7 +120,7 @@ pub use error::Error;
 pub use evaluator::Evaluator;
 pub use kills::Kills;
 pub use map::ImageBytes;
-pub use outcome::{Emitted, LootRequest, Outcome};
+pub use outcome::{Emitted, EmittedRaw, LootRequest, Outcome};
 pub use pity::Pity;
 pub use reader::Reader;
 pub use version::Version;

@@ -1,7 +1,7 @@
 //! What an evaluation decided.
 
 use cairn_bundle::ir::Audience;
-use cairn_bundle::layout::OutShape;
+use cairn_bundle::layout::{LOOT_SLOTS, OutShape, Record};
 use cairn_bundle::meta::FragmentMeta;
 use cairn_bundle::value::Value;
 
@@ -22,15 +22,57 @@ pub struct Outcome {
 
 #[derive(Clone, Copy, Debug)]
 struct RecordRef {
-    fragment: u16,
-    rule: u16,
-    outcome: u8,
-    /// Table and count.
-    loot: Option<(u16, u32, u32)>,
+    place: (u16, u16, u8),
+    has_loot: bool,
+    table: u16,
+    count: u32,
+    draw_base: u32,
+    /// Of the rule's name.
+    hash: u64,
     /// First payload value and their number.
     payload: (u32, u32),
     /// First mask of the fragment and their number.
     masks: (u32, u32),
+}
+
+/// One outcome of a rule that fired, by index alone.
+#[derive(Clone, Copy, Debug)]
+pub struct EmittedRaw<'a> {
+    /// Where it stands in [`Version::fragments`]: fragment, rule, outcome.
+    pub place: (u16, u16, u8),
+    /// The payload's values in their representation.
+    pub payload: &'a [i64],
+    /// Loot to be rolled with [`Version::roll_request`].
+    pub loot: Option<LootRequest<'a>>,
+}
+
+/// Where a fragment's output has what, by rule.
+#[derive(Debug)]
+pub(crate) struct Shape {
+    /// Words of the bit set of fired rules.
+    pub(crate) words: usize,
+    /// The table of each mask.
+    masks: Vec<u16>,
+    rules: Vec<RuleShape>,
+}
+
+#[derive(Debug)]
+struct RuleShape {
+    hash: u64,
+    /// With the number of their values.
+    records: Vec<(Record, u32)>,
+}
+
+impl Shape {
+    pub(crate) fn new(meta: &FragmentMeta, out: &OutShape) -> Shape {
+        let mut records = out.records.iter().copied();
+        let rules = meta.rules.iter().map(|rule| {
+            let own = rule.outcomes.iter().zip(&mut records);
+            let own = own.map(|(outcome, record)| (record, outcome.payload.len() as u32));
+            RuleShape { hash: rule.hash, records: own.collect() }
+        });
+        Shape { words: out.words, masks: meta.masks.clone(), rules: rules.collect() }
+    }
 }
 
 /// One outcome of a rule that fired.
@@ -80,6 +122,7 @@ impl<'a> Emitted<'a> {
 
     /// The payload's values in their representation.
     #[must_use]
+    #[inline]
     pub fn raw(&self) -> &'a [i64] {
         self.values
     }
@@ -92,6 +135,7 @@ impl Outcome {
         Outcome::default()
     }
 
+    #[inline]
     pub(crate) fn clear(&mut self, seed: u64) {
         self.seed = seed;
         self.fired.clear();
@@ -110,62 +154,47 @@ impl Outcome {
         self.off.push((fragment, rule));
     }
 
-    /// Takes over the records of one fragment's output whose rules fired.
-    pub(crate) fn take(
-        &mut self,
-        fragment: u16,
-        meta: &FragmentMeta,
-        shape: &OutShape,
-        out: &[u8],
-    ) {
-        let slot = |at: usize| -> i64 {
-            out.get(at * 8..at * 8 + 8)
-                .and_then(|bytes| bytes.try_into().ok())
-                .map_or(0, i64::from_le_bytes)
-        };
-        let first_mask = self.masks.len() as u32;
-        for (index, table) in meta.masks.iter().enumerate() {
-            self.masks.push((*table, slot(shape.mask_slot(index)) as u64));
-        }
-        let masks = (first_mask, meta.masks.len() as u32);
-        let fired = |rule: u16| slot(usize::from(rule) / 64) as u64 >> (rule % 64) & 1 == 1;
-        let before = self.fired.len();
-        for word in 0..shape.words {
-            let mut bits = slot(word) as u64;
-            while bits != 0 {
-                let rule = word * 64 + bits.trailing_zeros() as usize;
-                if rule < meta.rules.len() {
-                    self.fired.push((fragment, rule as u16));
-                }
-                bits &= bits - 1;
-            }
-        }
-        if self.fired.len() == before {
+    /// Takes over the records of one fragment's output whose rules fired. Costs nothing for the others.
+    #[inline]
+    pub(crate) fn take(&mut self, fragment: u16, shape: &Shape, out: &[u8]) {
+        let (slots, _) = out.as_chunks();
+        let (words, rest) = slots.split_at_checked(shape.words).unwrap_or_default();
+        if words.iter().all(|word| *word == [0; 8]) {
             return;
         }
-        for record in shape.records.iter().filter(|record| fired(record.rule)) {
-            let at = record.slot as usize;
-            let loot = record.loot.then(|| {
-                let table = slot(at + 1) as u16;
-                // A negative count cannot come out of the compiler.
-                let count = u32::try_from(slot(at + 2)).unwrap_or(0);
-                (table, count, slot(at + 4) as u32)
-            });
-            let first_value = self.values.len() as u32;
-            let payload = meta
-                .rules
-                .get(usize::from(record.rule))
-                .and_then(|rule| rule.outcomes.get(usize::from(record.outcome)))
-                .map_or(0, |outcome| outcome.payload.len());
-            self.values.extend((0..payload).map(|index| slot(record.payload_slot() + index)));
-            self.records.push(RecordRef {
-                fragment,
-                rule: record.rule,
-                outcome: record.outcome,
-                loot,
-                payload: (first_value, payload as u32),
-                masks,
-            });
+        let masks = (self.masks.len() as u32, shape.masks.len() as u32);
+        let eligible = rest.iter().map(|mask| u64::from_le_bytes(*mask));
+        self.masks.extend(shape.masks.iter().copied().zip(eligible));
+        for (word, bits) in words.iter().enumerate() {
+            let mut bits = u64::from_le_bytes(*bits);
+            while bits != 0 {
+                let index = word * 64 + bits.trailing_zeros() as usize;
+                bits &= bits - 1;
+                let Some(rule) = shape.rules.get(index) else { break };
+                self.fired.push((fragment, index as u16));
+                for (record, values) in &rule.records {
+                    let own = slots.get(record.slot as usize..).unwrap_or_default();
+                    let (loot, own) = match own.split_first_chunk().filter(|_| record.loot) {
+                        Some((loot, rest)) => (loot.map(i64::from_le_bytes), rest),
+                        None => ([0; LOOT_SLOTS], own),
+                    };
+                    let [_rule, table, count, _mask, draw_base] = loot;
+                    self.records.push(RecordRef {
+                        place: (fragment, record.rule, record.outcome),
+                        has_loot: record.loot,
+                        table: table as u16,
+                        // A negative count cannot come out of the compiler.
+                        count: u32::try_from(count).unwrap_or(0),
+                        draw_base: draw_base as u32,
+                        hash: rule.hash,
+                        payload: (self.values.len() as u32, *values),
+                        masks,
+                    });
+                    for value in own.iter().take(*values as usize) {
+                        self.values.push(i64::from_le_bytes(*value));
+                    }
+                }
+            }
         }
     }
 
@@ -182,12 +211,14 @@ impl Outcome {
 
     /// (fragment, rule) of the rules that fired.
     #[must_use]
+    #[inline]
     pub fn fired_raw(&self) -> &[(u16, u16)] {
         &self.fired
     }
 
     /// (fragment, rule) of those that are switched off.
     #[must_use]
+    #[inline]
     pub fn off_raw(&self) -> &[(u16, u16)] {
         &self.off
     }
@@ -199,30 +230,39 @@ impl Outcome {
     }
 
     /// What the rules that fired emit.
+    #[inline]
     pub fn emitted<'a>(&'a self, version: &'a Version) -> impl Iterator<Item = Emitted<'a>> {
-        self.records.iter().filter_map(move |record| {
-            let meta = version.fragments().get(usize::from(record.fragment))?;
-            let rule = meta.rules.get(usize::from(record.rule))?;
-            let outcome = rule.outcomes.get(usize::from(record.outcome))?;
-            let masks = run(&self.masks, record.masks);
-            let loot = record.loot.map(|(table, count, draw_base)| LootRequest {
-                table,
-                count,
-                seed: self.seed,
-                rule_hash: rule.hash,
-                draw_base,
-                masks,
-            });
+        self.emitted_raw().filter_map(move |EmittedRaw { place, payload, loot }| {
+            let meta = version.fragments().get(usize::from(place.0))?;
+            let rule = meta.rules.get(usize::from(place.1))?;
+            let outcome = rule.outcomes.get(usize::from(place.2))?;
             Some(Emitted {
-                place: (record.fragment, record.rule, record.outcome),
+                place,
                 rule: &rule.name,
                 name: &outcome.name,
                 audience: outcome.audience,
                 loot,
                 names: &outcome.payload,
-                values: run(&self.values, record.payload),
+                values: payload,
                 version,
             })
+        })
+    }
+
+    /// The same without names, of which none is looked up.
+    #[inline]
+    pub fn emitted_raw(&self) -> impl ExactSizeIterator<Item = EmittedRaw<'_>> {
+        self.records.iter().map(|record| EmittedRaw {
+            place: record.place,
+            payload: run(&self.values, record.payload),
+            loot: record.has_loot.then(|| LootRequest {
+                table: record.table,
+                count: record.count,
+                seed: self.seed,
+                rule_hash: record.hash,
+                draw_base: record.draw_base,
+                masks: run(&self.masks, record.masks),
+            }),
         })
     }
 }
@@ -234,6 +274,7 @@ fn names<'a>(rules: &'a [(u16, u16)], version: &'a Version) -> impl Iterator<Ite
     })
 }
 
+#[inline]
 fn run<T>(all: &[T], (first, count): (u32, u32)) -> &[T] {
     all.get(first as usize..(first + count) as usize).unwrap_or(&[])
 }

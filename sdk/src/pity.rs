@@ -68,6 +68,7 @@ impl Pity {
 
     /// The misses alone, in the order of [`Pity::iter`].
     #[must_use]
+    #[inline]
     pub fn counts(&self) -> &[u32] {
         self.misses.counts()
     }
@@ -87,6 +88,7 @@ impl Pity {
         self.misses.clear();
     }
 
+    #[inline]
     pub(crate) fn check(&self, version: &Version) -> Result<()> {
         if self.bundle == version.digest {
             return Ok(());

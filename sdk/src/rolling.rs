@@ -47,6 +47,7 @@ impl Version {
     ///
     /// # Errors
     /// `OtherPity`, or `Loot`; then `pity` and `out` hold what was rolled until then.
+    #[inline]
     pub fn roll_request<'a>(
         &'a self,
         request: &LootRequest<'_>,
@@ -73,6 +74,7 @@ impl Version {
     ///
     /// # Errors
     /// `OtherPity`, or `Loot`; then `pity` and `out` hold what was rolled until then.
+    #[inline]
     pub fn roll_with<'a>(
         &'a self,
         roll: &Roll<'_>,
@@ -80,6 +82,6 @@ impl Version {
         out: &mut Vec<Drop<'a>>,
     ) -> Result<()> {
         pity.check(self)?;
-        Ok(loot::roll(self.image(), roll, pity.misses.counts_mut(), out)?)
+        Ok(loot::roll(&*self.tables, roll, pity.misses.counts_mut(), out)?)
     }
 }

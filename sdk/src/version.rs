@@ -9,7 +9,6 @@ use cairn_bundle::image::{self, Image, ImageError};
 use cairn_bundle::ir::On;
 use cairn_bundle::meta::FragmentMeta;
 use cairn_bundle::page::Page;
-use cairn_bundle::rng;
 use cairn_bundle::schedule::Windows;
 use cairn_bundle::schema_hash::schema_hash;
 use cairn_bundle::scope::Scope;
@@ -17,6 +16,7 @@ use cairn_bundle::upload::{UPLOAD_BYTES_MAX, Upload};
 use cairn_bundle::value::Value;
 use cairn_merkle::Digest;
 
+use crate::tables::Loot;
 use crate::{Error, ImageBytes, Kills, Result};
 
 /// One generation of a channel: immutable, complete, readable without a system call.
@@ -36,8 +36,7 @@ pub struct Version {
     /// The parameters there, resolved once.
     page: Page,
     fragments: Vec<FragmentMeta>,
-    /// By loot table.
-    tables: Vec<TableDraw>,
+    pub(crate) tables: Arc<Loot>,
     schema: OnceLock<Digest>,
     schedules: Arc<OnceLock<Schedules>>,
     pub(crate) kills: Kills,
@@ -49,27 +48,6 @@ struct Schedules {
     parsed: Windows,
     /// What was asked for last, whoever asked.
     latest: Mutex<Windows>,
-}
-
-/// How a table is rolled outside any rule.
-#[derive(Clone, Copy, Debug)]
-struct TableDraw {
-    /// Of its name.
-    hash: u64,
-    /// Entries that need no condition, bit by entry.
-    unconditional: u64,
-}
-
-impl TableDraw {
-    fn of(image: &Image<ImageBytes>, index: u16) -> TableDraw {
-        let entries = image.entries(index).take(64).enumerate();
-        TableDraw {
-            hash: rng::name_hash(image.table(index).map_or("", |table| table.name)),
-            unconditional: entries
-                .filter(|(_, entry)| !entry.conditional)
-                .fold(0, |mask, (at, _)| mask | 1 << at),
-        }
-    }
 }
 
 impl Version {
@@ -99,8 +77,7 @@ impl Version {
             fragments.push(fragment.meta().map_err(malformed)?);
         }
         let (version, ruleset) = (image.version().to_owned(), image.ruleset().to_owned());
-        let tables =
-            (0..image.table_count() as u16).map(|index| TableDraw::of(&image, index)).collect();
+        let tables = Arc::new(Loot::of(&image));
         let page = image.page(&scope);
         let schema = OnceLock::new();
         Ok(Version {
@@ -150,7 +127,7 @@ impl Version {
             scope: self.scope.clone(),
             page: self.page.clone(),
             fragments: self.fragments.clone(),
-            tables: self.tables.clone(),
+            tables: Arc::clone(&self.tables),
             schema: self.schema.clone(),
             schedules: Arc::clone(&self.schedules),
             kills,
@@ -182,6 +159,7 @@ impl Version {
 
     /// Descriptions of the code fragments, by index.
     #[must_use]
+    #[inline]
     pub fn fragments(&self) -> &[FragmentMeta] {
         &self.fragments
     }
@@ -277,13 +255,13 @@ impl Version {
 
     /// What the draws of a table outside any rule follow, beside the seed.
     pub(crate) fn draws_of(&self, table: u16) -> u64 {
-        self.tables.get(usize::from(table)).map_or(0, |table| table.hash)
+        self.tables.hash(table)
     }
 
     /// The entries of a table that need no condition, bit by entry.
     #[must_use]
     pub fn unconditional(&self, table: u16) -> u64 {
-        self.tables.get(usize::from(table)).map_or(0, |table| table.unconditional)
+        self.tables.unconditional(table)
     }
 
     pub(crate) fn unknown(&self, what: &'static str, name: &str) -> Error {

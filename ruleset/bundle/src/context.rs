@@ -106,6 +106,20 @@ impl<'a> ContextView<'a> {
         byte.is_some_and(|bits| bits >> (timer % 8) & 1 == 1)
     }
 
+    /// Whether it says so of any timer.
+    #[must_use]
+    #[inline]
+    pub fn sets_timers(&self) -> bool {
+        (0..SET_TIMERS_MAX / 64).any(|word| self.word(SET_AT as usize + word * 8) != 0)
+    }
+
+    /// The bytes of all slots.
+    #[must_use]
+    #[inline]
+    pub fn slots(&self) -> &'a [u8] {
+        self.bytes.get(slot_at(0)..).unwrap_or_default()
+    }
+
     /// Slot number `slot`; 0 past the end.
     #[must_use]
     #[inline]

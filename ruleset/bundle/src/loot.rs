@@ -133,6 +133,10 @@ pub trait Tables {
     fn head(&self, table: u16) -> Option<Head>;
     /// The weight of an entry; 0 past the end.
     fn weight(&self, table: u16, index: usize) -> u32;
+    /// The sum of the weights of some entries, bit by entry.
+    fn weights(&self, table: u16, mask: u64) -> u64 {
+        ones(mask).map(|at| u64::from(self.weight(table, at))).sum()
+    }
     /// One entry; `None` past the end.
     fn entry(&self, table: u16, index: usize) -> Option<Entry<'_>>;
     /// How many pities all tables have: the length of what a player's misses take.
@@ -231,6 +235,7 @@ pub struct Roll<'m> {
 /// # Errors
 /// See [`LootError`]; an image made from a checked rule set, with misses of its own, only ever
 /// runs into [`LootError::TooManyRolls`].
+#[inline]
 pub fn roll<'a, T: Tables + ?Sized>(
     tables: &'a T,
     request: &Roll<'_>,
@@ -276,6 +281,7 @@ struct Open {
 }
 
 /// The positions of the ones, lowest first.
+#[inline]
 fn ones(mut mask: u64) -> impl Iterator<Item = usize> {
     std::iter::from_fn(move || {
         let index = (mask != 0).then(|| mask.trailing_zeros() as usize);
@@ -316,14 +322,17 @@ impl<'a, T: Tables + ?Sized> Roller<'a, '_, T> {
             return Ok(());
         }
         let eligible = mask & weighted;
-        let total = ones(eligible).map(|at| u64::from(self.tables.weight(table, at))).sum();
+        let total = self.tables.weights(table, eligible);
         if total == 0 {
             return Err(LootError::NothingEligible { table, mask });
         }
         let open = Open { table, head, mask: eligible, total };
         for _ in 0..count {
             for _ in 0..self.between(head.rolls) {
-                let index = self.choose(&open)?;
+                let index = match head.pity_count {
+                    0 => self.weighted(&open, &[])?,
+                    _ => self.choose(&open)?,
+                };
                 self.give(table, index, depth)?;
             }
         }
@@ -331,10 +340,8 @@ impl<'a, T: Tables + ?Sized> Roller<'a, '_, T> {
     }
 
     /// Chooses an entry by pity or by weight, and counts what it missed.
+    #[inline(never)]
     fn choose(&mut self, open: &Open) -> Result<usize, LootError> {
-        if open.head.pity_count == 0 {
-            return self.weighted(open, &[]);
-        }
         let mut due: Option<Pity> = None;
         // Entries that weigh more by now, with by how much.
         let mut heavier = [(0, 0); PITIES_MAX];
@@ -378,6 +385,7 @@ impl<'a, T: Tables + ?Sized> Roller<'a, '_, T> {
         })
     }
 
+    #[inline(always)]
     fn weighted(&mut self, open: &Open, heavier: &[(usize, u64)]) -> Result<usize, LootError> {
         let extra = |index: usize| -> u64 {
             heavier.iter().filter(|(at, _)| *at == index).map(|(_, extra)| *extra).sum()
@@ -395,6 +403,7 @@ impl<'a, T: Tables + ?Sized> Roller<'a, '_, T> {
         Err(LootError::NothingEligible { table: open.table, mask: open.mask })
     }
 
+    #[inline(always)]
     fn give(&mut self, table: u16, index: usize, depth: u32) -> Result<(), LootError> {
         self.rolls += 1;
         if self.rolls > ROLLS_MAX {

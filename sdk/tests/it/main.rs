@@ -1,6 +1,7 @@
 //! The integration tests: one binary, because every further one is linked with all it depends on.
 
 mod agreement;
+mod context;
 mod evaluate;
 mod golden;
 mod loot;
