@@ -1,8 +1,9 @@
 //! What an evaluation costs an agent in processor time, by the door through which it is asked: the socket in
 //! batches, HTTP in batches, HTTP alone. `CAIRN_RIVAL=path/to/another/cairn` is asked the same, in turn, through
-//! the doors that it has.
+//! the doors that it has. `CAIRN_UNDER_TEST` names another build of this version.
 //!
-//! Processor time is that of the whole agent, as the kernel counts it: what else the machine does has no part in it.
+//! Processor time is that of the whole agent, as the kernel counts it. On a virtual machine whose core is shared
+//! with another guest the same work takes up to twice that, so the fastest round stands beside the median.
 #![allow(clippy::disallowed_methods, reason = "a bench starts real processes")]
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -16,7 +17,7 @@ use cairn_tests::fleet::example;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-const ROUNDS: usize = 12;
+const ROUNDS: usize = 30;
 /// Evaluations of one round through each door.
 const EVALUATIONS: usize = 6_400;
 const BATCH: usize = 64;
@@ -60,7 +61,8 @@ const DOORS: [&str; 3] = ["socket, batches of 64", "HTTP, batches of 64", "HTTP,
 const SILENT: &str = "an agent without a connection";
 
 fn main() -> Result<()> {
-    let ours = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
+    let ours = std::env::var_os("CAIRN_UNDER_TEST");
+    let ours = PathBuf::from(ours.unwrap_or_else(|| env!("CARGO_BIN_EXE_cairn-under-test").into()));
     let rival = std::env::var_os("CAIRN_RIVAL").map(PathBuf::from);
     let agents = [Some(ours), rival].into_iter().flatten().map(|binary| Agent::start(&binary));
     let mut agents = agents.collect::<Result<Vec<_>>>()?;
@@ -92,11 +94,14 @@ fn main() -> Result<()> {
         });
         let rivals: String = rivals.collect();
         let budget = if at == 0 { " | 1 µs" } else { "" };
-        println!("figure: agent CPU per evaluation: {door} | {:.2} µs{rivals}{budget}", ours / 1e3);
+        let (median, best) = (ours / 1e3, agents[0].took[at][0] / 1e3);
+        let figure = format!("{median:.2} µs, best {best:.2} µs{rivals}{budget}");
+        println!("figure: agent CPU per evaluation: {door} | {figure}");
     }
     Ok(())
 }
 
+/// Sorts them.
 fn median(all: &mut [f64]) -> Option<f64> {
     all.sort_by(f64::total_cmp);
     all.get(all.len() / 2).copied()

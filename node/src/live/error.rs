@@ -169,7 +169,7 @@ impl EvalError {
     }
 
     /// A player's misses that no version takes over.
-    pub(super) fn from_pity(error: &PityError) -> EvalError {
+    pub(crate) fn from_pity(error: &PityError) -> EvalError {
         let mut refused = EvalError::new("out-of-range", error.to_string());
         match error {
             PityError::TooMany { table, entry, .. } => {

@@ -103,7 +103,8 @@ impl Live {
             Ok(answers) => answers.into_iter().flatten().collect(),
             Err(error) => requests.iter().map(|_| Err(EvalError::from_sdk(&error))).collect(),
         };
-        self.figures.evaluated(&answers, took);
+        let refused = answers.iter().filter_map(|answer| answer.as_ref().err());
+        self.figures.evaluated(answers.len(), refused, took);
         answers
     }
 

@@ -65,9 +65,14 @@ impl Figures {
         Figures { refused_before, signal: Mutex::new(signal), ..Figures::default() }
     }
 
-    /// A batch was answered.
-    pub(super) fn evaluated<T>(&self, answers: &[Result<T, EvalError>], took: Duration) {
-        let count = answers.len() as u64;
+    /// A batch of so many was answered, some of them with a refusal.
+    pub(super) fn evaluated<'a>(
+        &self,
+        count: usize,
+        refused: impl IntoIterator<Item = &'a EvalError>,
+        took: Duration,
+    ) {
+        let count = count as u64;
         if count == 0 {
             return;
         }
@@ -76,7 +81,7 @@ impl Figures {
         if let Some(bucket) = self.took.get(bucket(each)) {
             bucket.fetch_add(count, Relaxed);
         }
-        let refused: Vec<_> = answers.iter().filter_map(|answer| answer.as_ref().err()).collect();
+        let refused: Vec<_> = refused.into_iter().collect();
         if let Some(last) = refused.last() {
             self.refused.fetch_add(refused.len() as u64, Relaxed);
             *self.refusal.lock().unwrap_or_else(PoisonError::into_inner) = Some(last.to_string());
@@ -159,9 +164,9 @@ mod tests {
         Gates { failing_max: 0, refused_max, p99_us_max }
     }
 
-    fn answers(good: usize, refused: usize) -> Vec<Result<(), EvalError>> {
-        let refused = (0..refused).map(|_| Err(EvalError::missing(&["luck"])));
-        (0..good).map(|_| Ok(())).chain(refused).collect()
+    fn answer(figures: &Figures, good: usize, refused: usize, took: Duration) {
+        let why = EvalError::missing(&["luck"]);
+        figures.evaluated(good + refused, std::iter::repeat_n(&why, refused), took);
     }
 
     fn failed(figures: &Figures, gates: &Gates) -> Option<&'static str> {
@@ -172,28 +177,28 @@ mod tests {
     fn refused_evaluations_count_beyond_what_was_refused_before() {
         let quick = Duration::from_micros(1);
         let old = Figures::default();
-        old.evaluated(&answers(90, 10), quick);
+        answer(&old, 90, 10, quick);
         let new = Figures::after(&old, false);
-        new.evaluated(&answers(0, 4), quick);
+        answer(&new, 0, 4, quick);
         assert_eq!(failed(&new, &gates(100, None)), None, "four were tried by hand");
-        new.evaluated(&answers(86, 10), quick);
+        answer(&new, 86, 10, quick);
         assert_eq!(failed(&new, &gates(100, None)), Some("refused"), "14 % after 10 %");
         assert_eq!(failed(&new, &gates(500, None)), None);
         let reason = new.judge(&gates(100, None)).unwrap().reason;
         assert!(reason.contains("`luck` is missing; 14 of 100"), "{reason}");
         // The next step of the same version counts anew, against the same version before.
         let next = Figures::after(&new, true);
-        next.evaluated(&answers(90, 10), quick);
+        answer(&next, 90, 10, quick);
         assert_eq!(failed(&next, &gates(100, None)), None);
     }
 
     #[test]
     fn the_slowest_hundredth_decides() {
         let figures = Figures::default();
-        figures.evaluated(&answers(990, 0), Duration::from_micros(990));
-        figures.evaluated(&answers(10, 0), Duration::from_millis(100));
+        answer(&figures, 990, 0, Duration::from_micros(990));
+        answer(&figures, 10, 0, Duration::from_millis(100));
         assert_eq!(failed(&figures, &gates(0, Some(2))), None);
-        figures.evaluated(&answers(10, 0), Duration::from_millis(100));
+        answer(&figures, 10, 0, Duration::from_millis(100));
         assert_eq!(failed(&figures, &gates(0, Some(2))), Some("slow"));
         assert_eq!(failed(&figures, &gates(0, None)), None);
     }

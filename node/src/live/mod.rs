@@ -35,7 +35,7 @@ pub use evaluate::{EvalRequest, Evaluated, Given, Outcome};
 pub(crate) use evaluate::{wall_ms, without_zeros};
 pub use figures::{Failed, Figures};
 pub use local::Runner;
-pub use packed::{Caller, Decided, Emitted, Packed};
+pub use packed::{Answers, Caller, Packed};
 pub use params::ParamInfo;
 pub use pity::{PityMap, UnknownPity};
 pub use place::Place;

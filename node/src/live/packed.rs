@@ -7,7 +7,7 @@ use std::time::Instant;
 use cairn_ruleset::context::ContextView;
 use cairn_ruleset::ir::On;
 use cairn_ruleset::loot::Drop;
-use cairn_sdk::{Context, Evaluator, Outcome, Pity, Scope, Version};
+use cairn_sdk::{Context, EmittedRaw, Evaluator, Outcome, Pity, Scope, Version};
 
 use super::Live;
 use super::error::EvalError;
@@ -23,49 +23,17 @@ pub struct Packed<'a> {
     pub pity: Vec<(&'a str, &'a str, u64)>,
 }
 
-/// What was decided, by index in the version.
-#[derive(Debug)]
-pub struct Decided<'a> {
-    version: &'a Version,
-    outcome: &'a Outcome,
-    drops: &'a [Drop<'a>],
-    /// Where the drops of each outcome end.
-    ends: &'a [usize],
+/// Takes the answers of a batch as they are made, by index in the version: for each one [`Answers::begin`], its
+/// outcomes and [`Answers::end`], or at any point [`Answers::refuse`].
+pub trait Answers {
+    /// The rules have decided, and emit so many outcomes.
+    fn begin(&mut self, fired: &[(u16, u16)], off: &[(u16, u16)], outcomes: usize);
+    /// One outcome of a rule that fired, and what fell.
+    fn emitted(&mut self, emitted: &EmittedRaw<'_>, loot: &[Drop<'_>]);
     /// What the player has missed now, by slot; empty where nobody asked and nothing was rolled.
-    pub misses: &'a [u32],
-}
-
-/// One outcome of a rule that fired.
-#[derive(Debug)]
-pub struct Emitted<'a> {
-    /// Fragment, rule, outcome.
-    pub place: (u16, u16, u8),
-    /// The payload in its representation.
-    pub payload: &'a [i64],
-    /// What fell.
-    pub loot: &'a [Drop<'a>],
-}
-
-impl Decided<'_> {
-    /// Fragment and rule of those that fired.
-    pub fn fired(&self) -> &[(u16, u16)] {
-        self.outcome.fired_raw()
-    }
-
-    /// Fragment and rule of those on the same trigger that are switched off.
-    pub fn off(&self) -> &[(u16, u16)] {
-        self.outcome.off_raw()
-    }
-
-    /// What those that fired emit.
-    pub fn emitted(&self) -> impl Iterator<Item = Emitted<'_>> {
-        let mut start = 0;
-        self.outcome.emitted(self.version).zip(self.ends).map(move |(emitted, end)| {
-            let loot = self.drops.get(start..*end).unwrap_or_default();
-            start = *end;
-            Emitted { place: emitted.place, payload: emitted.raw(), loot }
-        })
-    }
+    fn end(&mut self, misses: &[u32]);
+    /// In place of all that was told of this answer.
+    fn refuse(&mut self, why: &EvalError);
 }
 
 /// Somebody who asks again and again on one version, at one place: what is kept in between is what
@@ -93,54 +61,41 @@ impl Caller {
         &self.live
     }
 
-    /// Evaluates one after the other and hands each answer out before the next one is made.
-    pub fn evaluate(
-        &mut self,
-        asked: &[Packed<'_>],
-        mut each: impl FnMut(Result<Decided<'_>, &EvalError>),
-    ) {
+    /// Evaluates one after the other.
+    pub fn evaluate(&mut self, asked: &[Packed<'_>], answers: &mut impl Answers) {
         let began = Instant::now();
         let Caller { live, scope, contexts, outcome, pity, is_counting } = self;
         let version = live.loaded.version();
-        let (mut drops, mut ends) = (Vec::new(), Vec::new());
-        let mut answers = Vec::with_capacity(asked.len());
+        let (mut drops, mut refusals) = (Vec::new(), Vec::new());
         let ran = live.loaded.with(scope, live.kills(), |evaluator| {
             for one in asked {
                 let made = restored(pity, is_counting, version, one).and_then(|()| {
-                    let context = context(contexts, version, one)?;
-                    evaluator.eval(context, outcome)?;
-                    drops.clear();
-                    ends.clear();
-                    for emitted in outcome.emitted(version) {
+                    evaluator.eval(context(contexts, version, one)?, outcome)?;
+                    let all = outcome.emitted_raw();
+                    answers.begin(outcome.fired_raw(), outcome.off_raw(), all.len());
+                    for emitted in all {
+                        drops.clear();
                         if let Some(loot) = &emitted.loot {
                             *is_counting = true;
                             version.roll_request(loot, pity, &mut drops)?;
                         }
-                        ends.push(drops.len());
+                        answers.emitted(&emitted, &drops);
                     }
                     Ok(())
                 });
-                let made = made.map_err(|error| refused(&error));
-                each(match &made {
-                    Err(error) => Err(error),
-                    Ok(()) => {
-                        let misses = if *is_counting { pity.counts() } else { &[] };
-                        Ok(Decided { version, outcome, drops: &drops, ends: &ends, misses })
-                    }
-                });
-                answers.push(made);
+                match made {
+                    Ok(()) => answers.end(if *is_counting { pity.counts() } else { &[] }),
+                    Err(error) => answers.refuse(refusals.push_mut(refused(&error))),
+                }
             }
         });
         if let Err(error) = ran {
-            answers.extend(asked.iter().map(|_| Err(EvalError::from_sdk(&error))));
-            answers
-                .iter()
-                .filter_map(|answer| answer.as_ref().err())
-                .for_each(|why| each(Err(why)));
+            refusals.extend(asked.iter().map(|_| EvalError::from_sdk(&error)));
+            refusals.iter().for_each(|why| answers.refuse(why));
         }
         let took = began.elapsed();
         live.metrics.evaluated(took);
-        live.figures.evaluated(&answers, took);
+        live.figures.evaluated(asked.len(), &refusals, took);
     }
 
     /// Rolls a table by what the game calls it or by its name: what fell, and the player's misses after
@@ -176,6 +131,7 @@ impl Caller {
 }
 
 /// What the player has missed so far. What this version does not know of it stays with the caller.
+#[inline]
 fn restored(
     pity: &mut Pity,
     is_counting: &mut bool,
@@ -200,6 +156,7 @@ fn refused(error: &cairn_sdk::Error) -> EvalError {
 }
 
 /// The context of a trigger or timer, filled.
+#[inline]
 fn context<'a>(
     contexts: &'a mut BTreeMap<On, Context>,
     version: &Arc<Version>,

@@ -3,11 +3,13 @@
 use bytes::{Buf as _, Bytes, BytesMut};
 use cairn_ruleset::ir::On;
 use cairn_ruleset::loot::Drop;
+use cairn_sdk::EmittedRaw;
 
+use super::problem_of;
 use crate::api::BODY_BYTES_MAX;
 use crate::api::evaluate::REQUESTS_COUNT_MAX;
 use crate::api::problem::Problem;
-use crate::live::{Decided, Packed};
+use crate::live::{Answers, EvalError, Packed};
 
 /// The protocol's name and version, as a client asks for it in `Upgrade`.
 pub const PROTOCOL: &str = "cairn/1";
@@ -27,6 +29,11 @@ pub const ANSWERS: u32 = 17;
 pub const ROLLED: u32 = 18;
 /// Answers a frame that cannot be read.
 pub const REFUSED: u32 = 19;
+
+/// How an answer begins that says what the rules decided.
+const DECIDED: u16 = 0;
+/// How one begins that is a problem.
+const NOT_DECIDED: u16 = 1;
 
 /// What a client sent.
 #[derive(Debug)]
@@ -104,25 +111,32 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
+    #[inline]
     fn bytes(&mut self, count: usize) -> Result<&'a [u8], Problem> {
         let Some((bytes, rest)) = self.rest.split_at_checked(count) else {
-            let (at, left) = (self.length - self.rest.len(), self.rest.len());
-            return Err(malformed(format!(
-                "{count} bytes are missing at byte {at}, {left} follow"
-            )));
+            return Err(self.short_of(count));
         };
         self.rest = rest;
         Ok(bytes)
     }
 
+    #[cold]
+    fn short_of(&self, count: usize) -> Problem {
+        let (at, left) = (self.length - self.rest.len(), self.rest.len());
+        malformed(format!("{count} bytes are missing at byte {at}, {left} follow"))
+    }
+
+    #[inline]
     fn array<const N: usize>(&mut self) -> Result<[u8; N], Problem> {
         Ok(self.bytes(N)?.try_into().unwrap_or([0; N]))
     }
 
+    #[inline]
     fn u16(&mut self) -> Result<u16, Problem> {
         Ok(u16::from_le_bytes(self.array()?))
     }
 
+    #[inline]
     fn u32(&mut self) -> Result<u32, Problem> {
         Ok(u32::from_le_bytes(self.array()?))
     }
@@ -135,6 +149,7 @@ impl<'a> Reader<'a> {
     }
 
     /// What a context is for, then the context, then the player's misses.
+    #[inline]
     fn packed(&mut self) -> Result<Packed<'a>, Problem> {
         let (about, misses) = (self.u16()?, self.u16()?);
         let length = self.u32()?;
@@ -162,6 +177,8 @@ impl<'a> Reader<'a> {
 pub struct Writer<'a> {
     outbox: &'a mut Vec<u8>,
     start: usize,
+    /// Where the answer begins that is not whole yet, or the next one.
+    answer: usize,
 }
 
 impl<'a> Writer<'a> {
@@ -170,108 +187,144 @@ impl<'a> Writer<'a> {
         let start = outbox.len();
         outbox.extend_from_slice(&[0; 4]);
         outbox.extend_from_slice(&kind.to_le_bytes());
-        Writer { outbox, start }
+        Writer { answer: outbox.len(), outbox, start }
     }
 
     /// Ends it: its length is known now.
-    pub fn end(self) {
+    pub fn finish(self) {
         let length = self.outbox.len() - self.start - HEAD_BYTES;
         put_length(self.outbox, self.start, length);
     }
 
     /// Bytes as they are.
+    #[inline]
     pub fn bytes(&mut self, bytes: &[u8]) {
         self.outbox.extend_from_slice(bytes);
     }
 
     /// How old the newest word about the channel is. The largest number stands for more.
     pub fn staleness(&mut self, staleness_ms: u64) {
-        self.u32(u32::try_from(staleness_ms).unwrap_or(u32::MAX));
-    }
-
-    /// One answer, with its length before it.
-    pub fn answer(&mut self, answer: Result<Decided<'_>, Problem>) {
-        let start = self.outbox.len();
-        self.bytes(&[0; 4]);
-        match answer {
-            Ok(decided) => {
-                self.u16(0);
-                self.decided(&decided);
-            }
-            Err(problem) => self.problem(&problem),
-        }
-        let length = self.outbox.len() - start - 4;
-        put_length(self.outbox, start, length);
-    }
-
-    /// What is refused, and why.
-    pub fn problem(&mut self, problem: &Problem) {
-        self.u16(1);
-        self.bytes(&serde_json::to_vec(problem).unwrap_or_default());
-    }
-
-    fn decided(&mut self, decided: &Decided<'_>) {
-        for rules in [decided.fired(), decided.off()] {
-            self.count(rules.len());
-            for (fragment, rule) in rules {
-                self.u32(u32::from(*fragment) | u32::from(*rule) << 16);
-            }
-        }
-        let at = self.outbox.len();
-        self.count(0);
-        let mut count = 0;
-        for emitted in decided.emitted() {
-            let (fragment, rule, outcome) = emitted.place;
-            self.u32(u32::from(fragment) | u32::from(rule) << 16);
-            self.u16(outcome.into());
-            self.count(emitted.payload.len());
-            emitted.payload.iter().for_each(|value| self.bytes(&value.to_le_bytes()));
-            self.loot(emitted.loot);
-            count += 1;
-        }
-        put_length(self.outbox, at, count);
-        self.misses(decided.misses);
+        self.bytes(&u32::try_from(staleness_ms).unwrap_or(u32::MAX).to_le_bytes());
+        self.answer = self.outbox.len();
     }
 
     /// What fell.
+    #[inline]
     pub fn loot(&mut self, drops: &[Drop<'_>]) {
         self.count(drops.len());
         for drop in drops {
-            self.u32(drop.count);
             // A bundle's names have 128 bytes at most.
-            self.u16(u16::try_from(drop.item.len()).unwrap_or(0));
+            self.lowest::<6>(u64::from(drop.count) | (drop.item.len() as u64) << 32);
             self.bytes(drop.item.as_bytes());
         }
     }
 
     /// A player's misses, but for those that are 0.
+    #[inline]
     pub fn misses(&mut self, misses: &[u32]) {
-        let at = self.outbox.len();
-        self.count(0);
-        let mut some = 0;
-        for (slot, count) in misses.iter().enumerate().filter(|(_, count)| **count > 0) {
-            self.count(slot);
-            self.u32(*count);
-            some += 1;
+        self.count(misses.iter().filter(|count| **count > 0).count());
+        for (slot, count) in (0..).zip(misses).filter(|(_, count)| **count > 0) {
+            self.lowest::<8>(slot | u64::from(*count) << 32);
         }
-        put_length(self.outbox, at, some);
     }
 
-    fn u16(&mut self, value: u16) {
-        self.bytes(&value.to_le_bytes());
+    /// Several numbers in one write: the `N` lowest bytes of `value`.
+    #[inline]
+    fn lowest<const N: usize>(&mut self, value: u64) {
+        self.bytes(&value.to_le_bytes()[..N]);
     }
 
-    fn u32(&mut self, value: u32) {
-        self.bytes(&value.to_le_bytes());
-    }
-
+    /// Nothing that a version can hold or roll has more than 32 bits count.
+    #[inline]
     fn count(&mut self, count: usize) {
-        self.u32(u32::try_from(count).unwrap_or(u32::MAX));
+        self.lowest::<4>(count as u64);
+    }
+
+    /// Begins an answer: room for its length, and whether it is decided.
+    #[inline]
+    fn open(&mut self, status: u16) {
+        self.lowest::<6>(u64::from(status) << 32);
+    }
+
+    #[inline]
+    fn close(&mut self) {
+        let end = self.outbox.len();
+        put_length(self.outbox, self.answer, end - self.answer - 4);
+        self.answer = end;
     }
 }
 
+impl Answers for Writer<'_> {
+    #[inline]
+    fn begin(&mut self, fired: &[(u16, u16)], off: &[(u16, u16)], outcomes: usize) {
+        self.open(DECIDED);
+        for rules in [fired, off] {
+            self.count(rules.len());
+            for (fragment, rule) in rules {
+                self.lowest::<4>(u64::from(*fragment) | u64::from(*rule) << 16);
+            }
+        }
+        self.count(outcomes);
+    }
+
+    #[inline]
+    fn emitted(&mut self, emitted: &EmittedRaw<'_>, loot: &[Drop<'_>]) {
+        let (fragment, rule, outcome) = emitted.place;
+        self.lowest::<6>(u64::from(fragment) | u64::from(rule) << 16 | u64::from(outcome) << 32);
+        self.count(emitted.payload.len());
+        emitted.payload.iter().for_each(|value| self.bytes(&value.to_le_bytes()));
+        self.loot(loot);
+    }
+
+    #[inline]
+    fn end(&mut self, misses: &[u32]) {
+        self.misses(misses);
+        self.close();
+    }
+
+    fn refuse(&mut self, why: &EvalError) {
+        self.outbox.truncate(self.answer);
+        self.open(NOT_DECIDED);
+        self.bytes(&serde_json::to_vec(&problem_of(why)).unwrap_or_default());
+        self.close();
+    }
+}
+
+#[inline]
 fn put_length(outbox: &mut [u8], at: usize, length: usize) {
     if let Some(known) = outbox.get_mut(at..at + 4) {
         known.copy_from_slice(&u32::try_from(length).unwrap_or(u32::MAX).to_le_bytes());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_takes_the_place_of_what_was_told_of_its_answer() {
+        let why = EvalError::from_pity(&cairn_sdk::PityError::NoTable { table: "boss".into() });
+        let written = |is_begun: bool| {
+            let mut outbox = Vec::new();
+            let mut writer = Writer::new(&mut outbox, ANSWERS);
+            writer.staleness(9);
+            for _ in 0..2 {
+                if is_begun {
+                    writer.begin(&[(1, 2)], &[], 2);
+                    writer
+                        .emitted(&EmittedRaw { place: (1, 2, 0), payload: &[5], loot: None }, &[]);
+                }
+                writer.refuse(&why);
+                writer.begin(&[], &[], 0);
+                writer.end(&[]);
+            }
+            writer.finish();
+            outbox
+        };
+        assert_eq!(written(true), written(false));
+        let problem = serde_json::to_vec(&problem_of(&why)).unwrap();
+        let length = u32::try_from(2 + problem.len()).unwrap().to_le_bytes();
+        let both = [&length[..], &[1, 0], &problem, &[18, 0, 0, 0], &[0; 18]].concat();
+        assert_eq!(written(true)[HEAD_BYTES..], [&[9, 0, 0, 0][..], &both, &both].concat());
     }
 }

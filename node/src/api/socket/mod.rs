@@ -7,6 +7,7 @@
 pub mod frame;
 pub mod version;
 
+use std::pin::pin;
 use std::sync::Arc;
 
 use axum::extract::{Request, State};
@@ -27,7 +28,7 @@ use crate::live::{Caller, EvalError, Live, Place};
 use frame::{Asked, Writer};
 use version::Described;
 
-/// What is read at once: a batch of 64 contexts is some 10 KB.
+/// What is read at once at least; a client that sends longer frames gets room for them.
 const INBOX_BYTES: usize = 16 << 10;
 /// Answers that are made before they are sent. One may be longer, and a client may ask for many at once.
 const OUTBOX_BYTES: usize = 64 << 10;
@@ -118,7 +119,14 @@ impl Conversation {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let mut inbox = BytesMut::with_capacity(INBOX_BYTES);
-        let mut changes = self.api.agent.live_changes();
+        let api = self.api.clone();
+        let mut changes = api.agent.live_changes();
+        let mut ends = pin!(async {
+            tokio::select! {
+                () = usage.closed() => {}
+                () = api.stopped() => {}
+            }
+        });
         loop {
             changes.mark_unchanged();
             let next = self.answer(&mut inbox, usage);
@@ -126,21 +134,20 @@ impl Conversation {
                 let _busy = Busy::new(usage.clone());
                 io.write_all(&self.outbox).await?;
                 self.outbox.clear();
-                self.outbox.shrink_to(INBOX_BYTES);
+                self.outbox.shrink_to(2 * OUTBOX_BYTES);
             }
             match next {
                 Next::Answer => continue,
                 Next::Read => {}
                 Next::Close => return io.shutdown().await,
             }
-            // Without room nothing can be read, which looks like the end.
-            inbox.reserve(1);
+            // Between two frames this takes back the room of the last one: a batch is one read.
+            inbox.reserve(if inbox.is_empty() { INBOX_BYTES } else { 1 });
             tokio::select! {
                 read = io.read_buf(&mut inbox) => if read? == 0 { return Ok(()) },
                 // The sender is gone only when the agent is.
                 changed = changes.changed() => if changed.is_err() { return Ok(()) },
-                () = usage.closed() => return io.shutdown().await,
-                () = self.api.stopped() => return io.shutdown().await,
+                () = &mut ends => return io.shutdown().await,
             }
         }
     }
@@ -175,8 +182,8 @@ impl Conversation {
             Asked::Evaluate(all) => {
                 let mut writer = Writer::new(&mut self.outbox, frame::ANSWERS);
                 writer.staleness(staleness_ms);
-                self.caller.evaluate(&all, |answer| writer.answer(answer.map_err(problem_of)));
-                writer.end();
+                self.caller.evaluate(&all, &mut writer);
+                writer.finish();
             }
             Asked::Roll(table, count, one) => {
                 let outbox = &mut self.outbox;
@@ -185,7 +192,7 @@ impl Conversation {
                     writer.staleness(staleness_ms);
                     writer.loot(drops);
                     writer.misses(misses);
-                    writer.end();
+                    writer.finish();
                 });
                 rolled.map_err(|error| problem_of(&error))?;
             }
@@ -200,14 +207,14 @@ fn meet(live: Arc<Live>, place: &Place, outbox: &mut Vec<u8>) -> Caller {
     let scope = live.scope(place).map_or_else(|_| live.home().clone(), |scope| scope.into_owned());
     let mut writer = Writer::new(outbox, frame::VERSION);
     writer.bytes(&serde_json::to_vec(&Described::of(&live, &scope)).unwrap_or_default());
-    writer.end();
+    writer.finish();
     Caller::new(live, scope)
 }
 
 fn refuse(outbox: &mut Vec<u8>, problem: &Problem) {
     let mut writer = Writer::new(outbox, frame::REFUSED);
     writer.bytes(&serde_json::to_vec(problem).unwrap_or_default());
-    writer.end();
+    writer.finish();
 }
 
 /// Without a request around it, a field has no dot before it.
