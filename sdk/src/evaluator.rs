@@ -86,6 +86,7 @@ impl Evaluator {
     /// finds its memory and its code where they belong. What it decides is nobody's concern.
     pub(crate) fn warm(&mut self, now_ms: i64) {
         let version = Arc::clone(&self.version);
+        version.loot();
         for (meta, fragment) in version.fragments().iter().zip(0u16..) {
             let Ok(mut context) = Context::new(&version, meta.on) else { continue };
             if let On::Trigger(trigger) = meta.on {

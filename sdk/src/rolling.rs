@@ -82,6 +82,10 @@ impl Version {
         out: &mut Vec<Drop<'a>>,
     ) -> Result<()> {
         pity.check(self)?;
-        Ok(loot::roll(&*self.tables, roll, pity.misses.counts_mut(), out)?)
+        let misses = pity.misses.counts_mut();
+        Ok(match self.loot() {
+            Some(tables) => loot::roll(tables, roll, misses, out),
+            None => loot::roll(self.image(), roll, misses, out),
+        }?)
     }
 }

@@ -1,10 +1,12 @@
-//! A version's loot tables, read from its image once: a roll then checks no offset and no text.
+//! A copy of a version's loot tables in which a roll checks no offset and no text.
 
 use cairn_bundle::image::Image;
 use cairn_bundle::loot::{Entry, Gives, Head, Pity, Tables};
-use cairn_bundle::rng;
 
 use crate::ImageBytes;
+
+/// Most memory of a copy: some thousand entries. More are rolled from the image, which all processes share.
+const COPY_BYTES_MAX: usize = 256 << 10;
 
 /// Every loot table of a version.
 #[derive(Debug)]
@@ -17,11 +19,7 @@ pub(crate) struct Loot {
 #[derive(Debug)]
 struct Table {
     head: Head,
-    /// Of its name.
-    hash: u64,
-    /// Entries that need no condition, bit by entry.
-    unconditional: u64,
-    /// The sum of all weights.
+    /// The sum of the weights of all that are not guaranteed.
     total: u64,
     entries: Vec<Owned>,
 }
@@ -35,25 +33,30 @@ struct Owned {
     count: (u32, u32),
 }
 
+/// The bytes that a copy may still take.
+struct Room(usize);
+
+impl Room {
+    /// For a `T` and its texts; `None` when they are too many.
+    fn take<T>(&mut self, text_bytes: usize) -> Option<()> {
+        self.0 = self.0.checked_sub(size_of::<T>() + text_bytes)?;
+        Some(())
+    }
+}
+
 impl Loot {
-    /// Linear in all entries.
-    pub(crate) fn of(image: &Image<ImageBytes>) -> Loot {
-        let tables = (0..=u16::MAX).map_while(|index| Table::of(image, index));
-        let pities = (0..).map_while(|slot| {
+    /// `None` above [`COPY_BYTES_MAX`].
+    pub(crate) fn of(image: &Image<ImageBytes>) -> Option<Loot> {
+        let mut room = Room(COPY_BYTES_MAX);
+        let tables = (0..=u16::MAX).take(image.table_count());
+        let tables = tables.map(|index| Table::of(image, index, &mut room));
+        let tables = tables.collect::<Option<_>>()?;
+        let pities = (0..image.pity_count()).map(|slot| {
             let (table, entry) = image.pity_name(slot)?;
+            room.take::<(Pity, String, String)>(table.len() + entry.len())?;
             Some((image.pity(slot)?, table.to_owned(), entry.to_owned()))
         });
-        Loot { tables: tables.collect(), pities: pities.collect() }
-    }
-
-    /// The hash of a table's name.
-    pub(crate) fn hash(&self, table: u16) -> u64 {
-        self.table(table).map_or(0, |table| table.hash)
-    }
-
-    /// The entries of a table that need no condition, bit by entry.
-    pub(crate) fn unconditional(&self, table: u16) -> u64 {
-        self.table(table).map_or(0, |table| table.unconditional)
+        Some(Loot { tables, pities: pities.collect::<Option<_>>()? })
     }
 
     #[inline]
@@ -63,22 +66,25 @@ impl Loot {
 }
 
 impl Table {
-    fn of(image: &Image<ImageBytes>, index: u16) -> Option<Table> {
-        let (head, hash) = (image.head(index)?, rng::name_hash(image.table(index)?.name));
-        let (mut entries, mut unconditional) = (Vec::with_capacity(head.entry_count), 0);
-        for view in image.entries(index) {
-            if !view.conditional && entries.len() < 64 {
-                unconditional |= 1 << entries.len();
-            }
-            let Entry { gives, weight, count } = view.entry;
+    fn of(image: &Image<ImageBytes>, index: u16, room: &mut Room) -> Option<Table> {
+        room.take::<Table>(0)?;
+        let head = image.head(index)?;
+        // A mask has no bit for more.
+        let count = head.entry_count.min(64);
+        let (mut entries, mut total) = (Vec::with_capacity(count), 0);
+        for at in 0..count {
+            let Entry { gives, weight, count } = image.entry(index, at)?;
             let gives = match gives {
-                Gives::Item(item) => Ok(item.into()),
+                Gives::Item(item) => Ok(item),
                 Gives::Table(inner) => Err(inner),
             };
-            entries.push(Owned { gives, weight, count });
+            room.take::<Owned>(gives.map_or(0, str::len))?;
+            if head.guaranteed >> at & 1 == 0 {
+                total += u64::from(weight);
+            }
+            entries.push(Owned { gives: gives.map(Box::from), weight, count });
         }
-        let total = entries.iter().take(64).map(|entry| u64::from(entry.weight)).sum();
-        Some(Table { head, hash, unconditional, total, entries })
+        Some(Table { head, total, entries })
     }
 }
 

@@ -9,6 +9,7 @@ use cairn_bundle::image::{self, Image, ImageError};
 use cairn_bundle::ir::On;
 use cairn_bundle::meta::FragmentMeta;
 use cairn_bundle::page::Page;
+use cairn_bundle::rng;
 use cairn_bundle::schedule::Windows;
 use cairn_bundle::schema_hash::schema_hash;
 use cairn_bundle::scope::Scope;
@@ -36,7 +37,9 @@ pub struct Version {
     /// The parameters there, resolved once.
     page: Page,
     fragments: Vec<FragmentMeta>,
-    pub(crate) tables: Arc<Loot>,
+    /// By loot table.
+    tables: Vec<TableDraw>,
+    loot: Arc<OnceLock<Option<Loot>>>,
     schema: OnceLock<Digest>,
     schedules: Arc<OnceLock<Schedules>>,
     pub(crate) kills: Kills,
@@ -48,6 +51,27 @@ struct Schedules {
     parsed: Windows,
     /// What was asked for last, whoever asked.
     latest: Mutex<Windows>,
+}
+
+/// How a table is rolled outside any rule.
+#[derive(Clone, Copy, Debug)]
+struct TableDraw {
+    /// Of its name.
+    hash: u64,
+    /// Entries that need no condition, bit by entry.
+    unconditional: u64,
+}
+
+impl TableDraw {
+    fn of(image: &Image<ImageBytes>, index: u16) -> TableDraw {
+        let entries = image.entries(index).take(64).enumerate();
+        TableDraw {
+            hash: rng::name_hash(image.table(index).map_or("", |table| table.name)),
+            unconditional: entries
+                .filter(|(_, entry)| !entry.conditional)
+                .fold(0, |mask, (at, _)| mask | 1 << at),
+        }
+    }
 }
 
 impl Version {
@@ -77,7 +101,8 @@ impl Version {
             fragments.push(fragment.meta().map_err(malformed)?);
         }
         let (version, ruleset) = (image.version().to_owned(), image.ruleset().to_owned());
-        let tables = Arc::new(Loot::of(&image));
+        let tables =
+            (0..image.table_count() as u16).map(|index| TableDraw::of(&image, index)).collect();
         let page = image.page(&scope);
         let schema = OnceLock::new();
         Ok(Version {
@@ -90,6 +115,7 @@ impl Version {
             page,
             fragments,
             tables,
+            loot: Arc::default(),
             schema,
             schedules: Arc::default(),
             kills: Kills::default(),
@@ -127,7 +153,8 @@ impl Version {
             scope: self.scope.clone(),
             page: self.page.clone(),
             fragments: self.fragments.clone(),
-            tables: Arc::clone(&self.tables),
+            tables: self.tables.clone(),
+            loot: Arc::clone(&self.loot),
             schema: self.schema.clone(),
             schedules: Arc::clone(&self.schedules),
             kills,
@@ -253,15 +280,21 @@ impl Version {
         table.ok_or_else(|| self.unknown("loot table", name))
     }
 
+    /// The loot tables as they roll fastest, unless they are too many. Made for the first roll.
+    #[inline]
+    pub(crate) fn loot(&self) -> Option<&Loot> {
+        self.loot.get_or_init(|| Loot::of(&self.image)).as_ref()
+    }
+
     /// What the draws of a table outside any rule follow, beside the seed.
     pub(crate) fn draws_of(&self, table: u16) -> u64 {
-        self.tables.hash(table)
+        self.tables.get(usize::from(table)).map_or(0, |table| table.hash)
     }
 
     /// The entries of a table that need no condition, bit by entry.
     #[must_use]
     pub fn unconditional(&self, table: u16) -> u64 {
-        self.tables.unconditional(table)
+        self.tables.get(usize::from(table)).map_or(0, |table| table.unconditional)
     }
 
     pub(crate) fn unknown(&self, what: &'static str, name: &str) -> Error {

@@ -19,6 +19,8 @@ struct Said {
     timers: Vec<Option<bool>>,
     now_ms: i64,
     seed: u64,
+    /// Code of the first release says nothing of itself, and only which timers are active.
+    is_first: bool,
 }
 
 impl Said {
@@ -29,11 +31,13 @@ impl Said {
             _ => stream.within(slot.min, slot.max),
         };
         let fields = fields.iter().map(field).collect();
-        let counters = (0..stream.below(4)).map(|_| stream.below(2_000) as i64 - 50).collect();
-        let timers = (0..stream.below(4)).map(|_| (stream.below(6) == 0).then(|| stream.flip()));
-        let timers = timers.collect();
+        let is_first = stream.below(5) == 0;
+        let [counters, timers] = [(); 2].map(|()| if is_first { 2 } else { stream.below(4) });
+        let counters = (0..counters).map(|_| stream.below(2_000) as i64 - 50).collect();
+        let timer = |_| (stream.below(6) == 0).then(|| is_first || stream.flip());
+        let timers = (0..timers).map(timer).collect();
         let now_ms = if stream.below(40) == 0 { -1 } else { now_ms };
-        Said { fields, counters, timers, now_ms, seed: stream.next() }
+        Said { fields, counters, timers, now_ms, seed: stream.next(), is_first }
     }
 
     fn bytes(&self, shape: u32) -> Vec<u8> {
@@ -42,6 +46,9 @@ impl Said {
             self.fields.iter().chain(&self.counters).copied().chain(timers).collect();
         let mut bytes = Vec::new();
         context::write(&mut bytes, 0, self.now_ms, self.seed, 7, &slots);
+        if self.is_first {
+            return bytes;
+        }
         let (counters, timers) = (self.counters.len() as u16, self.timers.len() as u16);
         let made_for = context::MadeFor { counters, timers, shape }.word();
         bytes[MADE_FOR_AT as usize..][..8].copy_from_slice(&made_for.to_le_bytes());

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cairn_ruleset::context::ContextView;
 use cairn_ruleset::interp;
-use cairn_ruleset::ir::Program;
+use cairn_ruleset::ir::{Program, TableDef};
 use cairn_ruleset::lang::{self, Source};
 use cairn_ruleset::layout::OutShape;
 use cairn_ruleset::loot::{self, Roll};
@@ -188,4 +188,23 @@ fn a_players_pity_moves_to_the_next_version_and_to_no_other() {
     assert_eq!(new.roll("gems", 1, 1).unwrap(), new.roll("gems", 1, 1).unwrap());
     carried.clear();
     assert!(carried.iter(&new).all(|(_, _, misses)| misses == 0));
+}
+
+#[test]
+fn tables_that_are_too_many_to_copy_roll_the_same() {
+    let few = generate::program(2, 2, 1);
+    let mut many = few.clone();
+    let first = &few.tables[0];
+    let more =
+        (0..3_000).map(|n| TableDef { name: format!("more_{n}"), pities: vec![], ..first.clone() });
+    many.tables.extend(more);
+    let [few, many] = [few, many].map(|one| Version::open(1, image_of(&build(&one))).unwrap());
+    for table in (0..few.image().table_count() as u16).filter_map(|at| few.image().table(at)) {
+        for seed in 0..100 {
+            assert_eq!(
+                few.roll(table.name, seed, 5).unwrap(),
+                many.roll(table.name, seed, 5).unwrap()
+            );
+        }
+    }
 }

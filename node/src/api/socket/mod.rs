@@ -28,10 +28,12 @@ use crate::live::{Caller, EvalError, Live, Place};
 use frame::{Asked, Writer};
 use version::Described;
 
-/// What is read at once at least; a client that sends longer frames gets room for them.
+/// Room for the next frame; a longer one gets more.
 const INBOX_BYTES: usize = 16 << 10;
 /// Answers that are made before they are sent. One may be longer, and a client may ask for many at once.
 const OUTBOX_BYTES: usize = 64 << 10;
+/// What a silent client keeps of that: the answers to a batch of 64 are some 16 KB.
+const OUTBOX_KEPT_BYTES: usize = 32 << 10;
 
 /// Query of the request.
 #[derive(Debug, Deserialize)]
@@ -134,14 +136,15 @@ impl Conversation {
                 let _busy = Busy::new(usage.clone());
                 io.write_all(&self.outbox).await?;
                 self.outbox.clear();
-                self.outbox.shrink_to(2 * OUTBOX_BYTES);
+                self.outbox.shrink_to(OUTBOX_KEPT_BYTES);
             }
             match next {
                 Next::Answer => continue,
                 Next::Read => {}
                 Next::Close => return io.shutdown().await,
             }
-            // Between two frames this takes back the room of the last one: a batch is one read.
+            // Without room nothing can be read, which looks like the end. Between two frames this takes
+            // back the room of those before, so that most are one read.
             inbox.reserve(if inbox.is_empty() { INBOX_BYTES } else { 1 });
             tokio::select! {
                 read = io.read_buf(&mut inbox) => if read? == 0 { return Ok(()) },
