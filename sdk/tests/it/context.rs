@@ -88,7 +88,7 @@ fn whatever_a_context_held_before_it_takes_over_what_the_setters_would_make() {
     let (mut stream, mut now_ms) = (Stream(3), 1_800_000_000_000);
     let mut context = Context::new(&version, ON).unwrap();
     let (mut refused, mut scheduled) = (0, 0);
-    for _ in 0..4_000 {
+    for _ in 0..12_000 {
         now_ms += stream.within(0, HOUR_MS / 4);
         let said = Said::random(&fields, now_ms, &mut stream);
         let loaded = context.load(&said.bytes(shape)).and_then(|context| context.bytes());
