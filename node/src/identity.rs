@@ -1,4 +1,4 @@
-//! Who this node is and whom it believes: ed25519 for the cores' [`Sign`] and [`Verify`].
+//! Who this node is and whom it believes: ed25519 for the cores' [`Sign`] and [`cairn_gossip::Verify`].
 //!
 //! Several kinds of bytes are signed outside a bundle's manifest, each in a domain of its own, so
 //! that a signature under one is worthless under another: event batches and the beginning of a link
@@ -7,6 +7,8 @@
 //! bridge signs the directives that a policy allows.
 
 mod believed;
+mod package;
+mod verifier;
 
 use std::fs;
 use std::io::ErrorKind;
@@ -14,26 +16,22 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use arc_swap::{ArcSwap, ArcSwapOption};
 use bytes::Bytes;
 use cairn_gossip::notice;
 use cairn_gossip::{
-    Batch, BlobRef, BundleHead, BundleRef, Directive, Epoch, Fault, Mandate, NodeId, Noted, Notice,
-    Policy, Sign, Signature, SignedBatch, SignedDirective, Verify,
+    BlobRef, BundleHead, BundleRef, Directive, Epoch, Fault, NodeId, Notice, Policy, Sign,
+    Signature, SignedDirective,
 };
 use cairn_merkle::Digest;
-use cairn_ruleset::bundle_error::BundleError;
 use cairn_ruleset::envelope::Envelope;
-use cairn_ruleset::key::{self, PublicKey, SecretKey};
+use cairn_ruleset::key::{PublicKey, SecretKey};
 use cairn_ruleset::manifest::Manifest;
-use cairn_ruleset::trust::{
-    Keyring, Refusal, Role, SignedKeyList, Succession, TrustError, place, succession,
-};
-use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use zeroize::Zeroizing;
 
-use believed::Believed;
+pub use package::{PACKAGE_FORMAT, Package};
+pub(crate) use verifier::Signed;
+pub use verifier::{Renewed, Verifier};
 
 use crate::store::{StateDir, StoreError};
 
@@ -46,9 +44,6 @@ const EPOCH_DOMAIN: &str = "cairn 2026 epoch signature v1";
 const HEAD_DOMAIN: &str = "cairn 2026 bundle head signature v1";
 const DIRECTIVE_DOMAIN: &str = "cairn 2026 directive signature v1";
 const POLICY_DOMAIN: &str = "cairn 2026 policy signature v1";
-
-/// The format of a [`Package`] that this build writes, and the only one it reads.
-pub const PACKAGE_FORMAT: u8 = 1;
 
 /// The key that is this node, kept in `STATE/origin.key`. Clones share it.
 #[derive(Clone)]
@@ -160,253 +155,6 @@ impl Sign for Identity {
     }
 }
 
-/// Whom this node believes. Clones share it: all of them see a new key list at once. Reading it
-/// takes no lock.
-#[derive(Clone)]
-pub struct Verifier {
-    keyring: Arc<ArcSwap<Keyring>>,
-    /// Why the latest list of another root was refused, since the last one that was not.
-    refused: Arc<ArcSwapOption<String>>,
-    believed: Arc<Believed>,
-}
-
-/// What became of a key list that a node heard of.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Renewed {
-    /// It is in force now.
-    Taken,
-    /// It was in force already.
-    Known,
-    /// Another list stands before it.
-    Older,
-}
-
-impl Verifier {
-    /// Believe a key list, until a later one comes.
-    pub fn new(keyring: Keyring) -> Verifier {
-        let keyring = Arc::new(ArcSwap::from_pointee(keyring));
-        Verifier { keyring, refused: Arc::default(), believed: Arc::default() }
-    }
-
-    /// Why a key list that somebody follows is not believed here.
-    pub fn refused(&self) -> Option<String> {
-        self.refused.load().as_deref().cloned()
-    }
-
-    fn refuse(&self, refusal: &Refusal) {
-        let of_another_root = match refusal {
-            Refusal::OtherCluster { .. } | Refusal::Forked => true,
-            Refusal::Untrusted(error) => matches!(error, TrustError::UnknownKey { .. }),
-        };
-        let reason = refusal.to_string();
-        // Peers say it again and again.
-        if of_another_root && self.refused.load().as_deref() != Some(&reason) {
-            tracing::warn!(reason, "a key list was refused");
-            self.refused.store(Some(Arc::new(reason)));
-        }
-    }
-
-    /// The key list in force.
-    pub fn keyring(&self) -> Arc<Keyring> {
-        self.keyring.load_full()
-    }
-
-    /// The key list in force as it was signed, for peers.
-    pub fn list_bytes(&self) -> Bytes {
-        self.keyring.load().signed().encode().into()
-    }
-
-    /// Take a key list if it succeeds the one in force. Checks some signatures, at most a few
-    /// milliseconds of work.
-    ///
-    /// # Errors
-    /// Why the list is not to be believed; the one in force stays.
-    pub fn renew(&self, list: &[u8]) -> Result<Renewed, Refusal> {
-        let list = SignedKeyList::decode(list)?;
-        loop {
-            let present = self.keyring.load();
-            match succession(&present, &list) {
-                Succession::Accept(keyring) => {
-                    let before = self.keyring.compare_and_swap(&*present, Arc::from(keyring));
-                    // Otherwise another list came in between: a later one, so this ends.
-                    if Arc::ptr_eq(&before, &present) {
-                        self.refused.store(None);
-                        return Ok(Renewed::Taken);
-                    }
-                }
-                Succession::Older if *present.signed() == list => {
-                    self.refused.store(None);
-                    return Ok(Renewed::Known);
-                }
-                Succession::Older => return Ok(Renewed::Older),
-                Succession::Refused(refusal) => {
-                    self.refuse(&refusal);
-                    return Err(refusal);
-                }
-            }
-        }
-    }
-
-    fn directive_by(&self, role: Role, signed: &SignedDirective) -> Result<(), Fault> {
-        let directive = Signed {
-            what: "directive",
-            domain: DIRECTIVE_DOMAIN,
-            bytes: &signed.body,
-            by: &signed.key,
-            signature: &signed.signature,
-        };
-        self.role(role, &directive, &signed.digest())
-    }
-
-    /// What an operator signed, or somebody whom an operator's policy lets. `read` is its body, decoded.
-    fn decided(
-        &self,
-        signed: &SignedDirective,
-        read: Result<Directive, Fault>,
-    ) -> Result<Directive, Fault> {
-        let mandate = read.as_ref().ok().and_then(|directive| directive.mandate.as_deref());
-        let Some(Mandate { policy, head }) = mandate else {
-            self.directive_by(Role::Operator, signed)?;
-            return read;
-        };
-        self.directive_by(Role::Bridge, signed)?;
-        let by_operator = Signed {
-            what: "policy",
-            domain: POLICY_DOMAIN,
-            bytes: &policy.body,
-            by: &policy.key,
-            signature: &policy.signature,
-        };
-        self.role(Role::Operator, &by_operator, &Digest::of(&policy.body))?;
-        self.head(head)?;
-        let allowed = Policy::decode(&policy.body)?;
-        let directive = read.as_ref().map_err(Clone::clone)?;
-        let denied = |reason| Fault::KeyNotAllowed { what: "directive", reason };
-        allowed.allows(&signed.key, directive, head).map_err(denied)?;
-        read
-    }
-
-    /// `digest` names what is signed in the list of what stays valid of revoked keys.
-    pub(crate) fn role(
-        &self,
-        role: Role,
-        signed: &Signed<'_>,
-        digest: &Digest,
-    ) -> Result<(), Fault> {
-        let what = signed.what;
-        let denied = |reason: String| Fault::KeyNotAllowed { what, reason };
-        let keyring = self.keyring.load();
-        let claim = believed::claim(role, signed, digest);
-        if self.believed.holds(&keyring, &claim) {
-            return Ok(());
-        }
-        let key = PublicKey::from_bytes(signed.by).map_err(|error| denied(error.to_string()))?;
-        let signature = [key::Signature { key: key.id(), bytes: signed.signature.0 }];
-        let verified = keyring.verify(role, signed.domain, signed.bytes, &signature, digest);
-        verified.map_err(|error| match error {
-            TrustError::BadSignature { .. } => Fault::BadSignature { what },
-            other => denied(other.to_string()),
-        })?;
-        self.believed.remember(&keyring, claim);
-        Ok(())
-    }
-}
-
-/// Bytes that somebody signed outside a bundle's manifest.
-pub(crate) struct Signed<'a> {
-    pub(crate) what: &'static str,
-    pub(crate) domain: &'static str,
-    pub(crate) bytes: &'a [u8],
-    pub(crate) by: &'a [u8; 32],
-    pub(crate) signature: &'a Signature,
-}
-
-impl Verify for Verifier {
-    fn directive(&self, signed: &SignedDirective) -> Result<Directive, Fault> {
-        let read = Directive::decode(&signed.body);
-        let plan = read.as_ref().ok().and_then(|directive| directive.plan.as_deref());
-        let Some(plan) = plan else { return self.decided(signed, read) };
-        // Whoever leads moves along what others decided, and nowhere else.
-        self.directive_by(Role::Controller, signed)?;
-        let plan = self.decided(plan, Directive::decode(&plan.body))?;
-        let directive = read?;
-        let denied = |reason| Fault::KeyNotAllowed { what: "directive", reason };
-        directive.carries_on(&plan).map_err(denied)?;
-        Ok(directive)
-    }
-
-    fn head(&self, head: &BundleHead) -> Result<(), Fault> {
-        let signed = Signed {
-            what: "bundle head",
-            domain: HEAD_DOMAIN,
-            bytes: &head.signed_bytes(),
-            by: &head.key,
-            signature: &head.signature,
-        };
-        self.role(Role::Publisher, &signed, &head.bundle.digest)
-    }
-
-    fn batch(&self, signed: &SignedBatch) -> Result<Batch, Fault> {
-        let what = "event batch";
-        let key = PublicKey::from_bytes(&signed.key)
-            .map_err(|error| Fault::KeyNotAllowed { what, reason: error.to_string() })?;
-        let domain = if signed.format == 1 { BATCH_DOMAIN_1 } else { BATCH_DOMAIN };
-        if !key.verify(domain, &signed.body, &signed.signature.0) {
-            return Err(Fault::BadSignature { what });
-        }
-        let batch = signed.batch()?;
-        if NodeId::of_key(&signed.key) != batch.stream.origin {
-            return Err(Fault::WrongOrigin { stream: batch.stream });
-        }
-        Ok(batch)
-    }
-
-    fn notice(&self, notice: &Notice) -> Result<Noted, Fault> {
-        let what = "notice";
-        match notice.kind {
-            Notice::EPOCH => {
-                let malformed = |e: postcard::Error| Fault::malformed("epoch", &e);
-                let signed: notice::Signed =
-                    postcard::from_bytes(&notice.body).map_err(malformed)?;
-                let epoch = Signed {
-                    what: "epoch",
-                    domain: EPOCH_DOMAIN,
-                    bytes: &signed.body,
-                    by: &signed.key,
-                    signature: &signed.signature,
-                };
-                self.role(Role::Controller, &epoch, &Digest::of(&signed.body))?;
-                // What follows was added by a later release and may be skipped.
-                let (epoch, _later) =
-                    postcard::take_from_bytes::<Epoch>(&signed.body).map_err(malformed)?;
-                let max = epoch.number.saturating_sub(EPOCHS_KEPT);
-                if epoch.floor > max {
-                    let (actual, max) = (u64::from(epoch.floor), u64::from(max));
-                    return Err(Fault::OverLimit { what: "epoch floor", actual, max });
-                }
-                let order = u64::from(epoch.number);
-                Ok(Noted { name: String::new(), order, epoch: Some(epoch) })
-            }
-            Notice::KEYS => {
-                let denied = |reason: String| Fault::KeyNotAllowed { what: "key list", reason };
-                let list =
-                    SignedKeyList::decode(&notice.body).map_err(|e| denied(e.to_string()))?;
-                let present = self.keyring.load();
-                if let Succession::Refused(refusal) = succession(&present, &list) {
-                    self.refuse(&refusal);
-                    return Err(denied(refusal.to_string()));
-                }
-                let order = place(&present, &list).map_err(|e| denied(e.to_string()))?;
-                Ok(Noted { name: String::new(), order, epoch: None })
-            }
-            Notice::KILL => self.kill(notice).map(|kill| Noted::from(&kill)),
-            Notice::TIMERS => self.handled(notice).map(|handled| Noted::from(&handled)),
-            kind => Err(Fault::Malformed { what, reason: format!("kind {kind} is not known") }),
-        }
-    }
-}
-
 /// An epoch that began now, signed by whoever leads.
 pub fn sign_epoch(epoch: Epoch, controller: &SecretKey, now: SystemTime) -> Notice {
     let began_s = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
@@ -423,43 +171,6 @@ pub fn epoch_age(notice: &Notice, now: SystemTime) -> Option<Duration> {
     let signed: notice::Signed = postcard::from_bytes(&notice.body).ok()?;
     let ((_, began_s), _) = postcard::take_from_bytes::<(Epoch, u64)>(&signed.body).ok()?;
     now.duration_since(UNIX_EPOCH + Duration::from_secs(began_s)).ok()
-}
-
-impl Verifier {
-    /// The id of the cluster that this node belongs to.
-    pub fn cluster(&self) -> Digest {
-        self.keyring.load().cluster()
-    }
-
-    /// The key with this id, if it is an operator's.
-    pub fn operator(&self, id: &str) -> Option<PublicKey> {
-        let keyring = self.keyring.load();
-        let listed = keyring.list().entries.iter();
-        let mut operators = listed.filter(|entry| entry.roles.contains(&Role::Operator));
-        operators.find(|entry| entry.key.id().to_string() == id).map(|entry| entry.key)
-    }
-
-    /// Open an envelope that claims to be the bundle `digest`: its digest, its signatures, its
-    /// manifest. Says what the bundle consists of beside the envelope.
-    ///
-    /// # Errors
-    /// Why it is not to be believed, for people.
-    pub fn open_envelope(&self, digest: &Digest, bytes: &[u8]) -> Result<Manifest, String> {
-        let envelope = Envelope::decode(bytes).map_err(|error| error.to_string())?;
-        let actual = envelope.digest();
-        if actual != *digest {
-            return Err(format!("the envelope of {digest} is that of {actual}"));
-        }
-        self.open(&envelope).map_err(|error| error.to_string())
-    }
-
-    /// Verify an envelope's signatures and read its manifest.
-    ///
-    /// # Errors
-    /// `Untrusted`, or what is wrong with the manifest: a newer format, a limit.
-    pub fn open(&self, envelope: &Envelope) -> Result<Manifest, BundleError> {
-        envelope.open_in(&self.keyring.load())
-    }
 }
 
 /// The fragments of a bundle as the replica fetches them: each content once.
@@ -519,45 +230,6 @@ pub fn sign_policy(policy: &Policy, operator: &SecretKey) -> Result<notice::Sign
     Ok(notice::Signed { body, key: operator.public().to_bytes(), signature })
 }
 
-/// What a publisher uploads: the signed head, then the bundle as `cairn_ruleset` packs it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Package {
-    /// The announcement.
-    pub head: BundleHead,
-    /// The packed envelope and fragments.
-    pub upload: Bytes,
-}
-
-impl Package {
-    /// A version byte, then postcard.
-    pub fn encode(&self) -> Vec<u8> {
-        // Serialising into memory has no failure of its own left but running out of it.
-        postcard::to_extend(self, vec![PACKAGE_FORMAT]).unwrap_or_default()
-    }
-
-    /// Reads what [`Package::encode`] wrote; believes nothing yet. The caller has bounded the
-    /// length of `bytes`.
-    ///
-    /// # Errors
-    /// What is wrong with the bytes. Never panics.
-    pub fn decode(bytes: &[u8]) -> Result<Package, Fault> {
-        let what = "bundle upload";
-        let Some((&format, body)) = bytes.split_first() else {
-            return Err(Fault::Malformed { what, reason: "it is empty".into() });
-        };
-        if format != PACKAGE_FORMAT {
-            let (actual, supported) = (u16::from(format), u16::from(PACKAGE_FORMAT));
-            return Err(Fault::UnknownFormat { what, actual, supported });
-        }
-        let (package, rest) = postcard::take_from_bytes::<Package>(body)
-            .map_err(|error| Fault::malformed(what, &error))?;
-        if !rest.is_empty() {
-            return Err(Fault::Trailing { what, extra_bytes: rest.len() });
-        }
-        Ok(package)
-    }
-}
-
 /// Hashes a caller's idempotency key into the 16 bytes that an event carries.
 pub(crate) fn idempotency(key: &str) -> [u8; 16] {
     let digest = Digest::derive("cairn 2026 idempotency key v1", &[key.as_bytes()]);
@@ -572,8 +244,11 @@ mod tests {
     use cairn_gossip::directive::DIRECTIVE_FORMAT;
     use cairn_gossip::event::BATCH_FORMAT;
     use cairn_gossip::rollout::{Move, WHOLE};
-    use cairn_gossip::{Event, Gates, Life, Rollout, Step, Stream, VersionVector};
-    use cairn_ruleset::trust::{Draft, KeyEntry, KeyList};
+    use cairn_gossip::{
+        Batch, Event, Gates, Life, Mandate, Rollout, SignedBatch, Step, Stream, Verify,
+        VersionVector,
+    };
+    use cairn_ruleset::trust::{Draft, KeyEntry, KeyList, Keyring, Refusal, Role, SignedKeyList};
 
     fn controller() -> SecretKey {
         SecretKey::from_seed([9; 32])

@@ -1,0 +1,47 @@
+//! What a publisher uploads, as bytes.
+
+use bytes::Bytes;
+use cairn_gossip::{BundleHead, Fault};
+use serde::{Deserialize, Serialize};
+
+/// The format of a [`Package`] that this build writes, and the only one it reads.
+pub const PACKAGE_FORMAT: u8 = 1;
+
+/// What a publisher uploads: the signed head, then the bundle as `cairn_ruleset` packs it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Package {
+    /// The announcement.
+    pub head: BundleHead,
+    /// The packed envelope and fragments.
+    pub upload: Bytes,
+}
+
+impl Package {
+    /// A version byte, then postcard.
+    pub fn encode(&self) -> Vec<u8> {
+        // Serialising into memory has no failure of its own left but running out of it.
+        postcard::to_extend(self, vec![PACKAGE_FORMAT]).unwrap_or_default()
+    }
+
+    /// Reads what [`Package::encode`] wrote; believes nothing yet. The caller has bounded the
+    /// length of `bytes`.
+    ///
+    /// # Errors
+    /// What is wrong with the bytes. Never panics.
+    pub fn decode(bytes: &[u8]) -> Result<Package, Fault> {
+        let what = "bundle upload";
+        let Some((&format, body)) = bytes.split_first() else {
+            return Err(Fault::Malformed { what, reason: "it is empty".into() });
+        };
+        if format != PACKAGE_FORMAT {
+            let (actual, supported) = (u16::from(format), u16::from(PACKAGE_FORMAT));
+            return Err(Fault::UnknownFormat { what, actual, supported });
+        }
+        let (package, rest) = postcard::take_from_bytes::<Package>(body)
+            .map_err(|error| Fault::malformed(what, &error))?;
+        if !rest.is_empty() {
+            return Err(Fault::Trailing { what, extra_bytes: rest.len() });
+        }
+        Ok(package)
+    }
+}
