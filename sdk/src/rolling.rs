@@ -19,7 +19,7 @@ impl Version {
     }
 
     /// The same for a table by index and for a player, appending to `out`: the way to roll very
-    /// often. Allocates nothing once `out` has grown.
+    /// often. Allocates nothing after the version's first roll, once `out` has grown.
     ///
     /// # Errors
     /// `OtherPity`, or `Loot`; then `pity` and `out` hold what was rolled until then.
@@ -70,7 +70,7 @@ impl Version {
     }
 
     /// Rolls with eligible entries of the caller's choice, appending to `out`. Allocates nothing
-    /// once `out` has grown.
+    /// after the version's first roll, once `out` has grown.
     ///
     /// # Errors
     /// `OtherPity`, or `Loot`; then `pity` and `out` hold what was rolled until then.

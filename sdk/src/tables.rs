@@ -27,10 +27,16 @@ struct Table {
 /// An [`Entry`] that borrows nothing.
 #[derive(Debug)]
 struct Owned {
-    /// An item, or else a table.
-    gives: Result<Box<str>, u16>,
+    gives: Gift,
     weight: u32,
     count: (u32, u32),
+}
+
+/// A [`Gives`] that borrows nothing.
+#[derive(Debug)]
+enum Gift {
+    Item(Box<str>),
+    Table(u16),
 }
 
 /// The bytes that a copy may still take.
@@ -74,15 +80,15 @@ impl Table {
         let (mut entries, mut total) = (Vec::with_capacity(count), 0);
         for at in 0..count {
             let Entry { gives, weight, count } = image.entry(index, at)?;
-            let gives = match gives {
-                Gives::Item(item) => Ok(item),
-                Gives::Table(inner) => Err(inner),
+            let (gives, text_bytes) = match gives {
+                Gives::Item(item) => (Gift::Item(item.into()), item.len()),
+                Gives::Table(inner) => (Gift::Table(inner), 0),
             };
-            room.take::<Owned>(gives.map_or(0, str::len))?;
+            room.take::<Owned>(text_bytes)?;
             if head.guaranteed >> at & 1 == 0 {
                 total += u64::from(weight);
             }
-            entries.push(Owned { gives: gives.map(Box::from), weight, count });
+            entries.push(Owned { gives, weight, count });
         }
         Some(Table { head, total, entries })
     }
@@ -117,8 +123,8 @@ impl Tables for Loot {
     fn entry(&self, table: u16, index: usize) -> Option<Entry<'_>> {
         let Owned { gives, weight, count } = self.table(table)?.entries.get(index)?;
         let gives = match gives {
-            Ok(item) => Gives::Item(item),
-            Err(inner) => Gives::Table(*inner),
+            Gift::Item(item) => Gives::Item(item),
+            Gift::Table(inner) => Gives::Table(*inner),
         };
         Some(Entry { gives, weight: *weight, count: *count })
     }

@@ -2,8 +2,8 @@
 //! batches, HTTP in batches, HTTP alone. `CAIRN_RIVAL=path/to/another/cairn` is asked the same, in turn, through
 //! the doors that it has. `CAIRN_UNDER_TEST` names another build of this version.
 //!
-//! Processor time is that of the whole agent, as the kernel counts it. On a virtual machine whose core is shared
-//! with another guest the same work takes up to twice that, so the fastest round stands beside the median.
+//! Processor time is that of the whole agent, as the kernel counts it. On a virtual machine the same work
+//! may take twice as much from one second to the next, so the fastest round stands beside the median.
 #![allow(clippy::disallowed_methods, reason = "a bench starts real processes")]
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};

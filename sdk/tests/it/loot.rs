@@ -198,7 +198,12 @@ fn tables_that_are_too_many_to_copy_roll_the_same() {
     let more =
         (0..3_000).map(|n| TableDef { name: format!("more_{n}"), pities: vec![], ..first.clone() });
     many.tables.extend(more);
-    let [few, many] = [few, many].map(|one| Version::open(1, image_of(&build(&one))).unwrap());
+    let [few, many] = [&few, &many].map(|one| Version::open(1, image_of(&build(one))).unwrap());
+    let is_in_image = |version: &Version| {
+        let item = version.roll(&first.name, 1, 5).unwrap()[0].item;
+        version.image().bytes().as_ptr_range().contains(&item.as_ptr())
+    };
+    assert_eq!([&few, &many].map(is_in_image), [false, true]);
     for table in (0..few.image().table_count() as u16).filter_map(|at| few.image().table(at)) {
         for seed in 0..100 {
             assert_eq!(
