@@ -497,6 +497,28 @@ mod tests {
         assert_eq!((heard.bytes.as_ref(), heard.seq), (&b"three"[..], 3));
     }
 
+    /// As two nodes are when the teller has died with their last words.
+    #[test]
+    fn nodes_that_are_ahead_of_each_other_have_different_sums() {
+        let sum = |records: [(u8, u64); 2]| {
+            let (mut around, mut statuses) = (Surroundings::new(), Statuses::new(peer(0)));
+            let all = alive(&records.map(|(n, _)| n));
+            let told = records.map(|(n, seq)| NodeStatus { seq, ..status(n) }).to_vec();
+            statuses.told(peer(1), told, &all, &mut around.fx(Time::ZERO));
+            statuses.compare(peer(1), &all, &mut around.fx(Time::ZERO));
+            match around.out.pop() {
+                Some(Output::Send { frame: Frame { body: Body::StatusSum(sum), .. }, .. }) => sum,
+                other => panic!("{other:?}"),
+            }
+        };
+        for n in 1..u8::MAX {
+            for seq in 1..20 {
+                let (one, other) = ([(n, seq + 1), (n + 1, seq)], [(n, seq), (n + 1, seq + 1)]);
+                assert_ne!(sum(one), sum(other), "{one:?} and {other:?}");
+            }
+        }
+    }
+
     #[test]
     fn who_has_just_joined_is_not_down_and_who_never_does_is() {
         let mut around = Surroundings::new();

@@ -20,6 +20,14 @@ const ANSWERS_WITHIN: Duration = Duration::from_millis(500);
 /// rest is not compared.
 const RUNS_MAX: usize = 4_096;
 
+/// SplitMix64's finaliser. One multiplication will not do: it distributes over the sum, and two nodes that are
+/// each one record ahead of the other would never find out.
+fn mix(z: u64) -> u64 {
+    let z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    z ^ (z >> 31)
+}
+
 impl Statuses {
     /// The records of this node and of those that live.
     fn alive(&self, alive: &BTreeMap<NodeId, Member>) -> impl Iterator<Item = &NodeStatus> {
@@ -30,11 +38,8 @@ impl Statuses {
 
     /// Equal, but for chance, exactly when two nodes know the same records.
     fn sum(&self, alive: &BTreeMap<NodeId, Member>) -> u64 {
-        self.alive(alive).fold(0, |sum, status| {
-            let place = (u64::from(run(&status.node, status.boot)) << 32) ^ status.seq;
-            // Spreads it over all bits, so that two changes do not cancel each other out.
-            sum.wrapping_add((place ^ (place >> 31)).wrapping_mul(0x9e37_79b9_7f4a_7c15))
-        })
+        let place = |one: &NodeStatus| (u64::from(run(&one.node, one.boot)) << 32) ^ one.seq;
+        self.alive(alive).map(place).map(mix).fold(0, u64::wrapping_add)
     }
 
     /// Whether nothing is about to be told: then a difference is one.
