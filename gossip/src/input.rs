@@ -128,8 +128,8 @@ pub enum Input {
         /// All of it, checked.
         bytes: Bytes,
     },
-    /// The node is about to stop: what waits to be told is told now.
-    Leaving,
+    /// The node is about to stop, or may be: the statuses that wait to be told are told now.
+    FlushStatuses,
     /// What this node says about itself from now on, at most
     /// [`crate::status::STATUS_BYTES_MAX`] opaque bytes. Reaches every member.
     SetStatus(Bytes),

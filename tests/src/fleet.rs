@@ -25,7 +25,8 @@ pub struct Fleet {
 }
 
 impl Fleet {
-    /// Makes keys, starts etcd and `count` agents, each behind a proxy seeded from `seed`.
+    /// Makes keys, starts etcd and `count` agents, each behind a proxy seeded from `seed` and with its name
+    /// as its label.
     ///
     /// # Errors
     /// The first thing that did not start, with its log.
@@ -61,6 +62,9 @@ impl Fleet {
         let mut agents = Vec::new();
         for index in 0..count {
             let name = format!("node-{index}");
+            let label = [("CAIRN_LABELS", name.as_str())];
+            let environment = label.iter().chain(environment);
+            let environment = environment.map(|(k, v)| ((*k).into(), (*v).into())).collect();
             let spec = Spec {
                 binary: binary.to_owned(),
                 state: directory.path().join(&name),
@@ -69,10 +73,7 @@ impl Fleet {
                 seeds: Vec::new(),
                 coordinator: vec!["--etcd".to_owned(), endpoints.to_owned()],
                 channels: vec![CHANNEL.to_owned()],
-                environment: environment
-                    .iter()
-                    .map(|(k, v)| ((*k).to_owned(), (*v).to_owned()))
-                    .collect(),
+                environment,
             };
             agents.push(Agent::prepare(spec, seed.wrapping_add(index as u64)).await?);
         }
@@ -100,6 +101,7 @@ impl Fleet {
             .args(arguments)
             .env("CAIRN_ADDR", format!("http://{}", self.agents[index].api()?))
             .env("CAIRN_KEYS", self.directory.path().join("trust"))
+            .kill_on_drop(true)
             .output()
             .await?;
         Ok(output)

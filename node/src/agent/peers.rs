@@ -4,6 +4,7 @@ use bytes::Bytes;
 use cairn_gossip::{Address, Copied, NodeId};
 
 use super::handle::Ended;
+use super::request::Trial;
 use super::running::Running;
 use super::telling::NodeState;
 use crate::coordinator::NodeRecord;
@@ -11,7 +12,14 @@ use crate::coordinator::NodeRecord;
 impl Running {
     /// Tell the peers where this node's channels are, when that changed.
     pub(super) fn report_status(&mut self) {
-        self.trials = self.judged();
+        let trials = self.judged();
+        let is_known = |trial: &Trial| {
+            let same =
+                |old: &Trial| old.channel == trial.channel && old.generation == trial.generation;
+            self.trials.iter().any(same)
+        };
+        let begins_trial = trials.iter().any(|trial| trial.included && !is_known(trial));
+        self.trials = trials;
         let (replica, now) = (self.core.replica(), self.clock.now());
         for (channel, directive) in
             replica.channels().filter_map(|n| Some((n, replica.directive(n)?)))
@@ -20,6 +28,10 @@ impl Running {
         }
         let state = Bytes::from(self.own_state().encode());
         self.tell(cairn_gossip::Input::SetStatus(state).into());
+        if begins_trial {
+            // Before the version is active: if that ends this node, others must know that it was trying it.
+            self.tell(cairn_gossip::Input::FlushStatuses.into());
+        }
     }
 
     /// What a member told last.

@@ -100,6 +100,34 @@ async fn all_serve(fleet: &Fleet, version: &str) -> Result<()> {
     timeout(PATIENCE, served).await.with_context(|| format!("{version} is not everywhere"))?
 }
 
+/// Waits until every agent has heard from all others what they serve: who goes first is drawn among those.
+async fn all_have_met(fleet: &Fleet) -> Result<()> {
+    let is_met = |member: &&Value| member["alive"] == true && member["channels"][0].is_object();
+    let met = async {
+        for agent in &fleet.agents {
+            loop {
+                let status = agent.status().await?;
+                let members = status["members"].as_array().context("no members")?;
+                if members.iter().filter(is_met).count() == fleet.agents.len() - 1 {
+                    break;
+                }
+                sleep(ASK_AGAIN).await;
+            }
+        }
+        anyhow::Ok(())
+    };
+    timeout(PATIENCE, met).await.context("some agents do not know each other")?
+}
+
+/// The agent that gathers what all say about themselves: the one with the lowest id.
+async fn teller(fleet: &Fleet) -> Result<usize> {
+    let mut ids = Vec::new();
+    for (index, agent) in fleet.agents.iter().enumerate() {
+        ids.push((agent.status().await?["node"].as_str().context("no id")?.to_owned(), index));
+    }
+    Ok(ids.into_iter().min().context("no agents")?.1)
+}
+
 /// The agents that ever answered reads from a version: their logs say so.
 fn ever_served(fleet: &Fleet, version: &str) -> Result<Vec<usize>> {
     let mut found = Vec::new();
@@ -121,6 +149,7 @@ async fn a_version_that_running_games_do_not_fit_goes_back_from_its_first_step()
     let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
     let fleet = Fleet::start(&binary, AGENTS, 18, &[]).await?;
     fleet.release(&rules(&fleet, "first", ("", ""))?, "1.0.0").await?;
+    all_have_met(&fleet).await?;
     let games = Games::start(&fleet)?;
 
     // Wants a field that no game sends yet.
@@ -179,17 +208,21 @@ async fn a_version_that_running_games_do_not_fit_goes_back_from_its_first_step()
     Ok(())
 }
 
+/// At the worst moment: the canary is the one that tells of all others, and it has not told anything yet.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_canary_that_dies_takes_the_release_back() -> Result<()> {
     let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
     let mut fleet = Fleet::start(&binary, 3, 20, &[]).await?;
     fleet.release(&rules(&fleet, "first", ("", ""))?, "1.0.0").await?;
     publish(&fleet, &rules(&fleet, "next", ("+ 1", "+ 2"))?, "1.1.0").await?;
-    let steps = ["--steps", "1%,100%", "--bake", "10m", "--reason", "more"];
-    fleet.cairn_ok(0, &[&["rollout", "1.1.0"][..], &steps].concat()).await?;
-    let tried = ever_served(&fleet, "1.1.0")?;
-    let [canary] = tried[..] else { bail!("one agent was to try it, {tried:?} did") };
+    all_have_met(&fleet).await?;
+    let canary = teller(&fleet).await?;
+    let steps = format!("label={},100%", fleet.agents[canary].name());
+    let steps = ["--steps", &steps, "--bake", "10m", "--reason", "more"];
+    fleet.cairn_ok(canary, &[&["rollout", "1.1.0"][..], &steps].concat()).await?;
     fleet.agents[canary].kill().await?;
+    let tried = ever_served(&fleet, "1.1.0")?;
+    ensure!(tried == [canary], "agent {canary} was to try it, {tried:?} did");
     let other = usize::from(canary == 0);
     let watch = timeout(PATIENCE, fleet.cairn(other, &["rollout", "status", "--watch"])).await??;
     let said = String::from_utf8_lossy(&watch.stderr).into_owned();
@@ -239,8 +272,10 @@ async fn a_release_goes_on_when_its_leader_dies() -> Result<()> {
     let mut fleet = Fleet::start(&binary, 4, 19, &[]).await?;
     fleet.release(&rules(&fleet, "first", ("", ""))?, "1.0.0").await?;
     publish(&fleet, &rules(&fleet, "next", ("+ 1", "+ 2"))?, "1.1.0").await?;
-    let steps = ["--steps", "25%,75%,100%", "--bake", "2s", "--reason", "more"];
-    fleet.cairn_ok(0, &[&["rollout", "1.1.0"][..], &steps].concat()).await?;
+    all_have_met(&fleet).await?;
+    // The leader may be in the step in force: then its death is one failure, and another node is left in that step.
+    let steps = ["--steps", "50%,75%,100%", "--max-failing", "1", "--bake", "2s"];
+    fleet.cairn_ok(0, &[&["rollout", "1.1.0", "--reason", "more"][..], &steps].concat()).await?;
 
     let mut leader = None;
     for (index, agent) in fleet.agents.iter().enumerate() {
@@ -258,6 +293,7 @@ async fn a_release_goes_on_when_its_leader_dies() -> Result<()> {
     all_serve(&fleet, "1.1.0").await?;
     fleet.agents[leader].start().await?;
     all_serve(&fleet, "1.1.0").await?;
+    all_have_met(&fleet).await?;
 
     // By hand: paused, promoted, aborted; then frozen.
     publish(&fleet, &rules(&fleet, "third", ("+ 1", "+ 3"))?, "1.2.0").await?;
