@@ -232,7 +232,8 @@ impl Core {
             }
             Input::Content { digest, bytes } => self.transfer.recent.keep(digest, &bytes),
             Input::SetStatus(bytes) => self.statuses.set(bytes, fx),
-            Input::FlushStatuses => self.tell_statuses(true, fx),
+            Input::Leaving => self.tell_statuses(true, fx),
+            Input::FlushStatuses => self.tell_statuses(false, fx),
             Input::Seeds(seeds) => self.membership.learn(seeds, fx),
             Input::Notice(notice) => self.noticed(None, notice, Some(self.own.node), fx),
             Input::EnvelopeOpened { digest, result } => {

@@ -128,7 +128,10 @@ pub enum Input {
         /// All of it, checked.
         bytes: Bytes,
     },
-    /// The node is about to stop, or may be: the statuses that wait to be told are told now.
+    /// The node is about to stop: what waits to be told is told now.
+    Leaving,
+    /// Statuses that gather go their usual way now. Peers beside that way would know a record that bulletins skip,
+    /// and could make nothing of the next change.
     FlushStatuses,
     /// What this node says about itself from now on, at most
     /// [`crate::status::STATUS_BYTES_MAX`] opaque bytes. Reaches every member.

@@ -73,6 +73,16 @@ fn state(n: u8, generation: u64) -> Bytes {
     [text.as_bytes(), &digest, rest.as_bytes()].concat().into()
 }
 
+/// Whether every node knows that every node is at a generation.
+fn all_know(net: &Net, generation: u64) -> bool {
+    net.nodes.values().all(|node| {
+        let mut all = net.nodes.iter().map(|(n, other)| (*n, other.replica.own().node));
+        all.all(|(n, other)| {
+            node.replica.status(&other).is_some_and(|s| s.bytes == state(n, generation))
+        })
+    })
+}
+
 /// One more version that differs in a few bytes, made live.
 fn release(net: &mut Net, number: u8, record: &mut Option<ChannelRecord>) {
     let head = net.add_version(7, number);
@@ -91,14 +101,7 @@ fn release(net: &mut Net, number: u8, record: &mut Option<ChannelRecord>) {
     for n in 1..=NODES {
         net.input(n, Input::SetStatus(state(n, u64::from(number))));
     }
-    net.until(5_000, "all know it of all", |net| {
-        net.nodes.values().all(|node| {
-            let mut all = net.nodes.iter().map(|(n, other)| (*n, other.replica.own().node));
-            all.all(|(n, other)| {
-                node.replica.status(&other).is_some_and(|s| s.bytes == state(n, u64::from(number)))
-            })
-        })
-    });
+    net.until(5_000, "all know it of all", |net| all_know(net, number.into()));
     net.run(3_000);
 }
 
@@ -140,6 +143,21 @@ fn a_directive_is_sent_once_to_every_node_also_behind_those_that_the_coordinator
     net.until(50, "it is pushed to all", |net| all_have(net, &back));
     net.run(1_000);
     assert!(sends(&net, "next") + sends(&net, "channel") <= 1.05, "{:?}", net.sent);
+}
+
+#[test]
+fn statuses_that_are_flushed_hold_up_none_that_follow() {
+    let (mut net, _) = before_a_rollback();
+    for generation in [4, 6, 8, 10] {
+        for n in 1..=NODES {
+            net.input(n, Input::SetStatus(state(n, generation)));
+            net.input(n, Input::FlushStatuses);
+        }
+        net.run(15);
+        (1..=NODES).for_each(|n| net.input(n, Input::SetStatus(state(n, generation + 1))));
+        net.until(900, "all know it of all", |net| all_know(net, generation + 1));
+        net.run(3_000);
+    }
 }
 
 #[test]

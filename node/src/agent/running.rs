@@ -186,7 +186,7 @@ impl Running {
         let ended = self.stopping.take().unwrap_or_default();
         if self.leaves {
             self.report_status();
-            self.tell(cairn_gossip::Input::FlushStatuses.into());
+            self.tell(cairn_gossip::Input::Leaving.into());
         }
         self.links.finish().await;
         self.tasks.abort_all();
