@@ -87,15 +87,23 @@ async fn publish(fleet: &Fleet, rules: &Path, version: &str) -> Result<()> {
     Ok(())
 }
 
-/// Waits until every agent that runs serves a version.
+/// Waits until every agent that runs serves a version, all by the same directive: some may never have left it.
 async fn all_serve(fleet: &Fleet, version: &str) -> Result<()> {
     let served = async {
-        for agent in fleet.agents.iter().filter(|agent| agent.process().is_some()) {
-            while agent.status().await?["channels"][0]["active"] != version {
-                sleep(ASK_AGAIN).await;
+        loop {
+            let mut channels = Vec::new();
+            for agent in fleet.agents.iter().filter(|agent| agent.process().is_some()) {
+                channels.push(agent.status().await?["channels"][0].clone());
             }
+            let newest = channels.iter().filter_map(|one| one["generation"].as_u64()).max();
+            let serves = |one: &Value| {
+                one["active"] == version && one["active_generation"].as_u64() == newest
+            };
+            if channels.iter().all(serves) {
+                return anyhow::Ok(());
+            }
+            sleep(ASK_AGAIN).await;
         }
-        anyhow::Ok(())
     };
     timeout(PATIENCE, served).await.with_context(|| format!("{version} is not everywhere"))?
 }
@@ -149,6 +157,7 @@ async fn a_version_that_running_games_do_not_fit_goes_back_from_its_first_step()
     let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
     let fleet = Fleet::start(&binary, AGENTS, 18, &[]).await?;
     fleet.release(&rules(&fleet, "first", ("", ""))?, "1.0.0").await?;
+    all_serve(&fleet, "1.0.0").await?;
     all_have_met(&fleet).await?;
     let games = Games::start(&fleet)?;
 
@@ -214,6 +223,7 @@ async fn a_canary_that_dies_takes_the_release_back() -> Result<()> {
     let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
     let mut fleet = Fleet::start(&binary, 3, 20, &[]).await?;
     fleet.release(&rules(&fleet, "first", ("", ""))?, "1.0.0").await?;
+    all_serve(&fleet, "1.0.0").await?;
     publish(&fleet, &rules(&fleet, "next", ("+ 1", "+ 2"))?, "1.1.0").await?;
     all_have_met(&fleet).await?;
     let canary = teller(&fleet).await?;
@@ -271,6 +281,7 @@ async fn a_release_goes_on_when_its_leader_dies() -> Result<()> {
     let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
     let mut fleet = Fleet::start(&binary, 4, 19, &[]).await?;
     fleet.release(&rules(&fleet, "first", ("", ""))?, "1.0.0").await?;
+    all_serve(&fleet, "1.0.0").await?;
     publish(&fleet, &rules(&fleet, "next", ("+ 1", "+ 2"))?, "1.1.0").await?;
     all_have_met(&fleet).await?;
     // The leader may be in the step in force: then its death is one failure, and another node is left in that step.
