@@ -50,8 +50,8 @@ pub(crate) struct Meeting {
     ready: Mutex<Option<Result<Ready>>>,
     /// Whether versions come with an evaluator.
     evaluates: AtomicBool,
-    /// What the agent said last, and when.
-    beat: Mutex<Option<(Beat, Instant)>>,
+    /// What the agent said last, when that was read, and how old it was by then.
+    beat: Mutex<Option<(Beat, Instant, Duration)>>,
 }
 
 impl std::fmt::Debug for Meeting {
@@ -92,8 +92,8 @@ impl Meeting {
     }
 
     pub(crate) fn agent(&self) -> Agent {
-        let Some((beat, heard)) = *lock(&self.beat) else { return Agent::Unknown };
-        let silent = heard.elapsed();
+        let Some((beat, heard, age)) = *lock(&self.beat) else { return Agent::Unknown };
+        let silent = age.saturating_add(heard.elapsed());
         let (run, stale) = (beat.run, Duration::from_millis(beat.stale_ms) + silent);
         match silent < SILENCE_MAX {
             true => Agent::Running { run, stale },
@@ -148,12 +148,20 @@ impl Follower {
 
     /// What the agent says of itself.
     pub(crate) fn listen(&self) {
-        let read = private::read(&beat_path(&self.state), BEAT_BYTES as u64, Holds::Data);
+        let path = beat_path(&self.state);
+        let read = private::read(&path, BEAT_BYTES as u64, Holds::Data);
         let Some(beat) = read.ok().flatten().and_then(|bytes| Beat::decode(&bytes)) else { return };
-        let mut heard = lock(&self.meeting.beat);
-        if heard.is_none_or(|(known, _)| known != beat) {
-            *heard = Some((beat, Instant::now()));
-        }
+        let known = lock(&self.meeting.beat).map(|(known, ..)| known);
+        let age = match known {
+            Some(known) if known == beat => return,
+            Some(_) => Duration::ZERO,
+            // The first one may be of an agent that ended long ago. Later ones need no clock that can be set.
+            None => {
+                let written = std::fs::metadata(&path).and_then(|file| file.modified());
+                written.ok().and_then(|at| at.elapsed().ok()).unwrap_or_default()
+            }
+        };
+        *lock(&self.meeting.beat) = Some((beat, Instant::now(), age));
     }
 
     /// Makes ready what is live, if the game has something else.

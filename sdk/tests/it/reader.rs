@@ -413,3 +413,15 @@ fn a_game_hears_whether_its_agent_runs_and_began_anew() {
     until_told(&mut reader);
     assert_eq!(running(&reader).0, 8);
 }
+
+#[test]
+fn an_agent_that_ended_long_before_the_game_began_is_gone_at_once() {
+    let state = private_dir();
+    activate(state.path(), 1, &program(1));
+    let (path, hour) = (beat_path(state.path()), Duration::from_secs(3_600));
+    write_private(&path, &Beat { run: 7, count: 1, stale_ms: 0 }.encode());
+    let file = std::fs::File::options().write(true).open(&path).unwrap();
+    file.set_modified(file.metadata().unwrap().modified().unwrap() - 2 * hour).unwrap();
+    let agent = Reader::open(state.path(), CHANNEL).unwrap().agent();
+    assert!(matches!(agent, Agent::Gone { run: 7, stale } if stale > hour), "{agent:?}");
+}
