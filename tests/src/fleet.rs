@@ -2,16 +2,23 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Output;
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use serde_json::Value;
 use tempfile::TempDir;
 use tokio::process::Command;
+use tokio::time::{sleep, timeout};
 
 use crate::agent::{Agent, Spec};
 use crate::etcd::EtcdServer;
 
 /// The channel that fleets follow.
 pub const CHANNEL: &str = "treasure_hunt/prod";
+/// Long enough for the death of a member to be noticed, twice, on a loaded machine.
+const PATIENCE: Duration = Duration::from_secs(60);
+/// Between two questions to a process that cannot be waited for otherwise.
+const ASK_AGAIN: Duration = Duration::from_millis(100);
 
 /// A fleet. Dropping it ends every process and removes every file.
 pub struct Fleet {
@@ -123,6 +130,44 @@ impl Fleet {
             );
         }
         String::from_utf8(output.stdout).context("the command's output")
+    }
+
+    /// Waits until the status of every agent that runs fulfils `wanted`, which is told their statuses.
+    ///
+    /// # Errors
+    /// After a minute, with what was seen last.
+    pub async fn until(
+        &self,
+        what: &str,
+        wanted: impl Fn(&[(usize, Value)]) -> bool,
+    ) -> Result<()> {
+        let mut statuses = Vec::new();
+        let reached = async {
+            loop {
+                statuses.clear();
+                for (index, agent) in self.agents.iter().enumerate() {
+                    if agent.process().is_some() {
+                        statuses.push((index, agent.status().await?));
+                    }
+                }
+                if wanted(&statuses) {
+                    return anyhow::Ok(());
+                }
+                sleep(ASK_AGAIN).await;
+            }
+        };
+        match timeout(PATIENCE, reached).await {
+            Ok(reached) => reached,
+            Err(_) => {
+                let seen = statuses.iter().map(|(index, status)| {
+                    format!(
+                        "{index}: {} {}",
+                        status["coordinator"], status["channels"][0]["active"]
+                    )
+                });
+                bail!("not in time: {what}\n{}", seen.collect::<Vec<_>>().join("\n"))
+            }
+        }
     }
 
     /// Publishes a rule set folder as `version` and makes it live on the whole channel.

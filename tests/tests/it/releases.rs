@@ -89,42 +89,23 @@ async fn publish(fleet: &Fleet, rules: &Path, version: &str) -> Result<()> {
 
 /// Waits until every agent that runs serves a version, all by the same directive: some may never have left it.
 async fn all_serve(fleet: &Fleet, version: &str) -> Result<()> {
-    let served = async {
-        loop {
-            let mut channels = Vec::new();
-            for agent in fleet.agents.iter().filter(|agent| agent.process().is_some()) {
-                channels.push(agent.status().await?["channels"][0].clone());
-            }
-            let newest = channels.iter().filter_map(|one| one["generation"].as_u64()).max();
-            let serves = |one: &Value| {
-                one["active"] == version && one["active_generation"].as_u64() == newest
-            };
-            if channels.iter().all(serves) {
-                return anyhow::Ok(());
-            }
-            sleep(ASK_AGAIN).await;
-        }
+    let served = |all: &[(usize, Value)]| {
+        let channels = || all.iter().map(|(_, status)| &status["channels"][0]);
+        let newest = channels().filter_map(|one| one["generation"].as_u64()).max();
+        channels()
+            .all(|one| one["active"] == version && one["active_generation"].as_u64() == newest)
     };
-    timeout(PATIENCE, served).await.with_context(|| format!("{version} is not everywhere"))?
+    fleet.until(&format!("{version} is everywhere"), served).await
 }
 
 /// Waits until every agent has heard from all others what they serve: who goes first is drawn among those.
 async fn all_have_met(fleet: &Fleet) -> Result<()> {
     let is_met = |member: &&Value| member["alive"] == true && member["channels"][0].is_object();
-    let met = async {
-        for agent in &fleet.agents {
-            loop {
-                let status = agent.status().await?;
-                let members = status["members"].as_array().context("no members")?;
-                if members.iter().filter(is_met).count() == fleet.agents.len() - 1 {
-                    break;
-                }
-                sleep(ASK_AGAIN).await;
-            }
-        }
-        anyhow::Ok(())
+    let knows_all = |(_, status): &(usize, Value)| {
+        let members = status["members"].as_array().into_iter().flatten();
+        members.filter(is_met).count() == fleet.agents.len() - 1
     };
-    timeout(PATIENCE, met).await.context("some agents do not know each other")?
+    fleet.until("all agents know each other", |all| all.iter().all(knows_all)).await
 }
 
 /// The agent that gathers what all say about themselves: the one with the lowest id.

@@ -1,8 +1,6 @@
 //! Five agents watch etcd, whoever they are; a release reaches everybody without them, too.
-#![allow(clippy::disallowed_methods, reason = "real processes run on the real clock")]
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use cairn::agent::WATCHERS;
@@ -14,47 +12,8 @@ use cairn_ruleset::trust::Role;
 use cairn_tests::fleet::{CHANNEL, Fleet, example};
 use cairn_tests::http;
 use serde_json::Value;
-use tokio::time::{sleep, timeout};
 
 const AGENTS: usize = 12;
-
-/// Long enough for the death of a member to be noticed, twice, on a loaded machine.
-const PATIENCE: Duration = Duration::from_secs(60);
-
-/// Nothing tells when another process has decided: ask again, as the command line does.
-const ASK_AGAIN: Duration = Duration::from_millis(100);
-
-/// Waits until the status of every agent that runs fulfils `wanted`, which is told their statuses.
-async fn until(
-    fleet: &Fleet,
-    what: &str,
-    wanted: impl Fn(&[(usize, Value)]) -> bool,
-) -> Result<()> {
-    let mut statuses = Vec::new();
-    let reached = async {
-        loop {
-            statuses.clear();
-            for (index, agent) in fleet.agents.iter().enumerate() {
-                if agent.process().is_some() {
-                    statuses.push((index, agent.status().await?));
-                }
-            }
-            if wanted(&statuses) {
-                return anyhow::Ok(());
-            }
-            sleep(ASK_AGAIN).await;
-        }
-    };
-    match timeout(PATIENCE, reached).await {
-        Ok(reached) => reached,
-        Err(_) => {
-            let seen = statuses.iter().map(|(index, status)| {
-                format!("{index}: {} {}", status["coordinator"], status["channels"][0]["active"])
-            });
-            anyhow::bail!("not in time: {what}\n{}", seen.collect::<Vec<_>>().join("\n"))
-        }
-    }
-}
 
 fn watching(statuses: &[(usize, Value)]) -> Vec<usize> {
     let watches = |status: &Value| status["coordinator"]["watches"] == true;
@@ -63,25 +22,26 @@ fn watching(statuses: &[(usize, Value)]) -> Vec<usize> {
 
 /// Waits until five agents watch, and everybody knows that etcd is there and who leads.
 async fn five_watch(fleet: &Fleet) -> Result<Vec<usize>> {
-    until(fleet, "five watch and all know the leader", |statuses| {
-        let leader = &statuses[0].1["coordinator"]["leader"];
-        let knows = |status: &Value| {
-            let own = &status["coordinator"];
-            let others = status["members"]
-                .as_array()
-                .map_or(0, |all| all.iter().filter(|member| member["watches"] == true).count());
-            own["reachable"] == true
-                && own["leader"] == *leader
-                && others + usize::from(own["watches"] == true) == WATCHERS
-        };
-        let leads = statuses
-            .iter()
-            .any(|(_, one)| one["node"] == *leader && one["coordinator"]["watches"] == true);
-        leads
-            && watching(statuses).len() == WATCHERS
-            && statuses.iter().all(|(_, status)| knows(status))
-    })
-    .await?;
+    fleet
+        .until("five watch and all know the leader", |statuses| {
+            let leader = &statuses[0].1["coordinator"]["leader"];
+            let knows = |status: &Value| {
+                let own = &status["coordinator"];
+                let others = status["members"]
+                    .as_array()
+                    .map_or(0, |all| all.iter().filter(|member| member["watches"] == true).count());
+                own["reachable"] == true
+                    && own["leader"] == *leader
+                    && others + usize::from(own["watches"] == true) == WATCHERS
+            };
+            let leads = statuses
+                .iter()
+                .any(|(_, one)| one["node"] == *leader && one["coordinator"]["watches"] == true);
+            leads
+                && watching(statuses).len() == WATCHERS
+                && statuses.iter().all(|(_, status)| knows(status))
+        })
+        .await?;
     let mut watchers = Vec::new();
     for (index, agent) in fleet.agents.iter().enumerate() {
         if agent.process().is_some() && agent.status().await?["coordinator"]["watches"] == true {
@@ -92,10 +52,11 @@ async fn five_watch(fleet: &Fleet) -> Result<Vec<usize>> {
 }
 
 async fn everywhere(fleet: &Fleet, version: &str) -> Result<()> {
-    until(fleet, &format!("{version} is live everywhere"), |statuses| {
-        statuses.iter().all(|(_, status)| status["channels"][0]["active"] == version)
-    })
-    .await
+    fleet
+        .until(&format!("{version} is live everywhere"), |statuses| {
+            statuses.iter().all(|(_, status)| status["channels"][0]["active"] == version)
+        })
+        .await
 }
 
 /// An agent that runs and does not watch.
