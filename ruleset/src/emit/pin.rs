@@ -1,0 +1,53 @@
+//! A fragment as it is compiled to machine code.
+
+use wasm_encoder::{CodeSection, InstructionSink, Module, RawSection};
+use wasmparser::{BinaryReaderError, FunctionBody, Parser, Payload};
+
+use crate::layout::{CTX_OFFSET, OUT_OFFSET};
+
+/// The same module, whose `eval` begins by setting its arguments to what every host passes. The code generator
+/// then knows each address, and leaves out the check of its bounds: a quarter of the instructions.
+///
+/// For a module that [`crate::whitelist`] has proved, in which nothing but a host calls `eval`.
+///
+/// # Errors
+/// The bytes are no module.
+pub fn pinned(wasm: &[u8]) -> Result<Vec<u8>, BinaryReaderError> {
+    let (mut module, mut code) = (Module::new(), CodeSection::new());
+    let (mut eval, mut functions) = (None, 0);
+    for payload in Parser::new(0).parse_all(wasm) {
+        match payload? {
+            Payload::CodeSectionStart { count, .. } => functions = count,
+            Payload::CodeSectionEntry(body) => {
+                match eval == Some(code.len()) {
+                    true => code.raw(&with_arguments_set(&body)?),
+                    false => code.raw(body.as_bytes()),
+                };
+                if code.len() == functions {
+                    module.section(&code);
+                }
+            }
+            other => {
+                if let Payload::ExportSection(exports) = &other {
+                    let mut exports = exports.clone().into_iter().flatten();
+                    eval = exports.find(|export| export.name == "eval").map(|export| export.index);
+                }
+                if let Some((id, range)) = other.as_section() {
+                    module.section(&RawSection { id, data: wasm.get(range).unwrap_or_default() });
+                }
+            }
+        }
+    }
+    Ok(module.finish())
+}
+
+fn with_arguments_set(body: &FunctionBody<'_>) -> Result<Vec<u8>, BinaryReaderError> {
+    let locals = body.get_operators_reader()?.original_position() - body.range().start;
+    let (locals, operators) = body.as_bytes().split_at(locals);
+    let mut bytes = locals.to_vec();
+    for (argument, address) in [(0, CTX_OFFSET), (1, OUT_OFFSET)] {
+        InstructionSink::new(&mut bytes).i32_const(address.cast_signed()).local_set(argument);
+    }
+    bytes.extend_from_slice(operators);
+    Ok(bytes)
+}
