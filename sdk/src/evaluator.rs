@@ -12,9 +12,10 @@ use cairn_bundle::scope::Scope;
 
 #[cfg(feature = "wasmtime")]
 use crate::Engine;
-use crate::outcome::Shape;
-use crate::runner::{Extent, Failure, Runner, Sandbox};
-use crate::{Code, Context, Error, Kills, LootRequest, Outcome, Result, Version};
+use crate::decision::Run;
+use crate::runner::{Chain, Extent, Failure, Sandbox};
+use crate::unit::{Killed, Shape, Unit, answer};
+use crate::{Code, Context, Decision, Error, Kills, LootRequest, Outcome, Result, Version};
 
 /// Every fragment of one version, for one thread.
 pub struct Evaluator {
@@ -26,29 +27,22 @@ pub struct Evaluator {
     /// What is switched off; `None` after a call of [`Evaluator::kill`].
     kills: Option<Kills>,
     fragments: Fragments,
+    /// Of the last evaluation.
+    run: Box<Run>,
     /// Tables of the last [`Evaluator::request`] with their eligible entries.
     masks: Vec<(u16, u64)>,
 }
 
 /// Which fragments run on what.
 struct Fragments {
-    by_trigger: Vec<Vec<u16>>,
-    by_timer: Vec<Vec<u16>>,
+    by_trigger: Vec<Group>,
+    by_timer: Vec<Group>,
 }
 
-/// One fragment, instantiated.
-struct Unit {
-    runner: Runner,
-    shape: Shape,
-    /// `None` until something of it is killed: the hot path looks no further.
-    kills: Option<Box<Killed>>,
-}
-
-/// What of a fragment is switched off.
-struct Killed {
-    fragment: bool,
-    /// Per word of the bit set of fired rules, the rules that are not killed.
-    allowed: Vec<u64>,
+/// The fragments of one trigger or timer.
+struct Group {
+    fragments: Vec<u16>,
+    chain: Option<Chain>,
 }
 
 impl std::fmt::Debug for Evaluator {
@@ -119,8 +113,15 @@ impl Evaluator {
             }
             .into_iter()
             .for_each(|list| list.push(fragment.index));
-            units.push(Unit { runner, shape: Shape::new(meta, &out), kills: None });
+            units.push(Unit { runner, shape: Shape::new(fragment.index, meta, &out), kills: None });
         }
+        let [by_trigger, by_timer] = [by_trigger, by_timer].map(|all| {
+            let group = |fragments: Vec<u16>| {
+                let own = fragments.iter().filter_map(|at| units.get(usize::from(*at)));
+                Group { chain: sandbox.chain(code, own.map(|unit| &unit.runner)), fragments }
+            };
+            all.into_iter().map(group).collect()
+        });
         let mut made = Evaluator {
             sandbox,
             version: Arc::clone(version),
@@ -128,6 +129,7 @@ impl Evaluator {
             page: Some(version.page().key),
             kills: Some(Kills::default()),
             fragments: Fragments { by_trigger, by_timer },
+            run: Box::default(),
             masks: Vec::new(),
         };
         made.write_page(&version.page().values);
@@ -214,7 +216,7 @@ impl Evaluator {
                 continue;
             }
             found = true;
-            let words = unit.shape.words;
+            let words = unit.shape.words.len();
             let kills = unit.kills.get_or_insert_with(|| Box::new(Killed::none(words)));
             if meta.name == name {
                 kills.fragment = killed;
@@ -236,22 +238,58 @@ impl Evaluator {
     pub fn eval(&mut self, context: &Context, outcome: &mut Outcome) -> Result<()> {
         self.admit(context)?;
         let bytes = context.bytes()?;
-        outcome.clear(ContextView::new(bytes, 0).map_or(0, |view| view.seed()));
-        for &fragment in self.fragments.on(context.on()) {
-            let Some(unit) = self.units.get_mut(usize::from(fragment)) else { continue };
-            let kills = unit.kills.as_deref();
-            if let Some(kills) = kills {
-                kills.tell(&self.version, fragment, outcome);
-            }
-            match decide(&mut self.sandbox, &mut unit.runner, kills, bytes) {
-                Ok(out) => outcome.take(fragment, &unit.shape, out),
-                Err(failure) => skip(&self.version, fragment, kills, failure, outcome)?,
-            }
-        }
+        outcome.clear();
+        outcome.take(&self.run(context.on(), bytes)?);
         Ok(())
     }
 
+    /// The same without a copy and without names, for a host that hands the decision on.
+    ///
+    /// # Errors
+    /// As [`Evaluator::eval`].
+    #[inline]
+    pub fn decide(&mut self, context: &Context) -> Result<Decision<'_>> {
+        self.admit(context)?;
+        self.run(context.on(), context.bytes()?)
+    }
+
+    #[inline(always)]
+    fn run(&mut self, on: On, context: &[u8]) -> Result<Decision<'_>> {
+        let Evaluator { sandbox, version, units, fragments, run, .. } = self;
+        run.begin(ContextView::new(context, 0).map_or(0, |view| view.seed()));
+        let (fragments, chain) = fragments.on(on);
+        let unit = |fragment: &u16| units.get(usize::from(*fragment));
+        let is_on = |unit: &Unit| unit.kills.is_none();
+        if let Some(chain) = chain
+            && fragments.iter().filter_map(unit).all(is_on)
+            && sandbox.eval_all(chain, context)
+        {
+            for fragment in fragments {
+                let Some(Unit { runner, shape, .. }) = unit(fragment) else { continue };
+                run.take(*fragment, shape, sandbox.output(runner));
+            }
+            return Ok(Decision { sandbox, units, run });
+        }
+        for &fragment in fragments {
+            let Some(unit) = units.get_mut(usize::from(fragment)) else { continue };
+            let kills = unit.kills.as_deref();
+            if let Some(kills) = kills {
+                let off = (0..unit.shape.rules.len()).filter(|rule| kills.rule(*rule));
+                run.off.extend(off.map(|rule| (fragment, rule as u16)));
+            }
+            match answer(sandbox, &mut unit.runner, kills, context) {
+                Ok(out) => run.take(fragment, &unit.shape, out),
+                Err(failure) => {
+                    skip(version, fragment, kills, failure)?;
+                    run.faults.push(fragment);
+                }
+            }
+        }
+        Ok(Decision { sandbox, units, run })
+    }
+
     /// Refuses a context of another version.
+    #[inline]
     fn admit(&self, context: &Context) -> Result<()> {
         if Arc::ptr_eq(context.version(), &self.version)
             || context.version().digest == self.version.digest
@@ -293,7 +331,7 @@ impl Evaluator {
             }
             step += 1;
         }
-        for &fragment in self.fragments.on(context.on()) {
+        for &fragment in self.fragments.on(context.on()).0 {
             let Some(meta) = version.fragments().get(usize::from(fragment)) else { continue };
             if !masks.iter().any(|(table, _)| meta.masks.contains(table)) {
                 continue;
@@ -335,7 +373,7 @@ impl Evaluator {
         let Some(unit) = self.units.get_mut(usize::from(fragment)) else {
             return Err(unknown_fragment(&self.version, fragment));
         };
-        match decide(&mut self.sandbox, &mut unit.runner, unit.kills.as_deref(), context) {
+        match answer(&mut self.sandbox, &mut unit.runner, unit.kills.as_deref(), context) {
             Ok(out) => Ok(out),
             Err(failure) => Err(failed(&self.version, fragment, failure)),
         }
@@ -343,65 +381,13 @@ impl Evaluator {
 }
 
 impl Fragments {
-    fn on(&self, on: On) -> &[u16] {
-        let list = match on {
-            On::Trigger(index) => self.by_trigger.get(usize::from(index)),
-            On::Timer(index) => self.by_timer.get(usize::from(index)),
+    #[inline]
+    fn on(&mut self, on: On) -> (&[u16], Option<&mut Chain>) {
+        let group = match on {
+            On::Trigger(index) => self.by_trigger.get_mut(usize::from(index)),
+            On::Timer(index) => self.by_timer.get_mut(usize::from(index)),
         };
-        list.map_or(&[], Vec::as_slice)
-    }
-}
-
-impl Killed {
-    fn none(words: usize) -> Killed {
-        Killed { fragment: false, allowed: vec![u64::MAX; words] }
-    }
-
-    /// Whether a rule is off, by itself or with its fragment.
-    fn rule(&self, at: usize) -> bool {
-        let allowed = self.allowed.get(at / 64).is_none_or(|word| word >> (at % 64) & 1 == 1);
-        self.fragment || !allowed
-    }
-
-    /// Lists the rules that are off.
-    #[cold]
-    fn tell(&self, version: &Version, fragment: u16, outcome: &mut Outcome) {
-        let off = (0..rules(version, fragment).len()).filter(|rule| self.rule(*rule));
-        off.for_each(|rule| outcome.switched_off(fragment, rule as u16));
-    }
-
-    /// What a fragment answers to a context, without the rules that are killed.
-    #[cold]
-    fn decide<'a>(
-        &self,
-        sandbox: &'a mut Sandbox,
-        runner: &'a mut Runner,
-        context: &[u8],
-    ) -> std::result::Result<&'a [u8], Failure> {
-        if self.fragment {
-            return Ok(&[]);
-        }
-        let out = sandbox.eval(runner, context)?;
-        for (word, allowed) in out.chunks_exact_mut(8).zip(&self.allowed) {
-            for (byte, allowed) in word.iter_mut().zip(allowed.to_le_bytes()) {
-                *byte &= allowed;
-            }
-        }
-        Ok(out)
-    }
-}
-
-/// What a fragment answers to a context.
-#[inline(always)]
-fn decide<'a>(
-    sandbox: &'a mut Sandbox,
-    runner: &'a mut Runner,
-    kills: Option<&Killed>,
-    context: &[u8],
-) -> std::result::Result<&'a [u8], Failure> {
-    match kills {
-        None => sandbox.eval(runner, context).map(|out| &*out),
-        Some(kills) => kills.decide(sandbox, runner, context),
+        group.map_or((&[], None), |group| (&group.fragments, group.chain.as_mut()))
     }
 }
 
@@ -411,13 +397,7 @@ fn rules(version: &Version, fragment: u16) -> &[RuleMeta] {
 
 /// Goes on without a fragment that failed, unless one of its rules says otherwise.
 #[cold]
-fn skip(
-    version: &Version,
-    fragment: u16,
-    kills: Option<&Killed>,
-    failure: Failure,
-    outcome: &mut Outcome,
-) -> Result<()> {
+fn skip(version: &Version, fragment: u16, kills: Option<&Killed>, failure: Failure) -> Result<()> {
     // A rule that is off cannot fail anybody.
     let off = |rule| kills.is_some_and(|kills| kills.rule(rule));
     let mut rules = rules(version, fragment).iter().enumerate();
@@ -425,7 +405,6 @@ fn skip(
     if strict || matches!(failure, Failure::Context { .. }) {
         return Err(failed(version, fragment, failure));
     }
-    outcome.fault(fragment);
     Ok(())
 }
 

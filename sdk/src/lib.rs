@@ -79,9 +79,12 @@
 //! `runner.rs` (where an instance's memory lies) alone.
 
 pub mod agent;
+#[cfg(feature = "wasmtime")]
+pub mod chain;
 mod code;
 mod context;
 mod counter;
+mod decision;
 #[cfg(feature = "wasmtime")]
 pub mod engine;
 mod error;
@@ -98,6 +101,7 @@ mod reader;
 mod rolling;
 mod runner;
 mod tables;
+mod unit;
 mod version;
 mod workshop;
 
@@ -114,6 +118,7 @@ pub use code::Code;
 pub use code::{path as code_path, seal as seal_code};
 pub use context::Context;
 pub use counter::{BUCKETS, Window};
+pub use decision::{Decision, Emission};
 #[cfg(feature = "wasmtime")]
 pub use engine::Engine;
 pub use error::Error;

@@ -1,11 +1,10 @@
 //! What an evaluation decided.
 
 use cairn_bundle::ir::Audience;
-use cairn_bundle::layout::{LOOT_SLOTS, OutShape, Record};
-use cairn_bundle::meta::FragmentMeta;
 use cairn_bundle::value::Value;
 
-use crate::Version;
+use crate::decision::Asked;
+use crate::{Decision, Version};
 
 /// The rules that fired and what they emit. Made once and filled again and again; after the first
 /// few evaluations it allocates nothing more.
@@ -23,12 +22,7 @@ pub struct Outcome {
 #[derive(Clone, Copy, Debug)]
 struct RecordRef {
     place: (u16, u16, u8),
-    has_loot: bool,
-    table: u16,
-    count: u32,
-    draw_base: u32,
-    /// Of the rule's name.
-    hash: u64,
+    loot: Option<Asked>,
     /// First payload value and their number.
     payload: (u32, u32),
     /// First mask of the fragment and their number.
@@ -44,35 +38,6 @@ pub struct EmittedRaw<'a> {
     pub payload: &'a [i64],
     /// Loot to be rolled with [`Version::roll_request`].
     pub loot: Option<LootRequest<'a>>,
-}
-
-/// Where a fragment's output has what, by rule.
-#[derive(Debug)]
-pub(crate) struct Shape {
-    /// Words of the bit set of fired rules.
-    pub(crate) words: usize,
-    /// The table of each mask.
-    masks: Vec<u16>,
-    rules: Vec<RuleShape>,
-}
-
-#[derive(Debug)]
-struct RuleShape {
-    hash: u64,
-    /// With the number of their values.
-    records: Vec<(Record, u32)>,
-}
-
-impl Shape {
-    pub(crate) fn new(meta: &FragmentMeta, out: &OutShape) -> Shape {
-        let mut records = out.records.iter().copied();
-        let rules = meta.rules.iter().map(|rule| {
-            let own = rule.outcomes.iter().zip(&mut records);
-            let own = own.map(|(outcome, record)| (record, outcome.payload.len() as u32));
-            RuleShape { hash: rule.hash, records: own.collect() }
-        });
-        Shape { words: out.words, masks: meta.masks.clone(), rules: rules.collect() }
-    }
 }
 
 /// One outcome of a rule that fired.
@@ -136,8 +101,7 @@ impl Outcome {
     }
 
     #[inline]
-    pub(crate) fn clear(&mut self, seed: u64) {
-        self.seed = seed;
+    pub(crate) fn clear(&mut self) {
         self.fired.clear();
         self.records.clear();
         self.values.clear();
@@ -146,51 +110,26 @@ impl Outcome {
         self.off.clear();
     }
 
-    pub(crate) fn fault(&mut self, fragment: u16) {
-        self.faults.push(fragment);
-    }
-
-    pub(crate) fn switched_off(&mut self, fragment: u16, rule: u16) {
-        self.off.push((fragment, rule));
-    }
-
-    /// Takes over the records of one fragment's output whose rules fired. Costs nothing for the others.
+    /// Copies what was decided. Costs nothing for rules that did not fire.
     #[inline]
-    pub(crate) fn take(&mut self, fragment: u16, shape: &Shape, out: &[u8]) {
-        let (slots, _) = out.as_chunks();
-        let (words, rest) = slots.split_at_checked(shape.words).unwrap_or_default();
-        if words.iter().all(|word| *word == [0; 8]) {
-            return;
-        }
-        let masks = (self.masks.len() as u32, shape.masks.len() as u32);
-        let eligible = rest.iter().map(|mask| u64::from_le_bytes(*mask));
-        self.masks.extend(shape.masks.iter().copied().zip(eligible));
-        for (word, bits) in words.iter().enumerate() {
-            let mut bits = u64::from_le_bytes(*bits);
-            while bits != 0 {
-                let index = word * 64 + bits.trailing_zeros() as usize;
-                bits &= bits - 1;
-                let Some(rule) = shape.rules.get(index) else { break };
-                self.fired.push((fragment, index as u16));
-                for (record, values) in &rule.records {
-                    let own = slots.get(record.slot as usize..).unwrap_or_default();
-                    let (loot, own) = match own.split_first_chunk().filter(|_| record.loot) {
-                        Some((loot, rest)) => (loot.map(i64::from_le_bytes), rest),
-                        None => ([0; LOOT_SLOTS], own),
-                    };
-                    let [_rule, table, count, _mask, draw_base] = loot;
+    pub(crate) fn take(&mut self, decision: &Decision<'_>) {
+        self.seed = decision.run.seed;
+        self.faults.extend(decision.faults().iter().copied());
+        self.off.extend(decision.off().iter().copied());
+        for (fired, output) in decision.outputs() {
+            let first = self.masks.len();
+            self.masks.extend(output.masks());
+            let masks = (first as u32, (self.masks.len() - first) as u32);
+            for rule in fired {
+                self.fired.push(rule);
+                for one in output.emissions(rule.1) {
                     self.records.push(RecordRef {
-                        place: (fragment, record.rule, record.outcome),
-                        has_loot: record.loot,
-                        table: table as u16,
-                        // A negative count cannot come out of the compiler.
-                        count: u32::try_from(count).unwrap_or(0),
-                        draw_base: draw_base as u32,
-                        hash: rule.hash,
-                        payload: (self.values.len() as u32, *values),
+                        place: one.place(),
+                        loot: one.asked(),
+                        payload: (self.values.len() as u32, one.payload().len() as u32),
                         masks,
                     });
-                    for value in own.iter().take(*values as usize) {
+                    for value in one.payload() {
                         self.values.push(i64::from_le_bytes(*value));
                     }
                 }
@@ -255,12 +194,12 @@ impl Outcome {
         self.records.iter().map(|record| EmittedRaw {
             place: record.place,
             payload: run(&self.values, record.payload),
-            loot: record.has_loot.then(|| LootRequest {
-                table: record.table,
-                count: record.count,
+            loot: record.loot.map(|Asked { table, count, rule_hash, draw_base }| LootRequest {
+                table,
+                count,
                 seed: self.seed,
-                rule_hash: record.hash,
-                draw_base: record.draw_base,
+                rule_hash,
+                draw_base,
                 masks: run(&self.masks, record.masks),
             }),
         })

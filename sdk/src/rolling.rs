@@ -1,6 +1,6 @@
 //! Loot of a version: by table, or as a rule asked for it.
 
-use cairn_bundle::loot::{self, Drop, Roll};
+use cairn_bundle::loot::{self, Drop, Indexed, Roll};
 
 use crate::{LootRequest, Pity, Result, Version};
 
@@ -81,11 +81,21 @@ impl Version {
         pity: &mut Pity,
         out: &mut Vec<Drop<'a>>,
     ) -> Result<()> {
+        self.roll_each(roll, pity, |drop| out.push(drop))
+    }
+
+    #[inline(always)]
+    pub(crate) fn roll_each<'a>(
+        &'a self,
+        roll: &Roll<'_>,
+        pity: &mut Pity,
+        falls: impl FnMut(Drop<'a>),
+    ) -> Result<()> {
         pity.check(self)?;
         let misses = pity.misses.counts_mut();
         Ok(match self.loot() {
-            Some(tables) => loot::roll(tables, roll, misses, out),
-            None => loot::roll(self.image(), roll, misses, out),
+            Some(tables) => loot::roll_each(&tables, roll, misses, falls),
+            None => loot::roll_each(&Indexed(self.image()), roll, misses, falls),
         }?)
     }
 }

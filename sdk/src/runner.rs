@@ -7,13 +7,13 @@ use cairn_bundle::layout::{ABI, CTX_OFFSET, MEMORY_BYTES, OUT_OFFSET, PARAMS_OFF
 #[cfg(feature = "wasmtime")]
 use cairn_bundle::whitelist::COST_MAX;
 #[cfg(feature = "wasmtime")]
-use wasmtime::{Instance, Store, TypedFunc};
+use wasmtime::{Extern, Instance, Store, TypedFunc};
 
-#[cfg(feature = "wasmtime")]
-use crate::Engine;
 use crate::code::Loaded;
 use crate::interpreter::{Machine, Trap};
-use crate::{Error, Result};
+use crate::{Code, Error, Result};
+#[cfg(feature = "wasmtime")]
+use crate::{Engine, chain};
 
 /// Fuel of one evaluation. The whitelist bounds instructions; the engine charges one a piece.
 #[cfg(feature = "wasmtime")]
@@ -68,11 +68,11 @@ impl Extent {
 #[cfg(feature = "wasmtime")]
 struct Pages(std::ptr::NonNull<u8>);
 
-// SAFETY: The bytes belong to a store, which is `Send`, and [`Sandbox`] moves with its runners: both
-// are private parts of one evaluator. Nothing else ever holds the pointer.
+// SAFETY: The bytes belong to a store, which is `Send`, and [`Sandbox`] moves with its runners and
+// chains: all are private parts of one evaluator. Nothing else ever holds the pointer.
 #[cfg(feature = "wasmtime")]
 unsafe impl Send for Pages {}
-// SAFETY: Through a shared reference there is no way to the bytes.
+// SAFETY: Through a shared reference the bytes are only read.
 #[cfg(feature = "wasmtime")]
 unsafe impl Sync for Pages {}
 
@@ -93,6 +93,16 @@ impl Pages {
         // SAFETY: As above.
         unsafe { std::slice::from_raw_parts_mut(self.0.as_ptr().add(start), bytes) }
     }
+
+    /// The same to read.
+    ///
+    /// # Safety
+    /// As for [`Pages::slice_mut`], but a shared borrow of the sandbox will do: no instance runs under one.
+    #[inline]
+    unsafe fn slice(&self, start: usize, bytes: usize) -> &[u8] {
+        // SAFETY: As above.
+        unsafe { std::slice::from_raw_parts(self.0.as_ptr().add(start), bytes) }
+    }
 }
 
 /// One fragment, instantiated.
@@ -111,6 +121,22 @@ enum Ready {
     },
     Interpreted(Box<Machine>),
 }
+
+/// The fragments of one trigger or timer behind instances of [`crate::chain`].
+#[cfg(feature = "wasmtime")]
+pub(crate) struct Chain {
+    /// Each with the number of its fragments.
+    parts: Vec<(ChainEval, u32)>,
+    /// The memory of each fragment, and how much of a context it reads.
+    contexts: Vec<(Pages, usize)>,
+}
+
+#[cfg(feature = "wasmtime")]
+type ChainEval = TypedFunc<(u32, u32, u32), ()>;
+
+/// Without an engine there is none.
+#[cfg(not(feature = "wasmtime"))]
+pub(crate) enum Chain {}
 
 /// What all fragments of one thread share: wasmtime's store, when there is an engine.
 pub(crate) struct Sandbox {
@@ -194,6 +220,20 @@ impl Sandbox {
         .unwrap_or_default()
     }
 
+    /// What the last evaluation of a fragment wrote.
+    #[inline]
+    pub(crate) fn output<'a>(&'a self, runner: &'a Runner) -> &'a [u8] {
+        let (start, bytes) = (OUT_OFFSET as usize, runner.extent.out);
+        match &runner.code {
+            Ready::Interpreted(machine) => {
+                machine.memory().get(start..start + bytes).unwrap_or_default()
+            }
+            // SAFETY: See `Pages::slice`; `instantiate` checked the extent.
+            #[cfg(feature = "wasmtime")]
+            Ready::Sandboxed { pages, .. } => unsafe { pages.slice(start, bytes) },
+        }
+    }
+
     /// Copies a context in, calls `eval` on it and hands out what that wrote. The context is as long
     /// as the fragment reads, or longer.
     #[inline(always)]
@@ -226,5 +266,62 @@ impl Sandbox {
                 Ok(unsafe { pages.slice_mut(OUT_OFFSET as usize, written) })
             }
         }
+    }
+}
+
+#[cfg(feature = "wasmtime")]
+impl Sandbox {
+    /// Chains fragments of this sandbox. `None` where that saves nothing or cannot be: they run without.
+    pub(crate) fn chain<'a>(
+        &mut self,
+        code: &Code,
+        runners: impl Iterator<Item = &'a Runner>,
+    ) -> Option<Chain> {
+        let Loaded::Machine(module) = code.loaded(&chain::digest())? else { return None };
+        let store = self.store.as_mut()?;
+        let (mut evals, mut contexts) = (Vec::new(), Vec::new());
+        for runner in runners {
+            let Ready::Sandboxed { pages, eval } = &runner.code else { return None };
+            evals.push(Extern::from(*eval.func()));
+            contexts.push((Pages(pages.0), runner.extent.context));
+        }
+        if evals.len() < 2 {
+            return None;
+        }
+        let parts = evals.chunks(chain::LINKS).map(|evals| {
+            // Links past the count are never called.
+            let imports: Vec<Extern> = evals.iter().cycle().take(chain::LINKS).cloned().collect();
+            let instance = Instance::new(&mut *store, module, &imports).ok()?;
+            Some((instance.get_typed_func(&mut *store, "eval").ok()?, evals.len() as u32))
+        });
+        Some(Chain { parts: parts.collect::<Option<_>>()?, contexts })
+    }
+
+    /// [`Sandbox::eval`] for every fragment of a chain, on the bytes of a [`crate::Context`]. `false` when
+    /// one failed: one by one they tell which.
+    #[inline(always)]
+    pub(crate) fn eval_all(&mut self, chain: &mut Chain, context: &[u8]) -> bool {
+        let Some(store) = &mut self.store else { return false };
+        for (pages, read) in &mut chain.contexts {
+            let Some(source) = context.get(..*read) else { return false };
+            // SAFETY: See `Pages::slice_mut`; `instantiate` checked the extent.
+            unsafe { pages.slice_mut(CTX_OFFSET as usize, *read) }.copy_from_slice(source);
+        }
+        chain.parts.iter().all(|(eval, count)| {
+            store.set_epoch_deadline(EPOCHS);
+            store.set_fuel(FUEL * u64::from(*count)).is_ok()
+                && eval.call(&mut *store, (CTX_OFFSET, OUT_OFFSET, *count)).is_ok()
+        })
+    }
+}
+
+#[cfg(not(feature = "wasmtime"))]
+impl Sandbox {
+    pub(crate) fn chain<'a>(&self, _: &Code, _: impl Iterator<Item = &'a Runner>) -> Option<Chain> {
+        None
+    }
+
+    pub(crate) fn eval_all(&self, chain: &Chain, _: &[u8]) -> bool {
+        match *chain {}
     }
 }

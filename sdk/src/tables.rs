@@ -1,7 +1,7 @@
 //! A copy of a version's loot tables in which a roll checks no offset and no text.
 
 use cairn_bundle::image::Image;
-use cairn_bundle::loot::{Entry, Gives, Head, Pity, Tables};
+use cairn_bundle::loot::{self, Entry, Gives, Indexed, Pity, Source, Table as _, Tables as _};
 
 use crate::ImageBytes;
 
@@ -12,16 +12,18 @@ const COPY_BYTES_MAX: usize = 256 << 10;
 #[derive(Debug)]
 pub(crate) struct Loot {
     tables: Vec<Table>,
-    /// With the names of table and entry.
-    pities: Vec<(Pity, String, String)>,
+    pity_count: usize,
 }
 
 #[derive(Debug)]
 struct Table {
-    head: Head,
+    /// Bit by entry: the guaranteed ones, and the others.
+    masks: (u64, u64),
+    rolls: (u32, u32),
     /// The sum of the weights of all that are not guaranteed.
     total: u64,
     entries: Vec<Owned>,
+    pities: Vec<(usize, Pity)>,
 }
 
 /// An [`Entry`] that borrows nothing.
@@ -56,72 +58,73 @@ impl Loot {
         let mut room = Room(COPY_BYTES_MAX);
         let tables = (0..=u16::MAX).take(image.table_count());
         let tables = tables.map(|index| Table::of(image, index, &mut room));
-        let tables = tables.collect::<Option<_>>()?;
-        let pities = (0..image.pity_count()).map(|slot| {
-            let (table, entry) = image.pity_name(slot)?;
-            room.take::<(Pity, String, String)>(table.len() + entry.len())?;
-            Some((image.pity(slot)?, table.to_owned(), entry.to_owned()))
-        });
-        Some(Loot { tables, pities: pities.collect::<Option<_>>()? })
-    }
-
-    #[inline]
-    fn table(&self, table: u16) -> Option<&Table> {
-        self.tables.get(usize::from(table))
+        Some(Loot { tables: tables.collect::<Option<_>>()?, pity_count: image.pity_count() })
     }
 }
 
 impl Table {
     fn of(image: &Image<ImageBytes>, index: u16, room: &mut Room) -> Option<Table> {
         room.take::<Table>(0)?;
-        let head = image.head(index)?;
-        // A mask has no bit for more.
-        let count = head.entry_count.min(64);
-        let (mut entries, mut total) = (Vec::with_capacity(count), 0);
-        for at in 0..count {
-            let Entry { gives, weight, count } = image.entry(index, at)?;
+        let table = Indexed(image).table(index)?;
+        let (masks, rolls) = (table.entries(), table.rolls());
+        let mut entries = Vec::new();
+        for at in 0..(masks.0 | masks.1).count_ones() as usize {
+            let Entry { gives, weight, count } = table.entry(at)?;
             let (gives, text_bytes) = match gives {
                 Gives::Item(item) => (Gift::Item(item.into()), item.len()),
                 Gives::Table(inner) => (Gift::Table(inner), 0),
             };
             room.take::<Owned>(text_bytes)?;
-            if head.guaranteed >> at & 1 == 0 {
-                total += u64::from(weight);
-            }
             entries.push(Owned { gives, weight, count });
         }
-        Some(Table { head, total, entries })
+        let pities = table.pities().map(|pity| room.take::<(usize, Pity)>(0).map(|()| pity));
+        let pities = pities.collect::<Option<_>>()?;
+        Some(Table { masks, rolls, total: table.weights(masks.1), entries, pities })
     }
 }
 
-impl Tables for Loot {
+impl<'a> Source<'a> for &'a Loot {
     #[inline]
-    fn head(&self, table: u16) -> Option<Head> {
-        Some(self.table(table)?.head)
+    fn table(&self, table: u16) -> Option<impl loot::Table<'a> + use<'a>> {
+        self.tables.get(usize::from(table))
     }
 
     #[inline]
-    fn weight(&self, table: u16, index: usize) -> u32 {
-        self.table(table).and_then(|table| table.entries.get(index)).map_or(0, |entry| entry.weight)
+    fn pity_count(&self) -> usize {
+        self.pity_count
+    }
+}
+
+impl<'a> loot::Table<'a> for &'a Table {
+    #[inline]
+    fn entries(self) -> (u64, u64) {
+        self.masks
+    }
+
+    #[inline]
+    fn rolls(self) -> (u32, u32) {
+        self.rolls
+    }
+
+    #[inline]
+    fn weight(self, index: usize) -> u32 {
+        self.entries.get(index).map_or(0, |entry| entry.weight)
     }
 
     /// Few entries are left out, as a rule: their weights are taken from the sum of all.
     #[inline]
-    fn weights(&self, table: u16, mask: u64) -> u64 {
-        let Some(Table { head, total, entries, .. }) = self.table(table) else { return 0 };
-        let (mut total, mut others) = (*total, !(mask | head.guaranteed));
-        while let Some(entry) =
-            entries.get(others.trailing_zeros() as usize).filter(|_| others != 0)
-        {
-            total -= u64::from(entry.weight);
+    fn weights(self, mask: u64) -> u64 {
+        let (mut total, mut others) = (self.total, self.masks.1 & !mask);
+        while others != 0 {
+            total -= u64::from(self.weight(others.trailing_zeros() as usize));
             others &= others - 1;
         }
         total
     }
 
     #[inline]
-    fn entry(&self, table: u16, index: usize) -> Option<Entry<'_>> {
-        let Owned { gives, weight, count } = self.table(table)?.entries.get(index)?;
+    fn entry(self, index: usize) -> Option<Entry<'a>> {
+        let Owned { gives, weight, count } = self.entries.get(index)?;
         let gives = match gives {
             Gift::Item(item) => Gives::Item(item),
             Gift::Table(inner) => Gives::Table(*inner),
@@ -130,16 +133,7 @@ impl Tables for Loot {
     }
 
     #[inline]
-    fn pity_count(&self) -> usize {
-        self.pities.len()
-    }
-
-    #[inline]
-    fn pity(&self, slot: usize) -> Option<Pity> {
-        self.pities.get(slot).map(|(pity, ..)| *pity)
-    }
-
-    fn pity_name(&self, slot: usize) -> Option<(&str, &str)> {
-        self.pities.get(slot).map(|(_, table, entry)| (table.as_str(), entry.as_str()))
+    fn pities(self) -> impl Iterator<Item = (usize, Pity)> {
+        self.pities.iter().copied()
     }
 }

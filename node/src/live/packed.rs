@@ -7,7 +7,7 @@ use std::time::Instant;
 use cairn_ruleset::context::ContextView;
 use cairn_ruleset::ir::On;
 use cairn_ruleset::loot::Drop;
-use cairn_sdk::{Context, EmittedRaw, Evaluator, Outcome, Pity, Scope, Version};
+use cairn_sdk::{Context, Decision, Emission, Evaluator, Pity, Scope, Version};
 
 use super::Live;
 use super::error::EvalError;
@@ -26,10 +26,12 @@ pub struct Packed<'a> {
 /// Takes the answers of a batch as they are made, by index in the version: for each one [`Answers::begin`], its
 /// outcomes and [`Answers::end`], or at any point [`Answers::refuse`].
 pub trait Answers {
-    /// The rules have decided, and emit so many outcomes.
-    fn begin(&mut self, fired: &[(u16, u16)], off: &[(u16, u16)], outcomes: usize);
-    /// One outcome of a rule that fired, and what fell.
-    fn emitted(&mut self, emitted: &EmittedRaw<'_>, loot: &[Drop<'_>]);
+    /// The rules have decided.
+    fn begin(&mut self, decision: &Decision<'_>);
+    /// One outcome of a rule that fired.
+    fn emitted(&mut self, emission: Emission<'_>);
+    /// Something fell for the last outcome.
+    fn fell(&mut self, drop: Drop<'_>);
     /// What the player has missed now, by slot; empty where nobody asked and nothing was rolled.
     fn end(&mut self, misses: &[u32]);
     /// In place of all that was told of this answer.
@@ -42,7 +44,6 @@ pub struct Caller {
     live: Arc<Live>,
     scope: Scope,
     contexts: BTreeMap<On, Context>,
-    outcome: Outcome,
     pity: Pity,
     /// Whether `pity` holds anything.
     is_counting: bool,
@@ -52,8 +53,7 @@ impl Caller {
     /// Nothing is kept yet.
     pub fn new(live: Arc<Live>, scope: Scope) -> Caller {
         let pity = Pity::new(live.loaded.version());
-        let (contexts, outcome) = (BTreeMap::new(), Outcome::new());
-        Caller { live, scope, contexts, outcome, pity, is_counting: false }
+        Caller { live, scope, contexts: BTreeMap::new(), pity, is_counting: false }
     }
 
     /// What is asked.
@@ -64,24 +64,22 @@ impl Caller {
     /// Evaluates one after the other.
     pub fn evaluate(&mut self, asked: &[Packed<'_>], answers: &mut impl Answers) {
         let began = Instant::now();
-        let Caller { live, scope, contexts, outcome, pity, is_counting } = self;
+        let Caller { live, scope, contexts, pity, is_counting } = self;
         let version = live.loaded.version();
-        let (mut drops, mut refusals) = (Vec::new(), Vec::new());
+        let mut refusals = Vec::new();
         let ran = live.loaded.with(scope, live.kills(), |evaluator| {
             for one in asked {
                 let made = restored(pity, is_counting, version, one).and_then(|()| {
-                    evaluator.eval(context(contexts, version, one)?, outcome)?;
-                    let all = outcome.emitted_raw();
-                    answers.begin(outcome.fired_raw(), outcome.off_raw(), all.len());
-                    for emitted in all {
-                        drops.clear();
-                        if let Some(loot) = &emitted.loot {
-                            *is_counting = true;
-                            version.roll_request(loot, pity, &mut drops)?;
-                        }
-                        answers.emitted(&emitted, &drops);
-                    }
-                    Ok(())
+                    let decision = evaluator.decide(context(contexts, version, one)?)?;
+                    answers.begin(&decision);
+                    decision.emit(
+                        #[inline(always)]
+                        |emission| {
+                            answers.emitted(emission);
+                            *is_counting |= emission.has_loot();
+                            emission.roll(version, pity, |drop| answers.fell(drop))
+                        },
+                    )
                 });
                 match made {
                     Ok(()) => answers.end(if *is_counting { pity.counts() } else { &[] }),

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use cairn_merkle::Digest;
-use cairn_ruleset::whitelist;
+use cairn_ruleset::{emit, whitelist};
 
 use super::{StageError, Turn};
 use crate::store::StoreError;
@@ -178,10 +178,16 @@ fn compile_one(engine: &wasmtime::Engine, from: &Path, to: &Path) -> Result<(), 
         reason: format!("{}: {error}", from.display()),
     };
     let wasm = fs::read(from).map_err(StoreError::io("read", from))?;
-    // The stager proved it already; whoever calls this verb by hand gets the same gate.
-    whitelist::prove(&wasm).map_err(|error| refused(&error))?;
-    let code = engine.precompile_module(&wasm).map_err(|error| refused(&error))?;
-    let sealed = cairn_sdk::seal_code(&Digest::of(&wasm), &code);
+    let digest = Digest::of(&wasm);
+    let module = if digest == cairn_sdk::chain::digest() {
+        wasm
+    } else {
+        // The stager proved it already; whoever calls this verb by hand gets the same gate.
+        whitelist::prove(&wasm).map_err(|error| refused(&error))?;
+        emit::pinned(&wasm).map_err(|error| refused(&error))?
+    };
+    let code = engine.precompile_module(&module).map_err(|error| refused(&error))?;
+    let sealed = cairn_sdk::seal_code(&digest, &code);
     crate::store::write_file(to, &sealed)?;
     Ok(())
 }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use cairn_merkle::Digest;
 use cairn_ruleset::ir::On;
-use cairn_sdk::{Code, Context, Engine, Evaluator, ImageBytes, Kills, Scope, Version};
+use cairn_sdk::{Code, Context, Engine, Evaluator, ImageBytes, Kills, Scope, Version, chain};
 
 use super::{StageError, with_sources};
 
@@ -108,6 +108,16 @@ impl Loaded {
         Ok(code.clone())
     }
 
+    /// The same with the [`chain`], if that was compiled.
+    fn chained(&self) -> Result<Code, cairn_sdk::Error> {
+        let (mut code, digest) = (self.code()?, chain::digest());
+        if let Some(dir) = &self.code_dir {
+            // What is damaged is made again by the next compilation.
+            let _ = code.load_file(&self.engine, digest, &code_path(dir, &digest));
+        }
+        Ok(code)
+    }
+
     /// From parts in memory.
     pub(crate) fn assemble(engine: Engine, version: Version, code: Code) -> Loaded {
         let (version, code, pool) = (Arc::new(version), Mutex::new(code), Mutex::default());
@@ -128,7 +138,7 @@ impl Loaded {
         let waiting = self.lock().pop();
         let mut evaluator = match waiting {
             Some(evaluator) => evaluator,
-            None => Evaluator::new(&self.engine, &self.version, &self.code()?)?,
+            None => Evaluator::new(&self.engine, &self.version, &self.chained()?)?,
         };
         evaluator.relocate(scope);
         evaluator.set_kills(kills);

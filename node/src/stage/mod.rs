@@ -25,6 +25,7 @@ use cairn_ruleset::image::{self, ImageError};
 use cairn_ruleset::limits::DIALECT;
 use cairn_ruleset::manifest::{FragmentKind, Manifest};
 use cairn_ruleset::scope::Scope;
+use cairn_sdk::chain;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 pub use compile::{COMPILE_VERB, Compile, compile_main};
@@ -289,12 +290,11 @@ impl Stager {
         let _compiling =
             compiling.map_err(|e| StageError::Interrupted { reason: e.to_string() })?;
         // Whoever had the turn before may have made some of them.
-        let missing: BTreeSet<Digest> =
+        let mut missing: BTreeSet<Digest> =
             fragments.iter().filter(|digest| !self.has_code(digest)).copied().collect();
         if missing.is_empty() {
             return Ok(());
         }
-        let fragments = &missing;
         let began = std::time::Instant::now();
         // Goes when it is dropped, with whatever a failed or interrupted compilation left in it;
         // what succeeded has moved out. Mode 0700.
@@ -303,13 +303,19 @@ impl Stager {
             .tempdir_in(&self.code_dir)
             .map_err(StoreError::io("create a folder in", &self.code_dir))?;
         let place = |digest: &Digest| parts.path().join(digest.to_string());
-        let jobs = fragments
-            .iter()
-            .map(|digest| (self.store.dir().fragment_path(digest), place(digest)))
-            .collect();
+        let job = |digest| (self.store.dir().fragment_path(digest), place(digest));
+        let mut jobs: Vec<_> = missing.iter().map(job).collect();
+        let fragments = jobs.len();
+        // Evaluations do without it, so it is worth no child of its own.
+        if !self.has_code(&chain::digest()) {
+            let from = parts.path().join("chain.wasm");
+            std::fs::write(&from, chain::wasm()).map_err(StoreError::io("write", &from))?;
+            jobs.push((from, place(&chain::digest())));
+            missing.insert(chain::digest());
+        }
         let compiled = compile::run(&self.compile, jobs, self.compile_timeout, turn).await;
-        let moved = compiled.and_then(|()| self.move_into_place(parts.path(), fragments));
-        tracing::info!(fragments = fragments.len(), took = ?began.elapsed(), "compiled");
+        let moved = compiled.and_then(|()| self.move_into_place(parts.path(), &missing));
+        tracing::info!(fragments, took = ?began.elapsed(), "compiled");
         moved
     }
 

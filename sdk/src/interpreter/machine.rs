@@ -54,6 +54,11 @@ impl Machine {
         self.module.ops.len()
     }
 
+    #[inline]
+    pub(crate) fn memory(&self) -> &[u8] {
+        &self.memory
+    }
+
     pub(crate) fn memory_mut(&mut self) -> &mut [u8] {
         &mut self.memory
     }

@@ -2,6 +2,7 @@
 
 mod agreement;
 mod context;
+mod decision;
 mod evaluate;
 mod golden;
 mod loot;

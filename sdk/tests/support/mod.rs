@@ -15,7 +15,7 @@ use cairn_ruleset::ir::{INSTANT_MAX, Program, Slot};
 use cairn_ruleset::manifest::{FragmentKind, Provenance};
 use cairn_ruleset::meta::FragmentMeta;
 use cairn_ruleset::rng;
-use cairn_sdk::{Code, Context, Engine, Error, Evaluator, Scope, Version, seal_code};
+use cairn_sdk::{Code, Context, Engine, Error, Evaluator, Scope, Version, chain, seal_code};
 
 /// A directory of mode 0700, as the agent makes it.
 pub(crate) fn private_dir() -> tempfile::TempDir {
@@ -45,13 +45,17 @@ pub(crate) fn image_of(built: &Built) -> Vec<u8> {
 pub(crate) fn machine_code(engine: &Engine, built: &Built, dir: &Path) -> Code {
     let compiler = wasmtime::Engine::new(&cairn_sdk::engine::config()).expect("the configuration");
     let mut code = Code::new();
-    for entry in built.manifest.fragments.iter().filter(|e| e.kind == FragmentKind::Code) {
+    let fragments = built.manifest.fragments.iter().filter(|e| e.kind == FragmentKind::Code);
+    let modules = fragments.map(|entry| {
         let wasm = built.blobs.get(&entry.digest).expect("every blob");
-        let cwasm = compiler.precompile_module(wasm).expect("a module that compiles");
-        let path = cairn_sdk::code_path(dir, &entry.digest);
+        (entry.digest, emit::pinned(wasm).expect("a module"))
+    });
+    for (digest, wasm) in modules.chain([(chain::digest(), chain::wasm())]) {
+        let cwasm = compiler.precompile_module(&wasm).expect("a module that compiles");
+        let path = cairn_sdk::code_path(dir, &digest);
         std::fs::create_dir_all(path.parent().expect("a folder")).expect("a folder of ours");
-        write_private(&path, &seal_code(&entry.digest, &cwasm));
-        assert!(code.load_file(engine, entry.digest, &path).expect("code that loads"));
+        write_private(&path, &seal_code(&digest, &cwasm));
+        assert!(code.load_file(engine, digest, &path).expect("code that loads"));
     }
     code
 }

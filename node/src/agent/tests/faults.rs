@@ -186,6 +186,7 @@ async fn a_start_serves_first_and_repairs_then() {
 
     let state = fleet.dir.path().join("node-0");
     let code = state.join("code").join(cairn_sdk::Engine::key());
+    assert!(cairn_sdk::code_path(&state, &cairn_sdk::chain::digest()).is_file());
     files(&state.join("images")).iter().for_each(|image| flip(image));
     files(&code).iter().for_each(|code| flip(code));
     // Nobody to ask.

@@ -2,8 +2,9 @@
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use cairn_ruleset::ir::On;
+use cairn_ruleset::layout::context_bytes;
 use cairn_ruleset::loot::Drop;
-use cairn_sdk::EmittedRaw;
+use cairn_sdk::{Decision, Emission};
 
 use super::problem_of;
 use crate::api::BODY_BYTES_MAX;
@@ -16,6 +17,8 @@ pub const PROTOCOL: &str = "cairn/1";
 
 /// Length of the body (`u32`), kind (`u32`).
 const HEAD_BYTES: usize = 8;
+/// An evaluation whose context has no slot.
+const PACKED_BYTES_MIN: usize = 8 + context_bytes(0);
 
 /// Asks for a batch of evaluations.
 const EVALUATE: u32 = 1;
@@ -74,7 +77,8 @@ pub fn read(kind: u32, body: &[u8]) -> Result<Asked<'_>, Problem> {
     let mut body = Reader { rest: body, length: body.len() };
     match kind {
         EVALUATE => {
-            let mut all = Vec::new();
+            let mut all =
+                Vec::with_capacity((body.length / PACKED_BYTES_MIN).min(REQUESTS_COUNT_MAX));
             while !body.rest.is_empty() {
                 if all.len() == REQUESTS_COUNT_MAX {
                     let title = "the batch has too many evaluations";
@@ -179,6 +183,10 @@ pub struct Writer<'a> {
     start: usize,
     /// Where the answer begins that is not whole yet, or the next one.
     answer: usize,
+    /// Where the outcomes of that answer are counted.
+    outcomes: usize,
+    /// Where the things are counted that fall for the last of them.
+    drops: usize,
 }
 
 impl<'a> Writer<'a> {
@@ -187,13 +195,13 @@ impl<'a> Writer<'a> {
         let start = outbox.len();
         outbox.extend_from_slice(&[0; 4]);
         outbox.extend_from_slice(&kind.to_le_bytes());
-        Writer { answer: outbox.len(), outbox, start }
+        Writer { answer: outbox.len(), outbox, start, outcomes: start, drops: start }
     }
 
     /// Ends it: its length is known now.
-    pub fn finish(self) {
+    pub fn finish(mut self) {
         let length = self.outbox.len() - self.start - HEAD_BYTES;
-        put_length(self.outbox, self.start, length);
+        self.add(self.start, length);
     }
 
     /// Bytes as they are.
@@ -209,35 +217,46 @@ impl<'a> Writer<'a> {
     }
 
     /// What fell.
-    #[inline]
     pub fn loot(&mut self, drops: &[Drop<'_>]) {
-        self.count(drops.len());
-        for drop in drops {
-            // A bundle's names have 128 bytes at most.
-            self.lowest::<6>(u64::from(drop.count) | (drop.item.len() as u64) << 32);
-            self.bytes(drop.item.as_bytes());
-        }
+        self.drops = self.count();
+        drops.iter().for_each(|drop| self.fell(*drop));
     }
 
     /// A player's misses, but for those that are 0.
     #[inline]
     pub fn misses(&mut self, misses: &[u32]) {
-        self.count(misses.iter().filter(|count| **count > 0).count());
-        for (slot, count) in (0..).zip(misses).filter(|(_, count)| **count > 0) {
-            self.lowest::<8>(slot | u64::from(*count) << 32);
+        let count = self.count();
+        for (slot, misses) in (0_u64..).zip(misses).filter(|(_, misses)| **misses > 0) {
+            self.lowest::<8>(slot | u64::from(*misses) << 32);
+            self.add(count, 1);
         }
     }
 
     /// Several numbers in one write: the `N` lowest bytes of `value`.
     #[inline]
-    fn lowest<const N: usize>(&mut self, value: u64) {
-        self.bytes(&value.to_le_bytes()[..N]);
+    fn lowest<const N: usize>(&mut self, value: impl Into<u128>) {
+        self.bytes(&value.into().to_le_bytes()[..N]);
     }
 
-    /// Nothing that a version can hold or roll has more than 32 bits count.
+    /// Writes a count of 0, and says where.
     #[inline]
-    fn count(&mut self, count: usize) {
-        self.lowest::<4>(count as u64);
+    fn count(&mut self) -> usize {
+        let at = self.outbox.len();
+        self.bytes(&[0; 4]);
+        at
+    }
+
+    /// Raises a count or a length. Nothing that a version can hold or roll needs more than 32 bits.
+    #[inline]
+    fn add(&mut self, at: usize, more: usize) {
+        if let Some(count) = self.outbox.get_mut(at..at + 4).and_then(<[u8]>::first_chunk_mut) {
+            *count = u32::from_le_bytes(*count).wrapping_add(more as u32).to_le_bytes();
+        }
+    }
+
+    #[inline]
+    fn rule(&mut self, (fragment, rule): (u16, u16)) {
+        self.lowest::<4>(u32::from(fragment) | u32::from(rule) << 16);
     }
 
     /// Begins an answer: room for its length, and whether it is decided.
@@ -249,31 +268,39 @@ impl<'a> Writer<'a> {
     #[inline]
     fn close(&mut self) {
         let end = self.outbox.len();
-        put_length(self.outbox, self.answer, end - self.answer - 4);
+        self.add(self.answer, end - self.answer - 4);
         self.answer = end;
     }
 }
 
 impl Answers for Writer<'_> {
-    #[inline]
-    fn begin(&mut self, fired: &[(u16, u16)], off: &[(u16, u16)], outcomes: usize) {
+    #[inline(always)]
+    fn begin(&mut self, decision: &Decision<'_>) {
         self.open(DECIDED);
-        for rules in [fired, off] {
-            self.count(rules.len());
-            for (fragment, rule) in rules {
-                self.lowest::<4>(u64::from(*fragment) | u64::from(*rule) << 16);
-            }
-        }
-        self.count(outcomes);
+        let fired = self.count();
+        decision.fired().for_each(|rule| self.rule(rule));
+        self.add(fired, (self.outbox.len() - fired) / 4 - 1);
+        self.lowest::<4>(decision.off().len() as u64);
+        decision.off().iter().for_each(|rule| self.rule(*rule));
+        self.outcomes = self.count();
     }
 
-    #[inline]
-    fn emitted(&mut self, emitted: &EmittedRaw<'_>, loot: &[Drop<'_>]) {
-        let (fragment, rule, outcome) = emitted.place;
-        self.lowest::<6>(u64::from(fragment) | u64::from(rule) << 16 | u64::from(outcome) << 32);
-        self.count(emitted.payload.len());
-        emitted.payload.iter().for_each(|value| self.bytes(&value.to_le_bytes()));
-        self.loot(loot);
+    #[inline(always)]
+    fn emitted(&mut self, emission: Emission<'_>) {
+        let (place, payload) = (emission.place(), emission.payload());
+        let place = u64::from(place.0) | u64::from(place.1) << 16 | u64::from(place.2) << 32;
+        self.lowest::<10>(u128::from(place) | (payload.len() as u128) << 48);
+        payload.iter().for_each(|value| self.bytes(value));
+        self.drops = self.count();
+        self.add(self.outcomes, 1);
+    }
+
+    #[inline(always)]
+    fn fell(&mut self, Drop { item, count, .. }: Drop<'_>) {
+        // A bundle's names have 128 bytes at most.
+        self.lowest::<6>(u64::from(count) | (item.len() as u64) << 32);
+        self.bytes(item.as_bytes());
+        self.add(self.drops, 1);
     }
 
     #[inline]
@@ -290,13 +317,6 @@ impl Answers for Writer<'_> {
     }
 }
 
-#[inline]
-fn put_length(outbox: &mut [u8], at: usize, length: usize) {
-    if let Some(known) = outbox.get_mut(at..at + 4) {
-        known.copy_from_slice(&u32::try_from(length).unwrap_or(u32::MAX).to_le_bytes());
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -310,12 +330,11 @@ mod tests {
             writer.staleness(9);
             for _ in 0..2 {
                 if is_begun {
-                    writer.begin(&[(1, 2)], &[], 2);
-                    writer
-                        .emitted(&EmittedRaw { place: (1, 2, 0), payload: &[5], loot: None }, &[]);
+                    writer.open(DECIDED);
+                    writer.loot(&[Drop { table: 0, entry: 1, item: "gold", count: 5 }]);
                 }
                 writer.refuse(&why);
-                writer.begin(&[], &[], 0);
+                writer.open(DECIDED);
                 writer.end(&[]);
             }
             writer.finish();
@@ -324,7 +343,7 @@ mod tests {
         assert_eq!(written(true), written(false));
         let problem = serde_json::to_vec(&problem_of(&why)).unwrap();
         let length = u32::try_from(2 + problem.len()).unwrap().to_le_bytes();
-        let both = [&length[..], &[1, 0], &problem, &[18, 0, 0, 0], &[0; 18]].concat();
+        let both = [&length[..], &[1, 0], &problem, &[6, 0, 0, 0], &[0; 6]].concat();
         assert_eq!(written(true)[HEAD_BYTES..], [&[9, 0, 0, 0][..], &both, &both].concat());
     }
 }

@@ -4,7 +4,9 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::ir::{EntryDef, PityDef};
+use crate::limits::MISSES_MAX;
 use crate::pity::Misses;
+use crate::rng;
 
 fn entry(name: &str, loot: Loot, weight: u32, count: (u32, u32)) -> EntryDef {
     EntryDef { name: name.into(), loot, weight, count, conditional: false, guaranteed: weight == 0 }

@@ -1,0 +1,110 @@
+//! One fragment of an evaluator: its instance, the shape of its output, and what of it is switched off.
+
+use cairn_bundle::layout::OutShape;
+use cairn_bundle::meta::FragmentMeta;
+
+use crate::runner::{Failure, Runner, Sandbox};
+
+/// One fragment, instantiated.
+pub(crate) struct Unit {
+    pub(crate) runner: Runner,
+    pub(crate) shape: Shape,
+    /// `None` until something of it is killed: the hot path looks no further.
+    pub(crate) kills: Option<Box<Killed>>,
+}
+
+/// What of a fragment is switched off.
+pub(crate) struct Killed {
+    pub(crate) fragment: bool,
+    /// Per word of the bit set of fired rules, the rules that are not killed.
+    pub(crate) allowed: Vec<u64>,
+}
+
+/// Where a fragment's output has what, in slots.
+pub(crate) struct Shape {
+    /// Per word of the bit set of fired rules, the bits that are rules.
+    pub(crate) words: Vec<u64>,
+    /// The table of each mask.
+    pub(crate) masks: Vec<u16>,
+    /// The slot of each table's mask; past the output for a table without one.
+    pub(crate) mask_slots: Vec<u32>,
+    pub(crate) rules: Vec<Vec<Record>>,
+}
+
+/// One outcome in a fragment's output.
+pub(crate) struct Record {
+    pub(crate) place: (u16, u16, u8),
+    /// The first slot of its payload, and how many.
+    pub(crate) slot: u32,
+    pub(crate) values: u32,
+    /// The hash of the rule's name, when loot stands before the payload.
+    pub(crate) loot: Option<u64>,
+}
+
+impl Shape {
+    pub(crate) fn new(fragment: u16, meta: &FragmentMeta, out: &OutShape) -> Shape {
+        let mut records = out.records.iter();
+        let rules = meta.rules.iter().map(|rule| {
+            let own = rule.outcomes.iter().zip(&mut records).map(|(outcome, record)| Record {
+                place: (fragment, record.rule, record.outcome),
+                slot: record.payload_slot() as u32,
+                values: outcome.payload.len() as u32,
+                loot: record.loot.then_some(rule.hash),
+            });
+            own.collect()
+        });
+        let tables = meta.masks.iter().max().map_or(0, |last| usize::from(*last) + 1);
+        let mut mask_slots = vec![u32::MAX; tables];
+        for (at, table) in meta.masks.iter().enumerate().rev() {
+            mask_slots[usize::from(*table)] = out.mask_slot(at) as u32;
+        }
+        let words = meta.rules.chunks(64).map(|rules| u64::MAX >> (64 - rules.len())).collect();
+        Shape { words, masks: meta.masks.clone(), mask_slots, rules: rules.collect() }
+    }
+}
+
+impl Killed {
+    pub(crate) fn none(words: usize) -> Killed {
+        Killed { fragment: false, allowed: vec![u64::MAX; words] }
+    }
+
+    /// Whether a rule is off, by itself or with its fragment.
+    pub(crate) fn rule(&self, at: usize) -> bool {
+        let allowed = self.allowed.get(at / 64).is_none_or(|word| word >> (at % 64) & 1 == 1);
+        self.fragment || !allowed
+    }
+
+    /// What a fragment answers to a context, without the rules that are killed.
+    #[cold]
+    fn answer<'a>(
+        &self,
+        sandbox: &'a mut Sandbox,
+        runner: &'a mut Runner,
+        context: &[u8],
+    ) -> Result<&'a [u8], Failure> {
+        if self.fragment {
+            return Ok(&[]);
+        }
+        let out = sandbox.eval(runner, context)?;
+        for (word, allowed) in out.chunks_exact_mut(8).zip(&self.allowed) {
+            for (byte, allowed) in word.iter_mut().zip(allowed.to_le_bytes()) {
+                *byte &= allowed;
+            }
+        }
+        Ok(out)
+    }
+}
+
+/// What a fragment answers to a context.
+#[inline(always)]
+pub(crate) fn answer<'a>(
+    sandbox: &'a mut Sandbox,
+    runner: &'a mut Runner,
+    kills: Option<&Killed>,
+    context: &[u8],
+) -> Result<&'a [u8], Failure> {
+    match kills {
+        None => sandbox.eval(runner, context).map(|out| &*out),
+        Some(kills) => kills.answer(sandbox, runner, context),
+    }
+}
