@@ -77,9 +77,8 @@ async fn an_agent_that_was_away_obeys_before_it_follows() -> Result<()> {
         let late = number == 0;
         fleet.agents.iter().filter(|_| late).for_each(|agent| agent.proxy().pause());
         fleet.agents[2].start().await?;
-        if late {
-            logged(&log, before, "directive accepted").await?;
-        }
+        // Until the directive is accepted, a rollout through this agent is a conflict.
+        logged(&log, before, &format!("generation={generation} version=")).await?;
         fleet.agents.iter().for_each(|agent| agent.proxy().resume());
         // It is live already: this waits until it is so everywhere.
         fleet.cairn_ok(2, &rollout).await?;
