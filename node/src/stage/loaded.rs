@@ -110,12 +110,13 @@ impl Loaded {
 
     /// The same with the [`chain`], if that was compiled.
     fn chained(&self) -> Result<Code, cairn_sdk::Error> {
-        let (mut code, digest) = (self.code()?, chain::digest());
         if let Some(dir) = &self.code_dir {
+            let mut code = self.code.lock().unwrap_or_else(PoisonError::into_inner);
             // What is damaged is made again by the next compilation.
-            let _ = code.load_file(&self.engine, digest, &code_path(dir, &digest));
+            let _ =
+                code.load_file(&self.engine, chain::digest(), &code_path(dir, &chain::digest()));
         }
-        Ok(code)
+        self.code()
     }
 
     /// From parts in memory.
