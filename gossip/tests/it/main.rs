@@ -1,6 +1,7 @@
 //! The integration tests: one binary, because every further one is linked with all it depends on.
 
 mod bridged;
+mod bundles;
 mod catching_up;
 mod frozen;
 mod laws;

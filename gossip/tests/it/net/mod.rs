@@ -1,172 +1,23 @@
 //! A few replicas on virtual time: a network that delays and loses, disks that sync late.
 
+mod disk;
+mod keys;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_gossip::{
-    Address, Alarm, Batch, BatchHeader, BlobRef, Body, BundleHead, BundleRef, ChannelRecord,
-    Config, Copied, Directive, Dot, Dropped, DroppedKeys, Epoch, Event, Fault, Frame, HeldBundle,
-    Input, Level, NodeId, Noted, Notice, Output, Paged, Paging, Peer, Publish, PublishError,
-    Published, Recovered, Replica, Sign, Signature, SignedBatch, SignedDirective, Stream, Time,
-    Token, Verify, VersionVector, Write, frame, id, piece,
+    Address, Alarm, BlobRef, Body, BundleHead, BundleRef, ChannelRecord, Config, Copied, Directive,
+    Dot, Dropped, Event, Frame, Input, Level, NodeId, Output, Peer, Publish, PublishError,
+    Published, Replica, Signature, SignedDirective, Time, Token, VersionVector, Write, frame, id,
+    piece,
 };
 use cairn_merkle::Digest;
 
-/// Signs by a hash that everybody can make: enough to see whether the core asks.
-#[derive(Clone)]
-pub(crate) struct Keys(pub [u8; 32]);
-
-pub(crate) fn sign(key: &[u8; 32], body: &[u8]) -> Signature {
-    let half = Digest::derive("cairn test signature", &[key, body]).0;
-    let mut both = [0; 64];
-    both[..32].copy_from_slice(&half);
-    both[32..].copy_from_slice(&half);
-    Signature(both)
-}
-
-impl Sign for Keys {
-    fn key(&self) -> [u8; 32] {
-        self.0
-    }
-
-    fn batch(&self, body: &[u8]) -> Signature {
-        sign(&self.0, body)
-    }
-}
-
-impl Verify for Keys {
-    fn directive(&self, signed: &SignedDirective) -> Result<Directive, Fault> {
-        check("directive", &signed.key, &signed.body, signed.signature)?;
-        Directive::decode(&signed.body)
-    }
-
-    fn head(&self, head: &BundleHead) -> Result<(), Fault> {
-        check("head", &head.key, &head.signed_bytes(), head.signature)
-    }
-
-    fn batch(&self, signed: &SignedBatch) -> Result<Batch, Fault> {
-        check("batch", &signed.key, &signed.body, signed.signature)?;
-        let batch = signed.batch()?;
-        if NodeId::of_key(&signed.key) != batch.stream.origin {
-            return Err(Fault::WrongOrigin { stream: batch.stream });
-        }
-        Ok(batch)
-    }
-
-    fn notice(&self, notice: &Notice) -> Result<Noted, Fault> {
-        let epoch: Epoch =
-            postcard::from_bytes(&notice.body).map_err(|e| Fault::malformed("epoch", &e))?;
-        let (name, order) = (String::new(), u64::from(epoch.number));
-        Ok(Noted { name, order, epoch: (notice.kind == Notice::EPOCH).then_some(epoch) })
-    }
-}
-
-fn check(what: &'static str, key: &[u8; 32], body: &[u8], by: Signature) -> Result<(), Fault> {
-    if sign(key, body) == by { Ok(()) } else { Err(Fault::BadSignature { what }) }
-}
-
-/// What survives a crash.
-#[derive(Clone, Default)]
-pub(crate) struct Disk {
-    pub(crate) starts: u32,
-    pub(crate) log: Vec<SignedBatch>,
-    pub(crate) log_first: u64,
-    pub(crate) dropped: BTreeMap<Stream, Dropped>,
-    pub(crate) dropped_keys: Vec<(u64, DroppedKeys)>,
-    lamport: u64,
-    log_ages: Vec<(u64, Duration)>,
-    held: Option<u64>,
-    pub(crate) aside: Vec<SignedBatch>,
-    pub(crate) notices: BTreeMap<(u8, String), Notice>,
-    pub(crate) channels: BTreeMap<String, ChannelRecord>,
-    pub(crate) heads: BTreeMap<Digest, BundleHead>,
-    pub(crate) envelopes: BTreeMap<Digest, Bytes>,
-    pub(crate) blobs: BTreeMap<Digest, Bytes>,
-}
-
-impl Disk {
-    fn apply(&mut self, write: Write) {
-        match write {
-            Write::Batch { local, batch } => {
-                assert_eq!(local, self.log_first + self.log.len() as u64, "the log has no gaps");
-                self.log.push(batch);
-            }
-            Write::Forget { first, floor } => {
-                self.log.drain(..usize::try_from(first - self.log_first).unwrap());
-                self.log_first = first;
-                self.dropped.retain(|stream, _| stream.life.epoch >= floor);
-                self.dropped_keys.retain(|(_, batch)| batch.stream.life.epoch >= floor);
-            }
-            Write::Drop { first, lives, lamport, own, keys_first } => {
-                let old = self.log.drain(..usize::try_from(first - self.log_first).unwrap());
-                for (place, old) in (self.log_first..).zip(old) {
-                    let header = BatchHeader::read(&old).unwrap();
-                    let keys = DroppedKeys::of(&header, &own);
-                    self.dropped_keys.extend(keys.map(|keys| (place, keys)));
-                }
-                self.dropped_keys.retain(|(place, _)| *place >= keys_first);
-                (self.log_first, self.lamport) = (first, lamport);
-                self.dropped.extend(lives.into_iter().map(|life| (life.stream, life)));
-            }
-            Write::LogAges(ages) => self.log_ages = ages,
-            Write::Held { before } => self.held = Some(before),
-            Write::SetAside { places } => {
-                let at = |place: u64| usize::try_from(place - self.log_first).unwrap();
-                self.aside.extend(places.into_iter().map(|place| self.log[at(place)].clone()));
-            }
-            Write::EpochAge(_) => {}
-            Write::Notice { kind, name, notice } => {
-                self.notices.insert((kind, name), notice);
-            }
-            Write::Channel { name, record } => {
-                self.channels.insert(name, record);
-            }
-            Write::Head(head) => {
-                self.heads.insert(head.bundle.digest, head);
-            }
-            Write::Envelope { digest, bytes } => {
-                self.envelopes.insert(digest, bytes);
-            }
-            Write::Blob { digest, bytes } => {
-                self.blobs.insert(digest, bytes);
-            }
-            Write::RemoveBundle { digest, blobs } => {
-                self.heads.remove(&digest);
-                self.envelopes.remove(&digest);
-                blobs.iter().for_each(|blob| drop(self.blobs.remove(blob)));
-            }
-        }
-    }
-
-    pub(crate) fn recovered(&self, own: Peer) -> Recovered {
-        let bundles = self.envelopes.iter().map(|(digest, bytes)| HeldBundle {
-            digest: *digest,
-            envelope_bytes: u32::try_from(bytes.len()).unwrap(),
-            blobs: postcard::from_bytes(bytes).unwrap(),
-        });
-        let length =
-            |(digest, bytes): (&Digest, &Bytes)| (*digest, u32::try_from(bytes.len()).unwrap());
-        let mut log = Paged::new(Paging::default());
-        log.extend(self.log.iter().map(|signed| BatchHeader::read(signed).unwrap()));
-        Recovered {
-            log_first: self.log_first,
-            dropped: self.dropped.values().copied().collect(),
-            dropped_keys: self.dropped_keys.clone(),
-            lamport: self.lamport,
-            log_ages: self.log_ages.clone(),
-            held: self.held,
-            notices: self.notices.values().cloned().collect(),
-            log,
-            channels: self.channels.clone(),
-            heads: self.heads.values().cloned().collect(),
-            bundles: bundles.collect(),
-            blobs: self.blobs.iter().map(length).collect(),
-            ..Recovered::empty(own.node, own.boot)
-        }
-    }
-}
+pub(crate) use disk::Disk;
+pub(crate) use keys::{Keys, sign};
 
 enum Happening {
     Input(Box<Input>),

@@ -1,0 +1,60 @@
+//! The keys of replicas.
+
+use cairn_gossip::{
+    Batch, BundleHead, Directive, Epoch, Fault, NodeId, Noted, Notice, Sign, Signature,
+    SignedBatch, SignedDirective, Verify,
+};
+use cairn_merkle::Digest;
+
+/// Signs by a hash that everybody can make: enough to see whether the core asks.
+#[derive(Clone)]
+pub(crate) struct Keys(pub [u8; 32]);
+
+pub(crate) fn sign(key: &[u8; 32], body: &[u8]) -> Signature {
+    let half = Digest::derive("cairn test signature", &[key, body]).0;
+    let mut both = [0; 64];
+    both[..32].copy_from_slice(&half);
+    both[32..].copy_from_slice(&half);
+    Signature(both)
+}
+
+impl Sign for Keys {
+    fn key(&self) -> [u8; 32] {
+        self.0
+    }
+
+    fn batch(&self, body: &[u8]) -> Signature {
+        sign(&self.0, body)
+    }
+}
+
+impl Verify for Keys {
+    fn directive(&self, signed: &SignedDirective) -> Result<Directive, Fault> {
+        check("directive", &signed.key, &signed.body, signed.signature)?;
+        Directive::decode(&signed.body)
+    }
+
+    fn head(&self, head: &BundleHead) -> Result<(), Fault> {
+        check("head", &head.key, &head.signed_bytes(), head.signature)
+    }
+
+    fn batch(&self, signed: &SignedBatch) -> Result<Batch, Fault> {
+        check("batch", &signed.key, &signed.body, signed.signature)?;
+        let batch = signed.batch()?;
+        if NodeId::of_key(&signed.key) != batch.stream.origin {
+            return Err(Fault::WrongOrigin { stream: batch.stream });
+        }
+        Ok(batch)
+    }
+
+    fn notice(&self, notice: &Notice) -> Result<Noted, Fault> {
+        let epoch: Epoch =
+            postcard::from_bytes(&notice.body).map_err(|e| Fault::malformed("epoch", &e))?;
+        let (name, order) = (String::new(), u64::from(epoch.number));
+        Ok(Noted { name, order, epoch: (notice.kind == Notice::EPOCH).then_some(epoch) })
+    }
+}
+
+fn check(what: &'static str, key: &[u8; 32], body: &[u8], by: Signature) -> Result<(), Fault> {
+    if sign(key, body) == by { Ok(()) } else { Err(Fault::BadSignature { what }) }
+}
