@@ -8,8 +8,7 @@ use cairn_ruleset::emit::{self, BuildError, Built};
 use cairn_ruleset::ir::Program;
 use cairn_ruleset::lang::{self, Diagnostic, Outline, Source, Trace};
 use cairn_ruleset::manifest::Provenance;
-
-use crate::sources::{self, SourcesError};
+use cairn_sources::SourcesError;
 
 /// A folder that was read and judged.
 #[derive(Debug)]
@@ -43,7 +42,7 @@ pub enum CompileError {
 /// # Errors
 /// When a file cannot be read. Mistakes in the rules are in [`Judged::diagnostics`].
 pub fn judge(path: &Path) -> Result<Judged, SourcesError> {
-    Ok(judge_sources(sources::read(path)?))
+    Ok(judge_sources(cairn_sources::read(path)?))
 }
 
 /// Checks sources that were read.

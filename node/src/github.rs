@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use cairn_ruleset::lang::{Diagnostic, Source};
 
 use crate::diagnostics;
-use crate::sources;
 
 /// One line for each finding. `places` are the real paths of the sources by their names; they are
 /// shown relative to where the command runs, which in a workflow is the repository.
@@ -21,7 +20,7 @@ pub fn annotations(
         .map(|finding| {
             let place = &finding.place;
             let path =
-                places.get(&place.file).map_or(Path::new(&place.file), |p| sources::shown(p));
+                places.get(&place.file).map_or(Path::new(&place.file), |p| cairn_sources::shown(p));
             let path = path.display().to_string();
             let mut properties = format!("file={},line={}", property(&path), place.line);
             // GitHub takes columns only for what lies on one line.

@@ -17,10 +17,9 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use cairn_gossip::notice;
 use cairn_gossip::{
     BlobRef, BundleHead, BundleRef, Directive, Epoch, Fault, NodeId, Notice, Policy, Sign,
-    Signature, SignedDirective,
+    Signature, SignedDirective, notice,
 };
 use cairn_merkle::Digest;
 use cairn_ruleset::envelope::Envelope;
@@ -29,11 +28,11 @@ use cairn_ruleset::manifest::Manifest;
 use thiserror::Error;
 use zeroize::Zeroizing;
 
+use crate::store::{StateDir, StoreError};
+
 pub use package::{PACKAGE_FORMAT, Package};
 pub(crate) use verifier::Signed;
-pub use verifier::{Renewed, Verifier};
-
-use crate::store::{StateDir, StoreError};
+pub use verifier::Verifier;
 
 const BATCH_DOMAIN_1: &str = "cairn 2026 event batch signature v1";
 const BATCH_DOMAIN: &str = "cairn 2026 event batch signature v2";
@@ -240,7 +239,6 @@ pub(crate) fn idempotency(key: &str) -> [u8; 16] {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use cairn_gossip::directive::DIRECTIVE_FORMAT;
     use cairn_gossip::event::BATCH_FORMAT;
     use cairn_gossip::rollout::{Move, WHOLE};
@@ -249,6 +247,8 @@ mod tests {
         VersionVector,
     };
     use cairn_ruleset::trust::{Draft, KeyEntry, KeyList, Keyring, Refusal, Role, SignedKeyList};
+
+    use super::*;
 
     fn controller() -> SecretKey {
         SecretKey::from_seed([9; 32])

@@ -7,8 +7,6 @@ use std::path::{Path, PathBuf};
 use cairn_ruleset::lang::{self, Code, Diagnostic, Severity, Source, Span};
 use serde_json::{Value, json};
 
-use crate::sources;
-
 type Places = BTreeMap<String, PathBuf>;
 
 /// One document with one run. Every code that was found is a rule with its page as help; columns
@@ -89,7 +87,7 @@ fn result(places: &Places, read: &[Source], codes: &[Code], found: &Diagnostic) 
 fn location(places: &Places, read: &[Source], span: Span) -> Value {
     let source = read.get(span.file as usize);
     let (name, text) = source.map_or(("", ""), |source| (&*source.name, &*source.text));
-    let path = places.get(name).map_or(Path::new(name), |path| sources::shown(path));
+    let path = places.get(name).map_or(Path::new(name), |path| cairn_sources::shown(path));
     let (start_line, start_column) = position(text, span.start);
     let (end_line, end_column) = position(text, span.end.max(span.start));
     json!({

@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicBool;
 
 use cairn_core::Input;
 use cairn_gossip::{Dot, Event as GossipEvent, Publish, Write};
+use cairn_types::clock::wall_ms;
 use tokio::sync::{mpsc, oneshot};
 
 use super::error::{ConsumeError, PublishError};
@@ -12,7 +13,6 @@ use super::event::Request;
 use super::publishing::place;
 use super::request::{ConsumeRequest, Consumer, PublishEvent, Published};
 use super::running::{Adding, Proposing, Running, Session};
-use crate::clock::wall_ms;
 use crate::store::{Persist, TicketId};
 
 impl Running {

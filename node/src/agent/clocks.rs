@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cairn_gossip::{Body, Class, Frame, NodeId, Output, Peer, Time};
+use cairn_types::clock::wall_ms;
 
 use super::running::Running;
-use crate::clock::wall_ms;
 
 /// How often peers are told the time again: a clock may be set, or stop being set.
 const TELL_EVERY: Duration = Duration::from_secs(600);

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_gossip::{Address, BundleHead, ChannelRecord, NodeId, Time};
+use cairn_types::status::{CoordinatorStatus, NO_ANSWER_YET};
 use futures::StreamExt;
 use tokio::sync::{mpsc, watch};
 use tokio::task::AbortHandle;
@@ -16,7 +17,6 @@ use tokio::task::AbortHandle;
 use super::election::Standing;
 use super::event::Event;
 use super::publishing::{Place, believed, place};
-use super::request::CoordinatorStatus;
 use super::running::Running;
 use super::telling::NodeState;
 use super::watchers::{Sight, Watchers};
@@ -25,8 +25,6 @@ use crate::coordinator::{
 };
 use crate::telemetry::of_directive;
 
-/// Why it is not reachable while it was only just asked.
-pub const NO_ANSWER_YET: &str = "no answer yet";
 /// How often a node decides anew whether it watches, if nothing happens.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// The same while it joins: what members say arrives within milliseconds.

@@ -3,15 +3,15 @@
 use bytes::Bytes;
 use cairn_gossip::{BlobRef, BundleHead, ChannelRecord, Cursor, Dot, EventKey, Notice};
 use cairn_merkle::Digest;
+use cairn_types::keys::KeysRenewed;
+use cairn_types::kills::KillStatus;
+use cairn_types::status::{Readiness, Status};
 use tokio::sync::oneshot;
 
 use super::error::{
     AddBundleError, ConsumeError, KillError, ProposeError, PublishError, RenewKeysError,
 };
-use super::kills::KillStatus;
-use super::request::{
-    ConsumeReply, ConsumeRequest, KeysRenewed, PublishEvent, Published, Readiness, Status,
-};
+use super::request::{ConsumeReply, ConsumeRequest, PublishEvent, Published};
 use super::timed::TimedChannels;
 use super::trials::Releases;
 use crate::coordinator::{Leadership, NodeRecord, Revision, WatchEvent};

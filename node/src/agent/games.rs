@@ -89,7 +89,7 @@ impl Games {
             if let Err(error) = &written
                 && told
             {
-                let reason = crate::stage::with_sources(error);
+                let reason = cairn_types::text::with_sources(error);
                 tracing::warn!(reason, "games on this machine do not hear from the agent");
             }
             told = written.is_ok() && copied;

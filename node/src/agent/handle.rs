@@ -8,6 +8,10 @@ use cairn_gossip::{
     BundleHead, ChannelRecord, Cursor, Dot, EventKey, NodeId, Notice, SignedDirective,
 };
 use cairn_ruleset::key::SecretKey;
+use cairn_types::keys::KeysRenewed;
+use cairn_types::kills::KillStatus;
+use cairn_types::status::{Readiness, Status};
+use cairn_types::versions::Stored;
 use futures::stream::BoxStream;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -16,11 +20,8 @@ use super::error::{
     AddBundleError, ConsumeError, KillError, ProposeError, PublishError, RenewKeysError, Stopped,
 };
 use super::event::{Event, Request};
-use super::kills::KillStatus;
 use super::publishing;
-use super::request::{
-    ConsumeRequest, Consumer, KeysRenewed, PublishEvent, Published, Readiness, Status, Stored,
-};
+use super::request::{ConsumeRequest, Consumer, PublishEvent, Published};
 use super::timed::TimedChannels;
 use super::trials::Releases;
 use crate::coordinator::{Coordinator, Leadership};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use cairn_gossip::{Notice, Time};
 use cairn_merkle::Digest;
 use cairn_sdk::Kills as Names;
-use serde::{Deserialize, Serialize};
+use cairn_types::kills::KillStatus;
 
 use crate::identity::Verifier;
 use crate::kill::{Kill, signed_in};
@@ -27,36 +27,6 @@ struct Register {
     since: Time,
     /// This node signed its end.
     ending: bool,
-}
-
-/// The last word on a rule or a fragment, and how far it got.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KillStatus {
-    /// `<ruleset>/<name>`.
-    pub channel: String,
-    /// Name of the rule or of the fragment.
-    pub rule: String,
-    /// Switched off, or on again.
-    pub off: bool,
-    /// Who.
-    pub actor: String,
-    /// Why.
-    pub reason: String,
-    /// When, by the clock of whoever signed it, in milliseconds since the Unix epoch.
-    pub time_ms: u64,
-    /// After how long whoever leads switches it on again.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub lasts_ms: Option<u64>,
-    /// What the next word on it has one more of.
-    pub counter: u32,
-    /// Live nodes that serve the channel and have it in force.
-    pub confirmed: usize,
-    /// Live nodes that serve the channel, and those that have not said so far.
-    pub nodes: usize,
-    /// The others, by name.
-    pub behind: Vec<String>,
-    /// What was signed for it, to be named when the key is revoked.
-    pub signed: Vec<Digest>,
 }
 
 impl Kills {

@@ -1,10 +1,10 @@
 //! An agent that is told to stop first hands its own events over: a pod's disk goes with the pod.
 
 use cairn_gossip::Time;
+use cairn_types::text::plural;
 
 use super::handle::Ended;
 use super::running::Running;
-use crate::diagnostics::plural;
 
 /// A stop that waits. Meanwhile the agent gossips, and takes no request.
 #[derive(Clone, Copy, Debug)]

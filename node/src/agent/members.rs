@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairn_gossip::Time;
+use cairn_types::duration::show;
+use cairn_types::status::{
+    MemberChannel, MemberState, MemberStatus, NO_ANSWER_YET, SeedStatus, Status, is_passing,
+};
 
-use super::coordination::NO_ANSWER_YET;
-use super::request::{MemberChannel, MemberState, MemberStatus, SeedStatus, Status};
 use super::running::Running;
-use super::telling::{NodeState, is_passing};
-use crate::duration::show;
+use super::telling::NodeState;
 
 /// How long a node may take to serve a new generation before it lags: a release to hosts far away, with a
 /// download, takes a few seconds.
@@ -272,8 +273,9 @@ fn called(name: Option<&str>, node: &str, addr: &str, is_shared: impl Fn(&str) -
 
 #[cfg(test)]
 mod tests {
+    use cairn_types::status::{FETCH_CODE, Rejection};
+
     use super::*;
-    use crate::agent::{FETCH_CODE, Rejection};
 
     fn at(seconds: u64) -> Time {
         Time::ZERO.plus(Duration::from_secs(seconds))

@@ -81,34 +81,17 @@ use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
+use cairn_types::keys::Renewed;
+#[doc(hidden)]
+pub use cairn_types::status::{MemberState, Status};
 #[doc(hidden)]
 pub use config::Defects;
-pub use config::{AgentConfig, Limits};
-pub use coordination::NO_ANSWER_YET;
-pub use error::{
-    AddBundleError, ConsumeError, KillError, ProposeError, PublishError, RenewKeysError,
-    StartError, Stopped,
-};
-pub use handle::{AgentHandle, Ended};
-pub use kills::KillStatus;
-pub use publishing::IDEMPOTENCY_BYTES_MAX;
-pub use request::{
-    ChannelStatus, Check, ConsumeRequest, Consumer, CoordinatorStatus, Delivery, KeysRenewed,
-    KeysStatus, MemberChannel, MemberState, MemberStatus, Progress, PublishEvent, Published,
-    Readiness, Rejection, SeedStatus, Status, Stored, Trial,
-};
-pub use retaining::{AsideError, LogStatus};
-pub use telling::{FETCH_CODE, is_passing};
-pub(crate) use timed::{Timed, TimedChannels};
-pub use trials::{Overlooked, Release, Releases, Stage, Tried};
-pub use watchers::WATCHERS;
 
 use crate::coordinator::NodeRecord;
-use crate::identity::{Renewed, Verifier};
+use crate::identity::Verifier;
 use crate::link::{LinkLimits, Links};
 use crate::live::LiveTable;
 use crate::secure::{CredentialFiles, Credentials};
-pub use crate::stage::Compile;
 use crate::stage::{Stager, Staging};
 use crate::store::StateDir;
 use advertised::advertised;
@@ -116,6 +99,20 @@ use coordination::Coordination;
 use handle::Shared;
 use opening::Opened;
 use running::Running;
+
+pub use crate::stage::Compile;
+pub use config::{AgentConfig, Limits};
+pub use error::{
+    AddBundleError, ConsumeError, KillError, ProposeError, PublishError, RenewKeysError,
+    StartError, Stopped,
+};
+pub use handle::{AgentHandle, Ended};
+pub use publishing::IDEMPOTENCY_BYTES_MAX;
+pub use request::{ConsumeRequest, Consumer, Delivery, PublishEvent, Published};
+pub use retaining::AsideError;
+pub(crate) use timed::{Timed, TimedChannels};
+pub use trials::{Overlooked, Release, Releases, Stage, Tried};
+pub use watchers::WATCHERS;
 
 /// Channels that one agent may serve.
 const CHANNELS_MAX: usize = 64;
@@ -157,7 +154,7 @@ pub async fn start(config: AgentConfig) -> Result<AgentHandle, StartError> {
         scope: config.scope.clone(),
     };
     let stager = Stager::new(store.clone(), (*verifier).clone(), staging)
-        .map_err(|error| StartError::Engine { reason: crate::stage::with_sources(&error) })?;
+        .map_err(|error| StartError::Engine { reason: cairn_types::text::with_sources(&error) })?;
 
     let (events, events_rx) = mpsc::channel(config.limits.requests_count_max);
     let (internal, internal_rx) = mpsc::unbounded_channel();

@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use cairn_gossip::{Address, Copied, NodeId};
+use cairn_types::status::Trial;
 
 use super::handle::Ended;
-use super::request::Trial;
 use super::running::Running;
 use super::telling::NodeState;
 use crate::coordinator::NodeRecord;

@@ -103,7 +103,7 @@ impl Running {
                 self.forget_staged();
             }
             Err(error) => {
-                let reason = crate::stage::with_sources(&error);
+                let reason = cairn_types::text::with_sources(&error);
                 tracing::debug!(%digest, reason, "a version that nobody asked for cannot be staged");
             }
         }

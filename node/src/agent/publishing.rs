@@ -1,5 +1,8 @@
 //! The parts of publishing that need no loop: checks, signatures, the coordinator.
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
 use bytes::Bytes;
 use cairn_gossip::directive::ROLLBACK;
 use cairn_gossip::rollout::PLAN_REACH;
@@ -9,14 +12,13 @@ use cairn_ruleset::bundle_error::BundleError;
 use cairn_ruleset::envelope::Envelope;
 use cairn_ruleset::manifest::{FragmentKind, Manifest};
 use cairn_ruleset::whitelist;
-use std::collections::BTreeMap;
-use std::time::Duration;
+use cairn_types::versions::Stored;
 use tokio::sync::oneshot;
 
 use super::error::{AddBundleError, ProposeError, PublishError};
 use super::event::Request;
 use super::handle::AgentHandle;
-use super::request::{PublishEvent, Stored};
+use super::request::PublishEvent;
 use super::versions;
 use crate::coordinator::{CoordinatorError, Registered, Revision, VersionRecord};
 use crate::identity::{Verifier, blobs_of};

@@ -1,11 +1,11 @@
 //! A new key list while the agent runs.
 
 use cairn_gossip::Notice;
+use cairn_types::keys::{KeysRenewed, Renewed};
+use cairn_types::status::KeysStatus;
 
 use super::error::RenewKeysError;
-use super::request::{KeysRenewed, KeysStatus};
 use super::running::Running;
-use crate::identity::Renewed;
 use crate::store::KEYS_LIST;
 
 impl Running {
@@ -24,7 +24,7 @@ impl Running {
             let dir = self.store.dir();
             // Waits for the disk: this happens a few times a year.
             dir.write_durable(&dir.path(KEYS_LIST), &self.verifier.list_bytes()).map_err(
-                |error| RenewKeysError::NotKept { reason: crate::stage::with_sources(&error) },
+                |error| RenewKeysError::NotKept { reason: cairn_types::text::with_sources(&error) },
             )?;
             self.keys_unkept = false;
         }

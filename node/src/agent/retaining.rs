@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cairn_gossip::{Batch, Dot, Event as GossipEvent, Level, STREAMS_MAX};
-use serde::{Deserialize, Serialize};
+use cairn_types::status::LogStatus;
 use tokio::sync::oneshot;
 
 use super::error::PublishError;
@@ -19,33 +19,6 @@ const YOUNG: Duration = Duration::from_secs(600);
 /// How long one event that was put aside may take to be published again.
 const AGAIN_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The event log of a node.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LogStatus {
-    /// Events that are kept.
-    pub events: u64,
-    /// Their bytes.
-    pub bytes: u64,
-    /// How many bytes are kept at most: the oldest go first.
-    pub bytes_max: u64,
-    /// About how old the oldest event is.
-    pub age_ms: u64,
-    /// How old events become.
-    pub age_max_ms: u64,
-    /// Publishers that are known, and each of their starts that is not forgotten.
-    pub streams: usize,
-    /// How many there may be: one more publisher is refused.
-    pub streams_max: usize,
-    /// Events that this node took while it was alone for longer than anything is kept: they wait for
-    /// somebody to decide.
-    pub set_aside: u64,
-    /// The oldest events went for want of room, not for their age.
-    #[serde(default)]
-    pub short: bool,
-    /// What somebody should look at.
-    pub problem: Option<String>,
-}
-
 /// What can be wrong with a log, the worst first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Trouble {
@@ -54,37 +27,37 @@ pub(super) enum Trouble {
     Short,
 }
 
-impl LogStatus {
+impl Trouble {
     /// The limit of publishers well before it is reached, not when it is.
-    fn trouble(&self) -> Option<Trouble> {
-        if self.streams >= self.streams_max / 4 * 3 {
+    fn of(log: &LogStatus) -> Option<Trouble> {
+        if log.streams >= log.streams_max / 4 * 3 {
             return Some(Trouble::Streams);
         }
-        if self.set_aside > 0 {
+        if log.set_aside > 0 {
             return Some(Trouble::SetAside);
         }
-        (self.short && self.age_ms < self.age_max_ms / 4 * 3).then_some(Trouble::Short)
+        (log.short && log.age_ms < log.age_max_ms / 4 * 3).then_some(Trouble::Short)
     }
 
-    fn describe(&self, trouble: Trouble) -> String {
-        match trouble {
+    fn describe(self, log: &LogStatus) -> String {
+        match self {
             Trouble::Streams => format!(
                 "{} of {} event streams are known, then new publishers are refused: give every agent \
                  that may lead controller.key, it decides what is forgotten",
-                self.streams, self.streams_max
+                log.streams, log.streams_max
             ),
             Trouble::SetAside => format!(
                 "{} events that this agent took while it was alone for days are set aside: \
                  `cairn events aside` shows them",
-                self.set_aside
+                log.set_aside
             ),
             Trouble::Short => format!(
                 "events are kept for {} min only, not for {} h: {} of {} MiB are used, raise \
                  --event-log or lower --keep-events",
-                self.age_ms / 60_000,
-                self.age_max_ms / 3_600_000,
-                self.bytes >> 20,
-                self.bytes_max >> 20
+                log.age_ms / 60_000,
+                log.age_max_ms / 3_600_000,
+                log.bytes >> 20,
+                log.bytes_max >> 20
             ),
         }
     }
@@ -122,14 +95,14 @@ impl Running {
             short: replica.log_is_short(),
             problem: None,
         };
-        status.problem = status.trouble().map(|trouble| status.describe(trouble));
+        status.problem = Trouble::of(&status).map(|trouble| trouble.describe(&status));
         status
     }
 
     /// Says what is wrong with the log, once.
     pub(super) fn look_at_log(&mut self) {
         let status = self.log_status();
-        let trouble = status.trouble();
+        let trouble = Trouble::of(&status);
         if trouble != std::mem::replace(&mut self.retaining.warned, trouble)
             && let Some(problem) = &status.problem
         {
@@ -299,15 +272,22 @@ mod tests {
             streams_max: 16_384,
             ..LogStatus::default()
         };
-        assert_eq!(well.trouble(), None, "it is nearly full of what is nearly old enough");
+        assert_eq!(Trouble::of(&well), None, "it is nearly full of what is nearly old enough");
         let young = LogStatus { age_ms: 7 * hour, ..well.clone() };
-        assert_eq!(young.trouble(), None, "the log of an earlier release, whose age nobody noted");
+        assert_eq!(
+            Trouble::of(&young),
+            None,
+            "the log of an earlier release, whose age nobody noted"
+        );
         let short = LogStatus { short: true, ..young };
-        assert_eq!(short.trouble(), Some(Trouble::Short));
-        assert!(short.describe(Trouble::Short).contains("kept for 420 min only, not for 72 h"));
-        assert_eq!(LogStatus { age_ms: 60 * hour, ..short.clone() }.trouble(), None);
-        assert_eq!(LogStatus { set_aside: 3, ..short.clone() }.trouble(), Some(Trouble::SetAside));
+        assert_eq!(Trouble::of(&short), Some(Trouble::Short));
+        assert!(Trouble::Short.describe(&short).contains("kept for 420 min only, not for 72 h"));
+        assert_eq!(Trouble::of(&LogStatus { age_ms: 60 * hour, ..short.clone() }), None);
+        assert_eq!(
+            Trouble::of(&LogStatus { set_aside: 3, ..short.clone() }),
+            Some(Trouble::SetAside)
+        );
         let many = LogStatus { streams: 12_288, set_aside: 3, ..well };
-        assert_eq!(many.trouble(), Some(Trouble::Streams));
+        assert_eq!(Trouble::of(&many), Some(Trouble::Streams));
     }
 }

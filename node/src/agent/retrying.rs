@@ -121,7 +121,7 @@ impl Running {
         let (fault, now) = (error.fault(), self.clock.now());
         tracing::debug!(channel, generation, %fault, "an attempt failed");
         if self.retries.failed((channel, generation), goal, fault, now) {
-            let reason = crate::stage::with_sources(error);
+            let reason = cairn_types::text::with_sources(error);
             tracing::warn!(
                 channel,
                 generation,

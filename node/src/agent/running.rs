@@ -9,6 +9,8 @@ use std::time::Instant;
 use cairn_core::{Agent, Input, Output, SessionId};
 use cairn_gossip::{Batch, Body, Frame, NodeId, Peer, Time};
 use cairn_merkle::Digest;
+use cairn_ruleset::key::SecretKey;
+use cairn_types::status::Trial;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
@@ -23,13 +25,11 @@ use super::leaving::Leaving;
 use super::members::Newest;
 use super::preparing::Preparing;
 use super::publishing::Place;
-use super::request::{Consumer, Delivery, Published, Trial};
+use super::request::{Consumer, Delivery, Published};
 use super::retaining::Retaining;
 use super::retrying::Retries;
 use super::switching::Switching;
 use super::timers::{Clock, Due, Timers};
-use cairn_ruleset::key::SecretKey;
-
 use crate::identity::Verifier;
 use crate::link::{LinkEvent, Links};
 use crate::live::LiveTable;
@@ -359,7 +359,7 @@ impl Running {
     /// A write failed: whatever it was about is not known to be durable, so nothing more may be
     /// acknowledged. The next start goes by what is on disk.
     pub(super) fn fail(&mut self, error: &dyn std::error::Error) {
-        let reason = crate::stage::with_sources(error);
+        let reason = cairn_types::text::with_sources(error);
         tracing::error!(reason, "the disk failed: stopping, the next start recovers from disk");
         self.stopping = Some(Ended::because(reason));
     }

@@ -9,12 +9,13 @@ use std::time::Duration;
 use cairn_core::{Input, StageFault};
 use cairn_gossip::{Notice, Peer, Time};
 use cairn_merkle::Digest;
+use cairn_types::clock::wall_ms;
+use cairn_types::kills::KillStatus;
 use tokio::sync::oneshot;
 
 use super::error::KillError;
-use super::kills::{KillStatus, Kills};
+use super::kills::Kills;
 use super::running::Running;
-use crate::clock::wall_ms;
 use crate::kill::Kill;
 
 /// How long a version that is ready waits for the first peer. A node that reaches nobody is slower by
@@ -138,7 +139,7 @@ impl Running {
             }
             Err(error) => {
                 if self.switching.unwritten.insert(channel.to_owned()) {
-                    let reason = crate::stage::with_sources(&error);
+                    let reason = cairn_types::text::with_sources(&error);
                     tracing::error!(
                         channel,
                         reason,

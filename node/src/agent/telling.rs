@@ -3,16 +3,16 @@
 use cairn_core::ChannelStatus as CoreChannel;
 use cairn_gossip::VersionVector;
 use cairn_gossip::status::STATUS_BYTES_MAX;
+use cairn_types::status::{
+    ChannelStatus, Check, FETCH_CODE, MemberChannel, Progress, Readiness, Rejection, Status, Trial,
+    is_of_host,
+};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::members;
-use super::request::{
-    ChannelStatus, Check, MemberChannel, Progress, Readiness, Rejection, Status, Trial,
-};
 use super::running::Running;
 use super::watchers::Sight;
-use crate::stage::is_of_host;
 
 /// What a node tells its peers about itself. Append-only, behind a version byte.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -43,13 +43,6 @@ pub(super) struct NodeState {
 
 /// Version of [`NodeState`]'s layout.
 const STATE_FORMAT: u8 = 1;
-/// The code of content that could not be had so far. It is asked for again.
-pub const FETCH_CODE: &str = "fetch";
-
-/// Whether a fault with this code ends by itself: the version is not rejected, its node tries on.
-pub fn is_passing(code: &str) -> bool {
-    code == FETCH_CODE || is_of_host(code)
-}
 
 /// Bytes of a reason that peers are told.
 const REASON_CHARS_MAX: usize = 160;

@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cairn_gossip::{ChannelRecord, Directive, Rollout, SignedDirective};
+use cairn_types::status::{MemberChannel, MemberState, MemberStatus, Trial, is_passing};
 
-use super::request::{MemberChannel, MemberState, MemberStatus, Trial};
 use super::running::Running;
-use super::telling::is_passing;
 
 /// How often the figures of a new version are looked at: a bad one must not wait for its step's end.
 const LOOK_PERIOD: Duration = Duration::from_millis(200);
@@ -88,7 +87,7 @@ impl Running {
             });
             let judge = || {
                 let failed = live?.figures().judge(&rollout.gates)?;
-                Some(super::request::Rejection {
+                Some(cairn_types::status::Rejection {
                     code: format!("gate.{}", failed.gate),
                     reason: failed.reason.chars().take(REASON_CHARS_MAX).collect(),
                 })
@@ -226,9 +225,9 @@ mod tests {
     use cairn_gossip::rollout::WHOLE;
     use cairn_gossip::{BundleRef, Gates, Step};
     use cairn_merkle::Digest;
+    use cairn_types::status::Rejection;
 
     use super::*;
-    use crate::agent::Rejection;
 
     fn version(n: u8) -> BundleRef {
         BundleRef { digest: Digest([n; 32]), version: format!("{n}.0.0"), envelope_bytes: 1 }

@@ -16,10 +16,10 @@ use axum::http::header::{AUTHORIZATION, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
+use cairn_types::problem::Problem;
 use http_body_util::BodyExt as _;
 
 use super::Api;
-use super::problem::Problem;
 use crate::token::{self, TokenRole};
 
 /// How long a refused client may go on sending its request.

@@ -5,63 +5,12 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
-use serde::{Deserialize, Serialize};
-use serde_json::value::RawValue;
+use cairn_types::aside::{Aside, Decided, Decision, Done, Shown};
+use cairn_types::problem::Problem;
 
 use super::events::{EVENTS_COUNT_MAX, shown_payload};
-use super::problem::Problem;
 use super::{Api, body};
 use crate::agent::AsideError;
-
-/// What is there.
-#[derive(Debug, Serialize, Deserialize)]
-pub struct Aside {
-    /// How many events.
-    pub count: usize,
-    /// The oldest of them, at most 256.
-    pub events: Vec<Shown>,
-}
-
-/// One event.
-#[derive(Debug, Serialize, Deserialize)]
-pub struct Shown {
-    /// The id that its publisher was given.
-    pub id: String,
-    /// Its topic.
-    pub topic: String,
-    /// Its payload, if that is JSON.
-    pub payload: Option<Box<RawValue>>,
-    /// Any other payload.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub payload_base64url: Option<String>,
-    /// When it was published, by the publisher's clock.
-    pub time_ms: u64,
-}
-
-/// What is to become of them.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Decision {
-    /// All are published again, under new ids.
-    Publish,
-    /// All are forgotten.
-    Drop,
-}
-
-/// Body of the decision.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Decided {
-    /// What to do.
-    pub action: Decision,
-}
-
-/// How many it was about.
-#[derive(Debug, Serialize, Deserialize)]
-pub struct Done {
-    /// Events.
-    pub count: u64,
-}
 
 /// `GET`: what is set aside.
 ///
@@ -87,8 +36,8 @@ pub async fn decide(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
-    let bytes = body::read(&headers, body, super::BODY_BYTES_MAX).await?;
-    let Decided { action } = body::json(&bytes)?;
+    let bytes = body::read(&headers, body, cairn_types::body::BODY_BYTES_MAX).await?;
+    let Decided { action } = cairn_types::body::json(&bytes)?;
     let done = match action {
         Decision::Publish => api.agent.publish_aside().await,
         Decision::Drop => api.agent.drop_aside().await,

@@ -13,11 +13,11 @@ use cairn_merkle::Digest;
 use cairn_ruleset::envelope::Envelope;
 use cairn_ruleset::manifest::Manifest;
 use cairn_ruleset::upload;
+use cairn_types::problem::Problem;
+use cairn_types::query::Query;
 use futures::stream;
 use serde::Deserialize;
 
-use super::problem::Problem;
-use super::query::Query;
 use super::{Api, etag};
 use crate::store::Store;
 

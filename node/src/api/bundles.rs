@@ -8,9 +8,9 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use cairn_ruleset::upload::Upload;
+use cairn_types::problem::Problem;
 use tokio::sync::Semaphore;
 
-use super::problem::Problem;
 use super::{Api, body};
 use crate::agent::AddBundleError;
 use crate::identity::Package;

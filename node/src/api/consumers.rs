@@ -5,24 +5,12 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
-use serde::{Deserialize, Serialize};
+use cairn_types::events::{Ack, Acked};
+use cairn_types::problem::Problem;
+use cairn_types::query::Path;
 
-use super::problem::Problem;
-use super::query::Path;
 use super::{Api, body, cursor};
 use crate::agent::ConsumeError;
-
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Ack {
-    cursor: String,
-}
-
-#[derive(Debug, Serialize)]
-struct Acked {
-    consumer: String,
-    cursor: String,
-}
 
 /// Moves the stored cursor; answers once that is fsynced. It never moves back.
 ///
@@ -34,8 +22,8 @@ pub async fn ack(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
-    let bytes = body::read(&headers, body, super::BODY_BYTES_MAX).await?;
-    let request: Ack = body::json(&bytes)?;
+    let bytes = body::read(&headers, body, cairn_types::body::BODY_BYTES_MAX).await?;
+    let request: Ack = cairn_types::body::json(&bytes)?;
     let vector = cursor::decode(&request.cursor)?;
     api.agent.ack(&name, vector).await.map_err(refused)?;
     Ok(Json(Acked { consumer: name, cursor: request.cursor }).into_response())

@@ -2,8 +2,8 @@
 
 use cairn_gossip::event::format1::OldVector;
 use cairn_gossip::{Cursor, VersionVector};
+use cairn_types::problem::Problem;
 
-use super::problem::Problem;
 use crate::base64url;
 
 /// Format of the bytes inside. That of the first release, a whole vector, is read for ever; another

@@ -12,13 +12,14 @@ use axum::response::sse::{Event as Message, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use cairn_core::Gap;
-use cairn_gossip::{EventKey, Level};
+use cairn_gossip::EventKey;
+use cairn_types::events::{Accepted, Delivered, Key, Polled, Publish, parse_level, show_level};
+use cairn_types::problem::Problem;
+use cairn_types::query::Query;
 use futures::Stream;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use super::problem::Problem;
-use super::query::Query;
 use super::{Api, body, consumers, cursor, wait};
 use crate::agent::{ConsumeRequest, Consumer, Delivery, PublishError, PublishEvent};
 use crate::base64url;
@@ -38,39 +39,6 @@ const LAST_EVENT_ID: &str = "last-event-id";
 /// itself shows it, and is told to stop: the two would end each other for ever.
 const REPLACED: &str = "replaced";
 
-/// Body of a publish.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Publish {
-    topic: String,
-    payload: Option<Box<RawValue>>,
-    key: Option<Key>,
-    level: Option<String>,
-    timeout_ms: Option<u64>,
-    cursor: Option<String>,
-}
-
-/// Names one thing that must happen once, however many agents announce it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Key {
-    /// What kind of thing.
-    pub scope: String,
-    /// Which of them.
-    pub n: u64,
-}
-
-/// An accepted event.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Accepted {
-    /// `origin-incarnation-seq`.
-    pub id: String,
-    /// The level that was reached.
-    pub level: String,
-    /// Whether this was a retry, answered with the first id.
-    pub repeated: bool,
-}
-
 /// `POST`: returns once the event is as durable as was asked; 201 the first time, 200 for a retry
 /// with the same `Idempotency-Key`.
 ///
@@ -81,8 +49,8 @@ pub async fn publish(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
-    let bytes = body::read(&headers, body, super::BODY_BYTES_MAX).await?;
-    let request: Publish = body::json(&bytes)?;
+    let bytes = body::read(&headers, body, cairn_types::body::BODY_BYTES_MAX).await?;
+    let request: Publish = cairn_types::body::json(&bytes)?;
     let level = parse_level(request.level.as_deref().unwrap_or("local"))
         .map_err(|reason| Problem::bad("bad-level", "no such level", reason).field("level"))?;
     let timeout =
@@ -161,30 +129,6 @@ fn refused(error: PublishError) -> Problem {
     problem.detail(error.to_string())
 }
 
-/// `local` or `replicated:R`.
-///
-/// # Errors
-/// Says what was written and what is accepted.
-pub fn parse_level(text: &str) -> Result<Level, String> {
-    let wrong = || format!("`{text}` is not a level; write local or replicated:2");
-    match text.split_once(':') {
-        None if text == "local" => Ok(Level::Local),
-        Some(("replicated", copies)) => match copies.parse() {
-            Ok(count @ 1..) => Ok(Level::Replicated { count }),
-            _ => Err(wrong()),
-        },
-        _ => Err(wrong()),
-    }
-}
-
-/// The inverse of [`parse_level`].
-pub fn show_level(level: Level) -> String {
-    match level {
-        Level::Local => "local".to_owned(),
-        Level::Replicated { count } => format!("replicated:{count}"),
-    }
-}
-
 /// Query of a consume.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -195,31 +139,16 @@ pub struct Which {
     wait: Option<String>,
 }
 
-/// One delivered event.
-#[derive(Debug, Serialize)]
-struct Delivered {
-    id: String,
-    topic: String,
-    payload: Option<Box<RawValue>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    payload_base64url: Option<String>,
-    key: Option<Key>,
-    time_ms: u64,
-    cursor: String,
-}
-
-impl Delivered {
-    fn of(delivery: Delivery) -> Delivered {
-        let (payload, payload_base64url) = shown_payload(&delivery.event.payload);
-        Delivered {
-            id: delivery.dot.to_string(),
-            topic: delivery.event.topic,
-            payload_base64url,
-            payload,
-            key: delivery.event.key.map(|key| Key { scope: key.scope, n: key.n }),
-            time_ms: delivery.event.time_ms,
-            cursor: cursor::encode(&delivery.cursor),
-        }
+fn delivered(delivery: Delivery) -> Delivered {
+    let (payload, payload_base64url) = shown_payload(&delivery.event.payload);
+    Delivered {
+        id: delivery.dot.to_string(),
+        topic: delivery.event.topic,
+        payload_base64url,
+        payload,
+        key: delivery.event.key.map(|key| Key { scope: key.scope, n: key.n }),
+        time_ms: delivery.event.time_ms,
+        cursor: cursor::encode(&delivery.cursor),
     }
 }
 
@@ -229,15 +158,6 @@ pub(super) fn shown_payload(payload: &[u8]) -> (Option<Box<RawValue>>, Option<St
     let json = text.and_then(|text| serde_json::from_str::<Box<RawValue>>(text).ok());
     let is_opaque = json.is_none() && !payload.is_empty();
     (json, is_opaque.then(|| base64url::encode(payload)))
-}
-
-#[derive(Debug, Serialize)]
-struct Polled {
-    events: Vec<Delivered>,
-    cursor: String,
-    /// What the consumer missed, because it was away for longer than events are kept.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    gap: Option<Gap>,
 }
 
 /// `GET`: a long poll, or a stream when the client accepts `text/event-stream`.
@@ -298,7 +218,7 @@ async fn poll(api: &Api, mut consumer: Consumer, hold: Duration) -> Result<Respo
         }
         let mut next = first;
         while let Some(delivery) = next {
-            let delivered = Delivered::of(delivery);
+            let delivered = delivered(delivery);
             covered.clone_from(&delivered.cursor);
             events.push(delivered);
             next = match events.len() < EVENTS_COUNT_MAX {
@@ -350,7 +270,7 @@ fn stream(api: Api, consumer: Consumer) -> impl Stream<Item = Result<Message, In
                     let message = if consumer.is_replaced() { end.id(REPLACED) } else { end };
                     return Some((Ok(message), (api, consumer, Turn::End)));
                 };
-                let delivered = Delivered::of(delivery);
+                let delivered = delivered(delivery);
                 let data = serde_json::to_string(&delivered).unwrap_or_default();
                 let message = Message::default().id(delivered.cursor).data(data);
                 Some((Ok(message), (api, consumer, Turn::Events)))
@@ -370,16 +290,6 @@ mod tests {
         assert!(is_same(br#"{"a":1,"b":[2]}"#, br#"{ "b": [2], "a": 1 }"#));
         for other in [&br#"{"a":2,"b":[2]}"#[..], b"", b"\xff"] {
             assert!(!is_same(br#"{"a":1,"b":[2]}"#, other));
-        }
-    }
-
-    #[test]
-    fn levels_round_trip_and_zero_copies_are_refused() {
-        for text in ["local", "replicated:2"] {
-            assert_eq!(parse_level(text).map(show_level), Ok(text.to_owned()));
-        }
-        for text in ["", "replicated", "replicated:0", "replicated:-1", "quorum"] {
-            assert!(parse_level(text).is_err(), "{text}");
         }
     }
 }

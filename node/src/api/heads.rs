@@ -5,10 +5,10 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
 use cairn_merkle::Digest;
+use cairn_types::problem::Problem;
+use cairn_types::query::Path;
 
 use super::Api;
-use super::problem::Problem;
-use super::query::Path;
 
 /// The announcement of a version that this agent holds (postcard of [`cairn_gossip::BundleHead`]): who signs
 /// a directive under a policy shows it.

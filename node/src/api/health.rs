@@ -4,11 +4,11 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
+use cairn_types::problem::Problem;
+use cairn_types::query::Query;
 use serde::Deserialize;
 
 use super::Api;
-use super::problem::Problem;
-use super::query::Query;
 
 /// Query of `/readyz`.
 #[derive(Debug, Deserialize)]

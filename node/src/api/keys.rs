@@ -6,8 +6,8 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use cairn_ruleset::trust::KEY_LIST_BYTES_MAX;
+use cairn_types::problem::Problem;
 
-use super::problem::Problem;
 use super::{Api, body};
 use crate::agent::RenewKeysError;
 

@@ -6,12 +6,13 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use cairn_gossip::{Fault, Notice};
-use serde::{Deserialize, Serialize};
+use cairn_types::kills::{Kills, Switched};
+use cairn_types::problem::Problem;
+use cairn_types::query::Query;
+use serde::Deserialize;
 
-use super::problem::Problem;
-use super::query::Query;
 use super::{Api, body};
-use crate::agent::{KillError, KillStatus};
+use crate::agent::KillError;
 use crate::kill::KILL_BYTES_MAX;
 
 /// Largest body: a record that shows the one which it ends, with both signatures.
@@ -22,29 +23,6 @@ const BODY_BYTES_MAX: usize = 2 * KILL_BYTES_MAX + 512;
 #[serde(deny_unknown_fields)]
 pub struct Which {
     channel: Option<String>,
-}
-
-/// What was ever switched off, and what can be.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Kills {
-    /// The last word on each rule and fragment.
-    pub kills: Vec<KillStatus>,
-    /// Rules and fragments of the version that is live on the channel that was named.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub names: Vec<String>,
-}
-
-/// What a signed word led to.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Switched {
-    /// `<ruleset>/<name>`.
-    pub channel: String,
-    /// The rule or fragment.
-    pub rule: String,
-    /// Switched off, or on again.
-    pub off: bool,
-    /// Of the record that is in force now.
-    pub counter: u32,
 }
 
 /// Every record of the cluster, or those of one channel.

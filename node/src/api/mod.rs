@@ -20,18 +20,13 @@ pub mod evaluate;
 pub mod events;
 pub mod heads;
 pub mod health;
-pub mod host;
 mod idle;
 pub mod keys;
 pub mod kills;
 pub mod metrics;
-pub mod number;
 pub mod ofrep;
 pub mod openapi;
 pub mod params;
-pub mod pity;
-pub mod problem;
-pub mod query;
 mod remote;
 pub mod roll;
 pub mod ruleset;
@@ -40,7 +35,6 @@ pub mod server;
 pub mod signals;
 pub mod socket;
 pub mod status;
-pub mod value;
 pub mod versions;
 pub mod wait;
 
@@ -50,17 +44,15 @@ use axum::Router;
 use axum::extract::DefaultBodyLimit;
 use axum::http::StatusCode;
 use axum::routing::{get, post, put};
+use cairn_types::body::BODY_BYTES_MAX;
+use cairn_types::problem::Problem;
+use cairn_types::suggest;
 use tokio::sync::watch;
 
 use crate::agent::AgentHandle;
 use crate::live::Live;
-use crate::suggest;
-use problem::Problem;
 
 pub use server::{ApiConfig, ApiError, ApiServer};
-
-/// Largest body of a request, but for an upload of a bundle ([`bundles::UPLOAD_BYTES_MAX`]).
-pub const BODY_BYTES_MAX: usize = 1 << 20;
 
 /// What every handler sees.
 #[derive(Clone)]

@@ -15,16 +15,18 @@ use cairn_merkle::Digest;
 use cairn_ruleset::ir::On;
 use cairn_ruleset::rng::name_hash;
 use cairn_sdk::Scope;
+use cairn_types::evaluate::{Outcome, PityMap};
+use cairn_types::number::Whole;
+use cairn_types::problem::Problem;
+use cairn_types::query::Path;
+use cairn_types::suggest;
+use cairn_types::value::Shown;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use super::evaluate::{Outcome, fields};
-use super::number::Whole;
-use super::problem::Problem;
-use super::query::Path;
 use super::{Api, body, etag};
-use crate::live::{EvalError, EvalRequest, Evaluated, Live, ParamInfo, PityMap, Place, Shown};
-use crate::suggest;
+use crate::live::json::fields;
+use crate::live::{EvalError, EvalRequest, Evaluated, Live, ParamInfo, Place};
 
 /// Behind the name of a rule: all that it decides instead of whether it fires.
 const OUTCOMES: &str = ".outcomes";
@@ -117,7 +119,9 @@ impl Circumstances {
     fn read(bytes: &[u8]) -> Result<Circumstances, Failure> {
         let asked = match bytes.trim_ascii() {
             [] => Asked::default(),
-            some => body::json(some).map_err(|problem| Failure::of_request(&problem))?,
+            some => {
+                cairn_types::body::json(some).map_err(|problem| Failure::of_request(&problem))?
+            }
         };
         let attributes = asked.context;
         let text = |name: &str| match attributes.get(name) {
@@ -175,7 +179,7 @@ pub async fn one(
     body: Body,
 ) -> Response {
     let answer = async {
-        let bytes = body::read(&headers, body, super::BODY_BYTES_MAX).await;
+        let bytes = body::read(&headers, body, cairn_types::body::BODY_BYTES_MAX).await;
         let bytes = bytes.map_err(|problem| Failure::of_request(&problem))?;
         let at = Circumstances::read(&bytes)?;
         let live = at.live(&api)?;
@@ -196,7 +200,7 @@ pub async fn one(
 /// answer, since time and context have a say in it.
 pub async fn all(State(api): State<Api>, headers: HeaderMap, body: Body) -> Response {
     let answer = async {
-        let bytes = body::read(&headers, body, super::BODY_BYTES_MAX).await;
+        let bytes = body::read(&headers, body, cairn_types::body::BODY_BYTES_MAX).await;
         let bytes = bytes.map_err(|problem| Failure::of_request(&problem))?;
         let at = Circumstances::read(&bytes)?;
         let live = at.live(&api)?;
@@ -260,7 +264,7 @@ fn of_rule(live: &Live, key: &str, at: &Circumstances) -> Result<Flag, Failure> 
     let (reason, variant) = reason(is_off, !evaluated.fired.is_empty());
     let value = match name == key {
         true => Decided::Fired(!evaluated.fired.is_empty()),
-        false => Decided::Outcomes(Box::new(Outcome::of(evaluated))),
+        false => Decided::Outcomes(Box::new(Outcome::from(evaluated))),
     };
     Ok(Flag { key: key.to_owned(), value, reason, variant, metadata: metadata(live) })
 }

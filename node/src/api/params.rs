@@ -6,17 +6,19 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
+use cairn_types::problem::Problem;
+use cairn_types::query::{Path, Query};
+use cairn_types::served::Served;
+use cairn_types::suggest;
+use cairn_types::value::Shown;
 use serde::{Deserialize, Serialize};
 
-use super::etag::Read;
-use super::evaluate::refused;
-use super::problem::Problem;
-use super::query::{Path, Query};
-use super::served::{Scope, Served};
-use super::value::type_word;
-use super::{Api, etag, wait};
-use crate::live::{Live, ParamInfo, Place, Shown};
-use crate::suggest;
+use super::etag::{self, Read};
+use super::served::Scope;
+use super::{Api, wait};
+use crate::live::given::type_word;
+use crate::live::json::refused;
+use crate::live::{Live, ParamInfo, Place};
 
 /// Query of both reads.
 #[derive(Debug, Deserialize)]
@@ -106,7 +108,7 @@ pub async fn list(
     let show = |live: &Live, at: &cairn_sdk::Scope| {
         let params = live.params(at).into_iter();
         let params = params.map(|info| (info.name.clone(), Param::of(info))).collect();
-        let (served, scope) = (Served::of(live), Scope::of(at));
+        let (served, scope) = (live.served(), Scope::of(at));
         Ok(Json(List { served, scope, params }).into_response())
     };
     answer(&api, &which, &headers, show).await
@@ -132,7 +134,7 @@ pub async fn read(
             )
             .hint(suggest::hint(&name, known)));
         };
-        let (served, scope) = (Served::of(live), Scope::of(at));
+        let (served, scope) = (live.served(), Scope::of(at));
         let body = One { served, scope, name: info.name.clone(), param: Param::of(info) };
         Ok(Json(body).into_response())
     };

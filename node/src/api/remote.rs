@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
+use cairn_types::problem::Problem;
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, watch};
 
 use super::connections::{self, Limits};
-use super::problem::Problem;
 use crate::secure::HttpsServer;
 use crate::telemetry::Metrics;
 

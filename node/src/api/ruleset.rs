@@ -4,13 +4,13 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
+use cairn_types::problem::Problem;
+use cairn_types::query::Query;
+use cairn_types::served::Served;
 use serde::{Deserialize, Serialize};
 
-use super::etag::Read;
-use super::problem::Problem;
-use super::query::Query;
-use super::served::Served;
-use super::{Api, etag, wait};
+use super::etag::{self, Read};
+use super::{Api, wait};
 use crate::live::Live;
 
 /// Query of the read.
@@ -50,7 +50,7 @@ pub async fn read(
         Read::Changed(live, tag) => {
             let schema = live.schema_hash().to_string();
             let off = live.kills().names().to_vec();
-            let body = Json(Ruleset { served: Served::of(&live), schema, off });
+            let body = Json(Ruleset { served: live.served(), schema, off });
             etag::tagged(body.into_response(), &tag)
         }
         Read::Unchanged(tag) => etag::tagged(StatusCode::NOT_MODIFIED.into_response(), &tag),

@@ -9,13 +9,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
+use cairn_types::host;
 use tokio::net::{TcpListener, UnixListener, UnixStream};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::connections::{self, Limits};
 use super::remote::Remote;
-use super::{Api, access, host, probes, router};
+use super::{Api, access, probes, router};
 use crate::agent::AgentHandle;
 use crate::secure::HttpsServer;
 

@@ -5,12 +5,11 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
+use cairn_types::problem::Problem;
+use cairn_types::query::Query;
 use serde::Deserialize;
 
 use super::evaluate::Which;
-use super::problem::Problem;
-use super::query::Query;
-use super::served::Served;
 use super::{Api, body};
 
 /// Most characters of a reason that count.
@@ -39,8 +38,8 @@ pub async fn tell(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
-    let bytes = body::read(&headers, body, super::BODY_BYTES_MAX).await?;
-    let signal: Signal = body::json(&bytes)?;
+    let bytes = body::read(&headers, body, cairn_types::body::BODY_BYTES_MAX).await?;
+    let signal: Signal = cairn_types::body::json(&bytes)?;
     let reason = signal.reason.trim();
     if !signal.ok && reason.is_empty() {
         return Err(Problem::bad("reason-missing", "a bad signal wants a reason", "it has none")
@@ -55,5 +54,5 @@ pub async fn tell(
             .field("version"));
     }
     live.figures().signal((!signal.ok).then(|| reason.chars().take(REASON_CHARS_MAX).collect()));
-    Ok(Json(Served::of(&live)).into_response())
+    Ok(Json(live.served()).into_response())
 }

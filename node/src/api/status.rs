@@ -3,9 +3,9 @@
 use axum::Json;
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
+use cairn_types::problem::Problem;
 
 use super::Api;
-use super::problem::Problem;
 
 /// The node, its members, its channels and the coordinator as seen from here.
 ///

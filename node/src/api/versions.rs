@@ -4,12 +4,12 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
-use cairn_merkle::Digest;
-use serde::{Deserialize, Serialize};
+use cairn_types::problem::Problem;
+use cairn_types::query::Query;
+use cairn_types::versions::{Version, Versions};
+use serde::Deserialize;
 
 use super::Api;
-use super::problem::Problem;
-use super::query::Query;
 use crate::coordinator::CoordinatorError;
 
 /// Query of the list.
@@ -18,28 +18,6 @@ use crate::coordinator::CoordinatorError;
 pub struct Which {
     ruleset: Option<String>,
     channel: Option<String>,
-}
-
-/// One published version.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Version {
-    /// As published.
-    pub version: String,
-    /// Digest of the bundle.
-    pub digest: Digest,
-    /// Bytes of its envelope: part of what a directive names.
-    pub envelope_bytes: u32,
-    /// When, by the publisher's clock, in milliseconds since the Unix epoch.
-    pub published_ms: u64,
-}
-
-/// All versions of one rule set.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Versions {
-    /// The rule set.
-    pub ruleset: String,
-    /// Oldest publication first.
-    pub versions: Vec<Version>,
 }
 
 /// The versions of the rule set of the only channel, of `?channel=` or of `?ruleset=`.

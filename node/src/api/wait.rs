@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::problem::Problem;
+use cairn_types::problem::Problem;
 
 /// Longest a request is held. Longer ones are shortened: proxies and clients give up around a
 /// minute, and a client asks again anyway.
@@ -14,7 +14,7 @@ pub const WAIT_MAX: Duration = Duration::from_secs(60);
 /// 400 when it is no duration.
 pub fn parse(text: Option<&str>) -> Result<Duration, Problem> {
     let Some(text) = text else { return Ok(Duration::ZERO) };
-    crate::duration::parse(text)
+    cairn_types::duration::parse(text)
         .map(|wait| wait.min(WAIT_MAX))
         .map_err(|reason| Problem::bad("bad-wait", "wait is not a duration", reason).field("wait"))
 }

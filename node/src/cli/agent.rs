@@ -9,21 +9,17 @@ use cairn_gossip::Address;
 use cairn_ruleset::key::SecretKey;
 use cairn_ruleset::scope::{self, Scope};
 use cairn_ruleset::trust::{Keyring, Role};
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
 use tokio::signal::unix::Signal;
 
-use super::config;
-use super::coordinator;
-use super::keys;
 use super::output::{self, Format};
-use super::place;
 use super::signal::Stop;
+use super::{config, coordinator, keys, place};
 use crate::agent::{self, AgentConfig, AgentHandle, Compile, Defects, Limits};
 use crate::api::{ApiConfig, ApiError};
 use crate::client::address::{API_PORT, GOSSIP_PORT};
 use crate::config::Settings;
-use crate::descriptors;
-use crate::exit::Exit;
-use crate::failure::Failure;
 use crate::node::{self, Node, NodeError};
 use crate::secure::{
     CertificateFiles, CredentialFiles, Credentials, HttpsServer, NamePattern, PkiFiles, SecureError,
@@ -31,7 +27,7 @@ use crate::secure::{
 use crate::service::Supervisor;
 use crate::store::{self, KEYS_LIST, StoreError};
 use crate::telemetry::{self, LogFormat, TelemetryError};
-use crate::trust;
+use crate::{descriptors, trust};
 
 const EXAMPLES: &str = "Examples:
   cairn agent --state /var/lib/cairn --trust /etc/cairn/trust --channel treasure_hunt/prod \\
@@ -293,7 +289,7 @@ fn label(text: &str) -> Result<String, String> {
 /// How long events are kept: what is older than the epochs is forgotten whatever is said here.
 fn kept(text: &str) -> Result<Duration, String> {
     let (shortest, longest) = (Duration::from_secs(60), Duration::from_secs(4 * 24 * 3_600));
-    match crate::duration::parse(text)? {
+    match cairn_types::duration::parse(text)? {
         kept if kept < shortest => {
             Err(format!("`{text}` is too short: events are kept for 1m at least"))
         }
@@ -305,7 +301,7 @@ fn kept(text: &str) -> Result<Duration, String> {
 }
 
 fn log_size(text: &str) -> Result<u64, String> {
-    let bytes = crate::size::parse(text)?;
+    let bytes = cairn_types::size::parse(text)?;
     match bytes >= LOG_BYTES_MIN {
         true => Ok(bytes),
         false => Err(format!("`{text}` is too small: 1MiB is the least")),

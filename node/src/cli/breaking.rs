@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use cairn_ruleset::breaking::{Finding, compare};
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::text::plural;
 use serde::Serialize;
 
 use super::output::{self, Format};
 use super::version::Version;
-use crate::diagnostics::plural;
-use crate::exit::Exit;
-use crate::failure::Failure;
 
 const EXAMPLES: &str = "Examples:
   cairn breaking hunt-1.4.1.bundle rules/          before a release

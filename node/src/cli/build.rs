@@ -7,14 +7,15 @@ use cairn_merkle::Digest;
 use cairn_ruleset::envelope::Envelope;
 use cairn_ruleset::trust::Role;
 use cairn_ruleset::upload::Upload;
+use cairn_types::duration;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
 use serde::Serialize;
 
 use super::node::KeyArgs;
 use super::output::{self, Format};
 use super::{keys, local};
-use crate::exit::Exit;
-use crate::failure::Failure;
-use crate::{compile, duration, trust};
+use crate::{compile, trust};
 
 const EXAMPLES: &str = "Examples:
   cairn build rules/ --version 1.4.2                            the digest, nothing written

@@ -8,13 +8,13 @@ use cairn_ruleset::calendar::{Calendar, PeriodError, TimeZone, calendar, documen
 use cairn_ruleset::ir::{Schedule, TimerDef};
 use cairn_ruleset::schedule;
 use cairn_ruleset::value::duration_text;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::text::plural;
 use serde::Serialize;
 
 use super::output::{self, Format};
 use super::version::Version;
-use crate::diagnostics::plural;
-use crate::exit::Exit;
-use crate::failure::Failure;
 
 const EXAMPLES: &str = "Examples:
   cairn calendar rules/ --from 2026-12-01 --to 2026-12-31 --zone Europe/Paris
@@ -77,7 +77,7 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     {
         let known = contents.timers.iter().map(|timer| timer.name.as_str());
         return Err(Failure::usage(format!("no timer `{unknown}` in {}", args.rules.display()))
-            .hint(crate::suggest::hint(unknown, known)));
+            .hint(cairn_types::suggest::hint(unknown, known)));
     }
     contents.timers.retain(|timer| args.timer.is_empty() || args.timer.contains(&timer.name));
     let zone_name = args.zone.as_deref().unwrap_or_else(|| own_zone(&contents.timers));
@@ -125,7 +125,7 @@ fn own_zone(timers: &[TimerDef]) -> &str {
 fn near_zone(written: &str) -> String {
     let near = match schedule::zone_of(written) {
         None if schedule::is_short_zone(written) => None,
-        None => crate::suggest::nearest_by_edits(written, schedule::zone_names()),
+        None => cairn_types::suggest::nearest_by_edits(written, schedule::zone_names()),
         known => known,
     };
     match near {

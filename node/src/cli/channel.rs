@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use cairn_types::channels::Channel;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::suggest;
 use serde::Deserialize;
 
-use crate::api::channels::Channel;
 use crate::client::Client;
-use crate::exit::Exit;
-use crate::failure::Failure;
-use crate::suggest;
 
 /// How long an agent may take to hear what the coordinator has.
 const HEARD_WITHIN: Duration = Duration::from_secs(5);

@@ -7,15 +7,15 @@ use std::time::Duration;
 
 use cairn_gossip::Step;
 use cairn_merkle::Digest;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::versions::{Version, Versions};
+use cairn_types::{duration, suggest};
 use serde::Serialize;
 
 use super::channel;
 use super::node::{ChannelArgs, NodeArgs};
 use super::output::{self, Format};
-use crate::api::versions::{Version, Versions};
-use crate::exit::Exit;
-use crate::failure::Failure;
-use crate::{duration, suggest};
 
 const EXAMPLES: &str = "Example:
   cairn chart package 1.4.2 --channel treasure_hunt/prod     writes treasure_hunt-1.4.2.tgz";

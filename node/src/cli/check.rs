@@ -4,15 +4,17 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use cairn_ruleset::cost::Cost;
+use cairn_sources::{Overlooked, Which};
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::finding::Finding;
+use cairn_types::text::plural;
 use serde::Serialize;
 
 use super::cost::{self, CostReport};
 use super::local;
 use super::output::{self, Output};
-use crate::diagnostics::{self, Finding, Tally, plural};
-use crate::exit::Exit;
-use crate::failure::Failure;
-use crate::sources::{self, Overlooked, Which};
+use crate::diagnostics::{self, Tally};
 use crate::{compile, github, sarif};
 
 const EXAMPLES: &str = "Examples:
@@ -83,13 +85,13 @@ pub fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
     if matches!(output, Output::Junit | Output::Csv) {
         return output.format().map(|_| Exit::Ok);
     }
-    let found = sources::find(&args.rules, Which::RulesAndTests)
+    let found = cairn_sources::find(&args.rules, Which::RulesAndTests)
         .map_err(|error| local::unreadable(&args.rules, &error))?;
     let places: BTreeMap<String, PathBuf> =
         found.iter().map(|found| (found.source.name.clone(), found.path.clone())).collect();
     let read = found.into_iter().map(|found| found.source).collect();
     let (judged, cases) = compile::judge_sources_with_cases(read);
-    let overlooked = sources::overlooked(&args.rules, &judged.sources);
+    let overlooked = cairn_sources::overlooked(&args.rules, &judged.sources);
     local::overlooked(&overlooked);
     let mut tally = Tally::of(&judged.diagnostics);
     tally.warnings += overlooked.len();

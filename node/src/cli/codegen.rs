@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 
 use cairn_ruleset::codegen::{Language, generate, schema_hash};
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
 use serde::Serialize;
 
 use super::output::{self, Format};
 use super::version::Version;
-use crate::exit::Exit;
-use crate::failure::Failure;
 
 const EXAMPLES: &str = "Examples:
   cairn codegen rules/ --lang rust --out src/hunt.rs

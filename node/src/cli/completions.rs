@@ -2,12 +2,12 @@
 
 use std::path::PathBuf;
 
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
 use clap::Command;
 use clap_complete::Shell;
 
 use super::output;
-use crate::exit::Exit;
-use crate::failure::Failure;
 
 const EXAMPLES: &str = "Examples:
   cairn completions bash > /etc/bash_completion.d/cairn

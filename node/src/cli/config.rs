@@ -3,6 +3,8 @@
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
 use clap::{ArgMatches, FromArgMatches as _};
 use serde::Serialize;
 use serde_json::Value;
@@ -10,8 +12,6 @@ use serde_json::Value;
 use super::agent;
 use super::output::{self, Format, Output};
 use crate::config::{ConfigError, Layer, Settings};
-use crate::exit::Exit;
-use crate::failure::Failure;
 
 /// Shown before the usage.
 pub const EXAMPLES: &str = "Examples:

@@ -11,6 +11,8 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Instant;
 
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use serde::Serialize;
@@ -21,8 +23,6 @@ use super::node::{ChannelArgs, KeyArgs, NodeArgs};
 use super::output::{self, Format};
 use super::signal::Stop;
 use crate::client::escape;
-use crate::exit::Exit;
-use crate::failure::Failure;
 use desk::Desk;
 
 const EXAMPLES: &str = "Examples:

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cairn_gossip::Address;
+use cairn_types::failure::Failure;
 use clap::builder::BoolishValueParser;
 use zeroize::Zeroizing;
 
@@ -11,7 +12,6 @@ use crate::config::Settings;
 use crate::coordinator::Coordinator;
 use crate::coordinator::embedded::Embedded;
 use crate::coordinator::etcd::{Etcd, EtcdConfig};
-use crate::failure::Failure;
 
 /// One of them is needed.
 #[derive(Debug, clap::Args)]

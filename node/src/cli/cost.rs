@@ -1,9 +1,8 @@
 //! What rules cost, for people and for programs.
 
 use cairn_ruleset::cost::{Cost, FragmentCost};
+use cairn_types::text::plural;
 use serde::Serialize;
-
-use crate::diagnostics::plural;
 
 /// Rules listed for each fragment, the most costly first; JSON has them all.
 const RULE_COUNT_MAX: usize = 5;

@@ -1,8 +1,7 @@
 //! Rows for spreadsheets.
 
 use cairn_ruleset::import::sheet::guarded;
-
-use crate::failure::Failure;
+use cairn_types::failure::Failure;
 
 /// Rows as CSV. Text of rules never becomes a formula: an apostrophe stands before it then, also where a
 /// spreadsheet of another country would cut the text.

@@ -6,16 +6,16 @@ use bytes::Bytes;
 use cairn_gossip::directive::{DIRECTIVE_FORMAT, before, released};
 use cairn_gossip::rollout::PLAN_REACH;
 use cairn_gossip::{BundleRef, Directive, Quarantined, Rollout};
+use cairn_types::channels::{Channel, Proposed};
+use cairn_types::clock::wall_ms;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::status::CoordinatorStatus;
 use hyper::Method;
 
 use super::node::KeyArgs;
 use super::signer::Signer;
-use crate::agent::CoordinatorStatus;
-use crate::api::channels::{Channel, Proposed};
 use crate::client::{Answer, Client};
-use crate::clock::wall_ms;
-use crate::exit::Exit;
-use crate::failure::Failure;
 use crate::identity;
 
 /// The writer of what `cairn rollout` puts on record.

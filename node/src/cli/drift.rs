@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use cairn_ruleset::import::{Input, leaves};
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::text::plural;
 use serde::Serialize;
 
 use super::output::{self, Format};
-use crate::diagnostics::plural;
-use crate::exit::Exit;
-use crate::failure::Failure;
 
 const EXAMPLES: &str = "Examples:
   cairn drift staging.yaml prod.yaml       files of values that the chart `cairn` is installed with

@@ -1,17 +1,17 @@
 //! `cairn events`: publish a cluster event, follow events.
 
 use cairn_core::Gap;
+use cairn_types::aside::{Decided, Decision};
+use cairn_types::events::{Accepted, parse_level};
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::text::words;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::node::NodeArgs;
 use super::output::{self, Format};
-use crate::api::aside::{self, Decided, Decision};
-use crate::api::events::{Accepted, parse_level};
 use crate::client::escape;
-use crate::exit::Exit;
-use crate::failure::Failure;
-use crate::text::words;
 
 const EXAMPLES: &str = "Examples:
   cairn events publish dragon.spawn '{\"zone\":\"crypt\"}'
@@ -178,7 +178,7 @@ async fn decide(args: &Aside, format: Format) -> Result<Exit, Failure> {
         (true, _) => Decision::Publish,
         (_, true) => Decision::Drop,
         _ => {
-            let aside: aside::Aside = client.read(PATH).await?;
+            let aside: cairn_types::aside::Aside = client.read(PATH).await?;
             match format {
                 Format::Json => output::json(&aside)?,
                 Format::Table => output::line(&show_aside(&aside)),
@@ -188,7 +188,7 @@ async fn decide(args: &Aside, format: Format) -> Result<Exit, Failure> {
     };
     let body = serde_json::to_string(&Decided { action })
         .map_err(|error| Failure::internal(format!("cannot encode the request: {error}")))?;
-    let done: aside::Done = client.post(PATH, &[], body).await?;
+    let done: cairn_types::aside::Done = client.post(PATH, &[], body).await?;
     match format {
         Format::Json => output::json(&done)?,
         Format::Table => output::line(&match action {
@@ -199,7 +199,7 @@ async fn decide(args: &Aside, format: Format) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-fn show_aside(aside: &aside::Aside) -> String {
+fn show_aside(aside: &cairn_types::aside::Aside) -> String {
     if aside.events.is_empty() {
         return "no events are set aside".to_owned();
     }

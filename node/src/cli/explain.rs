@@ -1,12 +1,12 @@
 //! `cairn explain`: what an error code means and how to fix it, without a network.
 
 use cairn_ruleset::lang::{self, Code};
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
 use serde::Serialize;
 
 use super::output::{self, Format};
 use crate::diagnostics;
-use crate::exit::Exit;
-use crate::failure::Failure;
 
 const EXAMPLES: &str = "Examples:
   cairn explain C0412                what the code means, an example, the fix

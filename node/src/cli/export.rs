@@ -5,6 +5,9 @@ use std::path::{Path, PathBuf};
 use cairn_ruleset::contents::Contents;
 use cairn_ruleset::ir::{EntryDef, Loot, TableDef};
 use cairn_ruleset::lang::Source;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::suggest;
 use serde::Serialize;
 
 use super::csv;
@@ -12,9 +15,6 @@ use super::import::write;
 use super::node::{ChannelArgs, NodeArgs, or_rules};
 use super::output::{self, Format};
 use super::version::Version;
-use crate::exit::Exit;
-use crate::failure::Failure;
-use crate::suggest;
 
 const EXAMPLES: &str = "Examples:
   cairn export table --rules rules/ --out loot.csv    every loot table, for a spreadsheet

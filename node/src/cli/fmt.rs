@@ -7,15 +7,17 @@ use std::time::Duration;
 
 use cairn_ruleset::lang::limits::SOURCE_BYTES_MAX;
 use cairn_ruleset::lang::{self, FormatError, Source};
+use cairn_sources::{Found, Which};
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::finding::Finding;
+use cairn_types::text::plural;
 use serde::Serialize;
 
 use super::local;
 use super::output::{self, Format};
 use super::replace::replace;
-use crate::diagnostics::{self, Finding, plural};
-use crate::exit::Exit;
-use crate::failure::Failure;
-use crate::sources::{self, Found, Which};
+use crate::diagnostics;
 
 const EXAMPLES: &str = "Examples:
   cairn fmt rules/                   format every file of a folder, tests too; what they import
@@ -235,11 +237,12 @@ fn read(paths: &[PathBuf]) -> Result<Vec<Outcome>, Failure> {
     let mut known = BTreeSet::new();
     for path in paths {
         let is_folder = path.is_dir();
-        if !is_folder && path.exists() && !sources::is_ours(path) {
+        if !is_folder && path.exists() && !cairn_sources::is_ours(path) {
             let message = format!("{} is no rule file", path.display());
             return Err(Failure::usage(message).hint("rules end in .rules.hcl, tests in .test.hcl"));
         }
-        let found = sources::find(path, Which::Here).map_err(|e| local::unreadable(path, &e))?;
+        let found =
+            cairn_sources::find(path, Which::Here).map_err(|e| local::unreadable(path, &e))?;
         for Found { source, path: real } in found {
             if !known.insert(real.clone()) {
                 continue;
@@ -257,7 +260,8 @@ fn read_stdin() -> Result<Outcome, Failure> {
     let read = io::stdin().lock().take(SOURCE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes);
     read.map_err(|error| Failure::internal(format!("cannot read stdin: {error}")))?;
     let text = String::from_utf8(bytes).map_err(|error| {
-        let fault = sources::not_text(STDIN, error.as_bytes(), error.utf8_error().valid_up_to());
+        let fault =
+            cairn_sources::not_text(STDIN, error.as_bytes(), error.utf8_error().valid_up_to());
         Failure::new(Exit::Findings, fault.to_string()).hint(fault.hint())
     })?;
     let source = Source { name: STDIN.to_owned(), text };

@@ -2,17 +2,17 @@
 
 use cairn_gossip::BundleRef;
 use cairn_ruleset::value::instant_text;
+use cairn_types::channels::History;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::suggest;
+use cairn_types::versions::Versions;
 
 use super::node::{ChannelArgs, NodeArgs};
 use super::output::{self, Format};
 use super::version::Version;
 use super::{channel, plan};
-use crate::api::channels::History;
-use crate::api::versions::Versions;
 use crate::client::Client;
-use crate::exit::Exit;
-use crate::failure::Failure;
-use crate::suggest;
 
 const EXAMPLES: &str = "Examples:
   cairn history                    every generation, newest first
@@ -93,7 +93,7 @@ pub(super) async fn find(
 }
 
 fn show(history: &History) -> String {
-    let row = |step: &crate::api::channels::Step| {
+    let row = |step: &cairn_types::channels::Step| {
         let time = instant_text(i64::try_from(step.time_ms).unwrap_or(i64::MAX));
         let marks = [(step.break_glass, "break-glass"), (step.frozen, "frozen")];
         let marks = marks.into_iter().filter_map(|(is, mark)| is.then_some(mark));

@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 
 use cairn_ruleset::import;
 use cairn_ruleset::lang::Source;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
 use serde::Serialize;
 
 use super::import::write;
 use super::output::{self, Format};
-use crate::exit::Exit;
-use crate::failure::Failure;
 
 const EXAMPLES: &str = "Examples:
   cairn init my-game     a new folder with a spawn rate, a loot table, a timer and their tests

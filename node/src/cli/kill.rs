@@ -4,21 +4,21 @@ use std::time::{Duration, Instant};
 
 use cairn_ruleset::trust::Role;
 use cairn_ruleset::value::instant_text;
+use cairn_types::clock::wall_ms;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::kills::{KillStatus, Kills, Switched};
+use cairn_types::text::words;
+use cairn_types::{duration, suggest};
 use hyper::Method;
 use serde::Serialize;
 
 use super::node::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs, actor, said};
 use super::output::{self, Format};
 use super::{channel, directive, keys};
-use crate::agent::KillStatus;
-use crate::api::kills::{Kills, Switched};
 use crate::client::{Answer, Client, escape};
-use crate::clock::wall_ms;
-use crate::exit::Exit;
-use crate::failure::Failure;
 use crate::kill::Kill;
-use crate::text::words;
-use crate::{duration, suggest, trust};
+use crate::trust;
 
 const EXAMPLES: &str = "Examples:
   cairn kill crypt_drop --reason \"drops twice\"             off everywhere, the rest goes on

@@ -7,14 +7,14 @@ use cairn_ruleset::emit::Built;
 use cairn_ruleset::envelope::MANIFEST_DOMAIN;
 use cairn_ruleset::ir::Program;
 use cairn_ruleset::upload::Upload;
+use cairn_sources::{Fault, Overlooked, SourcesError};
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
 
 use super::{output, version};
 use crate::compile::{self, CompileError, Judged};
 use crate::diagnostics::{self, Tally};
-use crate::exit::Exit;
-use crate::failure::Failure;
 use crate::live::Live;
-use crate::sources::{self, Fault, Overlooked, SourcesError};
 
 /// The program of a folder or a file.
 ///
@@ -30,7 +30,7 @@ pub fn program(path: &Path) -> Result<Program, Failure> {
 /// As [`unreadable`].
 pub fn judged(path: &Path) -> Result<Judged, Failure> {
     let judged = compile::judge(path).map_err(|error| unreadable(path, &error))?;
-    overlooked(&sources::overlooked(path, &judged.sources));
+    overlooked(&cairn_sources::overlooked(path, &judged.sources));
     Ok(judged)
 }
 
@@ -101,7 +101,7 @@ pub fn unreadable(path: &Path, error: &SourcesError) -> Failure {
         SourcesError::Missing { .. } => Failure::usage(error.to_string())
             .hint("name a folder with *.rules.hcl files, or one such file"),
         SourcesError::Empty { .. } => {
-            let hint = match sources::overlooked(path, &[]).first() {
+            let hint = match cairn_sources::overlooked(path, &[]).first() {
                 Some(near) => format!("{near}; {}", near.hint()),
                 None => "rules live in files that end in .rules.hcl".to_owned(),
             };

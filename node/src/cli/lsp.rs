@@ -2,8 +2,9 @@
 
 use std::io::{self, BufReader};
 
-use crate::exit::Exit;
-use crate::failure::Failure;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+
 use crate::lsp;
 
 const EXAMPLES: &str = "Examples:

@@ -60,13 +60,13 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::agent::Defects;
 use crate::config::Settings;
-use crate::exit::Exit;
-use crate::failure::Failure;
 use output::{Format, Output};
 
 /// Examples come first: most people copy one and change it.

@@ -5,13 +5,13 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
 use clap::Args;
 
 use super::keys;
 use crate::client::address::Address;
 use crate::client::{Client, Https};
-use crate::exit::Exit;
-use crate::failure::Failure;
 use crate::secure::{CredentialFiles, Credentials, HttpsClient, SecureError};
 use crate::trust;
 
@@ -25,7 +25,7 @@ pub struct NodeArgs {
     #[arg(long, env = "CAIRN_SOCKET", value_name = "PATH")]
     socket: Option<PathBuf>,
     /// How long to wait for an answer, or for what was asked to happen
-    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = crate::duration::parse)]
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = cairn_types::duration::parse)]
     pub timeout: Duration,
     /// What an agent on another machine wants to see; `cairn token` makes one
     #[arg(long, env = "CAIRN_TOKEN", value_name = "TOKEN", hide_env_values = true)]
@@ -73,7 +73,7 @@ impl NodeArgs {
         };
         let addr = self.addr.as_ref().map(|addr| word("addr", addr.to_string().as_ref()));
         let socket = self.socket.as_ref().map(|path| word("socket", path.as_ref()));
-        let timeout = word("timeout", crate::duration::exact(self.timeout).as_ref());
+        let timeout = word("timeout", cairn_types::duration::exact(self.timeout).as_ref());
         let token = self.token.as_ref().map(|token| word("token", token.as_ref()));
         let trust = self.trust.as_ref().map(|path| word("trust", path.as_ref()));
         let ca = self.ca.as_ref().map(|path| word("ca", path.as_ref()));

@@ -6,14 +6,14 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use cairn_ruleset::plan::{self, Action, Change, Decision, Kind, Plan};
 use cairn_ruleset::sim::ROLLS_PER_PLAYER;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
 use serde::Serialize;
 
 use super::node::{ChannelArgs, NodeArgs};
 use super::output::{self, Format};
 use super::version::Version;
 use crate::diagnostics;
-use crate::exit::Exit;
-use crate::failure::Failure;
 
 const EXAMPLES: &str = "Examples:
   cairn plan rules/                                what differs from the live version

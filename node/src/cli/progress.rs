@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use cairn_merkle::Digest;
+use cairn_types::duration;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::status::{CoordinatorStatus, FETCH_CODE, Trial, is_passing};
+use cairn_types::text::words;
 use serde::{Deserialize, Serialize};
 
 use super::output::{self, Format};
-use crate::agent::{CoordinatorStatus, FETCH_CODE, Trial, is_passing};
 use crate::client::Client;
-use crate::duration;
-use crate::exit::Exit;
-use crate::failure::Failure;
-use crate::text::words;
 
 /// Pause between two questions to the agent while nodes converge: a millisecond a node, since every answer
 /// lists them all and is made on the loop that passes the release on.

@@ -13,6 +13,10 @@ use cairn_ruleset::manifest::{FragmentKind, Manifest};
 use cairn_ruleset::meta::{BESIDE_FORMAT, LootTables, Segment as _};
 use cairn_ruleset::trust::Role;
 use cairn_ruleset::upload::Upload;
+use cairn_types::clock::wall_ms;
+use cairn_types::duration;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
 use hyper::Method;
 use serde::{Deserialize, Serialize};
 
@@ -21,11 +25,8 @@ use super::output::{self, Format};
 use super::{build, directive, keys, local};
 use crate::api::bundles::UPLOAD_BYTES_MAX;
 use crate::client::Answer;
-use crate::clock::wall_ms;
-use crate::exit::Exit;
-use crate::failure::Failure;
 use crate::identity::{self, Package};
-use crate::{compile, duration, trust};
+use crate::{compile, trust};
 
 const EXAMPLES: &str = "Examples:
   cairn publish rules/ --version 1.4.2      compile, sign, upload
@@ -130,7 +131,7 @@ fn older_ones(manifest: &Manifest, blobs: &BTreeMap<Digest, Vec<u8>>) -> Option<
 }
 
 fn content(args: &Args) -> Result<Content, Failure> {
-    let is_rules = args.source.is_dir() || crate::sources::is_source(&args.source);
+    let is_rules = args.source.is_dir() || cairn_sources::is_source(&args.source);
     if !is_rules && args.source.exists() {
         return file(&args.source, args.version.as_deref());
     }

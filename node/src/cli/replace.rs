@@ -10,8 +10,8 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{MetadataExt as _, fchown};
 use std::path::Path;
 
-use crate::exit::Exit;
-use crate::failure::Failure;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
 
 /// What every refusal ends in, unless something else is to be done.
 const LEFT: &str = "the file is left as it is";

@@ -3,6 +3,9 @@
 use std::path::PathBuf;
 
 use cairn_ruleset::value::instant_text;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::roll::{Absent, Fallen, Request};
 use serde_json::{Map, Value};
 
 use super::eval::{
@@ -13,12 +16,9 @@ use super::node::{ChannelArgs, NodeArgs, or_rules};
 use super::output::{self, Format};
 use super::place::PlaceArgs;
 use super::version::Version;
-use crate::api::evaluate::refused;
-use crate::api::roll::{Absent, Fallen, Request};
 use crate::client::escape;
-use crate::exit::Exit;
-use crate::failure::Failure;
-use crate::live::Live;
+use crate::live::json::refused;
+use crate::live::{Live, RollRequest};
 
 const EXAMPLES: &str = "Examples:
   cairn roll crypt_rare --seed 7 --count 10
@@ -141,10 +141,9 @@ fn request(args: &Args) -> Result<String, Failure> {
 }
 
 fn on_folder(live: &Live, request: &str) -> Result<Value, Failure> {
-    let request: Request = crate::api::body::json(request.as_bytes()).map_err(problem)?;
-    let (table, seed) = (request.table().to_owned(), request.seed());
-    let request = request
-        .convert()
+    let request: Request = cairn_types::body::json(request.as_bytes()).map_err(problem)?;
+    let (table, seed) = (request.table.clone(), request.seed.0);
+    let request = RollRequest::try_from(request)
         .map_err(|(field, reason)| Failure::usage(format!("{field}: {reason}")))?;
     let fallen: Fallen = live.roll(&request).map_err(|error| problem(refused(&error)))?.into();
     let mut answer = serde_json::json!({

@@ -2,19 +2,19 @@
 
 use cairn_gossip::BundleRef;
 use cairn_gossip::rollout::CONTROLLER;
+use cairn_types::channels::Channel;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::suggest;
+use cairn_types::text::words;
+use cairn_types::versions::Versions;
 
 use super::node::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs};
 use super::output::{self, Format};
 use super::steps::StepArgs;
 use super::version::Version;
 use super::{channel, directive, plan, progress, rollout};
-use crate::api::channels::Channel;
-use crate::api::versions::Versions;
 use crate::client::Client;
-use crate::exit::Exit;
-use crate::failure::Failure;
-use crate::suggest;
-use crate::text::words;
 
 const EXAMPLES: &str = "Examples:
   cairn rollback --reason \"drops too high\"                      to the version before

@@ -2,19 +2,20 @@
 
 use std::time::Duration;
 
-use cairn_gossip::{BundleRef, Pace, rollout::CONTROLLER};
+use cairn_gossip::rollout::CONTROLLER;
+use cairn_gossip::{BundleRef, Pace};
+use cairn_types::channels::{Channel, History, Node, Progress, Step as Generation};
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::text::words;
+use cairn_types::versions::Versions;
+use cairn_types::{duration, suggest};
 
 use super::node::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs, actor, said};
 use super::output::{self, Format};
-use super::steps::StepArgs;
-use super::{channel, directive, progress, rollback, steps};
-use crate::api::channels::{Channel, History, Node, Progress, Step as Generation};
-use crate::api::versions::Versions;
+use super::steps::{self, StepArgs};
+use super::{channel, directive, progress, rollback};
 use crate::client::Client;
-use crate::exit::Exit;
-use crate::failure::Failure;
-use crate::text::words;
-use crate::{duration, suggest};
 
 const EXAMPLES: &str = "Examples:
   cairn rollout 1.4.2 --reason \"autumn event\"
@@ -253,7 +254,7 @@ pub(super) async fn put(
     let step = change
         .rollout
         .as_ref()
-        .map(|rollout| format!(", {}", crate::api::channels::Rollout::from(rollout).shown()));
+        .map(|rollout| format!(", {}", cairn_types::channels::Rollout::from(rollout).shown()));
     let wait = progress::Wait::start(client.clone(), node.timeout, format);
     let proposed = directive::change(client, keys, now, intent, change).await?;
     if format == Format::Table {

@@ -2,9 +2,8 @@
 
 use std::io::IsTerminal as _;
 
+use cairn_types::failure::Failure;
 use tokio::signal::unix::{Signal, SignalKind, signal};
-
-use crate::failure::Failure;
 
 /// Waits for SIGINT (Ctrl-C), SIGTERM (a supervisor) or SIGHUP (the terminal is gone). A SIGHUP that
 /// was ignored when the process began stays so: `nohup` asks for that.

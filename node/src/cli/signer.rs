@@ -8,12 +8,12 @@ use cairn_gossip::notice::Signed;
 use cairn_gossip::{BundleHead, Directive, Mandate, Pace, Policy};
 use cairn_ruleset::key::SecretKey;
 use cairn_ruleset::trust::Role;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
 use hyper::Method;
 
 use super::keys;
 use crate::client::Client;
-use crate::exit::Exit;
-use crate::failure::Failure;
 use crate::trust;
 
 /// The file beside `bridge.key` that lets it sign.

@@ -14,13 +14,15 @@ use std::time::{Duration, Instant};
 use cairn_ruleset::image::Image;
 use cairn_ruleset::loot::{LootError, Tables as _};
 use cairn_ruleset::reads::Reads;
-use cairn_ruleset::rng;
 use cairn_ruleset::sim::interval::{Z_999, wilson};
 use cairn_ruleset::sim::odds::{self, Declared};
 use cairn_ruleset::sim::plot::{self, Bar};
 use cairn_ruleset::sim::{self, Plan, ROLLS_PER_PLAYER, ROLLS_PER_PLAYER_MAX, RUNS_MAX, Tally};
-use cairn_ruleset::value;
+use cairn_ruleset::{rng, value};
 use cairn_sdk::ImageBytes;
+use cairn_types::evaluate::Request;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
 use serde::Serialize;
 use serde_json::value::RawValue;
 
@@ -33,9 +35,7 @@ use super::place::PlaceArgs;
 use super::roll::needs_trigger;
 use super::signal::Stop;
 use super::version::Version;
-use crate::api::evaluate::{Request, refused};
-use crate::exit::Exit;
-use crate::failure::Failure;
+use crate::live::json::refused;
 use crate::live::{EvalRequest, LeftOut};
 
 const EXAMPLES: &str = "Examples:
@@ -207,7 +207,7 @@ pub async fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
         let names = || (0..image.table_count() as u16).filter_map(|at| image.table(at));
         let known: Vec<&str> = image.table_ids().chain(names().map(|table| table.name)).collect();
         return Err(Failure::usage(format!("there is no loot table `{asked}`"))
-            .hint(crate::suggest::hint(asked, known.iter().copied())));
+            .hint(cairn_types::suggest::hint(asked, known.iter().copied())));
     };
     // The clock is read once: what is judged and what is said are of one moment.
     let judged_at_ms = match &args.trigger {
@@ -350,8 +350,9 @@ fn request_on(
     args.place.put(&mut fields);
     args.given.put(&mut fields);
     let text = written(&fields, &[("context", context)])?;
-    let request: Request = crate::api::body::json(text.as_bytes()).map_err(problem)?;
-    request.convert().map_err(|(field, reason)| Failure::usage(format!("{field}: {reason}")))
+    let request: Request = cairn_types::body::json(text.as_bytes()).map_err(problem)?;
+    EvalRequest::try_from(request)
+        .map_err(|(field, reason)| Failure::usage(format!("{field}: {reason}")))
 }
 
 /// All players on all threads. Sums are of whole numbers: who took which changes nothing.
@@ -481,7 +482,7 @@ fn values(
     for (name, raw) in &given {
         if !items.contains(&name.as_str()) {
             return Err(wrong(format!("the table gives no item `{name}`"))
-                .hint(crate::suggest::hint(name, items.iter().copied())));
+                .hint(cairn_types::suggest::hint(name, items.iter().copied())));
         }
         let number = value::parse_decimal(raw.get());
         parsed.insert(name, number.map_err(|error| wrong(format!("{name}: {error}")))?);

@@ -1,14 +1,13 @@
 //! `cairn status`: what is live, and who is behind.
 
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::status::is_passing;
+use cairn_types::text::{plural, words};
 use serde_json::Value;
 
 use super::node::NodeArgs;
 use super::output::{self, Format};
-use crate::agent::is_passing;
-use crate::diagnostics::plural;
-use crate::exit::Exit;
-use crate::failure::Failure;
-use crate::text::words;
 
 const EXAMPLES: &str = "Examples:
   cairn status                     what this agent knows
@@ -176,7 +175,7 @@ fn verdict(status: &Value) -> String {
 }
 
 fn show_ms(ms: u64) -> String {
-    crate::duration::show(std::time::Duration::from_millis(ms))
+    cairn_types::duration::show(std::time::Duration::from_millis(ms))
 }
 
 fn list<'a>(value: &'a Value, field: &str) -> &'a [Value] {

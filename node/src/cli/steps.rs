@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use cairn_gossip::rollout::{Share, WHOLE, rank};
 use cairn_gossip::{BundleRef, Gates, NodeId, Pace, Rollout, Step};
+use cairn_types::failure::Failure;
 use serde::Deserialize;
 
 use crate::client::Client;
-use crate::failure::Failure;
 
 /// What a release in steps goes through when nobody says it.
 const STEPS: [Step; 4] = [Step::Part(100), Step::Part(1_000), Step::Part(5_000), Step::Part(WHOLE)];
@@ -21,7 +21,7 @@ pub struct StepArgs {
     #[arg(long, value_name = "STEPS", value_delimiter = ',')]
     steps: Vec<Step>,
     /// How long a step must hold before the next one
-    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = crate::duration::parse)]
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = cairn_types::duration::parse)]
     bake: Duration,
     /// Take further steps by `cairn rollout promote` alone
     #[arg(long)]
@@ -33,7 +33,7 @@ pub struct StepArgs {
     #[arg(long, value_name = "PERCENT", default_value = "1%")]
     max_refused: Share,
     /// What 99 of 100 evaluations may take on a node, as in 2ms
-    #[arg(long, value_name = "DURATION", value_parser = crate::duration::parse)]
+    #[arg(long, value_name = "DURATION", value_parser = cairn_types::duration::parse)]
     max_p99: Option<Duration>,
 }
 

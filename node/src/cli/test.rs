@@ -3,15 +3,16 @@
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
+use cairn_sources::SourcesError;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+
 use super::dev::watch::{Edit, Watch};
 use super::local;
 use super::output::{self, Output};
 use super::signal::Stop;
 use super::testing::{Coverage, Report, json, junit, run_cases, text};
 use crate::compile;
-use crate::exit::Exit;
-use crate::failure::Failure;
-use crate::sources::{self, SourcesError};
 
 const EXAMPLES: &str = "Examples:
   cairn test rules/                        every `test` block of the folder
@@ -45,14 +46,14 @@ pub fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
     if args.watch {
         return super::runtime()?.block_on(follow(args, output));
     }
-    once(args, sources::read_with_tests(&args.rules), output)
+    once(args, cairn_sources::read_with_tests(&args.rules), output)
 }
 
 async fn follow(args: &Args, output: Output) -> Result<Exit, Failure> {
     let mut stop = Stop::install()?;
     // Watching begins before the first read: no edit falls between the two.
-    let mut watch = Watch::start(&args.rules, sources::read_with_tests)?;
-    let first = sources::read_with_tests(&args.rules);
+    let mut watch = Watch::start(&args.rules, cairn_sources::read_with_tests)?;
+    let first = cairn_sources::read_with_tests(&args.rules);
     if let Ok(sources) = &first {
         watch.seen(sources);
     }

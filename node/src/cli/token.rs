@@ -3,15 +3,16 @@
 use std::time::{Duration, SystemTime};
 
 use cairn_ruleset::trust::Role;
+use cairn_types::duration;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
 use serde::Serialize;
 
 use super::node::KeyArgs;
 use super::output::{self, Format};
 use super::{directive, keys};
-use crate::exit::Exit;
-use crate::failure::Failure;
 use crate::token::{self, TTL_MAX, TokenRole};
-use crate::{duration, trust};
+use crate::trust;
 
 const EXAMPLES: &str = "Examples:
   export CAIRN_TOKEN=$(cairn token --keys keys/)           read for an hour

@@ -2,14 +2,15 @@
 
 use std::io::IsTerminal as _;
 
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+
 use super::node::{ChannelArgs, NodeArgs};
 use super::output::{self, Format};
 use super::signal::Stop;
 use crate::console::look::Lookout;
 use crate::console::terminal::screen;
 use crate::diagnostics::colour_on_stdout;
-use crate::exit::Exit;
-use crate::failure::Failure;
 
 const EXAMPLES: &str = "Examples:
   cairn top                        how the fleet is, kept up to date; Ctrl-C ends it

@@ -15,14 +15,14 @@ use cairn_ruleset::manifest::Manifest;
 use cairn_ruleset::plan::{Interpreted, Machine};
 use cairn_ruleset::reads::Reads;
 use cairn_ruleset::upload::{UPLOAD_BYTES_MAX, Upload};
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
 use hyper::Method;
 
 use super::local;
 use super::node::{ChannelArgs, NodeArgs};
 use crate::client::{Client, escape};
 use crate::compile;
-use crate::exit::Exit;
-use crate::failure::Failure;
 use crate::live::{Live, Runner};
 
 /// A version, opened up.

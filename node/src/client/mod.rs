@@ -5,6 +5,10 @@ pub mod address;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::problem::Problem;
+use cairn_types::text::words;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use hyper::{Method, Request, StatusCode};
@@ -13,11 +17,7 @@ use serde::de::DeserializeOwned;
 use tokio::net::{TcpStream, UnixStream};
 
 use self::address::Address;
-use crate::api::problem::Problem;
-use crate::exit::Exit;
-use crate::failure::Failure;
 use crate::secure::HttpsClient;
-use crate::text::words;
 
 /// Longest wait for a connection: an agent that takes longer is not there.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);

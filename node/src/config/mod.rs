@@ -10,11 +10,11 @@ mod settings;
 
 use std::path::{Path, PathBuf};
 
+use cairn_types::suggest;
 use clap::{Arg, ArgAction, Command};
 use toml::de::DeValue;
 
 pub use self::settings::{Origin, Setting, Settings};
-use crate::suggest;
 
 /// Read when it exists and nobody names another.
 pub const FILE: &str = "/etc/cairn/cairn.toml";

@@ -1,10 +1,10 @@
 //! What an agent answers to `cairn status`, `rollout`, `history` and `kill`, as far as people are shown it.
 
 use cairn_merkle::Digest;
+use cairn_types::channels::{Channel, Progress, Step};
+use cairn_types::kills::KillStatus;
+use cairn_types::status::{CoordinatorStatus, Rejection, Trial};
 use serde::Deserialize;
-
-use crate::agent::{CoordinatorStatus, KillStatus, Rejection, Trial};
-use crate::api::channels::{Channel, Progress, Step};
 
 /// Everything that is asked about one channel.
 #[derive(Clone, Debug)]

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use cairn_merkle::Digest;
+use cairn_types::status::{Trial, is_passing};
 
 use super::answers::{Answers, Member, Theirs};
 use super::view::{Fleet, Node, Stage, Zone};
-use crate::agent::{Trial, is_passing};
 
 /// Most nodes that are named one by one; of a larger fleet the page names those that differ.
 pub const NAMED_MAX: usize = 60;

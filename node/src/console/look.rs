@@ -5,6 +5,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use cairn_types::channels::{Channel, History, Progress, Step};
+use cairn_types::clock::wall_ms;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::kills::Kills;
 use hyper::Method;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -15,12 +20,7 @@ use super::memory::{Memory, when};
 use super::page::Lost;
 use super::survey::survey;
 use super::view::{Mood, View};
-use crate::api::channels::{Channel, History, Progress, Step};
-use crate::api::kills::Kills;
 use crate::client::{Answer, Client, escape};
-use crate::clock::wall_ms;
-use crate::exit::Exit;
-use crate::failure::Failure;
 
 /// How old a view may be.
 pub const PERIOD: Duration = Duration::from_secs(1);

@@ -8,6 +8,7 @@ use axum::Router;
 use axum::body::Body;
 use axum::http::Request;
 use axum::middleware::map_response;
+use cairn_types::failure::Failure;
 use http_body_util::BodyExt as _;
 use hyper::service::Service as _;
 use hyper_util::service::TowerToHyperService;
@@ -16,7 +17,6 @@ use super::look::{Ask, Lookout};
 use super::site::{self, Site, guarded};
 use crate::api::{self, Api};
 use crate::client::Answer;
-use crate::failure::Failure;
 
 /// The API, asked without a connection.
 struct Own {

@@ -2,9 +2,8 @@
 
 use std::path::Path;
 
+use cairn_types::failure::Failure;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
-
-use crate::failure::Failure;
 
 /// The one style sheet.
 pub const STYLE: &str = include_str!("style.css");

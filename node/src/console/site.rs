@@ -14,15 +14,15 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::sse::{Event as Message, Sse};
 use axum::response::{Html, IntoResponse as _, Response};
 use axum::routing::get;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::query::Query;
 use futures::Stream;
 use maud::html;
 
 use super::look::{Ask, Lookout, MOVING_PERIOD, Seen, Which};
 use super::page::{Desk, Frame, beside, page, sections, sentence, title};
 use super::parts::{POLICY, STYLE};
-use crate::api::query::Query;
-use crate::exit::Exit;
-use crate::failure::Failure;
 
 const SCRIPT: &str = include_str!("live.js");
 

@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use cairn_gossip::rollout::{CONTROLLER, Share};
+use cairn_types::channels::{Progress, Rollout, Step};
+use cairn_types::duration;
+use cairn_types::kills::KillStatus;
 
 use super::answers::Answers;
 use super::fleet::{Placed, fleet, nodes};
 use super::memory::{Memory, when};
 use super::verdict::verdict;
 use super::view::{Change, Off, Release, Stage, View};
-use crate::agent::KillStatus;
-use crate::api::channels::{Progress, Rollout, Step};
-use crate::duration;
 
 /// Generations that are shown; `cairn history` has all.
 const HISTORY_MAX: usize = 50;

@@ -3,13 +3,13 @@
 use cairn_gossip::BundleRef;
 use cairn_gossip::rollout::CONTROLLER;
 use cairn_merkle::Digest;
+use cairn_types::channels::{Channel, Step};
 use serde_json::{Value, json};
 
 use super::super::memory::Memory;
 use super::super::page::{Frame, page, sections};
 use super::super::view::{Mood, View};
 use super::*;
-use crate::api::channels::{Channel, Step};
 
 const HUNT: &str = "hunt/prod";
 
@@ -93,7 +93,7 @@ fn releasing(answers: &mut Answers, state: &str, detail: &str) {
         p99_us_max: None,
         salt: 0,
     });
-    let trial = |included: bool| -> crate::agent::Trial {
+    let trial = |included: bool| -> cairn_types::status::Trial {
         let trial = json!({"channel": HUNT, "generation": 8, "included": included, "failed": null});
         serde_json::from_value(trial).unwrap()
     };

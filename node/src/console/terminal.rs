@@ -2,9 +2,10 @@
 
 use std::fmt::Write as _;
 
+use cairn_types::text::words;
+
 use super::page::{Lost, spread_words};
 use super::view::{Mood, View, Zone, ago, grouped};
-use crate::text::words;
 
 /// Columns of the bar of a zone.
 const BAR: usize = 30;

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use cairn_types::status::MemberState;
+use cairn_types::text::plural;
+
 use super::answers::Answers;
 use super::fleet::{Placed, called};
 use super::view::{Stage, Trouble, Who};
-use crate::agent::MemberState;
-use crate::diagnostics::plural;
 
 /// Most nodes of one trouble that are named; the others are counted.
 const WHO_MAX: usize = 50;

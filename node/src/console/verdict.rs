@@ -1,9 +1,9 @@
 //! The first sentence: whether all is well, and what to do. Pure.
 
 use cairn_gossip::rollout::CONTROLLER;
+use cairn_types::text::plural;
 
 use super::view::{Change, Fleet, Mood, Off, Release, Trouble, Verdict, View, grouped};
-use crate::diagnostics::plural;
 
 /// Of a hundred nodes so many serve what they should where nobody has to be woken.
 const MOST: usize = 90;

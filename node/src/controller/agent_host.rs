@@ -9,9 +9,11 @@ use cairn_gossip::{BundleRef, Directive, EventKey, Level};
 use cairn_merkle::Digest;
 use cairn_ruleset::ir::Audience;
 use cairn_sdk::Kills;
+use cairn_types::evaluate::PityMap;
+use cairn_types::value::Shown;
 use futures::future::BoxFuture;
-use futures::stream::BoxStream;
-use futures::{FutureExt, StreamExt, stream};
+use futures::stream::{self, BoxStream};
+use futures::{FutureExt, StreamExt};
 use serde::Serialize;
 
 use super::firing::{key, seed};
@@ -20,7 +22,7 @@ use super::timers::{Epoch, Instant, Skipped, View};
 use super::versions::{Version, Versions};
 use crate::agent::{AgentHandle, PublishError, PublishEvent, Timed, TimedChannels};
 use crate::coordinator::Leadership;
-use crate::live::{EvalRequest, Live, PityMap, Place, Shown};
+use crate::live::{EvalRequest, Live, Place};
 
 /// For one event to become durable here.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(5);

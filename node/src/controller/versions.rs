@@ -91,7 +91,7 @@ fn stored(agent: &AgentHandle, digest: &Digest) -> Version {
         blobs.insert(entry.digest, Vec::from(bytes));
     }
     let image = image::build(&manifest, &|digest| blobs.get(digest).cloned());
-    let image = image.map_err(|error| crate::stage::with_sources(&error));
+    let image = image.map_err(|error| cairn_types::text::with_sources(&error));
     match image.and_then(|image| Live::interpreted(image, &manifest.version, *digest)) {
         Ok(live) => here(Arc::new(live)),
         Err(reason) => {

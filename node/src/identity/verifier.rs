@@ -4,10 +4,9 @@ use std::sync::Arc;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use bytes::Bytes;
-use cairn_gossip::notice;
 use cairn_gossip::{
     Batch, BundleHead, Directive, Epoch, Fault, Mandate, NodeId, Noted, Notice, Policy, Signature,
-    SignedBatch, SignedDirective, Verify,
+    SignedBatch, SignedDirective, Verify, notice,
 };
 use cairn_merkle::Digest;
 use cairn_ruleset::bundle_error::BundleError;
@@ -17,7 +16,7 @@ use cairn_ruleset::manifest::Manifest;
 use cairn_ruleset::trust::{
     Keyring, Refusal, Role, SignedKeyList, Succession, TrustError, place, succession,
 };
-use serde::{Deserialize, Serialize};
+use cairn_types::keys::Renewed;
 
 use super::believed::{self, Believed};
 use super::{
@@ -33,18 +32,6 @@ pub struct Verifier {
     /// Why the latest list of another root was refused, since the last one that was not.
     refused: Arc<ArcSwapOption<String>>,
     believed: Arc<Believed>,
-}
-
-/// What became of a key list that a node heard of.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Renewed {
-    /// It is in force now.
-    Taken,
-    /// It was in force already.
-    Known,
-    /// Another list stands before it.
-    Older,
 }
 
 impl Verifier {

@@ -3,9 +3,8 @@
 use cairn_ruleset::limits::MISSES_MAX;
 use cairn_ruleset::pity::PityError;
 use cairn_sdk::{ScopeError, Value};
+use cairn_types::suggest;
 use thiserror::Error;
-
-use crate::suggest;
 
 /// Mistakes of one request that its refusal tells; the rest is counted.
 const SHOWN_MAX: usize = 8;
@@ -157,7 +156,7 @@ impl EvalError {
             }
             _ => ("internal", None),
         };
-        let mut refused = EvalError::new(code, crate::stage::with_sources(error));
+        let mut refused = EvalError::new(code, cairn_types::text::with_sources(error));
         refused.hint = hint;
         refused.field = match error {
             Sdk::OutOfRange { name, .. } | Sdk::Value { name, .. } | Sdk::Unset { name, .. } => {

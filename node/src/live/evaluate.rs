@@ -6,10 +6,12 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use cairn_ruleset::ir::{Audience, On, Slot, Type};
 use cairn_ruleset::value::{self, ValueError};
 use cairn_sdk::{Context, Evaluator, Value};
+use cairn_types::evaluate::PityMap;
+use cairn_types::number::without_zeros;
 
 use super::Live;
 use super::error::EvalError;
-use super::pity::{PityMap, UnknownPity};
+use super::pity::UnknownPity;
 use super::place::Place;
 use super::roll::Rolled;
 
@@ -301,16 +303,6 @@ impl Live {
                 _ => refused,
             }
         })
-    }
-}
-
-/// `5` for `5.0`; what has other decimals stays as it is, to be refused.
-pub(crate) fn without_zeros(number: &str) -> &str {
-    match number.split_once('.') {
-        Some((whole, zeros)) if !whole.is_empty() && zeros.bytes().all(|byte| byte == b'0') => {
-            whole
-        }
-        _ => number,
     }
 }
 

@@ -118,7 +118,7 @@ impl Figures {
         }
         let max = gates.p99_us_max.map(|max| Duration::from_micros(max.into()))?;
         let p99 = self.p99().filter(|p99| *p99 > max)?;
-        let (p99, max) = (crate::duration::show(p99), crate::duration::show(max));
+        let (p99, max) = (cairn_types::duration::show(p99), cairn_types::duration::show(max));
         let reason = format!("the slowest hundredth of evaluations takes {p99}, allowed are {max}");
         Some(Failed { gate: "slow", reason })
     }

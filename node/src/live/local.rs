@@ -72,11 +72,11 @@ impl Live {
         version: &str,
         digest: Digest,
     ) -> Result<Live, String> {
-        let failed = |error: cairn_sdk::Error| stage::with_sources(&error);
+        let failed = |error: cairn_sdk::Error| cairn_types::text::with_sources(&error);
         let opened = Version::open(0, image).map_err(failed)?;
         let code = Code::interpreted(&opened).map_err(failed)?;
         let loaded = Loaded::assemble(Engine::new().map_err(failed)?, opened, code);
-        loaded.smoke(None).map_err(|error| stage::with_sources(&error))?;
+        loaded.smoke(None).map_err(|error| cairn_types::text::with_sources(&error))?;
         Ok(Live::on_no_record(loaded, version, digest))
     }
 
@@ -137,7 +137,10 @@ impl Runner {
         let mut fragments = self.0.version().fragments().iter().zip(0u16..);
         let found = fragments.find(|(meta, _)| meta.name == fragment).map(|(_, index)| index);
         let index = found.ok_or_else(|| format!("there is no fragment `{fragment}`"))?;
-        let out = self.0.eval_raw(index, context).map_err(|error| stage::with_sources(&error))?;
+        let out = self
+            .0
+            .eval_raw(index, context)
+            .map_err(|error| cairn_types::text::with_sources(&error))?;
         let words = out.chunks_exact(8).filter_map(|word| word.try_into().ok());
         Ok(words.map(i64::from_le_bytes).collect())
     }
@@ -151,9 +154,9 @@ impl Live {
     pub fn runner(image: &[u8], fragments: &[(Digest, &[u8])]) -> Result<Runner, String> {
         let engine = Engine::new().map_err(|error| error.to_string())?;
         let loaded = compiled(fragments, image, &engine)?;
-        let code = loaded.code().map_err(|error| stage::with_sources(&error))?;
+        let code = loaded.code().map_err(|error| cairn_types::text::with_sources(&error))?;
         let evaluator = Evaluator::new(&engine, loaded.version(), &code);
-        evaluator.map(Runner).map_err(|error| stage::with_sources(&error))
+        evaluator.map(Runner).map_err(|error| cairn_types::text::with_sources(&error))
     }
 }
 

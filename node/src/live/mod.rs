@@ -7,13 +7,14 @@
 mod error;
 mod evaluate;
 mod figures;
+pub mod given;
+pub mod json;
 mod local;
 mod packed;
 mod params;
 mod pity;
 mod place;
 mod roll;
-mod shown;
 mod switched;
 
 use std::collections::BTreeMap;
@@ -30,23 +31,22 @@ use cairn_sdk::live::{LiveRecord, later_record_path, record_path};
 use cairn_sdk::{Kills, Scope};
 use tokio::sync::watch;
 
+use crate::stage::{Loaded, StageError, Staged};
+use crate::store::{StateDir, StoreError};
+use crate::telemetry::Metrics;
+use switched::{write_changed, write_kills, write_word};
+
 pub use error::EvalError;
+pub(crate) use evaluate::wall_ms;
 pub use evaluate::{EvalRequest, Evaluated, Given, Outcome};
-pub(crate) use evaluate::{wall_ms, without_zeros};
 pub use figures::{Failed, Figures};
 pub use local::Runner;
 pub use packed::{Answers, Caller, Packed};
 pub use params::ParamInfo;
-pub use pity::{PityMap, UnknownPity};
+pub use pity::UnknownPity;
 pub use place::Place;
 pub use roll::{LeftOut, RollRequest, Rolled, Spoils};
-pub use shown::Shown;
 pub(crate) use switched::Switched;
-use switched::{write_changed, write_kills, write_word};
-
-use crate::stage::{Loaded, StageError, Staged};
-use crate::store::{StateDir, StoreError};
-use crate::telemetry::Metrics;
 
 /// What answers reads on one channel: one version at one generation, with what is switched off of it,
 /// immutable.

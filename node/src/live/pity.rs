@@ -4,13 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_ruleset::loot::Tables as _;
 use cairn_sdk::Pity;
+use cairn_types::evaluate::PityMap;
+use cairn_types::suggest;
 
 use super::Live;
 use super::error::EvalError;
-use crate::suggest;
-
-/// Loot table → entry → misses: what a host keeps with each player.
-pub type PityMap = BTreeMap<String, BTreeMap<String, u64>>;
 
 /// Names that an answer lists of those that the version does not know.
 const UNKNOWN_COUNT_SHOWN: usize = 16;

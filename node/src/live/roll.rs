@@ -6,11 +6,12 @@ use cairn_ruleset::layout::OutShape;
 use cairn_ruleset::loot::{Drop, Gives, Roll, Tables as _};
 use cairn_ruleset::rng;
 use cairn_sdk::Kills;
+use cairn_types::evaluate::PityMap;
 
 use super::Live;
 use super::error::EvalError;
 use super::evaluate::{EvalRequest, Given};
-use super::pity::{PityMap, UnknownPity};
+use super::pity::UnknownPity;
 use super::place::Place;
 
 /// A table to roll.

@@ -6,7 +6,6 @@ use cairn_ruleset::lang::{SUFFIX, TEST_SUFFIX};
 use lsp_types::Uri;
 
 use super::uri;
-use crate::sources;
 
 /// One rule set.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,7 +33,7 @@ impl Root {
         match self {
             Root::Alone(uri) => Some(uri.clone()),
             Root::Folder(folder) | Root::Flat(folder) => {
-                uri::of(&sources::import_path(folder, name))
+                uri::of(&cairn_sources::import_path(folder, name))
             }
         }
     }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use cairn_ruleset::lang::ide::Analysis;
 use cairn_ruleset::lang::{SUFFIX, Source};
+use cairn_sources::SourcesError;
 use lsp_types::Uri;
 
 use super::documents::Documents;
@@ -16,7 +17,6 @@ use super::root::{Root, is_ours, relative};
 use super::search::{has_ruleset, rulesets_below};
 use super::set::Set;
 use super::uri;
-use crate::sources::{self, SourcesError};
 
 /// Levels above a document outside the editor's folders on which rule sets that import it are
 /// looked for.
@@ -83,7 +83,7 @@ impl Rulesets {
             return Some(named);
         }
         let top = longest(&self.folders, path);
-        for folder in own.ancestors().take(sources::FOLDER_DEPTH_MAX) {
+        for folder in own.ancestors().take(cairn_sources::FOLDER_DEPTH_MAX) {
             if has_ruleset(folder, documents) {
                 return Some(folder.to_owned());
             }
@@ -103,7 +103,7 @@ impl Rulesets {
             Root::Flat(_) | Root::Alone(_) => None,
         }));
         let top = longest(&self.folders, path);
-        let depth = if top.is_some() { sources::FOLDER_DEPTH_MAX } else { OUTSIDE_DEPTH_MAX };
+        let depth = if top.is_some() { cairn_sources::FOLDER_DEPTH_MAX } else { OUTSIDE_DEPTH_MAX };
         for above in own.ancestors().take(depth) {
             let below = self.below.entry(above.to_owned());
             found.extend(below.or_insert_with(|| rulesets_below(above, documents)).iter().cloned());

@@ -5,10 +5,9 @@ use std::path::{Path, PathBuf};
 
 use super::documents::Documents;
 use super::uri;
-use crate::sources;
 
 /// Bytes of a file that are searched for the `ruleset` block when a root is looked for.
-const SEARCHED_BYTES_MAX: u64 = sources::FILE_BYTES_MAX;
+const SEARCHED_BYTES_MAX: u64 = cairn_sources::FILE_BYTES_MAX;
 /// Files of one folder that are looked into for it.
 const SEARCHED_COUNT_MAX: usize = 1_024;
 /// Rule sets right below one folder that are asked whether they import a document.
@@ -43,7 +42,7 @@ pub(super) fn has_ruleset(folder: &Path, documents: &Documents) -> bool {
     let files = entries
         .filter_map(Result::ok)
         .map(|entry| entry.path())
-        .filter(|path| sources::is_source(path) && open(path).is_none());
+        .filter(|path| cairn_sources::is_source(path) && open(path).is_none());
     files.take(SEARCHED_COUNT_MAX).any(|path| {
         let small = std::fs::metadata(&path)
             .is_ok_and(|about| about.is_file() && about.len() <= SEARCHED_BYTES_MAX);

@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 
 use cairn_ruleset::lang::ide::Analysis;
 use cairn_ruleset::lang::{self, Source};
+use cairn_sources::{SourcesError, Which};
 
 use super::documents::Documents;
 use super::root::{Root, is_ours, relative};
 use super::uri;
-use crate::sources::{self, SourcesError, Which};
 
 /// How old what was read from disk may be when a document changes. Editors tell when files
 /// change; this is for those that do not.
@@ -53,12 +53,12 @@ impl Set {
         if !self.disk.as_ref().is_some_and(|(read, _)| age(read)) {
             self.unreadable = None;
             self.asked.clear();
-            let read = if flat { sources::read_flat } else { sources::read_with_tests };
+            let read = if flat { cairn_sources::read_flat } else { cairn_sources::read_with_tests };
             let found = match read(folder) {
                 Ok(found) => found,
                 Err(SourcesError::Empty { .. } | SourcesError::Missing { .. }) => Vec::new(),
                 // The rules may be open and not saved yet.
-                Err(SourcesError::TestsOnly { .. }) => sources::find(folder, Which::Here)
+                Err(SourcesError::TestsOnly { .. }) => cairn_sources::find(folder, Which::Here)
                     .map_or(Vec::new(), |found| found.into_iter().map(|one| one.source).collect()),
                 // The last files that could be read are nearer to the truth than none.
                 Err(error) => {
@@ -86,10 +86,10 @@ impl Set {
         while let Some(name) = waiting.pop() {
             let names = all.get(&name).map(lang::imports).unwrap_or_default();
             for name in names {
-                if all.contains_key(&name) || all.len() >= sources::FILE_COUNT_MAX {
+                if all.contains_key(&name) || all.len() >= cairn_sources::FILE_COUNT_MAX {
                     continue;
                 }
-                let open = uri::of(&sources::import_path(folder, &name));
+                let open = uri::of(&cairn_sources::import_path(folder, &name));
                 let open = open.and_then(|uri| documents.get(&uri));
                 let read = || outside.iter().find(|source| source.name == name);
                 let text = match (open, read()) {
@@ -98,7 +98,7 @@ impl Set {
                     (None, None) => self
                         .asked
                         .entry(name.clone())
-                        .or_insert_with(|| sources::read_import(folder, &name).ok().flatten())
+                        .or_insert_with(|| cairn_sources::read_import(folder, &name).ok().flatten())
                         .clone(),
                 };
                 if let Some(text) = text {

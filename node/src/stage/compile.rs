@@ -122,7 +122,7 @@ pub fn compile_main(args: &[PathBuf]) -> ExitCode {
     match compile_all(&jobs) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("{}", super::with_sources(&error));
+            eprintln!("{}", cairn_types::text::with_sources(&error));
             ExitCode::from(if error.passes() { 1 } else { REFUSED })
         }
     }

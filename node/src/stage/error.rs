@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use cairn_core::StageFault;
 use cairn_merkle::Digest;
+use cairn_types::status::is_of_host;
 use thiserror::Error;
 
 use crate::store::StoreError;
@@ -127,15 +128,6 @@ pub enum StageError {
     },
 }
 
-/// What the codes of faults begin with that this machine has, not the content.
-const HOST: &str = "host.";
-
-/// Whether a fault with this code is one of the machine that it is said of: it is tried again there
-/// until it is over, and rejects nothing.
-pub fn is_of_host(code: &str) -> bool {
-    code.starts_with(HOST)
-}
-
 impl StageError {
     /// Stable and short, for machines: see [`is_of_host`].
     pub fn code(&self) -> &'static str {
@@ -165,7 +157,7 @@ impl StageError {
 
     /// The same for the core and for people.
     pub fn fault(&self) -> StageFault {
-        StageFault { code: self.code().to_owned(), detail: super::with_sources(self) }
+        StageFault { code: self.code().to_owned(), detail: cairn_types::text::with_sources(self) }
     }
 
     /// Content that the disk lost or changed: peers have it.

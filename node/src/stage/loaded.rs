@@ -8,8 +8,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use cairn_merkle::Digest;
 use cairn_ruleset::ir::On;
 use cairn_sdk::{Code, Context, Engine, Evaluator, ImageBytes, Kills, Scope, Version, chain};
+use cairn_types::text::with_sources;
 
-use super::{StageError, with_sources};
+use super::StageError;
 
 /// Sandboxes that wait for the next batch. More batches at once make their own and drop it after:
 /// an instance costs some tens of microseconds and 1 MiB per fragment.

@@ -26,15 +26,16 @@ use cairn_ruleset::limits::DIALECT;
 use cairn_ruleset::manifest::{FragmentKind, Manifest};
 use cairn_ruleset::scope::Scope;
 use cairn_sdk::chain;
+use cairn_types::text::with_sources;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-
-pub use compile::{COMPILE_VERB, Compile, compile_main};
-pub use error::{StageError, is_of_host};
-use loaded::code_path;
-pub(crate) use loaded::{Lacking, Loaded};
 
 use crate::identity::Verifier;
 use crate::store::{Store, StoreError, create_dir};
+use loaded::code_path;
+
+pub use compile::{COMPILE_VERB, Compile, compile_main};
+pub use error::StageError;
+pub(crate) use loaded::{Lacking, Loaded};
 
 /// A version that can go live with one swap.
 #[derive(Clone)]
@@ -332,18 +333,6 @@ impl Stager {
         }
         Ok(())
     }
-}
-
-/// An error and everything behind it, in one line.
-pub(crate) fn with_sources(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(inner) = source {
-        text.push_str(": ");
-        text.push_str(&inner.to_string());
-        source = inner.source();
-    }
-    text
 }
 
 /// Remove what a compilation left that was killed with its agent.

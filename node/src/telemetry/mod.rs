@@ -103,7 +103,7 @@ pub fn set_filter(text: &str) -> Result<(), TelemetryError> {
 pub fn init(format: LogFormat, lines_wanted: &str) -> Result<Guard, TelemetryError> {
     let (filter, handle) = reload::Layer::new(filter(lines_wanted)?);
     let lines =
-        tracing_subscriber::fmt::layer().with_writer(|| crate::text::Log(std::io::stderr()));
+        tracing_subscriber::fmt::layer().with_writer(|| cairn_types::text::Log(std::io::stderr()));
     let lines = match format {
         LogFormat::Text => {
             use std::io::IsTerminal;

@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cairn_merkle::Digest;
-
-use crate::agent::{AgentHandle, ChannelStatus, Progress};
-use crate::coordinator::Coordinator;
-use crate::coordinator::embedded::Embedded;
+use cairn_types::status::{ChannelStatus, Progress};
 
 use super::fleet::{Bundle, CHANNEL, Fleet, PATIENCE, active, config};
+use crate::agent::AgentHandle;
+use crate::coordinator::Coordinator;
+use crate::coordinator::embedded::Embedded;
 
 /// Waits until a node says something of its channel. Nothing tells when it does.
 async fn says(agent: &AgentHandle, holds: impl Fn(&ChannelStatus) -> bool) -> ChannelStatus {

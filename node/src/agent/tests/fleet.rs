@@ -11,11 +11,10 @@ use cairn_ruleset::ir::Program;
 use cairn_ruleset::key::SecretKey;
 use cairn_ruleset::lang::Source;
 use cairn_ruleset::trust::{KeyEntry, KeyList, Keyring, Role, SignedKeyList};
+use cairn_types::versions::Stored;
 use futures::StreamExt;
 
-use crate::agent::{
-    AgentConfig, AgentHandle, Compile, ConsumeRequest, Consumer, PublishEvent, Stored,
-};
+use crate::agent::{AgentConfig, AgentHandle, Compile, ConsumeRequest, Consumer, PublishEvent};
 use crate::coordinator::embedded::Embedded;
 use crate::coordinator::{Coordinator, WatchEvent};
 use crate::identity::{seal_head, sign_directive};

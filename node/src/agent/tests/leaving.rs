@@ -1,8 +1,9 @@
 //! What becomes of an agent's own events when it is told to stop.
 
+use cairn_types::status::MemberState;
 use futures::future::join_all;
 
-use super::super::{AgentHandle, MemberState};
+use super::super::AgentHandle;
 use super::fleet::{self, Fleet, config, event};
 
 /// Waits until the only other member is in this state.

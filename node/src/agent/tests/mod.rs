@@ -138,7 +138,7 @@ async fn every_node_knows_what_the_others_serve() {
     let all_active = async {
         loop {
             let status = asked.status().await.unwrap();
-            let active = |member: &super::MemberStatus| {
+            let active = |member: &cairn_types::status::MemberStatus| {
                 member.channels.iter().any(|channel| channel.active_generation == 1)
             };
             if status.members.len() == 2 && status.members.iter().all(active) {

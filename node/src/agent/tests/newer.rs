@@ -3,10 +3,11 @@
 use cairn_ruleset::envelope::{Envelope, MANIFEST_DOMAIN};
 use cairn_ruleset::limits::DIALECT;
 use cairn_ruleset::manifest::MANIFEST_FORMAT;
+use cairn_types::status::{Progress, Rejection};
 
 use super::fleet::{Bundle, CHANNEL, Fleet, PATIENCE, active};
 use super::{AddBundleError, bonus};
-use crate::agent::{AgentHandle, Progress, Rejection};
+use crate::agent::AgentHandle;
 
 /// Wait until an agent has rejected a generation of the channel.
 async fn rejected(agent: &AgentHandle, generation: u64) -> Rejection {

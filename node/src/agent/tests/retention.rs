@@ -5,9 +5,10 @@ use std::time::{Duration, SystemTime};
 
 use cairn_core::Gap;
 use cairn_gossip::{Cursor, Epoch, Write};
+use cairn_types::status::LogStatus;
 
 use super::fleet::{Fleet, PATIENCE, config, consumer, event, next};
-use crate::agent::{AgentHandle, ConsumeRequest, Consumer, LogStatus};
+use crate::agent::{AgentHandle, ConsumeRequest, Consumer};
 use crate::identity::{Identity, sign_epoch};
 use crate::store::{Persist, StateDir, Store, TicketId};
 

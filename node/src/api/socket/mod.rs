@@ -15,15 +15,15 @@ use axum::http::header::{CONNECTION, UPGRADE};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::Response;
 use bytes::BytesMut;
+use cairn_types::problem::Problem;
+use cairn_types::query::Query;
 use hyper_util::rt::TokioIo;
 use serde::Deserialize;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 use super::Api;
-use super::evaluate::refused;
 use super::idle::{Busy, USAGE, Usage};
-use super::problem::Problem;
-use super::query::Query;
+use crate::live::json::refused;
 use crate::live::{Caller, EvalError, Live, Place};
 use frame::{Asked, Writer};
 use version::Described;

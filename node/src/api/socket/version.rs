@@ -4,9 +4,10 @@ use cairn_ruleset::ir::{Audience, Slot, Type};
 use cairn_ruleset::loot::Tables as _;
 use cairn_ruleset::schema_hash::shape;
 use cairn_ruleset::value::Names as _;
+use cairn_types::served::Served;
 use serde::Serialize;
 
-use crate::api::served::{Scope, Served};
+use crate::api::served::Scope;
 use crate::live::Live;
 
 /// One version at one place. Everything is found by its index in these lists. Numbers of 64 bits are
@@ -146,7 +147,7 @@ impl<'a> Described<'a> {
         });
         let counters = index(image.counter_count()).filter_map(|at| image.counter_limit(at));
         Described {
-            served: Served::of(live),
+            served: live.served(),
             scope: Scope::of(scope),
             schema: live.schema_hash().to_string(),
             off: live.kills().names(),

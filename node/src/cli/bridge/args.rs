@@ -2,6 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+
 use super::{Account, Bridge, Server};
 use crate::cli::directive;
 use crate::cli::node::{KeyArgs, NodeArgs};
@@ -9,8 +12,6 @@ use crate::cli::output::{self, Format};
 use crate::cli::signal::Stop;
 use crate::cli::signer::Signer;
 use crate::client::address::Address;
-use crate::exit::Exit;
-use crate::failure::Failure;
 use crate::telemetry::{self, LogFormat};
 
 const EXAMPLES: &str = "Examples:

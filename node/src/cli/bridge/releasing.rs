@@ -7,22 +7,22 @@ use cairn_gossip::rollout::CONTROLLER;
 use cairn_gossip::{BundleRef, Pace, Step};
 use cairn_merkle::Digest;
 use cairn_ruleset::value::instant_text;
+use cairn_types::channels::Channel;
+use cairn_types::clock::wall_ms;
+use cairn_types::duration;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::versions::Versions;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::object::{Condition, RulesetRelease, Status, Steps, Unreadable};
 use super::{Bridge, Server};
-use crate::api::channels::Channel;
-use crate::api::versions::Versions;
 use crate::cli::directive::{self, Change, Intent};
 use crate::cli::progress::{self, State};
 use crate::cli::signer::Signer;
 use crate::cli::steps::StepArgs;
 use crate::cli::{channel, rollout};
-use crate::clock::wall_ms;
-use crate::duration;
-use crate::exit::Exit;
-use crate::failure::Failure;
 
 /// Which program the record names.
 const WRITER: &str = "kubernetes";

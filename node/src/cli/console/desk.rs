@@ -6,15 +6,16 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use cairn_merkle::Digest;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
 use tokio::sync::mpsc::Sender;
 
 use super::super::node::{KeyArgs, NodeArgs};
-use super::super::{Change, directive, signer::Signer};
+use super::super::signer::Signer;
+use super::super::{Change, directive};
 use super::words::shown;
 use crate::console::offer::Act;
 use crate::console::page::{self, Deed, Outcome};
-use crate::exit::Exit;
-use crate::failure::Failure;
 
 /// What was asked for and is still shown; the oldest goes first.
 const DEEDS_MAX: usize = 2;

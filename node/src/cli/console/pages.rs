@@ -10,6 +10,11 @@ use axum::http::header::{COOKIE, LOCATION, SET_COOKIE};
 use axum::middleware::{Next, from_fn, from_fn_with_state, map_response};
 use axum::response::{Html, IntoResponse as _, Response};
 use axum::routing::get;
+use cairn_types::channels::History;
+use cairn_types::failure::Failure;
+use cairn_types::host;
+use cairn_types::query::{Path, Query};
+use cairn_types::versions::Versions;
 use maud::{Markup, html};
 use serde::Deserialize;
 
@@ -18,17 +23,12 @@ use super::super::{channel, history, plan};
 use super::desk::Desk;
 use super::forms::{self, Form};
 use super::words::{Fields, words};
-use crate::api::channels::History;
-use crate::api::host;
-use crate::api::query::{Path, Query};
-use crate::api::versions::Versions;
 use crate::client::{Client, escape};
 use crate::console::changes::changes;
 use crate::console::look::{Lookout, Seen};
 use crate::console::offer::Act;
 use crate::console::page::beside;
 use crate::console::site::{self, Site, guarded, refused};
-use crate::failure::Failure;
 
 /// How long a form waits to be able to show what it changes. Who is in a hurry is not kept.
 const COMPARE_TIMEOUT: Duration = Duration::from_secs(3);

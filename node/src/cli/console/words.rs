@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use cairn_types::failure::Failure;
+
 use crate::console::offer::Act;
-use crate::failure::Failure;
 
 /// What a form was sent with, by name.
 pub(super) type Fields = BTreeMap<String, String>;

@@ -8,6 +8,7 @@ use std::time::Instant;
 use cairn_gossip::Address;
 use cairn_ruleset::scope::Scope;
 use cairn_ruleset::trust::{Keyring, Role};
+use cairn_types::failure::Failure;
 use tempfile::TempDir;
 
 use super::Options;
@@ -18,7 +19,6 @@ use crate::cli::agent::refused;
 use crate::cli::keys;
 use crate::coordinator::Coordinator;
 use crate::coordinator::embedded::Embedded;
-use crate::failure::Failure;
 use crate::node::Node;
 use crate::trust;
 

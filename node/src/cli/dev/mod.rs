@@ -14,24 +14,23 @@ pub(super) mod watch;
 use std::path::PathBuf;
 use std::time::Instant;
 
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
 use serde::Serialize;
 
 use crate::agent::Defects;
 use crate::cli::local;
 use crate::cli::output::Format;
 use crate::cli::signal::Stop;
-use crate::compile;
-use crate::descriptors;
-use crate::exit::Exit;
-use crate::failure::Failure;
 use crate::node::{self, Place};
-use crate::sources;
 use crate::telemetry::{self, LogFormat};
-pub use args::Args;
+use crate::{compile, descriptors};
 use fleet::Fleet;
 use release::Releases;
 use report::{Report, Step};
 use watch::Watch;
+
+pub use args::Args;
 
 /// What to run.
 #[derive(Clone, Debug)]
@@ -101,8 +100,8 @@ async fn work(options: &Options, fleet: &mut Fleet) -> Result<(), Failure> {
     let report = Report::new(options.format);
     let unreadable = |error| local::unreadable(&options.rules, &error);
     // Watching begins before the first read: no edit falls between the two.
-    let mut watch = Watch::start(&options.rules, sources::read)?;
-    let first = sources::read(&options.rules).map_err(unreadable)?;
+    let mut watch = Watch::start(&options.rules, cairn_sources::read)?;
+    let first = cairn_sources::read(&options.rules).map_err(unreadable)?;
     watch.seen(&first);
     let overlooked = watch.overlooked(&first).unwrap_or_default();
     if !overlooked.is_empty() {

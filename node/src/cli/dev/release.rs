@@ -8,17 +8,16 @@ use cairn_ruleset::envelope::Envelope;
 use cairn_ruleset::ir::Program;
 use cairn_ruleset::key::SecretKey;
 use cairn_ruleset::trust::Role;
+use cairn_types::channels::Channel;
+use cairn_types::clock::wall_ms;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
 use tokio::sync::watch;
 
 use super::fleet::Fleet;
 use super::report::{Activation, Report, Step};
 use crate::agent::{AddBundleError, AgentHandle, ProposeError};
-use crate::api::channels::Channel;
-use crate::cli::directive;
-use crate::cli::{keys, local};
-use crate::clock::wall_ms;
-use crate::exit::Exit;
-use crate::failure::Failure;
+use crate::cli::{directive, keys, local};
 use crate::node::Node;
 use crate::{compile, identity, trust};
 

@@ -6,16 +6,16 @@ use std::time::Duration;
 
 use cairn_merkle::Digest;
 use cairn_ruleset::ir::Program;
+use cairn_sources::Overlooked;
+use cairn_types::duration::show;
+use cairn_types::failure::Failure;
+use cairn_types::text::{plural, words};
 use serde_json::{Value, json};
 
 use crate::cli::output::{self, Format};
 use crate::compile::Judged;
-use crate::diagnostics::{self, Tally, plural};
-use crate::duration::show;
-use crate::failure::Failure;
+use crate::diagnostics::{self, Tally};
 use crate::node::Place;
-use crate::sources::Overlooked;
-use crate::text::words;
 
 /// One node and when it was active, counted from the edit.
 #[derive(Clone, Debug)]

@@ -12,18 +12,18 @@
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use cairn_merkle::Digest;
 use cairn_ruleset::lang::Source;
+use cairn_sources::{Overlooked, SourcesError};
+use cairn_types::failure::Failure;
 use notify::event::{AccessKind, AccessMode, EventKind, ModifyKind};
 use notify::{RecommendedWatcher, RecursiveMode, Watcher as _};
 use tokio::sync::mpsc;
-
-use crate::failure::Failure;
-use crate::sources::{self, Overlooked, SourcesError};
 
 /// Notifications waiting to be looked at. More are dropped: one is enough to look again.
 const NOTIFICATIONS_COUNT_MAX: usize = 64;
@@ -167,7 +167,7 @@ impl Watch {
 
     /// What looks like rules beside these and is not read, if some of it was not told before.
     pub(crate) fn overlooked(&mut self, sources: &[Source]) -> Option<Vec<Overlooked>> {
-        let now = sources::overlooked(&self.path, sources);
+        let now = cairn_sources::overlooked(&self.path, sources);
         let before = std::mem::replace(&mut self.overlooked, now.clone());
         now.iter().any(|one| !before.contains(one)).then_some(now)
     }
@@ -175,10 +175,10 @@ impl Watch {
     /// Watches the folders of imported files. One that is no longer imported stays watched, and is
     /// nobody's business any more.
     fn follow(&mut self, sources: &[Source]) {
-        let Ok(base) = sources::base(&self.path) else { return };
+        let Ok(base) = cairn_sources::base(&self.path) else { return };
         let beside = sources.iter().filter(|source| source.name.starts_with("../"));
         let now: BTreeSet<PathBuf> =
-            beside.map(|source| sources::import_path(&base, &source.name)).collect();
+            beside.map(|source| cairn_sources::import_path(&base, &source.name)).collect();
         let mut imported = self.imported.lock().unwrap_or_else(PoisonError::into_inner);
         for folder in now.difference(&imported).filter_map(|path| path.parent()) {
             // What cannot be watched is read at the next edit of something else.
@@ -282,8 +282,8 @@ mod tests {
         let main = "import \"../shared/z.rules.hcl\" {}\n";
         std::fs::write(rules.join("a.rules.hcl"), main).unwrap();
         std::fs::write(shared.join("z.rules.hcl"), "one").unwrap();
-        let mut watch = Watch::start(&rules, sources::read).unwrap();
-        watch.seen(&sources::read(&rules).unwrap());
+        let mut watch = Watch::start(&rules, cairn_sources::read).unwrap();
+        watch.seen(&cairn_sources::read(&rules).unwrap());
         std::fs::write(shared.join("z.rules.hcl"), "two").unwrap();
         assert!(text(&mut watch).await.contains("two"));
     }
@@ -293,8 +293,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("a.rules.hcl");
         std::fs::write(&file, "one").unwrap();
-        let mut watch = Watch::start(dir.path(), sources::read).unwrap();
-        watch.seen(&sources::read(dir.path()).unwrap());
+        let mut watch = Watch::start(dir.path(), cairn_sources::read).unwrap();
+        watch.seen(&cairn_sources::read(dir.path()).unwrap());
         std::fs::write(&file, "one").unwrap();
         std::fs::write(&file, "two").unwrap();
         let Edit::Sources(sources, _) = watch.next().await.unwrap() else { panic!("unreadable") };
@@ -351,8 +351,8 @@ mod tests {
         for (rules, edited) in
             [("site/app/rules", "site/app/rules"), ("current/rules", "releases/2/rules")]
         {
-            let mut watch = Watch::start(&at(rules), sources::read).unwrap();
-            watch.seen(&sources::read(&at(rules)).unwrap());
+            let mut watch = Watch::start(&at(rules), cairn_sources::read).unwrap();
+            watch.seen(&cairn_sources::read(&at(rules)).unwrap());
             if rules.starts_with("site") {
                 std::fs::rename(at("site"), at("old")).unwrap();
                 write(rules, "two");
@@ -380,8 +380,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("a.rules.hcl");
         std::fs::write(&file, "one").unwrap();
-        let mut watch = Watch::start(dir.path(), sources::read).unwrap();
-        watch.seen(&sources::read(dir.path()).unwrap());
+        let mut watch = Watch::start(dir.path(), cairn_sources::read).unwrap();
+        watch.seen(&cairn_sources::read(dir.path()).unwrap());
         std::fs::write(dir.path().join("spring.hcl"), "").unwrap();
         assert_eq!(text(&mut watch).await, "spring.hcl");
         std::fs::write(&file, "two").unwrap();
@@ -397,8 +397,8 @@ mod tests {
             std::fs::write(dir.join("a.rules.hcl"), text).unwrap();
         };
         make(&rules, "one");
-        let mut watch = Watch::start(&rules, sources::read).unwrap();
-        watch.seen(&sources::read(&rules).unwrap());
+        let mut watch = Watch::start(&rules, cairn_sources::read).unwrap();
+        watch.seen(&cairn_sources::read(&rules).unwrap());
         // Deleted, made again, edited.
         std::fs::remove_dir_all(&rules).unwrap();
         assert!(text(&mut watch).await.contains("rules"));

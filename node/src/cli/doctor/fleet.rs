@@ -1,11 +1,11 @@
 //! What the agent knows of itself and its peers. Pure: its status in, checks out.
 
+use cairn_types::status::{
+    CoordinatorStatus, FETCH_CODE, LogStatus, NO_ANSWER_YET, Rejection, is_passing,
+};
 use serde::Deserialize;
 
 use super::Check;
-use crate::agent::{
-    CoordinatorStatus, FETCH_CODE, LogStatus, NO_ANSWER_YET, Rejection, is_passing,
-};
 
 /// Clocks that differ by less are fine: their words need some time themselves.
 const CLOCK_MS_MAX: i64 = 2_000;

@@ -77,7 +77,7 @@ fn state(dir: &Path) -> Check {
         Ok(()) => Check::ok(CHECK, dir.display().to_string()),
         Err(error) => {
             let fix = error.hint().unwrap_or_else(|| "run this as the agent's user".to_owned());
-            Check::finding(CHECK, crate::stage::with_sources(&error), fix)
+            Check::finding(CHECK, cairn_types::text::with_sources(&error), fix)
         }
     }
 }

@@ -8,6 +8,8 @@ mod host;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
 use serde::Serialize;
 
 use super::agent;
@@ -15,8 +17,6 @@ use super::node::NodeArgs;
 use super::output::{self, Format};
 use crate::client::address::Address;
 use crate::config::Settings;
-use crate::exit::Exit;
-use crate::failure::Failure;
 
 const EXAMPLES: &str = "Examples:
   cairn doctor                           this host: settings, keys, disk, agent, clock, members, etcd
@@ -37,7 +37,7 @@ pub struct Args {
     #[arg(long, env = "CAIRN_TOKEN", value_name = "TOKEN", hide_env_values = true)]
     token: Option<String>,
     /// How long to wait for the agent, and for etcd, which has 6 s to say what is wrong
-    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = crate::duration::parse)]
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = cairn_types::duration::parse)]
     timeout: Duration,
 }
 

@@ -8,19 +8,19 @@ use std::io::BufRead;
 use std::path::Path;
 
 use bytes::Bytes;
+use cairn_types::body::BODY_BYTES_MAX;
+use cairn_types::evaluate::{REQUESTS_COUNT_MAX, answered};
+use cairn_types::failure::Failure;
+use cairn_types::problem::Problem;
 use hyper::Method;
 use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
 use super::{CONTEXT_BYTES_MAX, evaluate_here};
-use crate::api::BODY_BYTES_MAX;
-use crate::api::evaluate::{REQUESTS_COUNT_MAX, answered};
-use crate::api::problem::Problem;
 use crate::cli::node::or_rules;
 use crate::cli::{local, output};
 use crate::client::Client;
-use crate::failure::Failure;
 use crate::live::Live;
 
 /// Bytes of the requests of one batch: what an agent takes, less what is put around them.

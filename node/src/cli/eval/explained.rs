@@ -6,9 +6,9 @@ use std::fmt;
 use cairn_ruleset::ir::{FieldDef, On, Program};
 use cairn_ruleset::lang::{Clause, Owner, Part, Span, Trace};
 use cairn_ruleset::reads::Reads;
+use cairn_types::failure::Failure;
 
 use crate::cli::roll::listed;
-use crate::failure::Failure;
 
 /// What is explained: its expressions, and what they are evaluated for.
 pub(super) struct Subject<'a> {
@@ -91,7 +91,7 @@ pub(super) fn find<'a>(
         let Some((_, span)) = trace.conditions.iter().find(|(known, _)| known == condition) else {
             let known: Vec<&str> = trace.conditions.iter().map(|(name, _)| name.as_str()).collect();
             return Err(Failure::usage(format!("there is no condition `{condition}`"))
-                .hint(crate::suggest::hint(condition, known.iter().copied())));
+                .hint(cairn_types::suggest::hint(condition, known.iter().copied())));
         };
         let clauses = trace.clauses.iter().filter(fits);
         let within = clauses.filter_map(|clause| Some((clause.on, within(&clause.root, *span)?)));
@@ -123,7 +123,7 @@ pub(super) fn find<'a>(
         let others = others(trace, name);
         let hint = match others.is_empty() {
             false => format!("did you mean {}?", others.join(" or ")),
-            true => crate::suggest::hint(name, known.iter().copied()),
+            true => cairn_types::suggest::hint(name, known.iter().copied()),
         };
         return Err(Failure::usage(format!("there is no rule `{name}`")).hint(hint));
     };
@@ -195,7 +195,7 @@ pub(super) fn on_named(program: &Program, name: &str) -> Result<On, Failure> {
     let known: Vec<&str> = program.triggers.iter().map(|trigger| trigger.name.as_str()).collect();
     found.ok_or_else(|| {
         Failure::usage(format!("there is no trigger `{name}`"))
-            .hint(crate::suggest::hint(name, known.iter().copied()))
+            .hint(cairn_types::suggest::hint(name, known.iter().copied()))
     })
 }
 

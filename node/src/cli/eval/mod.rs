@@ -9,22 +9,25 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 
+use crate::live::EvalRequest;
+
 mod batch;
 mod explained;
 mod why;
 
-use crate::api::evaluate::{Outcome, Request, refused};
-use crate::api::pity::Unknown;
-use crate::api::problem::Problem;
+use cairn_types::evaluate::{Outcome, PityMap, Request, Unknown};
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::problem::Problem;
+
 use crate::cli::given::GivenArgs;
 use crate::cli::local;
 use crate::cli::node::{ChannelArgs, NodeArgs, or_rules};
 use crate::cli::output::{self, Format};
 use crate::cli::place::PlaceArgs;
 use crate::client::escape;
-use crate::exit::Exit;
-use crate::failure::Failure;
-use crate::live::{Live, PityMap};
+use crate::live::Live;
+use crate::live::json::refused;
 
 const EXAMPLES: &str = "Examples:
   cairn eval crypt_drop --context fight.json --seed 7          every field of its trigger is named there
@@ -157,13 +160,13 @@ fn on_folder(live: &Live, request: &str) -> Result<Box<RawValue>, Failure> {
 
 /// One request as JSON, evaluated in this process.
 fn evaluate_here(live: &Live, request: &str) -> Result<Outcome, Problem> {
-    let request: Request = crate::api::body::json(request.as_bytes())?;
-    let request = request.convert().map_err(|(field, reason)| {
+    let request: Request = cairn_types::body::json(request.as_bytes())?;
+    let request = EvalRequest::try_from(request).map_err(|(field, reason)| {
         Problem::bad("bad-value", "a value does not fit", reason).field(field)
     })?;
     let mut results = live.evaluate(std::slice::from_ref(&request));
     match results.pop() {
-        Some(Ok(evaluated)) => Ok(Outcome::of(evaluated)),
+        Some(Ok(evaluated)) => Ok(Outcome::from(evaluated)),
         Some(Err(error)) => Err(refused(&error)),
         None => Err(Problem::of(
             hyper::StatusCode::INTERNAL_SERVER_ERROR,

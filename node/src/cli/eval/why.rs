@@ -11,19 +11,19 @@ use cairn_ruleset::explain::{Explained, explain};
 use cairn_ruleset::lang::{Shape, Source};
 use cairn_ruleset::meta::FragmentMeta;
 use cairn_ruleset::value;
+use cairn_types::evaluate::Request;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
 use serde::Serialize;
 
 use super::explained::{Judged, Subject, fields, find, is_rule, on_named, on_text};
 use super::{Args, problem, request_for};
-use crate::api::evaluate::{Request, refused};
 use crate::cli::local;
 use crate::cli::output::{self, Format};
 use crate::cli::testing::{Place, words};
 use crate::compile;
-use crate::exit::Exit;
-use crate::failure::Failure;
+use crate::live::json::refused;
 use crate::live::{EvalRequest, wall_ms};
-use crate::sources;
 
 /// Lines of a tree for people; the rest is counted.
 const LINES_MAX: usize = 400;
@@ -84,7 +84,7 @@ pub(super) fn run(args: &Args, dir: &Path, format: Format) -> Result<Exit, Failu
         return Err(Failure::usage("--explain needs the name of what to explain")
             .hint("a rule, as in `crypt_drop`; `condition.veteran`; or an entry, as in `crypt_rare.lich_crown`"));
     };
-    let read = sources::read(dir).map_err(|error| local::unreadable(dir, &error))?;
+    let read = cairn_sources::read(dir).map_err(|error| local::unreadable(dir, &error))?;
     let (judged, trace) = compile::judge_sources_with_trace(read);
     let (Some(program), Some(trace)) = (&judged.program, trace) else {
         return Err(local::wrong(dir, &judged));
@@ -102,9 +102,9 @@ pub(super) fn run(args: &Args, dir: &Path, format: Format) -> Result<Exit, Failu
     let clock_ms = wall_ms();
     // Once: what is given may stand on stdin.
     let text = request_for(args, None, names.first().map(String::as_str))?;
-    let asked: Request = crate::api::body::json(text.as_bytes()).map_err(problem)?;
-    let mut request: EvalRequest =
-        asked.convert().map_err(|(field, reason)| Failure::usage(format!("{field}: {reason}")))?;
+    let asked: Request = cairn_types::body::json(text.as_bytes()).map_err(problem)?;
+    let mut request: EvalRequest = EvalRequest::try_from(asked)
+        .map_err(|(field, reason)| Failure::usage(format!("{field}: {reason}")))?;
     request.now_ms.get_or_insert(clock_ms);
     // The first trigger that has what is given.
     let has_all = |found: &Subject<'_>| {

@@ -5,12 +5,12 @@ use std::io::{BufReader, Read as _};
 use std::path::Path;
 
 use cairn_ruleset::import::{DOCUMENT_BYTES_MAX, IMPORT_BYTES_MAX};
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
 use zip::ZipArchive;
 use zip::result::ZipError;
 
 use super::folder::{self, Found};
-use crate::exit::Exit;
-use crate::failure::Failure;
 
 /// Most files of an archive.
 const ENTRY_COUNT_MAX: usize = 200_000;

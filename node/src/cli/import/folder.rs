@@ -6,12 +6,12 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use cairn_ruleset::import::{DOCUMENT_BYTES_MAX, DOCUMENT_COUNT_MAX, Input};
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
 
 use super::archive;
 use crate::cli::eval::decoded;
 use crate::cli::output;
-use crate::exit::Exit;
-use crate::failure::Failure;
 
 /// Deepest folder that is entered.
 const FOLDER_DEPTH_MAX: usize = 32;

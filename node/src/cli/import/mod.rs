@@ -10,12 +10,12 @@ use std::path::{Path, PathBuf};
 
 use cairn_ruleset::import::{self, Fate, ImportError, Imported, Input, Item, Report, Target};
 use cairn_ruleset::lang::Source;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::text::plural;
 use serde::Serialize;
 
 use super::output::{self, Format};
-use crate::diagnostics::plural;
-use crate::exit::Exit;
-use crate::failure::Failure;
 
 const EXAMPLES: &str = "Examples:
   cairn import minecraft data/                      what would be carried over, and what not

@@ -6,12 +6,11 @@ use std::io::{Cursor, Read as _};
 use std::path::Path;
 
 use cairn_ruleset::import::sheet::{Cell, Kind, Reading, Row, Sheet, score};
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
 use calamine::{Data, DataRef, Reader as _, SheetType, SheetVisible, Sheets};
 use encoding_rs::{Encoding, UTF_16BE, UTF_16LE, WINDOWS_1252};
 use zip::ZipArchive;
-
-use crate::exit::Exit;
-use crate::failure::Failure;
 
 /// Largest file.
 const FILE_BYTES_MAX: u64 = 16 << 20;

@@ -6,6 +6,10 @@ use std::path::{Path, PathBuf};
 use cairn_ruleset::import::Target;
 use cairn_ruleset::import::sheet::{self, Change, Column, Mark, Question, Reading, Rest};
 use cairn_ruleset::lang::Source;
+use cairn_sources::SourcesError;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::text::plural;
 use clap::ValueEnum;
 use encoding_rs::Encoding;
 use serde::Serialize;
@@ -15,10 +19,6 @@ use super::write;
 use crate::cli::local;
 use crate::cli::output::{self, Format};
 use crate::compile;
-use crate::diagnostics::plural;
-use crate::exit::Exit;
-use crate::failure::Failure;
-use crate::sources::{self, SourcesError};
 
 pub(super) const EXAMPLES: &str = "Examples:
   cairn import table loot.xlsx                                what would be read, and what is unclear
@@ -219,7 +219,7 @@ pub(super) fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
 
 /// The rules that a folder has.
 pub(super) fn there(out: &Path) -> Result<Vec<Source>, Failure> {
-    match sources::read(out) {
+    match cairn_sources::read(out) {
         Ok(sources) => Ok(sources),
         Err(SourcesError::Empty { .. } | SourcesError::TestsOnly { .. }) => Ok(Vec::new()),
         Err(error) => Err(local::unreadable(out, &error)),

@@ -5,10 +5,9 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use cairn_ruleset::lang::Source;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
 use tempfile::NamedTempFile;
-
-use crate::exit::Exit;
-use crate::failure::Failure;
 
 /// Writes all files below a folder, which is made when it is not there.
 ///

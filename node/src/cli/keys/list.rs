@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 use cairn_merkle::Digest;
 use cairn_ruleset::limits::NAME_BYTES_MAX;
 use cairn_ruleset::trust::{KeyEntry, Keyring, Role, TrustError};
+use cairn_types::kills::Kills;
+use cairn_types::suggest;
 use serde::{Deserialize, Serialize};
 
 use super::{Exit, Failure, Format, Key, ROLES, RootFiles, failed, new, word};
-use crate::api::kills::Kills;
 use crate::cli::node::NodeArgs;
 use crate::cli::{channel, output, runtime};
-use crate::suggest;
 use crate::trust::{self, Change};
 
 const ADD: &str = "Examples:

@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 
 use cairn_ruleset::trust::{KeyEntry, Role};
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
 use serde::Serialize;
 
 use super::output::Format;
-use crate::exit::Exit;
-use crate::failure::Failure;
 use crate::trust::TrustDirError;
 
 mod allow;

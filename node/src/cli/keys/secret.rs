@@ -2,11 +2,11 @@
 
 use std::path::PathBuf;
 
+use cairn_types::suggest;
 use serde::Serialize;
 
 use super::{Exit, Failure, Format, failed};
 use crate::cli::output;
-use crate::suggest;
 use crate::trust::ClusterSecrets;
 
 const EXAMPLES: &str = "Examples:

@@ -3,13 +3,12 @@
 use std::path::PathBuf;
 
 use bytes::Bytes;
+use cairn_types::keys::{KeysRenewed, Renewed};
 use hyper::Method;
 
 use super::{Exit, Failure, Format, failed};
-use crate::agent::KeysRenewed;
 use crate::cli::node::NodeArgs;
 use crate::cli::{output, runtime};
-use crate::identity::Renewed;
 use crate::trust;
 
 const EXAMPLES: &str = "Example:

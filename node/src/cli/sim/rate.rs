@@ -4,20 +4,20 @@ use std::collections::BTreeMap;
 
 use cairn_ruleset::sim::interval::Z_999;
 use cairn_ruleset::{rng, value};
+use cairn_types::evaluate::PityMap;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
 use serde::Serialize;
 use serde_json::value::RawValue;
 
 use super::{Args, request_on};
-use crate::api::evaluate::refused;
-use crate::cli::csv;
 use crate::cli::eval::{CONTEXT_EXAMPLE, object, problem};
 use crate::cli::node::or_rules;
 use crate::cli::output::{self, Format};
-use crate::cli::plan;
 use crate::cli::version::Version;
-use crate::exit::Exit;
-use crate::failure::Failure;
-use crate::live::{EvalRequest, Live, PityMap};
+use crate::cli::{csv, plan};
+use crate::live::json::refused;
+use crate::live::{EvalRequest, Live};
 
 /// Evaluations of each trigger where nobody says how many.
 const RUNS: u64 = 100_000;
@@ -87,7 +87,7 @@ pub(super) async fn run(args: &Args, format: Format, is_csv: bool) -> Result<Exi
         let all = args.rate.iter().flat_map(|(trigger, _)| of(trigger));
         let all: Vec<&str> = all.map(|field| field.name.as_str()).collect();
         return Err(Failure::usage(format!("no trigger of --rate has a field `{name}`"))
-            .hint(crate::suggest::hint(name, all.iter().copied())));
+            .hint(cairn_types::suggest::hint(name, all.iter().copied())));
     }
     // Mean and variance of what an hour gives, by item.
     let mut hour: BTreeMap<String, (f64, f64)> = BTreeMap::new();

@@ -1,16 +1,17 @@
 //! What a simulation found, as a table or a sheet.
 
-use super::{Answer, Line};
-use crate::cli::csv;
-use crate::cli::output;
-use crate::cli::roll::listed;
-use crate::cli::version::Version;
-use crate::duration;
-use crate::failure::Failure;
+use std::time::Duration;
+
 use cairn_ruleset::reads::Reads;
 use cairn_ruleset::sim::plot::percent;
 use cairn_ruleset::value;
-use std::time::Duration;
+use cairn_types::duration;
+use cairn_types::failure::Failure;
+
+use super::{Answer, Line};
+use crate::cli::roll::listed;
+use crate::cli::version::Version;
+use crate::cli::{csv, output};
 
 /// What took no part, why, and what would let it.
 pub(super) fn absences(answer: &Answer, opened: &Version) -> Vec<String> {

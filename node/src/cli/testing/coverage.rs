@@ -5,10 +5,10 @@ use std::fmt::Write as _;
 use cairn_ruleset::cases::{Case, Coverage as Seen, Kind};
 use cairn_ruleset::ir::Program;
 use cairn_ruleset::lang::{Source, Trace};
+use cairn_types::failure::Failure;
 use serde::Serialize;
 
 use super::{Place, words};
-use crate::failure::Failure;
 
 /// A clause that was not seen both ways.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

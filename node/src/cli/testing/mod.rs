@@ -19,15 +19,15 @@ use cairn_ruleset::emit::Built;
 use cairn_ruleset::envelope::MANIFEST_DOMAIN;
 use cairn_ruleset::ir::Program;
 use cairn_ruleset::lang::Source;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+
+use crate::compile;
+use crate::live::Live;
 
 pub use coverage::{Coverage, Missing};
 pub use place::Place;
 pub use words::words;
-
-use crate::compile;
-use crate::exit::Exit;
-use crate::failure::Failure;
-use crate::live::Live;
 
 /// What came of one case.
 #[derive(Clone, Debug)]

@@ -2,9 +2,10 @@
 
 use std::fmt::Write as _;
 
+use cairn_types::duration;
+use cairn_types::text::plural;
+
 use super::{CaseResult, Report};
-use crate::diagnostics::plural;
-use crate::duration;
 
 /// Fields shown of those that a failed test leaves out.
 const LEFT_OUT_SHOWN_MAX: usize = 8;

@@ -9,7 +9,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 
-use super::problem::Problem;
+use crate::problem::Problem;
 
 /// Lets a request through if `Host`, and `Origin` where a browser sent one, name loopback.
 pub async fn guard(request: Request, next: Next) -> Response {

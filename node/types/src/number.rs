@@ -7,7 +7,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
-use crate::live::{PityMap, without_zeros};
+use crate::evaluate::PityMap;
 
 /// A whole number as clients write it: `5`, `5.0` where a program has floats alone, and `"5"`, since 64
 /// bits fit into no float.
@@ -77,6 +77,16 @@ pub fn plain(text: &str) -> Option<String> {
         "" => format!("{sign}{whole}"),
         _ => format!("{sign}{whole}.{fraction}"),
     })
+}
+
+/// `5` for `5.0`; what has other decimals stays as it is, to be refused.
+pub fn without_zeros(number: &str) -> &str {
+    match number.split_once('.') {
+        Some((whole, zeros)) if !whole.is_empty() && zeros.bytes().all(|byte| byte == b'0') => {
+            whole
+        }
+        _ => number,
+    }
 }
 
 #[cfg(test)]

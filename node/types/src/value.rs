@@ -1,7 +1,7 @@
 //! Values of the rule language as JSON: decimals through their exact text, durations and instants
 //! as whole milliseconds, enums and symbols by name.
 
-use cairn_ruleset::value::Value;
+use cairn_bundle::value::Value;
 use serde::{Serialize, Serializer};
 use serde_json::value::RawValue;
 

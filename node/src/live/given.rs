@@ -1,9 +1,9 @@
 //! Values of the rule language in JSON: what clients give, and the words for their types.
 
 use cairn_ruleset::value::Value;
+use cairn_types::number;
 use serde_json::value::RawValue;
 
-use super::number;
 use crate::live::Given;
 
 /// The word for a value's type.

@@ -3,8 +3,8 @@
 
 use serde::Serialize;
 
-use crate::diagnostics::Finding;
 use crate::exit::Exit;
+use crate::finding::Finding;
 
 /// An error that ends a verb.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

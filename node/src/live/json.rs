@@ -1,0 +1,153 @@
+//! Conversions between evaluations and the JSON bodies of the API.
+//!
+//! The server and the commands that evaluate locally (`--rules`) both use these, so they accept and
+//! print the same JSON.
+
+use std::collections::BTreeMap;
+
+use cairn_ruleset::ir::Audience;
+use cairn_types::evaluate::{self, Dropped, Emitted, Outcome, Unknown};
+use cairn_types::number;
+use cairn_types::problem::Problem;
+use cairn_types::roll::{self, Absent, Fallen};
+use cairn_types::served::Served;
+use cairn_types::value::Shown;
+use serde_json::value::RawValue;
+
+use super::given::given;
+use super::{
+    EvalError, EvalRequest, Evaluated, Given, LeftOut, Live, Place, RollRequest, Spoils,
+    UnknownPity,
+};
+
+/// A field of a request whose value is invalid, and the reason.
+pub type BadValue = (String, String);
+
+impl Live {
+    /// The version and channel that responses name.
+    pub fn served(&self) -> Served {
+        Served {
+            channel: self.channel().to_owned(),
+            ruleset: self.ruleset().to_owned(),
+            version: self.version().to_owned(),
+            generation: self.generation(),
+            digest: self.digest(),
+            staleness_ms: self.staleness_ms(),
+        }
+    }
+}
+
+impl TryFrom<evaluate::Request> for EvalRequest {
+    type Error = BadValue;
+
+    fn try_from(body: evaluate::Request) -> Result<EvalRequest, BadValue> {
+        Ok(EvalRequest {
+            trigger: body.trigger,
+            rule: body.rule,
+            context: fields("context", &body.context)?,
+            seed: body.seed.0,
+            player: body.player.0,
+            place: Place { zone: body.zone, shard: body.shard },
+            now_ms: body.now_ms.map(|now_ms| now_ms.0),
+            counters: number::by_name(body.counters),
+            active: body.active,
+            pity: number::misses(body.pity),
+        })
+    }
+}
+
+impl From<Evaluated> for Outcome {
+    fn from(evaluated: Evaluated) -> Outcome {
+        let outcomes = evaluated.outcomes.into_iter().map(|outcome| Emitted {
+            rule: outcome.rule,
+            name: outcome.name,
+            audience: match outcome.audience {
+                Audience::Caller => "caller",
+                Audience::Cluster => "cluster",
+            },
+            loot: outcome
+                .loot
+                .into_iter()
+                .map(|drop| Dropped { item: drop.item, count: drop.count })
+                .collect(),
+            payload: outcome
+                .payload
+                .into_iter()
+                .map(|(name, value)| (name, Shown(value)))
+                .collect(),
+        });
+        let unknown_pity = evaluated.unknown_pity.into_iter().map(Unknown::from).collect();
+        let (fired, off, pity) = (evaluated.fired, evaluated.off, evaluated.pity);
+        Outcome { fired, off, outcomes: outcomes.collect(), pity, unknown_pity }
+    }
+}
+
+/// Fields of a context without JSON.
+///
+/// # Errors
+/// The field, and what is wrong with it.
+pub fn fields(
+    of: &str,
+    raw: &BTreeMap<String, Box<RawValue>>,
+) -> Result<BTreeMap<String, Given>, BadValue> {
+    raw.iter()
+        .map(|(name, raw)| match given(raw) {
+            Ok(value) => Ok((name.clone(), value)),
+            Err(reason) => Err((format!("{of}.{name}"), reason)),
+        })
+        .collect()
+}
+
+/// An evaluation's error as a problem; its field is relative to the request.
+pub fn refused(error: &EvalError) -> Problem {
+    let mut problem =
+        Problem::bad(error.code(), "the request does not fit the rule set", error.to_string());
+    problem.hint = error.hint();
+    problem.place.field = error.field();
+    problem
+}
+
+impl From<LeftOut> for Absent {
+    fn from(out: LeftOut) -> Absent {
+        Absent { table: out.table, entry: out.entry, judged: out.judged }
+    }
+}
+
+impl From<Spoils> for Fallen {
+    fn from(spoils: Spoils) -> Fallen {
+        let loot = spoils.loot.into_iter();
+        Fallen {
+            loot: loot.map(|drop| Dropped { item: drop.item, count: drop.count }).collect(),
+            pity: spoils.pity,
+            unknown_pity: spoils.unknown_pity.into_iter().map(Unknown::from).collect(),
+            left_out: spoils.left_out.into_iter().map(Absent::from).collect(),
+            off: spoils.off,
+        }
+    }
+}
+
+impl TryFrom<roll::Request> for RollRequest {
+    type Error = BadValue;
+
+    fn try_from(body: roll::Request) -> Result<RollRequest, BadValue> {
+        Ok(RollRequest {
+            table: body.table,
+            seed: body.seed.0,
+            count: body.count.0,
+            trigger: body.trigger,
+            context: fields("context", &body.context)?,
+            player: body.player.0,
+            now_ms: body.now_ms.map(|now_ms| now_ms.0),
+            counters: number::by_name(body.counters),
+            active: body.active,
+            pity: number::misses(body.pity),
+            place: Place { zone: body.zone, shard: body.shard },
+        })
+    }
+}
+
+impl From<UnknownPity> for Unknown {
+    fn from(UnknownPity { table, entry, hint }: UnknownPity) -> Unknown {
+        Unknown { table, entry, hint }
+    }
+}

@@ -1,0 +1,4 @@
+//! Modules that live in other crates, re-exported at the paths that they had in this one.
+
+pub use cairn_sources as sources;
+pub use cairn_types::{duration, exit, failure, size, suggest, text};

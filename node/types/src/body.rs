@@ -1,0 +1,91 @@
+//! JSON request bodies, with errors that name the field, line and column.
+
+use serde::de::DeserializeOwned;
+
+use crate::problem::Problem;
+
+/// Largest body of a request, except the upload of a bundle.
+pub const BODY_BYTES_MAX: usize = 1 << 20;
+
+/// Decodes JSON. A byte order mark before it means nothing.
+///
+/// # Errors
+/// 400 with the field, the line and the column.
+pub fn json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Problem> {
+    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
+    // To keep track of the place costs more than reading: only what does not fit is read again for it.
+    if let Ok(value) = serde_json::from_slice(bytes) {
+        return Ok(value);
+    }
+    let mut decoder = serde_json::Deserializer::from_slice(bytes);
+    let decoded = serde_path_to_error::deserialize(&mut decoder);
+    let value = decoded.map_err(|error| {
+        let field = error.path().to_string();
+        wrong(error.inner(), Some(field).filter(|field| field != "."))
+    })?;
+    decoder.end().map_err(|error| wrong(&error, None))?;
+    Ok(value)
+}
+
+fn wrong(error: &serde_json::Error, field: Option<String>) -> Problem {
+    let (code, title) = if error.is_data() {
+        ("bad-request", "the request does not fit")
+    } else {
+        ("bad-json", "the body is not JSON")
+    };
+    let mut problem = Problem::bad(code, title, error.to_string());
+    problem.place.field = field;
+    problem.place.line = Some(error.line());
+    problem.place.column = Some(error.column());
+    problem
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use serde::Deserialize;
+    use serde_json::value::RawValue;
+
+    use super::*;
+
+    #[derive(Deserialize, Debug)]
+    #[serde(deny_unknown_fields)]
+    struct Outer {
+        requests: Vec<Inner>,
+    }
+
+    #[derive(Deserialize, Debug)]
+    #[serde(deny_unknown_fields)]
+    struct Inner {
+        seed: u64,
+        context: BTreeMap<String, Box<RawValue>>,
+    }
+
+    #[test]
+    fn a_byte_order_mark_means_nothing() {
+        let marked = "\u{feff}{\"requests\": []}";
+        assert!(json::<Outer>(marked.as_bytes()).unwrap().requests.is_empty());
+    }
+
+    #[test]
+    fn numbers_keep_their_text() {
+        let outer: Outer =
+            json(br#"{"requests":[{"seed":7,"context":{"a":1.250000,"b":"x"}}]}"#).unwrap();
+        assert_eq!(outer.requests[0].seed, 7);
+        assert_eq!(outer.requests[0].context["a"].get(), "1.250000");
+        assert_eq!(outer.requests[0].context["b"].get(), "\"x\"");
+    }
+
+    #[test]
+    fn errors_name_field_line_and_column() {
+        let problem = json::<Outer>(b"{\"requests\":[\n{\"seed\":-7}]}").unwrap_err();
+        assert_eq!(problem.place.field.as_deref(), Some("requests[0].seed"));
+        assert_eq!((problem.place.line, problem.code.as_str()), (Some(2), "bad-request"));
+        let problem = json::<Outer>(b"{\"requests\": [").unwrap_err();
+        assert_eq!((problem.place.line, problem.code.as_str()), (Some(1), "bad-json"));
+        assert!(json::<Outer>(b"{\"requests\":[]} x").is_err());
+        let nested = [b"{\"requests\":".as_slice(), &[b'['; 5_000]].concat();
+        assert!(json::<Outer>(&nested).is_err());
+    }
+}

@@ -1,0 +1,290 @@
+//! `/v1/channels/RULESET/NAME`: the desired state of a channel, its history and its rollout.
+
+use axum::http::StatusCode;
+use cairn_gossip::{BundleRef, ChannelRecord, Directive, Gates, SignedDirective};
+use cairn_merkle::Digest;
+use serde::{Deserialize, Serialize};
+
+use crate::problem::Problem;
+
+/// The state of a channel as this node knows it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Channel {
+    /// `<ruleset>/<name>`.
+    pub channel: String,
+    /// Newest generation, 0 before the first directive.
+    pub generation: u64,
+    /// What should be live.
+    pub version: Option<String>,
+    /// Its digest.
+    pub digest: Option<Digest>,
+    /// The last directives, newest first. Of releases in steps but the newest one they name the version
+    /// that the other nodes were on.
+    pub chain: Vec<Step>,
+    /// The versions that are or were live, the present one first, each once.
+    #[serde(default)]
+    pub versions: Vec<BundleRef>,
+    /// Versions that were gone back from and not made live since, the latest first.
+    #[serde(default)]
+    pub quarantined: Vec<Quarantined>,
+    /// The release in steps that is under way.
+    #[serde(default)]
+    pub rollout: Option<Rollout>,
+    /// Whether no new version is taken.
+    #[serde(default)]
+    pub frozen: bool,
+    /// Whether a bridge has a key: an operator's next generation keeps clear of what it may write.
+    #[serde(default)]
+    pub has_bridge: bool,
+}
+
+impl Channel {
+    /// The newest version that was live before and is not quarantined: who goes back twice, or at the same
+    /// time as somebody else, must not end where both wanted to leave.
+    pub fn before(&self) -> Option<&BundleRef> {
+        let left =
+            |version: &BundleRef| self.quarantined.iter().any(|one| one.digest == version.digest);
+        self.versions.iter().skip(1).find(|version| !left(version))
+    }
+
+    /// Reads a record that this node has verified.
+    ///
+    /// # Errors
+    /// 500 when it does not decode after all.
+    pub fn of(name: &str, record: Option<&ChannelRecord>) -> Result<Channel, Problem> {
+        let chain = record.into_iter().flat_map(|record| &record.chain);
+        let mut chain = chain.map(Step::of).collect::<Result<Vec<_>, _>>()?;
+        let signed = record.into_iter().flat_map(|record| &record.chain);
+        // Only the newest release may be under way. The command line of the first release finds its way
+        // back in this list: it must not lead to what never got through its steps.
+        for (step, signed) in chain.iter_mut().zip(signed).skip(1) {
+            let directive = Directive::decode(&signed.body).ok();
+            if let Some(rollout) = directive.and_then(|directive| directive.rollout) {
+                let BundleRef { digest, version, envelope_bytes } = rollout.from;
+                (step.digest, step.version, step.envelope_bytes) =
+                    (digest, version, envelope_bytes);
+            }
+        }
+        let newest = record.and_then(ChannelRecord::newest);
+        let directive = newest.and_then(|newest| Directive::decode(&newest.body).ok());
+        let quarantined = record.map(ChannelRecord::quarantined).unwrap_or_default();
+        let quarantined = quarantined.into_iter().map(|one| Quarantined {
+            version: one.version.version,
+            digest: one.version.digest,
+            envelope_bytes: one.version.envelope_bytes,
+            reason: one.reason,
+        });
+        let rollout = directive.as_ref().and_then(|directive| directive.rollout.as_ref());
+        let newest = chain.first();
+        let versions = record.map(ChannelRecord::versions).unwrap_or_default();
+        Ok(Channel {
+            channel: name.to_owned(),
+            generation: newest.map_or(0, |step| step.generation),
+            version: newest.map(|step| step.version.clone()),
+            digest: newest.map(|step| step.digest),
+            chain,
+            versions,
+            quarantined: quarantined.collect(),
+            rollout: rollout.map(Rollout::from),
+            frozen: directive.is_some_and(|directive| directive.freeze),
+            has_bridge: false,
+        })
+    }
+}
+
+/// A version that is not made live by mistake.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Quarantined {
+    /// Its version.
+    pub version: String,
+    /// Its digest.
+    pub digest: Digest,
+    /// Bytes of its envelope.
+    pub envelope_bytes: u32,
+    /// Why it was gone back from.
+    pub reason: String,
+}
+
+/// How a version goes through a channel, step by step.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rollout {
+    /// What nodes stay on until their step comes.
+    pub from: BundleRef,
+    /// Whom each step adds: `10%`, `zone=NAME` or `label=NAME`.
+    pub steps: Vec<String>,
+    /// The step in force, from 1.
+    pub step: u8,
+    /// How long a step must hold before the next one.
+    pub bake_ms: u32,
+    /// Whether no further step is taken.
+    pub paused: bool,
+    /// Nodes that may fail before it goes back by itself.
+    pub failing_max: u16,
+    /// Evaluations that a node may refuse beyond those before, of 10,000.
+    pub refused_max: u16,
+    /// What 99 of 100 evaluations may take, in microseconds.
+    pub p99_us_max: Option<u32>,
+    /// Decides with a node's id when its step comes.
+    pub salt: u64,
+}
+
+impl From<&cairn_gossip::Rollout> for Rollout {
+    fn from(rollout: &cairn_gossip::Rollout) -> Rollout {
+        let Gates { failing_max, refused_max, p99_us_max } = rollout.gates;
+        Rollout {
+            from: rollout.from.clone(),
+            steps: rollout.steps.iter().map(ToString::to_string).collect(),
+            step: rollout.step + 1,
+            bake_ms: rollout.bake_ms,
+            paused: rollout.paused,
+            failing_max,
+            refused_max,
+            p99_us_max,
+            salt: rollout.salt,
+        }
+    }
+}
+
+impl Rollout {
+    /// As a directive has it.
+    ///
+    /// # Errors
+    /// A step that does not read.
+    pub fn planned(&self) -> Result<cairn_gossip::Rollout, String> {
+        let (failing_max, refused_max) = (self.failing_max, self.refused_max);
+        Ok(cairn_gossip::Rollout {
+            from: self.from.clone(),
+            steps: self.steps.iter().map(|step| step.parse()).collect::<Result<_, String>>()?,
+            step: self.step.saturating_sub(1),
+            salt: self.salt,
+            bake_ms: self.bake_ms,
+            gates: Gates { failing_max, refused_max, p99_us_max: self.p99_us_max },
+            paused: self.paused,
+        })
+    }
+
+    /// The step in force, for people.
+    #[must_use]
+    pub fn shown(&self) -> String {
+        let step = self.steps.get(usize::from(self.step.saturating_sub(1)));
+        format!("step {} of {} ({})", self.step, self.steps.len(), step.map_or("?", String::as_str))
+    }
+}
+
+/// One generation of a channel.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Step {
+    /// Position in the history.
+    pub generation: u64,
+    /// Digest of the directive: what the next one names as its predecessor.
+    pub directive: Digest,
+    /// The version that it made live.
+    pub version: String,
+    /// Its digest.
+    pub digest: Digest,
+    /// Bytes of its envelope.
+    pub envelope_bytes: u32,
+    /// Who asked for it.
+    pub actor: String,
+    /// Which program wrote it.
+    pub writer: String,
+    /// Why.
+    pub reason: String,
+    /// When, by the writer's clock.
+    pub time_ms: u64,
+    /// Whether it went straight into gossip.
+    pub break_glass: bool,
+    /// Whether the channel takes no new version from here on.
+    #[serde(default)]
+    pub frozen: bool,
+    /// The directive of an operator that whoever leads carried on with this one.
+    #[serde(default)]
+    pub plan: Option<Digest>,
+    /// The operator's policy under which somebody else signed it.
+    #[serde(default)]
+    pub policy: Option<Digest>,
+    /// In a release in steps: which one, and whom it added.
+    #[serde(default)]
+    pub step: Option<String>,
+}
+
+impl Step {
+    /// Reads a directive that this node has verified.
+    ///
+    /// # Errors
+    /// 500 when it does not decode after all.
+    pub fn of(signed: &SignedDirective) -> Result<Step, Problem> {
+        let directive = Directive::decode(&signed.body).map_err(|fault| {
+            Problem::of(StatusCode::INTERNAL_SERVER_ERROR, "corrupt", "a record is corrupt")
+                .detail(fault.to_string())
+        })?;
+        let plan = directive.plan.as_ref().and_then(|plan| Directive::decode(&plan.body).ok());
+        let mandate = plan.and_then(|plan| plan.mandate).or(directive.mandate);
+        Ok(Step {
+            policy: mandate.map(|mandate| Digest::of(&mandate.policy.body)),
+            generation: directive.generation,
+            directive: signed.digest(),
+            version: directive.target.version,
+            digest: directive.target.digest,
+            envelope_bytes: directive.target.envelope_bytes,
+            actor: directive.actor,
+            writer: directive.writer,
+            reason: directive.reason,
+            time_ms: directive.time_ms,
+            break_glass: directive.break_glass,
+            frozen: directive.freeze,
+            plan: directive.plan.map(|plan| plan.digest()),
+            step: directive.rollout.map(|rollout| Rollout::from(&rollout).shown()),
+        })
+    }
+}
+
+/// What a proposal led to.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Proposed {
+    /// `<ruleset>/<name>`.
+    pub channel: String,
+    /// The generation that is now on record.
+    pub generation: u64,
+}
+
+/// What a node remembers of a channel.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct History {
+    /// `<ruleset>/<name>`.
+    pub channel: String,
+    /// Every generation that the node heard of, newest first: at most a thousand.
+    pub generations: Vec<Step>,
+}
+
+/// How a release in steps does.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Progress {
+    /// `<ruleset>/<name>`.
+    pub channel: String,
+    /// Its generation.
+    pub generation: u64,
+    /// The version that it brings; without a release, what is live.
+    pub version: Option<String>,
+    /// None when no release in steps is under way.
+    pub rollout: Option<Rollout>,
+    /// `holds` (the next step comes when this one has held for its time), `waits`, `fails` (it goes
+    /// back), or `none`.
+    pub state: String,
+    /// Why.
+    pub detail: String,
+    /// Every live node of the channel.
+    pub nodes: Vec<Node>,
+}
+
+/// A node in a release in steps.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Node {
+    /// Its name for people.
+    pub name: String,
+    /// `outside` (its step has not come), `silent`, `coming`, `active` or `failed`.
+    pub stage: String,
+    /// Why it failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+}

@@ -1,0 +1,154 @@
+//! `POST /v1/evaluate`: a batch of evaluations on one version.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+
+use crate::number::{Whole, Wholes};
+use crate::problem::Problem;
+use crate::served::Served;
+use crate::value::Shown;
+
+/// Most evaluations in one request. One more is refused with the limit.
+pub const REQUESTS_COUNT_MAX: usize = 1_024;
+
+/// The request body.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Batch {
+    /// At most [`REQUESTS_COUNT_MAX`] evaluations.
+    pub requests: Vec<Request>,
+}
+
+/// One evaluation, as a client asks for it.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Request {
+    /// What happened. May be left out when a rule is named.
+    pub trigger: Option<String>,
+    /// Only this rule.
+    pub rule: Option<String>,
+    /// The trigger's fields.
+    #[serde(default)]
+    pub context: BTreeMap<String, Box<RawValue>>,
+    /// What chance is drawn from.
+    #[serde(default)]
+    pub seed: Whole<u64>,
+    /// Whose evaluation it is, for `bucket`.
+    #[serde(default)]
+    pub player: Whole<u64>,
+    /// Where it happened, for parameters with overrides: the node's own when left out, none for "".
+    pub zone: Option<String>,
+    /// The same for the shard.
+    pub shard: Option<String>,
+    /// Milliseconds since the Unix epoch; the node's clock when left out.
+    pub now_ms: Option<Whole<i64>>,
+    /// Counts of the sliding windows; 0 when left out.
+    #[serde(default)]
+    pub counters: Wholes,
+    /// Which timers count as active; by `now_ms` when left out.
+    #[serde(default)]
+    pub active: BTreeMap<String, bool>,
+    /// What the player has missed so far: table, entry, misses.
+    #[serde(default)]
+    pub pity: BTreeMap<String, Wholes>,
+}
+
+/// The response body.
+#[derive(Debug, Serialize)]
+pub struct Answer {
+    /// The version that evaluated the whole batch.
+    #[serde(flatten)]
+    pub served: Served,
+    /// One result per request, in order.
+    pub results: Vec<Answered>,
+}
+
+/// What becomes of one evaluation of several.
+#[derive(Debug, Serialize)]
+#[serde(untagged)]
+pub enum Answered {
+    /// It was made.
+    Outcome(Box<Outcome>),
+    /// It was refused.
+    Refused {
+        /// Why; its field names the request.
+        error: Problem,
+    },
+}
+
+/// The results of a batch, in order.
+///
+/// # Errors
+/// The first problem where every request has one, as has the only request of most batches: then there
+/// is nothing to answer.
+pub fn answered(all: Vec<Result<Outcome, Problem>>) -> Result<Vec<Answered>, Problem> {
+    if all.iter().all(Result::is_err)
+        && let Some(Err(first)) = all.first()
+    {
+        return Err(first.clone());
+    }
+    let each = all.into_iter().map(|one| match one {
+        Ok(outcome) => Answered::Outcome(Box::new(outcome)),
+        Err(error) => Answered::Refused { error },
+    });
+    Ok(each.collect())
+}
+
+/// The outcome of one evaluation.
+#[derive(Debug, Serialize)]
+pub struct Outcome {
+    /// Names of the rules that fired, in declared order.
+    pub fired: Vec<String>,
+    /// Names of the rules that were asked for and are switched off.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub off: Vec<String>,
+    /// What those that fired emit.
+    pub outcomes: Vec<Emitted>,
+    /// What the player has missed now.
+    #[serde(skip_serializing_if = "PityMap::is_empty")]
+    pub pity: PityMap,
+    /// Misses that were given for what this version does not know; they are in `pity` as they were.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unknown_pity: Vec<Unknown>,
+}
+
+/// One outcome of a rule that fired.
+#[derive(Debug, Serialize)]
+pub struct Emitted {
+    /// The rule.
+    pub rule: String,
+    /// The name of its `emit` block.
+    pub name: String,
+    /// `caller` or `cluster`.
+    pub audience: &'static str,
+    /// The items that dropped.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub loot: Vec<Dropped>,
+    /// Its fields.
+    pub payload: BTreeMap<String, Shown>,
+}
+
+/// An item of a loot roll.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Dropped {
+    /// Its name.
+    pub item: String,
+    /// How many.
+    pub count: u32,
+}
+
+/// A count that changed nothing and was handed back.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Unknown {
+    /// The loot table that was named.
+    pub table: String,
+    /// The entry that was named.
+    pub entry: String,
+    /// The nearest name that is known.
+    pub hint: String,
+}
+
+/// Loot table → entry → misses: what a host keeps with each player.
+pub type PityMap = BTreeMap<String, BTreeMap<String, u64>>;

@@ -1,0 +1,133 @@
+//! `/v1/events` and `/v1/consumers`: publishing, consuming and acknowledging events.
+
+use cairn_core::Gap;
+use cairn_gossip::Level;
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+
+/// Body of a publish.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Publish {
+    /// The topic that consumers filter by.
+    pub topic: String,
+    /// Any JSON, kept byte for byte.
+    pub payload: Option<Box<RawValue>>,
+    /// Deduplicates the event across agents.
+    pub key: Option<Key>,
+    /// Durability to wait for: see [`parse_level`]. `local` by default.
+    pub level: Option<String>,
+    /// How long to wait for that level.
+    pub timeout_ms: Option<u64>,
+    /// The publisher's cursor, if the event depends on what it has read.
+    pub cursor: Option<String>,
+}
+
+/// Names one thing that must happen once, however many agents announce it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Key {
+    /// What kind of thing.
+    pub scope: String,
+    /// Which of them.
+    pub n: u64,
+}
+
+/// An accepted event.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Accepted {
+    /// `origin-incarnation-seq`.
+    pub id: String,
+    /// The level that was reached.
+    pub level: String,
+    /// Whether this was a retry, answered with the first id.
+    pub repeated: bool,
+}
+
+/// The response to a long poll.
+#[derive(Debug, Serialize)]
+pub struct Polled {
+    /// The delivered events, oldest first.
+    pub events: Vec<Delivered>,
+    /// The position after the last of them.
+    pub cursor: String,
+    /// What the consumer missed, because it was away for longer than events are kept.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gap: Option<Gap>,
+}
+
+/// One delivered event.
+#[derive(Debug, Serialize)]
+pub struct Delivered {
+    /// The id that its publisher was given.
+    pub id: String,
+    /// Its topic.
+    pub topic: String,
+    /// Its payload, if that is JSON.
+    pub payload: Option<Box<RawValue>>,
+    /// Any other payload.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub payload_base64url: Option<String>,
+    /// Its deduplication key.
+    pub key: Option<Key>,
+    /// When it was published, by the publisher's clock.
+    pub time_ms: u64,
+    /// The position after this event.
+    pub cursor: String,
+}
+
+/// `local` or `replicated:R`.
+///
+/// # Errors
+/// Says what was written and what is accepted.
+pub fn parse_level(text: &str) -> Result<Level, String> {
+    let wrong = || format!("`{text}` is not a level; write local or replicated:2");
+    match text.split_once(':') {
+        None if text == "local" => Ok(Level::Local),
+        Some(("replicated", copies)) => match copies.parse() {
+            Ok(count @ 1..) => Ok(Level::Replicated { count }),
+            _ => Err(wrong()),
+        },
+        _ => Err(wrong()),
+    }
+}
+
+/// The inverse of [`parse_level`].
+pub fn show_level(level: Level) -> String {
+    match level {
+        Level::Local => "local".to_owned(),
+        Level::Replicated { count } => format!("replicated:{count}"),
+    }
+}
+
+/// The body of an acknowledgement.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Ack {
+    /// Everything up to this position has taken effect.
+    pub cursor: String,
+}
+
+/// The response to an acknowledgement.
+#[derive(Debug, Serialize)]
+pub struct Acked {
+    /// The consumer's name.
+    pub consumer: String,
+    /// The position that was acknowledged.
+    pub cursor: String,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn levels_round_trip_and_zero_copies_are_refused() {
+        for text in ["local", "replicated:2"] {
+            assert_eq!(parse_level(text).map(show_level), Ok(text.to_owned()));
+        }
+        for text in ["", "replicated", "replicated:0", "replicated:-1", "quorum"] {
+            assert!(parse_level(text).is_err(), "{text}");
+        }
+    }
+}

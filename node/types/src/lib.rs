@@ -1,0 +1,45 @@
+//! The types that an agent and its clients share: the bodies of the HTTP API, its errors, and the
+//! text forms of durations and sizes.
+//!
+//! Each body is defined once. The server serialises the same type that the command line, the console
+//! and the Kubernetes controller deserialise, so a field that an older agent omits needs a default.
+//!
+//! | modules | contents |
+//! |---|---|
+//! | [`status`], [`channels`], [`versions`], [`kills`], [`keys`] | bodies of the control plane |
+//! | [`events`], [`aside`], [`evaluate`], [`roll`], [`served`], [`number`], [`value`] | bodies of the data plane |
+//! | [`problem`], [`body`], [`query`], [`host`] | API errors, and the request checks that all our HTTP servers apply |
+//! | [`failure`], [`exit`], [`finding`] | errors and exit codes of commands |
+//! | [`duration`], [`size`], [`text`], [`suggest`], [`clock`] | text forms of values; the wall clock |
+//!
+//! This crate is internal to Cairn: its API can change in any release.
+#![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "an I/O crate: it uses the real clock and the system's random source"
+)]
+
+pub mod aside;
+pub mod body;
+pub mod channels;
+pub mod clock;
+pub mod duration;
+pub mod evaluate;
+pub mod events;
+pub mod exit;
+pub mod failure;
+pub mod finding;
+pub mod host;
+pub mod keys;
+pub mod kills;
+pub mod number;
+pub mod problem;
+pub mod query;
+pub mod roll;
+pub mod served;
+pub mod size;
+pub mod status;
+pub mod suggest;
+pub mod text;
+pub mod value;
+pub mod versions;

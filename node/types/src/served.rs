@@ -1,0 +1,21 @@
+//! The version that an answer was computed from.
+
+use cairn_merkle::Digest;
+use serde::Serialize;
+
+/// The version that an answer is of. One answer is of one version.
+#[derive(Clone, Debug, Serialize)]
+pub struct Served {
+    /// `<ruleset>/<name>`.
+    pub channel: String,
+    /// Name of the rule set.
+    pub ruleset: String,
+    /// Its version.
+    pub version: String,
+    /// Position in the channel's history.
+    pub generation: u64,
+    /// Digest of the bundle.
+    pub digest: Digest,
+    /// Milliseconds since coordinator or peers last spoke about the channel.
+    pub staleness_ms: u64,
+}

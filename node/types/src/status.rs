@@ -1,0 +1,336 @@
+//! `GET /v1/status` and `/readyz`: the state of one agent and of the peers that it sees.
+
+use cairn_merkle::Digest;
+use serde::{Deserialize, Serialize};
+
+use crate::kills::KillStatus;
+
+/// What this node knows, at one moment.
+#[derive(Debug, Clone, Serialize)]
+pub struct Status {
+    /// This node's id, 32 hex digits.
+    pub node: String,
+    /// Its name for people.
+    pub name: String,
+    /// The zone of its games, if it has one.
+    pub zone: Option<String>,
+    /// Where it listens for peers.
+    pub gossip: String,
+    /// The origin of the events it accepts: the node itself.
+    pub origin: String,
+    /// How often this state directory has been started.
+    pub incarnation: u32,
+    /// Content root: equal root and equal vector mean equal state.
+    pub root: Digest,
+    /// Delivered events per stream, `origin-life` → highest contiguous sequence.
+    pub vector: std::collections::BTreeMap<String, u64>,
+    /// What somebody should look at, one sentence each; empty when all is well.
+    pub problems: Vec<String>,
+    /// Peers, each once, this node not included.
+    pub members: Vec<MemberStatus>,
+    /// Seeds of the settings through which this node does not get into the cluster.
+    pub seeds: Vec<SeedStatus>,
+    /// One entry per configured channel, in that order.
+    pub channels: Vec<ChannelStatus>,
+    /// How this node does in releases in steps.
+    pub trials: Vec<Trial>,
+    /// What is switched off, on any channel.
+    pub kills: Vec<KillStatus>,
+    /// The coordinator from here.
+    pub coordinator: CoordinatorStatus,
+    /// Whom this node believes.
+    pub keys: KeysStatus,
+    /// Events delivered here since the start of this process.
+    pub delivered_count: u64,
+    /// Duplicates rejected here since the start of this process.
+    pub duplicates_count: u64,
+    /// Bytes of the event log here.
+    pub log_bytes: u64,
+    /// How many it may hold: beyond it the oldest go.
+    pub log_bytes_max: u64,
+    /// More of the event log.
+    pub log: LogStatus,
+    /// Milliseconds since this process started the agent.
+    pub uptime_ms: u64,
+}
+
+/// One channel on this node.
+#[derive(Debug, Clone, Serialize)]
+pub struct ChannelStatus {
+    /// `<ruleset>/<name>`.
+    pub channel: String,
+    /// Newest generation heard here, 0 when none.
+    pub generation: u64,
+    /// Version that the newest directive wants here: in a release in steps the old one, until the
+    /// step of this node comes.
+    pub desired: Option<String>,
+    /// Its digest.
+    pub desired_digest: Option<Digest>,
+    /// How far the desired version got here.
+    pub progress: Progress,
+    /// Why it was rejected here, if it was.
+    pub rejected: Option<Rejection>,
+    /// Generation that answers reads, 0 when none.
+    pub active_generation: u64,
+    /// Version that answers reads.
+    pub active: Option<String>,
+    /// Digest that answers reads.
+    pub active_digest: Option<Digest>,
+    /// Versions that can become live here without a download.
+    pub staged: Vec<String>,
+    /// Milliseconds since coordinator or peers last spoke about this channel.
+    pub staleness_ms: u64,
+    /// Who asked for the newest generation.
+    pub actor: Option<String>,
+    /// Why.
+    pub reason: Option<String>,
+    /// Whether the channel takes no new version.
+    pub frozen: bool,
+}
+
+/// How far a version got on this node, in the order of the progress pointers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Progress {
+    /// No directive yet.
+    None,
+    /// A directive names it.
+    Heard,
+    /// All its bytes arrived.
+    Fetched,
+    /// Signature, root and limits hold.
+    Verified,
+    /// It is durable here.
+    Stored,
+    /// Image built, code compiled, smoke evaluation passed.
+    Staged,
+    /// It answers reads.
+    Active,
+    /// It failed a step; the live version stays.
+    Rejected,
+}
+
+/// Why a version was rejected on a node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rejection {
+    /// Code, such as `stage.compile`.
+    pub code: String,
+    /// What happened, with values.
+    pub reason: String,
+}
+
+/// What is wrong with a node, worst last.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum MemberState {
+    /// Nothing that this node knows of.
+    Up,
+    /// It was told to stop.
+    Stopped,
+    /// It had time enough for the newest generation of a channel, and serves an earlier one.
+    Lagging,
+    /// Its disk has no room for events and versions.
+    DiskFull,
+    /// It does not take a version, and serves the one before.
+    Rejecting,
+    /// It trusts another root key than this node.
+    OtherRoot,
+    /// It is no member any more.
+    Down,
+}
+
+impl MemberState {
+    /// For people.
+    pub fn word(self) -> &'static str {
+        match self {
+            MemberState::Up => "up",
+            MemberState::Stopped => "stopped",
+            MemberState::Lagging => "lags",
+            MemberState::DiskFull => "has a FULL DISK",
+            MemberState::Rejecting => "REJECTS",
+            MemberState::OtherRoot => "trusts ANOTHER ROOT",
+            MemberState::Down => "DOWN",
+        }
+    }
+}
+
+/// A peer as this node sees it.
+#[derive(Debug, Clone, Serialize)]
+pub struct MemberStatus {
+    /// Node id, 32 hex digits.
+    pub node: String,
+    /// Its name for people, once it told.
+    pub name: Option<String>,
+    /// The zone of its games, if it has one.
+    pub zone: Option<String>,
+    /// Where it is dialled, or was. Empty when it is down and ran a release that did not say.
+    pub addr: String,
+    /// How it does.
+    pub state: MemberState,
+    /// The same with what is wrong, if anything is.
+    pub detail: Option<String>,
+    /// Whether membership holds it for alive, and it did not say that it stops.
+    pub alive: bool,
+    /// Whether our link to it is up.
+    pub connected: bool,
+    /// Milliseconds since it was declared down; none while it lives.
+    pub down_ms: Option<u64>,
+    /// Whether it watches the coordinator and reaches it.
+    pub watches: bool,
+    /// How far its clock is ahead of this node's, negative when it is behind; known of those that
+    /// this node speaks with.
+    pub clock_ahead_ms: Option<i64>,
+    /// Its channels, as it told last; empty when it has told nothing that this release reads.
+    pub channels: Vec<MemberChannel>,
+    /// How it does in releases in steps.
+    pub trials: Vec<Trial>,
+}
+
+/// One channel on a peer, as the peer told last.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemberChannel {
+    /// `<ruleset>/<name>`.
+    pub channel: String,
+    /// Newest generation heard there, 0 when none; `rejected` is about it.
+    pub generation: u64,
+    /// Generation that answers reads there, 0 when none.
+    pub active_generation: u64,
+    /// Digest that answers reads there.
+    pub active_digest: Option<Digest>,
+    /// Why the newest generation was rejected there, if it was.
+    pub rejected: Option<Rejection>,
+}
+
+/// How a node does in a release in steps.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Trial {
+    /// `<ruleset>/<name>`.
+    pub channel: String,
+    /// The generation that this is about.
+    pub generation: u64,
+    /// Whether the node's step has come: it is to serve the new version.
+    pub included: bool,
+    /// Which gate does not hold there, and why.
+    pub failed: Option<Rejection>,
+    /// The step that added the node, from 0; none when it has not come, or the node does not say.
+    #[serde(skip)]
+    pub added_by: Option<u8>,
+}
+
+/// A seed of the settings where nobody answers.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct SeedStatus {
+    /// As the settings name it.
+    pub addr: String,
+    /// Why nobody does, or why whoever does is no member.
+    pub reason: String,
+}
+
+/// Whom this node believes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct KeysStatus {
+    /// The cluster's id.
+    pub cluster: Digest,
+    /// Id of the root key.
+    pub root: String,
+    /// Serial of the key list in force.
+    pub serial: u64,
+    /// Set when the last list that came is of another cluster or another root: this node and whoever
+    /// sent it do not trust the same keys.
+    pub refused: Option<String>,
+}
+
+/// The coordinator as this node sees it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CoordinatorStatus {
+    /// Whether it answers: this node when that watches it, else others that do.
+    pub reachable: bool,
+    /// Why not.
+    pub detail: Option<String>,
+    /// The elected controller, if known.
+    pub leader: Option<String>,
+    /// Whether this node is one of those that watch it; the others hear from them.
+    #[serde(default)]
+    pub watches: bool,
+    /// Whether a live member has `controller.key`: without one nobody moves a release in steps.
+    #[serde(default = "yes")]
+    pub moves_releases: bool,
+}
+
+/// What an agent of an earlier release does not say.
+fn yes() -> bool {
+    true
+}
+
+/// The event log of a node.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogStatus {
+    /// Events that are kept.
+    pub events: u64,
+    /// Their bytes.
+    pub bytes: u64,
+    /// How many bytes are kept at most: the oldest go first.
+    pub bytes_max: u64,
+    /// About how old the oldest event is.
+    pub age_ms: u64,
+    /// How old events become.
+    pub age_max_ms: u64,
+    /// Publishers that are known, and each of their starts that is not forgotten.
+    pub streams: usize,
+    /// How many there may be: one more publisher is refused.
+    pub streams_max: usize,
+    /// Events that this node took while it was alone for longer than anything is kept: they wait for
+    /// somebody to decide.
+    pub set_aside: u64,
+    /// The oldest events went for want of room, not for their age.
+    #[serde(default)]
+    pub short: bool,
+    /// What somebody should look at.
+    pub problem: Option<String>,
+}
+
+/// Whether this node can serve, and what is degraded.
+///
+/// Ready means that every configured channel has a last-good version loaded, never that the
+/// coordinator is reachable.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Readiness {
+    /// Whether reads are answered on every configured channel.
+    pub ready: bool,
+    /// One line per check, worst first.
+    pub checks: Vec<Check>,
+}
+
+/// One line of `readyz?verbose`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Check {
+    /// What was checked: `channel treasure_hunt/prod`, `coordinator`, `store`.
+    pub name: String,
+    /// Whether it holds.
+    pub ok: bool,
+    /// Whether readiness depends on it.
+    pub required: bool,
+    /// What was found.
+    pub detail: String,
+}
+
+/// Why it is not reachable while it was only just asked.
+pub const NO_ANSWER_YET: &str = "no answer yet";
+
+/// The code of content that could not be had so far. It is asked for again.
+pub const FETCH_CODE: &str = "fetch";
+
+/// Whether a fault with this code ends by itself: the version is not rejected, its node tries on.
+pub fn is_passing(code: &str) -> bool {
+    code == FETCH_CODE || is_of_host(code)
+}
+
+/// What the codes of faults begin with that this machine has, not the content.
+/// The prefix of the codes of faults that are local to a host.
+pub const HOST: &str = "host.";
+
+/// Whether a fault with this code is one of the machine that it is said of: it is tried again there
+/// until it is over, and rejects nothing.
+pub fn is_of_host(code: &str) -> bool {
+    code.starts_with(HOST)
+}

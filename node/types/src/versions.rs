@@ -1,0 +1,43 @@
+//! `GET /v1/versions` and `PUT /v1/bundles`: published versions.
+
+use cairn_merkle::Digest;
+use serde::{Deserialize, Serialize};
+
+/// All versions of one rule set.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Versions {
+    /// The rule set.
+    pub ruleset: String,
+    /// Oldest publication first.
+    pub versions: Vec<Version>,
+}
+
+/// One published version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Version {
+    /// As published.
+    pub version: String,
+    /// Digest of the bundle.
+    pub digest: Digest,
+    /// Bytes of its envelope: part of what a directive names.
+    pub envelope_bytes: u32,
+    /// When, by the publisher's clock, in milliseconds since the Unix epoch.
+    pub published_ms: u64,
+}
+
+/// A bundle that is verified, durable and announced.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Stored {
+    /// The rule set's name.
+    pub ruleset: String,
+    /// Its version, create-only.
+    pub version: String,
+    /// The bundle's digest.
+    pub digest: Digest,
+    /// Bytes of the envelope.
+    pub envelope_bytes: u32,
+    /// Whether the very same bundle was there before; publishing it again changes nothing.
+    pub already: bool,
+    /// The node that stored it.
+    pub node: String,
+}
