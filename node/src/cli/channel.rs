@@ -5,8 +5,8 @@ use std::time::Duration;
 use cairn_types::channels::Channel;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
+use cairn_types::status::Status;
 use cairn_types::suggest;
-use serde::Deserialize;
 
 use crate::client::Client;
 
@@ -15,22 +15,12 @@ const HEARD_WITHIN: Duration = Duration::from_secs(5);
 /// How often it is asked meanwhile.
 const LOOK_PERIOD: Duration = Duration::from_millis(20);
 
-#[derive(Deserialize)]
-struct Known {
-    channels: Vec<Name>,
-}
-
-#[derive(Deserialize)]
-struct Name {
-    channel: String,
-}
-
 /// The channel that was named, else the only one that the agent serves.
 ///
 /// # Errors
 /// Exit code 2 when there are several, or none of that name.
 pub async fn resolve(client: &Client, named: Option<&str>) -> Result<String, Failure> {
-    let known: Known = client.read("/v1/status").await?;
+    let known: Status = client.read("/v1/status").await?;
     let names: Vec<&str> = known.channels.iter().map(|known| known.channel.as_str()).collect();
     match (named, names.as_slice()) {
         (Some(name), _) if names.contains(&name) => Ok(name.to_owned()),

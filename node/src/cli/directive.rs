@@ -10,7 +10,7 @@ use cairn_types::channels::{Channel, Proposed};
 use cairn_types::clock::wall_ms;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-use cairn_types::status::CoordinatorStatus;
+use cairn_types::status::{CoordinatorStatus, Status};
 use hyper::Method;
 
 use super::node::KeyArgs;
@@ -176,10 +176,6 @@ pub async fn undecided(client: &Client, failure: Failure) -> Failure {
 
 /// Why the agent does not reach its coordinator; none when it does, or cannot be asked.
 async fn coordinator_away(client: &Client) -> Option<String> {
-    #[derive(serde::Deserialize)]
-    struct Status {
-        coordinator: CoordinatorStatus,
-    }
     let status: Status = client.within(ASK_TIMEOUT).read("/v1/status").await.ok()?;
     let CoordinatorStatus { reachable, detail, .. } = status.coordinator;
     (!reachable).then(|| detail.unwrap_or_else(|| "no answer yet".to_owned()))

@@ -1,12 +1,11 @@
 //! `cairn events`: publish a cluster event, follow events.
 
-use cairn_core::Gap;
 use cairn_types::aside::{Decided, Decision};
-use cairn_types::events::{Accepted, parse_level};
+use cairn_types::events::{self, Accepted, Ack, Acked, Delivered, Key, Polled, parse_level};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::text::words;
-use serde::Deserialize;
+use serde::Serialize;
 use serde_json::value::RawValue;
 
 use super::node::NodeArgs;
@@ -104,22 +103,6 @@ struct Aside {
     node: NodeArgs,
 }
 
-#[derive(Deserialize)]
-struct Polled {
-    events: Vec<Box<RawValue>>,
-    cursor: String,
-    gap: Option<Gap>,
-}
-
-#[derive(Deserialize)]
-struct Event {
-    id: String,
-    topic: String,
-    payload: Option<Box<RawValue>>,
-    payload_base64url: Option<String>,
-    cursor: String,
-}
-
 /// Publishes or follows.
 ///
 /// # Errors
@@ -133,27 +116,19 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
 }
 
 async fn publish_one(args: &Publish, format: Format) -> Result<Exit, Failure> {
-    let payload: &RawValue = serde_json::from_str(&args.payload).map_err(|error| {
+    let payload: Box<RawValue> = serde_json::from_str(&args.payload).map_err(|error| {
         Failure::usage(format!("the payload is not JSON: {error}"))
             .hint("quote it for the shell: '{\"zone\":\"crypt\"}'")
     })?;
     parse_level(&args.level).map_err(Failure::usage)?;
-    let key = args.key.as_ref().map(|(scope, n)| serde_json::json!({"scope": scope, "n": n}));
-    let timeout_ms = u64::try_from(args.node.timeout.as_millis()).unwrap_or(u64::MAX);
-    let mut body = serde_json::Map::new();
-    body.insert("topic".to_owned(), args.topic.clone().into());
-    body.insert("level".to_owned(), args.level.clone().into());
-    body.insert("timeout_ms".to_owned(), timeout_ms.into());
-    if let Some(key) = key {
-        body.insert("key".to_owned(), key);
-    }
-    let mut body = serde_json::to_string(&body)
-        .map_err(|error| Failure::internal(format!("cannot encode the event: {error}")))?;
-    // The payload goes in as it was written: numbers keep their digits.
-    body.truncate(body.len() - 1);
-    body.push_str(",\"payload\":");
-    body.push_str(payload.get());
-    body.push('}');
+    let body = encoded(&events::Publish {
+        topic: args.topic.clone(),
+        payload: Some(payload),
+        key: args.key.clone().map(|(scope, n)| Key { scope, n }),
+        level: Some(args.level.clone()),
+        timeout_ms: Some(u64::try_from(args.node.timeout.as_millis()).unwrap_or(u64::MAX)),
+        cursor: None,
+    })?;
     let mut headers = Vec::new();
     if let Some(key) = &args.idempotency_key {
         headers.push(("idempotency-key", key.clone()));
@@ -186,8 +161,7 @@ async fn decide(args: &Aside, format: Format) -> Result<Exit, Failure> {
             return Ok(Exit::Ok);
         }
     };
-    let body = serde_json::to_string(&Decided { action })
-        .map_err(|error| Failure::internal(format!("cannot encode the request: {error}")))?;
+    let body = encoded(&Decided { action })?;
     let done: cairn_types::aside::Done = client.post(PATH, &[], body).await?;
     match format {
         Format::Json => output::json(&done)?,
@@ -233,7 +207,7 @@ async fn follow(args: &Tail, format: Format) -> Result<Exit, Failure> {
             path.push_str("&cursor=");
             path.push_str(&escape(cursor));
         }
-        let polled: Polled = client.read(&path).await?;
+        let polled: Polled<Box<RawValue>> = client.read(&path).await?;
         if let Some(gap) = polled.gap {
             output::note(&match gap.events {
                 Some(events) => {
@@ -243,7 +217,7 @@ async fn follow(args: &Tail, format: Format) -> Result<Exit, Failure> {
             });
         }
         for raw in &polled.events {
-            let event: Event = serde_json::from_str(raw.get()).map_err(|error| {
+            let event: Delivered = serde_json::from_str(raw.get()).map_err(|error| {
                 Failure::internal(format!("an event is not what this version expects: {error}"))
             })?;
             match format {
@@ -261,8 +235,8 @@ async fn follow(args: &Tail, format: Format) -> Result<Exit, Failure> {
             }
             if args.ack {
                 let path = format!("/v1/consumers/{}/ack", escape(&args.consumer));
-                let body = serde_json::json!({ "cursor": event.cursor }).to_string();
-                let _: serde_json::Value = client.post(&path, &[], body).await?;
+                let body = encoded(&Ack { cursor: event.cursor })?;
+                let _: Acked = client.post(&path, &[], body).await?;
             }
             seen += 1;
             if args.count.is_some_and(|count| seen >= count) {
@@ -271,6 +245,11 @@ async fn follow(args: &Tail, format: Format) -> Result<Exit, Failure> {
         }
         cursor = Some(polled.cursor);
     }
+}
+
+fn encoded(body: &impl Serialize) -> Result<String, Failure> {
+    serde_json::to_string(body)
+        .map_err(|error| Failure::internal(format!("cannot encode the request: {error}")))
 }
 
 fn parse_key(text: &str) -> Result<(String, u64), String> {

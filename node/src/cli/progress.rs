@@ -7,9 +7,9 @@ use cairn_merkle::Digest;
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-use cairn_types::status::{CoordinatorStatus, FETCH_CODE, Trial, is_passing};
+use cairn_types::status::{FETCH_CODE, MemberStatus, Rejection, Status, Trial, is_passing};
 use cairn_types::text::words;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use super::output::{self, Format};
 use crate::client::Client;
@@ -18,62 +18,6 @@ use crate::client::Client;
 /// lists them all and is made on the loop that passes the release on.
 fn poll_period(nodes: usize) -> Duration {
     Duration::from_millis(nodes.clamp(10, 500) as u64)
-}
-
-/// The parts of `GET /v1/status` that matter here.
-#[derive(Debug, Deserialize)]
-pub(crate) struct Status {
-    node: String,
-    name: String,
-    channels: Vec<Own>,
-    members: Vec<Member>,
-    #[serde(default)]
-    trials: Vec<Trial>,
-    pub(crate) coordinator: CoordinatorStatus,
-}
-
-#[derive(Debug, Deserialize)]
-struct Own {
-    channel: String,
-    generation: u64,
-    active_generation: u64,
-    active_digest: Option<Digest>,
-    #[serde(default)]
-    progress: String,
-    rejected: Option<Rejection>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Member {
-    node: String,
-    name: Option<String>,
-    #[serde(default = "yes")]
-    alive: bool,
-    #[serde(default)]
-    channels: Vec<Theirs>,
-    #[serde(default)]
-    trials: Vec<Trial>,
-    down_ms: Option<u64>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Theirs {
-    channel: String,
-    #[serde(default)]
-    generation: u64,
-    active_generation: u64,
-    active_digest: Option<Digest>,
-    rejected: Option<Rejection>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-pub(crate) struct Rejection {
-    pub(crate) code: String,
-    pub(crate) reason: String,
-}
-
-fn yes() -> bool {
-    true
 }
 
 /// How far one node is.
@@ -181,7 +125,7 @@ impl Wait {
                     digest,
                     active: done.len(),
                     nodes: counted,
-                    in_step: status.trials().any(|trial| is_outside(trial, channel, generation)),
+                    in_step: trials(&status).any(|trial| is_outside(trial, channel, generation)),
                     took_ms: elapsed.as_secs_f64() * 1_000.0,
                     per_node: done.into_values().collect(),
                     down: down(&status, channel),
@@ -228,28 +172,26 @@ impl Wait {
 
 /// Names of the nodes that served the channel and are down.
 fn down(status: &Status, channel: &str) -> Vec<String> {
-    let served = |member: &&Member| member.channels.iter().any(|theirs| theirs.channel == channel);
+    let served =
+        |member: &&MemberStatus| member.channels.iter().any(|theirs| theirs.channel == channel);
     let down = status.members.iter().filter(|member| member.down_ms.is_some()).filter(served);
-    down.map(Member::name).collect()
+    down.map(name).collect()
 }
 
-impl Member {
-    /// For people.
-    fn name(&self) -> String {
-        let name = self.name.as_deref().map(|name| words(name).into_owned());
-        name.unwrap_or_else(|| self.node.chars().take(8).collect())
-    }
+/// A member's name, or the start of its id.
+fn name(member: &MemberStatus) -> String {
+    let name = member.name.as_deref().map(|name| words(name).into_owned());
+    name.unwrap_or_else(|| member.node.chars().take(8).collect())
+}
+
+/// The rollout status of every node.
+fn trials(status: &Status) -> impl Iterator<Item = &Trial> {
+    status.trials.iter().chain(status.members.iter().flat_map(|member| &member.trials))
 }
 
 /// Whether a node stays on the old version at a generation, as it should until its step comes.
 fn is_outside(trial: &Trial, channel: &str, generation: u64) -> bool {
     trial.channel == channel && trial.generation == generation && !trial.included
-}
-
-impl Status {
-    fn trials(&self) -> impl Iterator<Item = &Trial> {
-        self.trials.iter().chain(self.members.iter().flat_map(|member| &member.trials))
-    }
 }
 
 pub(crate) fn states(
@@ -282,7 +224,9 @@ pub(crate) fn states(
         Some(_) if outside(&status.trials) => State::Elsewhere,
         None => State::Waiting("not served here".to_owned()),
         Some(own) if reached(own.active_generation, own.active_digest) => State::Active,
-        Some(own) => judge(own.generation, own.active_generation, &own.rejected, &own.progress),
+        Some(own) => {
+            judge(own.generation, own.active_generation, &own.rejected, own.progress.name())
+        }
     };
     let mut all = vec![(status.node.clone(), status.name.clone(), own)];
     for member in status.members.iter().filter(|member| member.alive) {
@@ -299,7 +243,7 @@ pub(crate) fn states(
                 judge(theirs.generation, theirs.active_generation, &theirs.rejected, "")
             }
         };
-        all.push((member.node.clone(), member.name(), state));
+        all.push((member.node.clone(), name(member), state));
     }
     all
 }

@@ -17,8 +17,8 @@ use cairn_types::clock::wall_ms;
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
+use cairn_types::versions::Stored;
 use hyper::Method;
-use serde::{Deserialize, Serialize};
 
 use super::node::{KeyArgs, NodeArgs};
 use super::output::{self, Format};
@@ -48,17 +48,6 @@ pub struct Args {
     keys: KeyArgs,
     #[command(flatten)]
     node: NodeArgs,
-}
-
-/// What the agent says of a bundle that it stored.
-#[derive(Debug, Serialize, Deserialize)]
-struct Stored {
-    ruleset: String,
-    version: String,
-    digest: String,
-    envelope_bytes: u32,
-    already: bool,
-    node: String,
 }
 
 /// Publishes. The same content again is fine.

@@ -7,6 +7,7 @@ use cairn_gossip::{BundleRef, Pace};
 use cairn_types::channels::{Channel, History, Node, Progress, Step as Generation};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
+use cairn_types::status::Status;
 use cairn_types::text::words;
 use cairn_types::versions::Versions;
 use cairn_types::{duration, suggest};
@@ -272,7 +273,7 @@ pub(super) async fn put(
 
 /// Whether anybody takes the next step of a release by itself.
 async fn moves(client: &Client) -> Result<bool, Failure> {
-    let status: progress::Status = client.read("/v1/status").await?;
+    let status: Status = client.read("/v1/status").await?;
     Ok(status.coordinator.moves_releases)
 }
 

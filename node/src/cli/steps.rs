@@ -5,7 +5,7 @@ use std::time::Duration;
 use cairn_gossip::rollout::{Share, WHOLE, rank};
 use cairn_gossip::{BundleRef, Gates, NodeId, Pace, Rollout, Step};
 use cairn_types::failure::Failure;
-use serde::Deserialize;
+use cairn_types::status::{MemberStatus, Status};
 
 use crate::client::Client;
 
@@ -35,25 +35,6 @@ pub struct StepArgs {
     /// What 99 of 100 evaluations may take on a node, as in 2ms
     #[arg(long, value_name = "DURATION", value_parser = cairn_types::duration::parse)]
     max_p99: Option<Duration>,
-}
-
-/// The parts of `GET /v1/status` that matter here.
-#[derive(Deserialize)]
-struct Status {
-    node: String,
-    members: Vec<Member>,
-}
-
-#[derive(Deserialize)]
-struct Member {
-    node: String,
-    alive: bool,
-    channels: Vec<Served>,
-}
-
-#[derive(Deserialize)]
-struct Served {
-    channel: String,
 }
 
 impl StepArgs {
@@ -103,7 +84,7 @@ pub async fn plan(
     pace: Pace,
 ) -> Result<Rollout, Failure> {
     let status: Status = client.read("/v1/status").await?;
-    let serves = |member: &&Member| {
+    let serves = |member: &&MemberStatus| {
         member.alive && member.channels.iter().any(|served| served.channel == channel)
     };
     let others = status.members.iter().filter(serves).map(|member| member.node.as_str());

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use cairn_merkle::Digest;
-use cairn_types::status::{Trial, is_passing};
+use cairn_types::status::{MemberChannel, MemberState, Trial, is_passing};
 
-use super::answers::{Answers, Member, Theirs};
+use super::answers::Answers;
 use super::view::{Fleet, Node, Stage, Zone};
 
 /// Most nodes that are named one by one; of a larger fleet the page names those that differ.
@@ -44,7 +44,7 @@ pub fn nodes(answers: &Answers) -> Vec<Placed> {
         })
     };
     let own = status.channels.iter().find(|own| own.channel == *channel).map(|own| {
-        let theirs = Theirs {
+        let theirs = MemberChannel {
             channel: own.channel.clone(),
             generation: own.generation,
             active_generation: own.active_generation,
@@ -61,24 +61,26 @@ pub fn nodes(answers: &Answers) -> Vec<Placed> {
             version: own.active.clone(),
         }
     });
-    let others = status.members.iter().filter(|member| member.state != "stopped");
+    let others = status.members.iter().filter(|member| member.state != MemberState::Stopped);
     let others = others.filter_map(|member| {
         let theirs = member.channels.iter().find(|theirs| theirs.channel == *channel);
-        let (stage, why) = match (&*member.state, theirs) {
-            ("down", Some(_)) => (Stage::Down, member.detail.clone()),
+        let (stage, why) = match (member.state, theirs) {
+            (MemberState::Down, Some(_)) => (Stage::Down, member.detail.clone()),
             (_, Some(theirs)) => match stage(theirs, &member.trials, answers) {
                 (Stage::Fails, why) => (Stage::Fails, why),
-                (_, why) if member.state != "up" => (Stage::Unwell, member.detail.clone().or(why)),
+                (_, why) if member.state != MemberState::Up => {
+                    (Stage::Unwell, member.detail.clone().or(why))
+                }
                 judged => judged,
             },
             // It has just joined and may serve the channel.
-            ("up", None) if member.channels.is_empty() => (Stage::Coming, None),
+            (MemberState::Up, None) if member.channels.is_empty() => (Stage::Coming, None),
             (_, None) => return None,
         };
         let serves = theirs.filter(|_| stage != Stage::Down);
         Some(Placed {
             id: member.node.clone(),
-            name: called(member),
+            name: member.label(),
             zone: member.zone.clone().unwrap_or_default(),
             stage,
             why,
@@ -86,12 +88,6 @@ pub fn nodes(answers: &Answers) -> Vec<Placed> {
         })
     });
     own.into_iter().chain(others).collect()
-}
-
-/// A node for people.
-#[must_use]
-pub fn called(member: &Member) -> String {
-    member.name.clone().unwrap_or_else(|| member.node.chars().take(12).collect())
 }
 
 /// What digests are called.
@@ -105,7 +101,7 @@ fn names(answers: &Answers) -> BTreeMap<Digest, &str> {
     of.chain(own).collect()
 }
 
-fn stage(theirs: &Theirs, trials: &[Trial], answers: &Answers) -> (Stage, Option<String>) {
+fn stage(theirs: &MemberChannel, trials: &[Trial], answers: &Answers) -> (Stage, Option<String>) {
     let now = &answers.channel;
     let trial = trials
         .iter()

@@ -10,12 +10,13 @@ use cairn_types::clock::wall_ms;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::kills::Kills;
+use cairn_types::status::Status;
 use hyper::Method;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::Mutex;
 
-use super::answers::{Answers, Status};
+use super::answers::Answers;
 use super::memory::{Memory, when};
 use super::page::Lost;
 use super::survey::survey;

@@ -4,6 +4,7 @@ use cairn_gossip::BundleRef;
 use cairn_gossip::rollout::CONTROLLER;
 use cairn_merkle::Digest;
 use cairn_types::channels::{Channel, Step};
+use cairn_types::status::MemberState;
 use serde_json::{Value, json};
 
 use super::super::memory::Memory;
@@ -136,13 +137,13 @@ fn the_first_sentence_says_whether_all_is_well_and_what_to_do() {
     let on_its_way = "1.4.2 is on its way: 19 of 20 nodes serve it.";
     check(&coming, Mood::Moving, on_its_way, "Nothing to do");
     let down = |answers: &mut Answers| {
-        answers.status.members[3].state = "down".to_owned();
+        answers.status.members[3].state = MemberState::Down;
         answers.status.members[3].detail = Some("for 3.0 s".to_owned());
         answers.status.problems = vec!["game-4 DOWN for 3.0 s".to_owned()];
     };
     check(&down, Mood::Look, "19 of 20 nodes serve 1.4.2; 1 node is DOWN.", "cairn doctor");
     let most = |answers: &mut Answers| {
-        answers.status.members[..5].iter_mut().for_each(|one| one.state = "rejecting".to_owned());
+        answers.status.members[..5].iter_mut().for_each(|one| one.state = MemberState::Rejecting);
     };
     let sentence = "15 of 20 nodes serve 1.4.2; 5 nodes do not take the version.";
     check(&most, Mood::Act, sentence, "Go back");
@@ -197,7 +198,7 @@ fn five_thousand_nodes_are_few_lines() {
     for (index, member) in answers.status.members.iter_mut().enumerate() {
         member.zone = Some(format!("region-{}", index % 12));
         if index % 10 == 0 {
-            member.state = "lagging".to_owned();
+            member.state = MemberState::Lagging;
         }
     }
     let view = seen(&answers);
@@ -213,7 +214,7 @@ fn what_people_wrote_stays_text() {
     answers.status.name = hostile.to_owned();
     answers.status.members[0].name = Some(hostile.to_owned());
     answers.status.members[0].zone = Some(hostile.to_owned());
-    answers.status.members[1].state = "rejecting".to_owned();
+    answers.status.members[1].state = MemberState::Rejecting;
     answers.status.members[1].detail = Some(hostile.to_owned());
     answers.channel.version = Some(hostile.to_owned());
     for step in &mut answers.history {
@@ -241,7 +242,7 @@ fn who_looks_again_knows_how_fast_a_generation_got_round_and_what_happened() {
     let half = survey(&answers, &mut memory, 1_200);
     assert_eq!(half.spread.map(|spread| (spread.half_ms, spread.all_ms)), Some((Some(200), None)));
     answers.status.members.iter_mut().for_each(|member| member.channels[0].active_generation = 8);
-    answers.status.members[2].state = "down".to_owned();
+    answers.status.members[2].state = MemberState::Down;
     let all = survey(&answers, &mut memory, 1_500);
     assert_eq!(
         all.spread.map(|spread| (spread.half_ms, spread.all_ms)),

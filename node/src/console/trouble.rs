@@ -6,7 +6,7 @@ use cairn_types::status::MemberState;
 use cairn_types::text::plural;
 
 use super::answers::Answers;
-use super::fleet::{Placed, called};
+use super::fleet::Placed;
 use super::view::{Stage, Trouble, Who};
 
 /// Most nodes of one trouble that are named; the others are counted.
@@ -15,35 +15,35 @@ const WHO_MAX: usize = 50;
 /// How an agent begins to say that nobody reaches the coordinator.
 const COORDINATOR: &str = "no agent reaches the coordinator";
 
-/// What can be wrong with members, the worst first: the state as `GET /v1/status` has it, what it is called
+/// What can be wrong with members, the worst first: the state, what it is called
 /// for one node and for several, and what to do.
-const STATES: [(&str, &str, &str, &str); 5] = [
+const STATES: [(MemberState, &str, &str, &str); 5] = [
     (
-        "rejecting",
+        MemberState::Rejecting,
         "does not take the version",
         "do not take the version",
         "They serve their last good one. Go back if it matters; mend the version and publish the next one.",
     ),
     (
-        "down",
+        MemberState::Down,
         "is DOWN",
         "are DOWN",
         "Their games keep the rules that they have. Start the agents again; `cairn doctor` on their hosts says \
          what is wrong.",
     ),
     (
-        "other_root",
+        MemberState::OtherRoot,
         "trusts another root key",
         "trust another root key",
         "They take nothing from this cluster. Give them its key directory and start them again.",
     ),
     (
-        "disk_full",
+        MemberState::DiskFull,
         "has a full disk",
         "have a full disk",
         "Make room there: they serve on, but refuse events and new versions.",
     ),
-    ("lagging", "lags behind", "lag behind", "`cairn doctor` on their hosts says why."),
+    (MemberState::Lagging, "lags behind", "lag behind", "`cairn doctor` on their hosts says why."),
 ];
 
 /// Everything that is wrong, the worst first. `first_seen` says since when, by what it is.
@@ -71,14 +71,14 @@ pub fn troubles(
             ..Trouble::default()
         })
         .collect();
-    let mut members: BTreeMap<&str, Vec<Who>> = BTreeMap::new();
-    for member in status.members.iter().filter(|one| !["up", "stopped"].contains(&&*one.state)) {
+    let mut members: BTreeMap<MemberState, Vec<Who>> = BTreeMap::new();
+    for member in &status.members {
         let detail = member.detail.clone().unwrap_or_default();
-        members.entry(&member.state).or_default().push(Who { name: called(member), detail });
+        members.entry(member.state).or_default().push(Who { name: member.label(), detail });
     }
     for (state, one, several, todo) in STATES {
-        let Some(who) = members.remove(state) else { continue };
-        all.push(about(who, one, several, todo, first_seen(state)));
+        let Some(who) = members.remove(&state) else { continue };
+        all.push(about(who, one, several, todo, first_seen(state.name())));
     }
     let failing = nodes.iter().filter(|node| node.stage == Stage::Fails);
     let failing: Vec<Who> = failing

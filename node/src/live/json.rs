@@ -62,8 +62,8 @@ impl From<Evaluated> for Outcome {
             rule: outcome.rule,
             name: outcome.name,
             audience: match outcome.audience {
-                Audience::Caller => "caller",
-                Audience::Cluster => "cluster",
+                Audience::Caller => "caller".into(),
+                Audience::Cluster => "cluster".into(),
             },
             loot: outcome
                 .loot

@@ -1,5 +1,6 @@
 //! `POST /v1/evaluate`: a batch of evaluations on one version.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
@@ -56,13 +57,13 @@ pub struct Request {
 }
 
 /// The response body.
-#[derive(Debug, Serialize)]
-pub struct Answer {
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Answer<R = Answered> {
     /// The version that evaluated the whole batch.
     #[serde(flatten)]
     pub served: Served,
     /// One result per request, in order.
-    pub results: Vec<Answered>,
+    pub results: Vec<R>,
 }
 
 /// What becomes of one evaluation of several.
@@ -72,10 +73,14 @@ pub enum Answered {
     /// It was made.
     Outcome(Box<Outcome>),
     /// It was refused.
-    Refused {
-        /// Why; its field names the request.
-        error: Problem,
-    },
+    Refused(Refusal),
+}
+
+/// An evaluation that was refused.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Refusal {
+    /// Why; its field names the request.
+    pub error: Problem,
 }
 
 /// The results of a batch, in order.
@@ -91,43 +96,43 @@ pub fn answered(all: Vec<Result<Outcome, Problem>>) -> Result<Vec<Answered>, Pro
     }
     let each = all.into_iter().map(|one| match one {
         Ok(outcome) => Answered::Outcome(Box::new(outcome)),
-        Err(error) => Answered::Refused { error },
+        Err(error) => Answered::Refused(Refusal { error }),
     });
     Ok(each.collect())
 }
 
-/// The outcome of one evaluation.
-#[derive(Debug, Serialize)]
-pub struct Outcome {
+/// The outcome of one evaluation. A client reads payloads (`P`) as raw JSON, which keeps every digit.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Outcome<P = BTreeMap<String, Shown>> {
     /// Names of the rules that fired, in declared order.
     pub fired: Vec<String>,
     /// Names of the rules that were asked for and are switched off.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub off: Vec<String>,
     /// What those that fired emit.
-    pub outcomes: Vec<Emitted>,
+    pub outcomes: Vec<Emitted<P>>,
     /// What the player has missed now.
-    #[serde(skip_serializing_if = "PityMap::is_empty")]
+    #[serde(default, skip_serializing_if = "PityMap::is_empty")]
     pub pity: PityMap,
     /// Misses that were given for what this version does not know; they are in `pity` as they were.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unknown_pity: Vec<Unknown>,
 }
 
 /// One outcome of a rule that fired.
-#[derive(Debug, Serialize)]
-pub struct Emitted {
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Emitted<P> {
     /// The rule.
     pub rule: String,
     /// The name of its `emit` block.
     pub name: String,
     /// `caller` or `cluster`.
-    pub audience: &'static str,
+    pub audience: Cow<'static, str>,
     /// The items that dropped.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub loot: Vec<Dropped>,
     /// Its fields.
-    pub payload: BTreeMap<String, Shown>,
+    pub payload: P,
 }
 
 /// An item of a loot roll.

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 /// Body of a publish.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Publish {
     /// The topic that consumers filter by.
@@ -44,11 +44,11 @@ pub struct Accepted {
     pub repeated: bool,
 }
 
-/// The response to a long poll.
-#[derive(Debug, Serialize)]
-pub struct Polled {
+/// The response to a long poll. A client that passes events on verbatim reads them as raw JSON.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Polled<E = Delivered> {
     /// The delivered events, oldest first.
-    pub events: Vec<Delivered>,
+    pub events: Vec<E>,
     /// The position after the last of them.
     pub cursor: String,
     /// What the consumer missed, because it was away for longer than events are kept.
@@ -57,7 +57,7 @@ pub struct Polled {
 }
 
 /// One delivered event.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct Delivered {
     /// The id that its publisher was given.
     pub id: String,
@@ -101,7 +101,7 @@ pub fn show_level(level: Level) -> String {
 }
 
 /// The body of an acknowledgement.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Ack {
     /// Everything up to this position has taken effect.
@@ -109,7 +109,7 @@ pub struct Ack {
 }
 
 /// The response to an acknowledgement.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct Acked {
     /// The consumer's name.
     pub consumer: String,

@@ -1,10 +1,10 @@
 //! The version that an answer was computed from.
 
 use cairn_merkle::Digest;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// The version that an answer is of. One answer is of one version.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Served {
     /// `<ruleset>/<name>`.
     pub channel: String,

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::kills::KillStatus;
 
 /// What this node knows, at one moment.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Status {
     /// This node's id, 32 hex digits.
     pub node: String,
@@ -15,47 +15,64 @@ pub struct Status {
     /// The zone of its games, if it has one.
     pub zone: Option<String>,
     /// Where it listens for peers.
+    #[serde(default)]
     pub gossip: String,
     /// The origin of the events it accepts: the node itself.
+    #[serde(default)]
     pub origin: String,
     /// How often this state directory has been started.
+    #[serde(default)]
     pub incarnation: u32,
     /// Content root: equal root and equal vector mean equal state.
+    #[serde(default)]
     pub root: Digest,
     /// Delivered events per stream, `origin-life` → highest contiguous sequence.
+    #[serde(default)]
     pub vector: std::collections::BTreeMap<String, u64>,
     /// What somebody should look at, one sentence each; empty when all is well.
+    #[serde(default)]
     pub problems: Vec<String>,
     /// Peers, each once, this node not included.
+    #[serde(default)]
     pub members: Vec<MemberStatus>,
     /// Seeds of the settings through which this node does not get into the cluster.
+    #[serde(default)]
     pub seeds: Vec<SeedStatus>,
     /// One entry per configured channel, in that order.
     pub channels: Vec<ChannelStatus>,
     /// How this node does in releases in steps.
+    #[serde(default)]
     pub trials: Vec<Trial>,
     /// What is switched off, on any channel.
+    #[serde(default)]
     pub kills: Vec<KillStatus>,
     /// The coordinator from here.
     pub coordinator: CoordinatorStatus,
     /// Whom this node believes.
+    #[serde(default)]
     pub keys: KeysStatus,
     /// Events delivered here since the start of this process.
+    #[serde(default)]
     pub delivered_count: u64,
     /// Duplicates rejected here since the start of this process.
+    #[serde(default)]
     pub duplicates_count: u64,
     /// Bytes of the event log here.
+    #[serde(default)]
     pub log_bytes: u64,
     /// How many it may hold: beyond it the oldest go.
+    #[serde(default)]
     pub log_bytes_max: u64,
-    /// More of the event log.
+    /// More of the event log; all zero if the agent is too old to report it.
+    #[serde(default)]
     pub log: LogStatus,
     /// Milliseconds since this process started the agent.
+    #[serde(default)]
     pub uptime_ms: u64,
 }
 
 /// One channel on this node.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct ChannelStatus {
     /// `<ruleset>/<name>`.
     pub channel: String,
@@ -67,6 +84,7 @@ pub struct ChannelStatus {
     /// Its digest.
     pub desired_digest: Option<Digest>,
     /// How far the desired version got here.
+    #[serde(default)]
     pub progress: Progress,
     /// Why it was rejected here, if it was.
     pub rejected: Option<Rejection>,
@@ -77,22 +95,26 @@ pub struct ChannelStatus {
     /// Digest that answers reads.
     pub active_digest: Option<Digest>,
     /// Versions that can become live here without a download.
+    #[serde(default)]
     pub staged: Vec<String>,
     /// Milliseconds since coordinator or peers last spoke about this channel.
+    #[serde(default)]
     pub staleness_ms: u64,
     /// Who asked for the newest generation.
     pub actor: Option<String>,
     /// Why.
     pub reason: Option<String>,
     /// Whether the channel takes no new version.
+    #[serde(default)]
     pub frozen: bool,
 }
 
 /// How far a version got on this node, in the order of the progress pointers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Progress {
     /// No directive yet.
+    #[default]
     None,
     /// A directive names it.
     Heard,
@@ -108,6 +130,26 @@ pub enum Progress {
     Active,
     /// It failed a step; the live version stays.
     Rejected,
+    /// A value from a newer agent.
+    #[serde(other)]
+    Unknown,
+}
+
+impl Progress {
+    /// The name that it has in JSON.
+    pub fn name(self) -> &'static str {
+        match self {
+            Progress::None => "none",
+            Progress::Heard => "heard",
+            Progress::Fetched => "fetched",
+            Progress::Verified => "verified",
+            Progress::Stored => "stored",
+            Progress::Staged => "staged",
+            Progress::Active => "active",
+            Progress::Rejected => "rejected",
+            Progress::Unknown => "unknown",
+        }
+    }
 }
 
 /// Why a version was rejected on a node.
@@ -120,10 +162,11 @@ pub struct Rejection {
 }
 
 /// What is wrong with a node, worst last.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MemberState {
     /// Nothing that this node knows of.
+    #[default]
     Up,
     /// It was told to stop.
     Stopped,
@@ -137,9 +180,26 @@ pub enum MemberState {
     OtherRoot,
     /// It is no member any more.
     Down,
+    /// A value from a newer agent.
+    #[serde(other)]
+    Unknown,
 }
 
 impl MemberState {
+    /// The name that it has in JSON.
+    pub fn name(self) -> &'static str {
+        match self {
+            MemberState::Up => "up",
+            MemberState::Stopped => "stopped",
+            MemberState::Lagging => "lagging",
+            MemberState::DiskFull => "disk_full",
+            MemberState::Rejecting => "rejecting",
+            MemberState::OtherRoot => "other_root",
+            MemberState::Down => "down",
+            MemberState::Unknown => "unknown",
+        }
+    }
+
     /// For people.
     pub fn word(self) -> &'static str {
         match self {
@@ -150,12 +210,13 @@ impl MemberState {
             MemberState::Rejecting => "REJECTS",
             MemberState::OtherRoot => "trusts ANOTHER ROOT",
             MemberState::Down => "DOWN",
+            MemberState::Unknown => "is in an unknown state",
         }
     }
 }
 
 /// A peer as this node sees it.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct MemberStatus {
     /// Node id, 32 hex digits.
     pub node: String,
@@ -164,26 +225,40 @@ pub struct MemberStatus {
     /// The zone of its games, if it has one.
     pub zone: Option<String>,
     /// Where it is dialled, or was. Empty when it is down and ran a release that did not say.
+    #[serde(default)]
     pub addr: String,
     /// How it does.
+    #[serde(default)]
     pub state: MemberState,
     /// The same with what is wrong, if anything is.
     pub detail: Option<String>,
     /// Whether membership holds it for alive, and it did not say that it stops.
+    #[serde(default = "yes")]
     pub alive: bool,
     /// Whether our link to it is up.
+    #[serde(default)]
     pub connected: bool,
     /// Milliseconds since it was declared down; none while it lives.
     pub down_ms: Option<u64>,
     /// Whether it watches the coordinator and reaches it.
+    #[serde(default)]
     pub watches: bool,
     /// How far its clock is ahead of this node's, negative when it is behind; known of those that
     /// this node speaks with.
     pub clock_ahead_ms: Option<i64>,
     /// Its channels, as it told last; empty when it has told nothing that this release reads.
+    #[serde(default)]
     pub channels: Vec<MemberChannel>,
     /// How it does in releases in steps.
+    #[serde(default)]
     pub trials: Vec<Trial>,
+}
+
+impl MemberStatus {
+    /// Its name, or the first 12 digits of its id while the name is unknown.
+    pub fn label(&self) -> String {
+        self.name.clone().unwrap_or_else(|| self.node.chars().take(12).collect())
+    }
 }
 
 /// One channel on a peer, as the peer told last.
@@ -192,6 +267,7 @@ pub struct MemberChannel {
     /// `<ruleset>/<name>`.
     pub channel: String,
     /// Newest generation heard there, 0 when none; `rejected` is about it.
+    #[serde(default)]
     pub generation: u64,
     /// Generation that answers reads there, 0 when none.
     pub active_generation: u64,
@@ -218,7 +294,7 @@ pub struct Trial {
 }
 
 /// A seed of the settings where nobody answers.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SeedStatus {
     /// As the settings name it.
     pub addr: String,
@@ -227,7 +303,8 @@ pub struct SeedStatus {
 }
 
 /// Whom this node believes.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct KeysStatus {
     /// The cluster's id.
     pub cluster: Digest,
@@ -333,4 +410,45 @@ pub const HOST: &str = "host.";
 /// until it is over, and rejects nothing.
 pub fn is_of_host(code: &str) -> bool {
     code.starts_with(HOST)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_status_of_an_older_or_newer_agent_is_read() {
+        let status: Status = serde_json::from_value(json!({
+            "node": "a", "name": "one", "added_later": 1,
+            "channels": [
+                {"channel": "h/p", "generation": 2, "active_generation": 1, "progress": "warming"},
+            ],
+            "members": [{"node": "b"}, {"node": "c", "state": "draining", "alive": false}],
+            "coordinator": {"reachable": true},
+        }))
+        .unwrap();
+        assert_eq!(status.channels[0].progress, Progress::Unknown);
+        let members: Vec<_> = status.members.iter().map(|one| (one.state, one.alive)).collect();
+        assert_eq!(members, [(MemberState::Up, true), (MemberState::Unknown, false)]);
+        assert!(status.log == LogStatus::default() && status.coordinator.moves_releases);
+    }
+
+    #[test]
+    fn other_json_is_not_a_status() {
+        assert!(serde_json::from_value::<Status>(json!({"status": "ok"})).is_err());
+    }
+
+    #[test]
+    fn names_match_the_json() {
+        use MemberState::{DiskFull, Down, Lagging, OtherRoot, Rejecting, Stopped, Up};
+        use Progress::{Active, Fetched, Heard, Rejected, Staged, Stored, Verified};
+        for state in [Up, Stopped, Lagging, DiskFull, Rejecting, OtherRoot, Down] {
+            assert_eq!(json!(state), state.name());
+        }
+        for step in [Progress::None, Heard, Fetched, Verified, Stored, Staged, Active, Rejected] {
+            assert_eq!(json!(step), step.name());
+        }
+    }
 }

@@ -26,7 +26,7 @@ pub struct Version {
 }
 
 /// A bundle that is verified, durable and announced.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stored {
     /// The rule set's name.
     pub ruleset: String,

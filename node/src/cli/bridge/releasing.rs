@@ -12,6 +12,7 @@ use cairn_types::clock::wall_ms;
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
+use cairn_types::status::Status as AgentStatus;
 use cairn_types::versions::Versions;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -266,7 +267,7 @@ impl Releasing {
     async fn look(&self, object: &RulesetRelease) -> Result<Report, Failure> {
         let agent = &self.bridge.agent;
         let now = channel::read(agent, &object.spec.channel).await?;
-        let status: progress::Status = agent.read("/v1/status").await?;
+        let status: AgentStatus = agent.read("/v1/status").await?;
         let report = report(&now, &status, object.wanted());
         let refusal = self.done.as_ref().and_then(|done| done.refusal.clone());
         Ok(match refusal.filter(|_| report.reason == "Superseded") {
@@ -340,7 +341,7 @@ fn is_overtaken(now: &Channel, object: &RulesetRelease) -> bool {
 }
 
 /// How far the nodes are with `wanted`.
-fn report(now: &Channel, status: &progress::Status, wanted: &str) -> Report {
+fn report(now: &Channel, status: &AgentStatus, wanted: &str) -> Report {
     let Some(newest) = now.chain.first() else {
         return Report::waits("Converging", format!("{} has no version yet", now.channel));
     };
@@ -457,7 +458,7 @@ mod tests {
         serde_json::from_str(&text).unwrap()
     }
 
-    fn status(other: &str) -> progress::Status {
+    fn status(other: &str) -> AgentStatus {
         let two = cairn_merkle::Digest([2; 32]);
         let served = |rest: &str| {
             format!(

@@ -1,60 +1,14 @@
 //! What the agent knows of itself and its peers. Pure: its status in, checks out.
 
 use cairn_types::status::{
-    CoordinatorStatus, FETCH_CODE, LogStatus, NO_ANSWER_YET, Rejection, is_passing,
+    ChannelStatus, CoordinatorStatus, FETCH_CODE, LogStatus, MemberState, MemberStatus,
+    NO_ANSWER_YET, Rejection, Status, is_passing,
 };
-use serde::Deserialize;
 
 use super::Check;
 
 /// Clocks that differ by less are fine: their words need some time themselves.
 const CLOCK_MS_MAX: i64 = 2_000;
-
-/// The part of `GET /v1/status` that is looked at.
-#[derive(Debug, Deserialize)]
-pub(super) struct Status {
-    name: String,
-    members: Vec<Member>,
-    #[serde(default)]
-    seeds: Vec<Seed>,
-    channels: Vec<Channel>,
-    coordinator: CoordinatorStatus,
-    keys: Keys,
-    /// Agents of releases before this one do not tell it.
-    log: Option<LogStatus>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Member {
-    node: String,
-    name: Option<String>,
-    down_ms: Option<u64>,
-    #[serde(default)]
-    state: String,
-    clock_ahead_ms: Option<i64>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Seed {
-    addr: String,
-    reason: String,
-}
-
-#[derive(Debug, Deserialize)]
-struct Channel {
-    channel: String,
-    generation: u64,
-    desired: Option<String>,
-    active: Option<String>,
-    active_generation: u64,
-    rejected: Option<Rejection>,
-    staged: Vec<String>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Keys {
-    refused: Option<String>,
-}
 
 pub(super) fn look(status: &Status, seeds_count: usize) -> Vec<Check> {
     let mut checks = vec![Check::ok("agent", format!("{} answers", status.name))];
@@ -66,7 +20,7 @@ pub(super) fn look(status: &Status, seeds_count: usize) -> Vec<Check> {
     checks
 }
 
-fn channel(channel: &Channel) -> Check {
+fn channel(channel: &ChannelStatus) -> Check {
     const CHECK: &str = "channels";
     let name = &channel.channel;
     let desired = channel.desired.as_deref().unwrap_or("nothing");
@@ -117,9 +71,10 @@ fn members(status: &Status, seeds_count: usize) -> Vec<Check> {
     }
     let (gone, members): (Vec<_>, Vec<_>) =
         status.members.iter().partition(|member| member.down_ms.is_some());
-    let down: Vec<_> = gone.into_iter().filter(|member| member.state != "stopped").collect();
+    let down: Vec<_> =
+        gone.into_iter().filter(|member| member.state != MemberState::Stopped).collect();
     if !down.is_empty() {
-        let names: Vec<_> = down.iter().map(|member| member.shown()).collect();
+        let names: Vec<_> = down.iter().map(|member| member.label()).collect();
         checks.push(Check::finding(
             CHECK,
             format!("down: {}", names.join(", ")),
@@ -143,13 +98,7 @@ fn members(status: &Status, seeds_count: usize) -> Vec<Check> {
     checks
 }
 
-impl Member {
-    fn shown(&self) -> String {
-        self.name.clone().unwrap_or_else(|| self.node.chars().take(12).collect())
-    }
-}
-
-fn clock(members: &[Member]) -> Check {
+fn clock(members: &[MemberStatus]) -> Check {
     const CHECK: &str = "clock";
     let mut ahead: Vec<i64> = members.iter().filter_map(|member| member.clock_ahead_ms).collect();
     ahead.sort_unstable();
@@ -171,9 +120,10 @@ fn clock(members: &[Member]) -> Check {
 
 fn log(status: &Status) -> Check {
     const CHECK: &str = "log";
-    let Some(log) = &status.log else {
+    let log = &status.log;
+    if *log == LogStatus::default() {
         return Check::skipped(CHECK, "the agent is of a release that does not tell");
-    };
+    }
     match &log.problem {
         None => {
             let (bytes, bytes_max) = (log.bytes >> 20, log.bytes_max >> 20);
@@ -212,7 +162,7 @@ mod tests {
 
     fn healthy() -> Value {
         json!({
-            "name": "game-1",
+            "node": "d".repeat(32), "name": "game-1",
             "members": [
                 {"node": "a".repeat(32), "name": "game-2", "down_ms": null, "clock_ahead_ms": 12},
                 {"node": "b".repeat(32), "name": null, "down_ms": null, "clock_ahead_ms": -9_000},

@@ -9,11 +9,10 @@ use std::path::Path;
 
 use bytes::Bytes;
 use cairn_types::body::BODY_BYTES_MAX;
-use cairn_types::evaluate::{REQUESTS_COUNT_MAX, answered};
+use cairn_types::evaluate::{Answer, REQUESTS_COUNT_MAX, Refusal, answered};
 use cairn_types::failure::Failure;
 use cairn_types::problem::Problem;
 use hyper::Method;
-use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
@@ -51,13 +50,6 @@ impl Batch {
         self.bytes += request.get().len() + 1;
         self.requests.push((line, request));
     }
-}
-
-/// What an agent answers to a batch. Results stay as they were written: numbers keep their digits.
-#[derive(Deserialize)]
-struct Answer {
-    version: String,
-    results: Vec<Box<RawValue>>,
 }
 
 /// What a refused request of several begins with.
@@ -176,7 +168,8 @@ async fn ask(
     {
         return Err(wrong(line, &rest, problem));
     }
-    let answer: Answer = answer.decode()?;
+    // Results stay as they were written: numbers keep their digits.
+    let answer: Answer<Box<RawValue>> = answer.decode()?;
     let (asked, given) = (batch.requests.len(), answer.results.len());
     if asked != given {
         let message = format!("the agent gave {given} results for {asked} requests");
@@ -184,19 +177,15 @@ async fn ask(
     }
     for result in &answer.results {
         note(result.get(), batch, refused);
-        print(&answer.version, result.get());
+        print(&answer.served.version, result.get());
     }
     Ok(())
 }
 
 /// Remembers a result that is an error.
 fn note(result: &str, batch: &Batch, refused: &mut Refused) {
-    #[derive(Deserialize)]
-    struct Row {
-        error: Problem,
-    }
     if result.starts_with(REFUSED)
-        && let Ok(Row { error }) = serde_json::from_str(result)
+        && let Ok(Refusal { error }) = serde_json::from_str(result)
     {
         let (line, rest) = place(&error, batch).unwrap_or_default();
         refused.add(wrong(line, &rest, error));

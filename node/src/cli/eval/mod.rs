@@ -274,42 +274,15 @@ pub(super) fn decoded(bytes: Vec<u8>) -> std::io::Result<String> {
     text.ok_or_else(|| std::io::Error::other("it is neither UTF-8 nor UTF-16"))
 }
 
+/// What an agent's answer and a local one have in common.
 #[derive(Deserialize)]
-struct Answer {
+struct Results {
     version: String,
-    results: Vec<Shown>,
-}
-
-#[derive(Deserialize)]
-struct Shown {
-    fired: Vec<String>,
-    #[serde(default)]
-    off: Vec<String>,
-    outcomes: Vec<Emitted>,
-    #[serde(default)]
-    pity: PityMap,
-    #[serde(default)]
-    unknown_pity: Vec<Unknown>,
-}
-
-#[derive(Deserialize)]
-struct Emitted {
-    rule: String,
-    name: String,
-    audience: String,
-    #[serde(default)]
-    loot: Vec<Dropped>,
-    payload: Box<RawValue>,
-}
-
-#[derive(Deserialize)]
-struct Dropped {
-    item: String,
-    count: u32,
+    results: Vec<Outcome<Box<RawValue>>>,
 }
 
 fn show(answer: &str) -> String {
-    let parsed = serde_json::from_str::<Answer>(answer);
+    let parsed = serde_json::from_str::<Results>(answer);
     let Ok(Some((version, shown))) =
         parsed.map(|answer| answer.results.into_iter().next().map(|shown| (answer.version, shown)))
     else {
@@ -331,7 +304,7 @@ fn show(answer: &str) -> String {
         rows.push(vec![
             outcome.rule.clone(),
             outcome.name.clone(),
-            outcome.audience.clone(),
+            outcome.audience.to_string(),
             if loot.is_empty() { "-".to_owned() } else { loot.join(", ") },
             outcome.payload.get().to_owned(),
         ]);

@@ -6,8 +6,9 @@ use cairn_merkle::Digest;
 use cairn_ruleset::limits::NAME_BYTES_MAX;
 use cairn_ruleset::trust::{KeyEntry, Keyring, Role, TrustError};
 use cairn_types::kills::Kills;
+use cairn_types::status::Status;
 use cairn_types::suggest;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use super::{Exit, Failure, Format, Key, ROLES, RootFiles, failed, new, word};
 use crate::cli::node::NodeArgs;
@@ -146,14 +147,6 @@ pub(super) fn revoke(args: &RevokeArgs, format: Format) -> Result<Exit, Failure>
 /// What a key with these roles may have signed of all that an agent's channels name: directives, the
 /// bundles that they make live, and what is switched off.
 async fn live(node: &NodeArgs, roles: &[Role]) -> Result<Vec<Digest>, Failure> {
-    #[derive(Deserialize)]
-    struct Status {
-        channels: Vec<Served>,
-    }
-    #[derive(Deserialize)]
-    struct Served {
-        channel: String,
-    }
     let client = node.client()?;
     let status: Status = client.read("/v1/status").await?;
     let mut digests = Vec::new();
