@@ -25,7 +25,6 @@ use cairn_merkle::Digest;
 use cairn_ruleset::envelope::Envelope;
 use cairn_ruleset::key::{PublicKey, SecretKey};
 use cairn_ruleset::manifest::Manifest;
-use cairn_types::keys::Renewed;
 use thiserror::Error;
 use zeroize::Zeroizing;
 

@@ -46,7 +46,6 @@ pub mod compile;
 pub mod config;
 pub mod console;
 pub mod controller;
-pub mod coordinator;
 pub mod descriptors;
 pub mod diagnostics;
 pub mod github;

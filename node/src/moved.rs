@@ -1,4 +1,5 @@
 //! Modules that live in other crates, re-exported at the paths that they had in this one.
 
+pub use cairn_coordinator as coordinator;
 pub use cairn_sources as sources;
 pub use cairn_types::{duration, exit, failure, size, suggest, text};

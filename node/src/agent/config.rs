@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_coordinator::Coordinator;
 use cairn_gossip::Address;
 use cairn_ruleset::key::SecretKey;
 use cairn_ruleset::scope::Scope;
 use cairn_ruleset::trust::Keyring;
 
-use crate::coordinator::Coordinator;
 use crate::secure::CredentialFiles;
 use crate::stage::Compile;
 use crate::telemetry::Metrics;

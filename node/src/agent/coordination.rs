@@ -8,6 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_coordinator::{
+    Coordinator, CoordinatorError, Leadership, NodeRecord, Revision, WatchEvent,
+};
 use cairn_gossip::{Address, BundleHead, ChannelRecord, NodeId, Time};
 use cairn_types::status::{CoordinatorStatus, NO_ANSWER_YET};
 use futures::StreamExt;
@@ -20,9 +23,6 @@ use super::publishing::{Place, believed, place};
 use super::running::Running;
 use super::telling::NodeState;
 use super::watchers::{Sight, Watchers};
-use crate::coordinator::{
-    Coordinator, CoordinatorError, Leadership, NodeRecord, Revision, WatchEvent,
-};
 use crate::telemetry::of_directive;
 
 /// How often a node decides anew whether it watches, if nothing happens.

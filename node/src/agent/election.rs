@@ -3,12 +3,11 @@
 
 use std::sync::Arc;
 
+use cairn_coordinator::{Coordinator, Leadership};
 use cairn_gossip::NodeId;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use tokio::sync::watch;
-
-use crate::coordinator::{Coordinator, Leadership};
 
 /// What this node has to do with the election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,8 +74,9 @@ impl Campaign {
 
 #[cfg(test)]
 mod tests {
+    use cairn_coordinator::embedded::Embedded;
+
     use super::*;
-    use crate::coordinator::embedded::Embedded;
 
     #[tokio::test]
     async fn a_node_stands_only_while_it_watches() {

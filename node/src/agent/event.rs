@@ -1,6 +1,7 @@
 //! Everything that can happen to a running agent.
 
 use bytes::Bytes;
+use cairn_coordinator::{Leadership, NodeRecord, Revision, WatchEvent};
 use cairn_gossip::{BlobRef, BundleHead, ChannelRecord, Cursor, Dot, EventKey, Notice};
 use cairn_merkle::Digest;
 use cairn_types::keys::KeysRenewed;
@@ -14,7 +15,6 @@ use super::error::{
 use super::request::{ConsumeReply, ConsumeRequest, PublishEvent, Published};
 use super::timed::TimedChannels;
 use super::trials::Releases;
-use crate::coordinator::{Leadership, NodeRecord, Revision, WatchEvent};
 use crate::kill::Kill;
 use crate::link::LinkEvent;
 use crate::stage::{StageError, Staged};

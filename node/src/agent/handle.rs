@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cairn_coordinator::{Coordinator, Leadership};
 use cairn_gossip::{
     BundleHead, ChannelRecord, Cursor, Dot, EventKey, NodeId, Notice, SignedDirective,
 };
@@ -24,7 +25,6 @@ use super::publishing;
 use super::request::{ConsumeRequest, Consumer, PublishEvent, Published};
 use super::timed::TimedChannels;
 use super::trials::Releases;
-use crate::coordinator::{Coordinator, Leadership};
 use crate::identity::Verifier;
 use crate::kill::Kill;
 use crate::live::{Live, LiveTable};

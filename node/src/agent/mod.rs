@@ -75,19 +75,18 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use cairn_coordinator::NodeRecord;
 use cairn_gossip::frame::{PROTOCOL_MAX, PROTOCOL_MIN};
 use cairn_gossip::{Address, Notice, Sign as _, Signature};
-use tokio::net::TcpListener;
-use tokio::sync::{mpsc, watch};
-use tokio::task::JoinSet;
-
 use cairn_types::keys::Renewed;
 #[doc(hidden)]
 pub use cairn_types::status::{MemberState, Status};
 #[doc(hidden)]
 pub use config::Defects;
+use tokio::net::TcpListener;
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
 
-use crate::coordinator::NodeRecord;
 use crate::identity::Verifier;
 use crate::link::{LinkLimits, Links};
 use crate::live::LiveTable;
@@ -311,7 +310,7 @@ pub(crate) fn check_channels(channels: &[String]) -> Result<(), StartError> {
         return refuse("channels", &count, "an agent serves 1 to 64 channels");
     }
     for channel in channels {
-        if crate::coordinator::codec::check_channel(channel).is_err() {
+        if cairn_coordinator::codec::check_channel(channel).is_err() {
             return refuse("channel", channel, "expected <ruleset>/<name>");
         }
     }

@@ -1,13 +1,13 @@
 //! What peers tell of themselves, who they are, and what they know of us.
 
 use bytes::Bytes;
+use cairn_coordinator::NodeRecord;
 use cairn_gossip::{Address, Copied, NodeId};
 use cairn_types::status::Trial;
 
 use super::handle::Ended;
 use super::running::Running;
 use super::telling::NodeState;
-use crate::coordinator::NodeRecord;
 
 impl Running {
     /// Tell the peers where this node's channels are, when that changed.

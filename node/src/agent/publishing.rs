@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_coordinator::{CoordinatorError, Registered, Revision, VersionRecord};
 use cairn_gossip::directive::ROLLBACK;
 use cairn_gossip::rollout::PLAN_REACH;
 use cairn_gossip::{BundleHead, ChannelRecord, Directive, SignedDirective, Verify};
@@ -20,7 +21,6 @@ use super::event::Request;
 use super::handle::AgentHandle;
 use super::request::PublishEvent;
 use super::versions;
-use crate::coordinator::{CoordinatorError, Registered, Revision, VersionRecord};
 use crate::identity::{Verifier, blobs_of};
 use crate::telemetry::of_directive;
 

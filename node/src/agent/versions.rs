@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use cairn_coordinator::{Coordinator, CoordinatorError, Registered, VersionRecord};
 use cairn_gossip::{BundleHead, Directive, Verify as _};
 use cairn_merkle::Digest;
 use futures::future::try_join_all;
@@ -13,7 +14,6 @@ use super::error::AddBundleError;
 use super::handle::AgentHandle;
 use super::publishing::refused_bundle;
 use super::running::Running;
-use crate::coordinator::{Coordinator, CoordinatorError, Registered, VersionRecord};
 use crate::store::{Store, StoreError};
 
 /// How long whoever publishes waits for those who watch the coordinator to tell it what it lost.
@@ -190,9 +190,10 @@ impl Running {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::coordinator::embedded::Embedded;
+    use cairn_coordinator::embedded::Embedded;
     use cairn_gossip::{BundleRef, Signature};
+
+    use super::*;
 
     fn head(version: &str, published_ms: u64) -> BundleHead {
         let digest = Digest::of(version.as_bytes());

@@ -4,13 +4,13 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
+use cairn_coordinator::CoordinatorError;
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
 use cairn_types::versions::{Version, Versions};
 use serde::Deserialize;
 
 use super::Api;
-use crate::coordinator::CoordinatorError;
 
 /// Query of the list.
 #[derive(Debug, Deserialize)]

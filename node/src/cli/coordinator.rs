@@ -3,15 +3,15 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use cairn_coordinator::Coordinator;
+use cairn_coordinator::embedded::Embedded;
+use cairn_coordinator::etcd::{Etcd, EtcdConfig};
 use cairn_gossip::Address;
 use cairn_types::failure::Failure;
 use clap::builder::BoolishValueParser;
 use zeroize::Zeroizing;
 
 use crate::config::Settings;
-use crate::coordinator::Coordinator;
-use crate::coordinator::embedded::Embedded;
-use crate::coordinator::etcd::{Etcd, EtcdConfig};
 
 /// One of them is needed.
 #[derive(Debug, clap::Args)]

@@ -5,6 +5,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
+use cairn_coordinator::Leadership;
 use cairn_gossip::{BundleRef, Directive, EventKey, Level};
 use cairn_merkle::Digest;
 use cairn_ruleset::ir::Audience;
@@ -21,7 +22,6 @@ use super::host::{Broadcast, Host, NotPublished, Sight};
 use super::timers::{Epoch, Instant, Skipped, View};
 use super::versions::{Version, Versions};
 use crate::agent::{AgentHandle, PublishError, PublishEvent, Timed, TimedChannels};
-use crate::coordinator::Leadership;
 use crate::live::{EvalRequest, Live, Place};
 
 /// For one event to become durable here.

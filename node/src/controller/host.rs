@@ -1,12 +1,12 @@
 //! What the controller needs of the node that it runs on.
 
 use bytes::Bytes;
+use cairn_coordinator::Leadership;
 use cairn_gossip::EventKey;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 
 use super::timers::{Instant, Skipped, View};
-use crate::coordinator::Leadership;
 
 /// One event that an instant causes.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! Whether this node fires timers. Pure.
 
-use crate::coordinator::Leadership;
+use cairn_coordinator::Leadership;
 
 /// How long nobody may be known to lead before the lowest live node stands in. Twice the time
 /// that an ordinary change of leader takes: standing in early would be harmless, but busy.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_coordinator::Leadership;
 use cairn_gossip::EventKey;
 use futures::StreamExt;
 use futures::stream::BoxStream;
@@ -12,7 +13,6 @@ use super::firing::{Known, handled_up_to};
 use super::host::{Host, NotPublished, Sight};
 use super::leading::Leading;
 use super::timers::{Instant, Limits, Timers};
-use crate::coordinator::Leadership;
 
 /// Longest time between two looks at the clock: it may have been set.
 const LOOK_AGAIN: Duration = Duration::from_millis(500);

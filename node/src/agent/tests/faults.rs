@@ -5,13 +5,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use cairn_coordinator::Coordinator;
+use cairn_coordinator::embedded::Embedded;
 use cairn_merkle::Digest;
 use cairn_types::status::{ChannelStatus, Progress};
 
 use super::fleet::{Bundle, CHANNEL, Fleet, PATIENCE, active, config};
 use crate::agent::AgentHandle;
-use crate::coordinator::Coordinator;
-use crate::coordinator::embedded::Embedded;
 
 /// Waits until a node says something of its channel. Nothing tells when it does.
 async fn says(agent: &AgentHandle, holds: impl Fn(&ChannelStatus) -> bool) -> ChannelStatus {

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_coordinator::embedded::Embedded;
+use cairn_coordinator::{Coordinator, WatchEvent};
 use cairn_gossip::{Address, ChannelRecord, Directive, Level, SignedDirective};
 use cairn_ruleset::envelope::Envelope;
 use cairn_ruleset::ir::Program;
@@ -15,8 +17,6 @@ use cairn_types::versions::Stored;
 use futures::StreamExt;
 
 use crate::agent::{AgentConfig, AgentHandle, Compile, ConsumeRequest, Consumer, PublishEvent};
-use crate::coordinator::embedded::Embedded;
-use crate::coordinator::{Coordinator, WatchEvent};
 use crate::identity::{seal_head, sign_directive};
 
 pub(super) const CHANNEL: &str = "hunt/prod";

@@ -10,12 +10,12 @@ mod timers;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use cairn_coordinator::Coordinator;
+use cairn_coordinator::embedded::Embedded;
 use cairn_gossip::{ChannelRecord, Level};
 
 use super::event::Request;
 use super::{AddBundleError, AgentHandle, ConsumeRequest, ProposeError, StartError};
-use crate::coordinator::Coordinator;
-use crate::coordinator::embedded::Embedded;
 use crate::live::{EvalRequest, Given, RollRequest};
 use fleet::{Bundle, CHANNEL, Fleet, active, config, consumer, event, next};
 

@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
+use cairn_coordinator::Coordinator;
+use cairn_coordinator::embedded::Embedded;
 use cairn_gossip::Address;
 use cairn_ruleset::scope::Scope;
 use cairn_ruleset::trust::{Keyring, Role};
@@ -17,8 +19,6 @@ use crate::agent::{AgentConfig, Limits};
 use crate::api::ApiConfig;
 use crate::cli::agent::refused;
 use crate::cli::keys;
-use crate::coordinator::Coordinator;
-use crate::coordinator::embedded::Embedded;
 use crate::node::Node;
 use crate::trust;
 

@@ -4,6 +4,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use cairn_coordinator::Coordinator as _;
 use cairn_ruleset::trust::Role;
 
 use super::Check;
@@ -11,9 +12,7 @@ use crate::cli::agent::{self, Args};
 use crate::cli::coordinator::Choice;
 use crate::cli::{config, keys};
 use crate::config::{FILE, Settings};
-use crate::coordinator::Coordinator as _;
-use crate::store;
-use crate::trust;
+use crate::{store, trust};
 
 /// Free space below which an agent is near its end: one large version and its image, a few times.
 const FREE_BYTES_MIN: u64 = 256 << 20;

@@ -13,15 +13,15 @@ use etcd_client::{Client, Compare, CompareOp, Error, KeyValue, PutOptions, Txn, 
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
+use super::backoff::Backoff;
 use super::cause::limited;
 use super::lease::Lease;
 use super::link::Link;
-use super::pause::Pause;
 use super::watch::changes_of_key;
-use crate::coordinator::{CoordinatorError, Leadership, NAME_BYTES_MAX};
+use crate::{CoordinatorError, Leadership, NAME_BYTES_MAX};
 
 /// Between a lost leadership and the next attempt.
-const PAUSE: Pause = Pause::between(Duration::from_millis(250), Duration::from_secs(5));
+const PAUSE: Backoff = Backoff::between(Duration::from_millis(250), Duration::from_secs(5));
 
 /// How long a follower trusts its watch of the leader key before it looks again.
 const FOLLOW_MAX: Duration = Duration::from_secs(10);

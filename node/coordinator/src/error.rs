@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use thiserror::Error;
 
-use super::record::Revision;
+use crate::record::Revision;
 
 /// A call on a coordinator failed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]

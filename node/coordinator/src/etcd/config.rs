@@ -7,8 +7,8 @@ use std::time::Duration;
 use etcd_client::{Certificate, ConnectOptions, Identity, TlsOptions};
 use zeroize::Zeroizing;
 
-use crate::coordinator::CoordinatorError;
-use crate::coordinator::codec::check_name;
+use crate::CoordinatorError;
+use crate::codec::check_name;
 
 /// How often an open stream is pinged. etcd hangs up on whoever pings more often than each 5 s, or
 /// without a stream.

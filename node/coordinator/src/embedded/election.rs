@@ -6,7 +6,7 @@ use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 
 use super::Shared;
-use crate::coordinator::Leadership;
+use crate::Leadership;
 
 /// A place in the queue; dropping it resigns.
 struct Seat {

@@ -20,13 +20,13 @@ use tokio::sync::OnceCell;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::EtcdConfig;
+use super::backoff::Backoff;
 use super::cause::Cause;
 use super::keys::Keys;
-use super::pause::Pause;
-use crate::coordinator::CoordinatorError;
+use crate::CoordinatorError;
 
 /// Between attempts of one request.
-const PAUSE: Pause = Pause::between(Duration::from_millis(50), Duration::from_secs(1));
+const PAUSE: Backoff = Backoff::between(Duration::from_millis(50), Duration::from_secs(1));
 
 /// The way to etcd and how it is used.
 pub(super) struct Link {

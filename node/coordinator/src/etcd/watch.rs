@@ -18,12 +18,12 @@ use etcd_client::{
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
+use super::backoff::Backoff;
 use super::cause::Cause;
 use super::keys::{Place, shown};
 use super::link::{Connection, Link};
-use super::pause::Pause;
-use crate::coordinator::codec::decode;
-use crate::coordinator::{Revision, WatchEvent};
+use crate::codec::decode;
+use crate::{Revision, WatchEvent};
 
 /// Keys per range request. With values at etcd's own limit of 1.5 MB this stays below
 /// [`MESSAGE_BYTES_MAX`].
@@ -33,7 +33,7 @@ const PAGE_KEYS: i64 = 32;
 pub(super) const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
 /// Between attempts to reach etcd again.
-const PAUSE: Pause = Pause::between(Duration::from_millis(100), Duration::from_secs(2));
+const PAUSE: Backoff = Backoff::between(Duration::from_millis(100), Duration::from_secs(2));
 
 /// A watch that stood for so long was well: when it breaks, another member is asked before anybody is
 /// told.

@@ -72,9 +72,7 @@ impl Keys {
         }
         match rest.split_once('/') {
             Some(("version", rest)) if rest.split('/').count() == 2 => Place::Version,
-            Some(("channel", channel))
-                if crate::coordinator::codec::check_channel(channel).is_ok() =>
-            {
+            Some(("channel", channel)) if crate::codec::check_channel(channel).is_ok() => {
                 Place::Channel(channel.to_owned())
             }
             Some(("node", id)) => id.parse().map_or(Place::Unknown, Place::Node),

@@ -16,7 +16,7 @@ use futures::future::join_all;
 use futures::stream::BoxStream;
 use tokio::time::timeout;
 
-use super::{
+use crate::{
     Coordinator, CoordinatorError, Leadership, NodeRecord, RECORD_BYTES_MAX, Registered, Revision,
     VersionRecord, WatchEvent,
 };

@@ -7,13 +7,13 @@ use etcd_client::PutOptions;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
+use super::backoff::Backoff;
 use super::lease::Lease;
 use super::link::Link;
-use super::pause::Pause;
-use crate::coordinator::{CoordinatorError, Registration};
+use crate::{CoordinatorError, Registration};
 
 /// Between attempts to register.
-const PAUSE: Pause = Pause::between(Duration::from_millis(500), Duration::from_secs(10));
+const PAUSE: Backoff = Backoff::between(Duration::from_millis(500), Duration::from_secs(10));
 
 /// Put the record in place and keep it there, until the registration is dropped. Returns after the
 /// first attempt, however that ended: an agent starts without etcd.

@@ -6,7 +6,7 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{CoordinatorError, NAME_BYTES_MAX, RECORD_BYTES_MAX};
+use crate::{CoordinatorError, NAME_BYTES_MAX, RECORD_BYTES_MAX};
 
 /// Version of every value's layout.
 pub const FORMAT: u8 = 1;

@@ -1,18 +1,18 @@
-//! Pauses between attempts, each twice as long as the one before it.
+//! Exponential backoff between attempts.
 
 use std::time::Duration;
 
 /// How long to wait next.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Pause {
+pub(super) struct Backoff {
     min: Duration,
     max: Duration,
     next: Duration,
 }
 
-impl Pause {
-    pub(super) const fn between(min: Duration, max: Duration) -> Pause {
-        Pause { min, max, next: min }
+impl Backoff {
+    pub(super) const fn between(min: Duration, max: Duration) -> Backoff {
+        Backoff { min, max, next: min }
     }
 
     /// The pause that is due. The one after it is twice as long, up to the longest.
@@ -35,7 +35,7 @@ mod tests {
     #[test]
     fn pauses_grow_to_the_longest_and_begin_anew() {
         let seconds = Duration::from_secs;
-        let mut pause = Pause::between(seconds(1), seconds(5));
+        let mut pause = Backoff::between(seconds(1), seconds(5));
         assert_eq!([(); 5].map(|()| pause.take()), [1, 2, 4, 5, 5].map(seconds));
         pause.reset();
         assert_eq!(pause.take(), seconds(1));

@@ -6,8 +6,8 @@ use cairn_gossip::NodeId;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::super::codec::decode;
-use super::super::{CoordinatorError, NodeRecord, Revision};
+use crate::codec::decode;
+use crate::{CoordinatorError, NodeRecord, Revision};
 
 /// A value with the number of the write that put it there.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

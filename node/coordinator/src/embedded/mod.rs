@@ -21,8 +21,8 @@ use tokio::sync::watch as signal;
 
 use self::file::File;
 use self::state::{Durable, State};
-use super::codec::{check_channel, check_name, decode, encode};
-use super::{
+use crate::codec::{check_channel, check_name, decode, encode};
+use crate::{
     Coordinator, CoordinatorError, Leadership, NodeRecord, Registered, Registration, Revision,
     VersionRecord, WatchEvent,
 };

@@ -17,6 +17,13 @@
 //! - a watcher sees the whole state first and every later state in order; it may be spared an
 //!   intermediate state (after a reconnection, a compaction), never the last one;
 //! - at most one leader per term, and a leader whose handle drops is followed by another.
+//!
+//! This crate is internal to Cairn: its API can change in any release.
+#![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "an I/O crate: it uses the real clock and the system's random source"
+)]
 
 pub mod codec;
 pub mod conformance;

@@ -14,7 +14,7 @@ use tokio::sync::watch as signal;
 
 use super::Shared;
 use super::state::{State, Stored};
-use crate::coordinator::{NodeRecord, WatchEvent};
+use crate::{NodeRecord, WatchEvent};
 
 struct Watcher {
     shared: Arc<Shared>,
@@ -105,7 +105,7 @@ fn event<T: serde::de::DeserializeOwned>(
     stored: &Stored,
     told: impl FnOnce(T) -> WatchEvent,
 ) -> WatchEvent {
-    match crate::coordinator::codec::decode(&stored.value) {
+    match crate::codec::decode(&stored.value) {
         Ok(record) => told(record),
         Err(reason) => WatchEvent::Corrupt { key: key.to_owned(), reason },
     }

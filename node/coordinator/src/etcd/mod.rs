@@ -5,13 +5,13 @@
 //! what they have. Losing its *content* loses nothing either: the fleet's signed records are
 //! written back (see `agent::coordination`).
 
+mod backoff;
 mod cause;
 mod config;
 mod election;
 mod keys;
 mod lease;
 mod link;
-mod pause;
 mod registry;
 mod watch;
 
@@ -25,15 +25,16 @@ use futures::{FutureExt, StreamExt};
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
 
-pub use self::config::EtcdConfig;
 use self::keys::shown;
 use self::link::Link;
 use self::watch::{MESSAGE_BYTES_MAX, range_end, revision_of};
-use super::codec::{check_channel, check_name, decode, encode};
-use super::{
+use crate::codec::{check_channel, check_name, decode, encode};
+use crate::{
     Coordinator, CoordinatorError, Leadership, NodeRecord, Registered, Registration, Revision,
     VersionRecord, WatchEvent,
 };
+
+pub use self::config::EtcdConfig;
 
 /// Events that wait for a slow watcher before its watch stops reading.
 const WATCH_QUEUE_MAX: usize = 256;

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use cairn_merkle::Digest;
 
 use super::state::Durable;
-use crate::coordinator::CoordinatorError;
+use crate::CoordinatorError;
 
 const FORMAT: u8 = 1;
 const HEADER_BYTES: usize = 1 + 32;
@@ -136,8 +136,9 @@ fn storage(path: &Path, reason: &str) -> CoordinatorError {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
 
     fn sample() -> Durable {
         let mut durable = Durable { epoch: 3, ..Durable::default() };

@@ -6,7 +6,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::cause::Cause;
 use super::link::Link;
-use crate::coordinator::CoordinatorError;
+use crate::CoordinatorError;
 
 /// A granted lease.
 #[derive(Debug, Clone, Copy)]
