@@ -39,7 +39,6 @@
 
 pub mod agent;
 pub mod api;
-pub mod base64url;
 pub mod cli;
 pub mod client;
 pub mod compile;
@@ -49,22 +48,16 @@ pub mod controller;
 pub mod descriptors;
 pub mod diagnostics;
 pub mod github;
-pub mod handled;
-pub mod identity;
-pub mod kill;
 pub mod link;
 pub mod live;
 pub mod lsp;
 mod moved;
 pub mod node;
 pub mod sarif;
-pub mod secure;
 pub mod service;
 pub mod stage;
 pub mod store;
 pub mod telemetry;
-pub mod token;
-pub mod trust;
 
 #[doc(hidden)]
 pub use moved::*;

@@ -5,11 +5,11 @@ use std::time::Instant;
 
 use cairn_core::{ActivationRecord, Input};
 use cairn_merkle::Digest;
+use cairn_trust::identity::blobs_of;
 
 use super::event::Event;
 use super::retrying::Goal;
 use super::running::Running;
-use crate::identity::blobs_of;
 use crate::live::read_by_older_games;
 use crate::stage::{StageError, Staged};
 

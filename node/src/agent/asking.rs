@@ -131,7 +131,7 @@ impl Running {
         let request = self.request();
         self.publishes.insert(request, reply);
         let PublishEvent { topic, payload, key, idempotency, context, level, timeout } = event;
-        let idempotency = idempotency.as_deref().map(crate::identity::idempotency);
+        let idempotency = idempotency.as_deref().map(cairn_trust::identity::idempotency);
         let event = GossipEvent { topic, payload, key, idempotency, time_ms: wall_ms() };
         let publish = Publish { request, event, context, level, timeout, trace };
         self.tell(cairn_gossip::Input::Publish(publish).into());

@@ -10,8 +10,8 @@ use cairn_gossip::Address;
 use cairn_ruleset::key::SecretKey;
 use cairn_ruleset::scope::Scope;
 use cairn_ruleset::trust::Keyring;
+use cairn_trust::tls::CredentialFiles;
 
-use crate::secure::CredentialFiles;
 use crate::stage::Compile;
 use crate::telemetry::Metrics;
 
@@ -40,7 +40,7 @@ pub struct AgentConfig {
     /// Ways into the cluster. May name this node itself; that is ignored.
     pub seeds: Vec<Address>,
     /// Whose signatures count. A list that the agent takes while it runs is kept in its state
-    /// directory: [`crate::trust::open_with`] finds the later of the two.
+    /// directory: [`cairn_trust::directory::open_with`] finds the later of the two.
     pub trust: Keyring,
     /// What proves to peers that this node belongs here.
     pub credentials: CredentialFiles,

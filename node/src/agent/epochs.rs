@@ -3,9 +3,9 @@
 use std::time::{Duration, SystemTime};
 
 use cairn_gossip::{Epoch, Input, Notice, Verify as _};
+use cairn_trust::identity::{EPOCHS_KEPT, epoch_age, sign_epoch};
 
 use super::running::Running;
-use crate::identity::{EPOCHS_KEPT, epoch_age, sign_epoch};
 
 /// How long an epoch lasts, by the leader's monotonic clock.
 const EPOCH_LASTS: Duration = Duration::from_secs(24 * 3_600);

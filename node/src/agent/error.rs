@@ -6,9 +6,8 @@ use std::time::Duration;
 
 use cairn_merkle::Digest;
 use cairn_ruleset::trust::Refusal;
+use cairn_trust::kill::Kill;
 use thiserror::Error;
-
-use crate::kill::Kill;
 
 /// What to do when an agent cannot keep what it is given.
 const DISK_FULL_HINT: &str =
@@ -37,7 +36,7 @@ pub enum StartError {
     },
     /// What is to prove membership cannot be used.
     #[error(transparent)]
-    Credentials(#[from] crate::secure::SecureError),
+    Credentials(#[from] cairn_trust::tls::SecureError),
     /// Peers cannot dial every address at once.
     #[error("gossip listens on {bound}, and which address peers are to dial is not known")]
     Advertise {

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use cairn_coordinator::{Leadership, NodeRecord, Revision, WatchEvent};
 use cairn_gossip::{BlobRef, BundleHead, ChannelRecord, Cursor, Dot, EventKey, Notice};
 use cairn_merkle::Digest;
+use cairn_trust::kill::Kill;
 use cairn_types::keys::KeysRenewed;
 use cairn_types::kills::KillStatus;
 use cairn_types::status::{Readiness, Status};
@@ -15,7 +16,6 @@ use super::error::{
 use super::request::{ConsumeReply, ConsumeRequest, PublishEvent, Published};
 use super::timed::TimedChannels;
 use super::trials::Releases;
-use crate::kill::Kill;
 use crate::link::LinkEvent;
 use crate::stage::{StageError, Staged};
 use crate::store::Done;

@@ -9,6 +9,8 @@ use cairn_gossip::{
     BundleHead, ChannelRecord, Cursor, Dot, EventKey, NodeId, Notice, SignedDirective,
 };
 use cairn_ruleset::key::SecretKey;
+use cairn_trust::identity::Verifier;
+use cairn_trust::kill::Kill;
 use cairn_types::keys::KeysRenewed;
 use cairn_types::kills::KillStatus;
 use cairn_types::status::{Readiness, Status};
@@ -25,8 +27,6 @@ use super::publishing;
 use super::request::{ConsumeRequest, Consumer, PublishEvent, Published};
 use super::timed::TimedChannels;
 use super::trials::Releases;
-use crate::identity::Verifier;
-use crate::kill::Kill;
 use crate::live::{Live, LiveTable};
 use crate::store::Store;
 use crate::telemetry::Metrics;
@@ -178,7 +178,7 @@ impl AgentHandle {
 
     /// Take a bundle: limits → verify → register the version (create-only) → persist → announce.
     ///
-    /// `head` is the publisher's signed announcement (`crate::identity::seal_head`), `envelope` is
+    /// `head` is the publisher's signed announcement (`cairn_trust::identity::seal_head`), `envelope` is
     /// an encoded `cairn_ruleset::Envelope`, `blobs` its fragments in any order.
     /// Idempotent: the very same bundle is accepted again and changes nothing.
     pub async fn add_bundle(

@@ -6,10 +6,10 @@ use std::time::Duration;
 use cairn_gossip::{Notice, Time};
 use cairn_merkle::Digest;
 use cairn_sdk::Kills as Names;
+use cairn_trust::identity::Verifier;
+use cairn_trust::kill::{Kill, signed_in};
 use cairn_types::kills::KillStatus;
 
-use crate::identity::Verifier;
-use crate::kill::{Kill, signed_in};
 use crate::live::Switched;
 
 /// The last word on every rule and fragment that was ever switched off, by the name of its register.

@@ -78,6 +78,8 @@ use std::sync::Arc;
 use cairn_coordinator::NodeRecord;
 use cairn_gossip::frame::{PROTOCOL_MAX, PROTOCOL_MIN};
 use cairn_gossip::{Address, Notice, Sign as _, Signature};
+use cairn_trust::identity::Verifier;
+use cairn_trust::tls::{CredentialFiles, Credentials};
 use cairn_types::keys::Renewed;
 #[doc(hidden)]
 pub use cairn_types::status::{MemberState, Status};
@@ -87,10 +89,8 @@ use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
-use crate::identity::Verifier;
 use crate::link::{LinkLimits, Links};
 use crate::live::LiveTable;
-use crate::secure::{CredentialFiles, Credentials};
 use crate::stage::{Stager, Staging};
 use crate::store::StateDir;
 use advertised::advertised;

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use cairn_core::{ActivationRecord, Recovered};
 use cairn_sdk::live::{LiveRecord, later_record_path, record_path};
+use cairn_trust::identity::{Identity, Verifier, blobs_of};
 
 use super::error::StartError;
-use crate::identity::{Identity, IdentityError, Verifier, blobs_of};
+use crate::store::node_key::{self, IdentityError};
 use crate::store::{StateDir, Store};
 
 /// What an agent starts with.
@@ -48,11 +49,11 @@ pub(super) fn open(
 }
 
 fn identity(dir: &StateDir) -> Result<Identity, StartError> {
-    let found = Identity::load_or_create(dir).or_else(|error| match error {
+    let found = node_key::load_or_create(dir).or_else(|error| match error {
         IdentityError::Malformed { path, reason } => {
             tracing::error!(path = %path.display(), reason, "this node's key is lost: it takes a new one");
             Store::disown(dir)?;
-            Identity::load_or_create(dir)
+            node_key::load_or_create(dir)
         }
         error => Err(error),
     });

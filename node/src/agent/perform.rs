@@ -7,6 +7,7 @@ use cairn_core::{ConsumerError, Input, Output};
 use cairn_gossip::frame::pack_events;
 use cairn_gossip::{Body, Class, Frame, Notice, Peer, Write};
 use cairn_merkle::Digest;
+use cairn_trust::identity::blobs_of;
 use cairn_types::clock::wall_ms;
 
 use super::error::{AddBundleError, ConsumeError, ProposeError, PublishError};
@@ -14,7 +15,6 @@ use super::event::Event;
 use super::publishing::place;
 use super::request::{Delivery, Published};
 use super::running::Running;
-use crate::identity::blobs_of;
 use crate::link::LinkQueue;
 use crate::store::{Persist, TicketId};
 

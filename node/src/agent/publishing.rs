@@ -13,6 +13,7 @@ use cairn_ruleset::bundle_error::BundleError;
 use cairn_ruleset::envelope::Envelope;
 use cairn_ruleset::manifest::{FragmentKind, Manifest};
 use cairn_ruleset::whitelist;
+use cairn_trust::identity::{Verifier, blobs_of};
 use cairn_types::versions::Stored;
 use tokio::sync::oneshot;
 
@@ -21,7 +22,6 @@ use super::event::Request;
 use super::handle::AgentHandle;
 use super::request::PublishEvent;
 use super::versions;
-use crate::identity::{Verifier, blobs_of};
 use crate::telemetry::of_directive;
 
 /// Most bytes of an idempotency key.

@@ -9,6 +9,7 @@ use std::time::Duration;
 use cairn_core::{Input, StageFault};
 use cairn_gossip::{Notice, Peer, Time};
 use cairn_merkle::Digest;
+use cairn_trust::kill::Kill;
 use cairn_types::clock::wall_ms;
 use cairn_types::kills::KillStatus;
 use tokio::sync::oneshot;
@@ -16,7 +17,6 @@ use tokio::sync::oneshot;
 use super::error::KillError;
 use super::kills::Kills;
 use super::running::Running;
-use crate::kill::Kill;
 
 /// How long a version that is ready waits for the first peer. A node that reaches nobody is slower by
 /// that, and serves meanwhile what it served.

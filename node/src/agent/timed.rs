@@ -2,9 +2,9 @@
 
 use cairn_gossip::{ChannelRecord, Input, Notice};
 use cairn_sdk::Kills;
+use cairn_trust::timer_checkpoint::Handled;
 
 use super::running::Running;
-use crate::handled::Handled;
 
 /// What whoever leads sees.
 #[derive(Debug, Clone)]

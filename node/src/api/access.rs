@@ -16,11 +16,11 @@ use axum::http::header::{AUTHORIZATION, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
+use cairn_trust::token::{self, TokenRole};
 use cairn_types::problem::Problem;
 use http_body_util::BodyExt as _;
 
 use super::Api;
-use crate::token::{self, TokenRole};
 
 /// How long a refused client may go on sending its request.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);

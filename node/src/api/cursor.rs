@@ -1,10 +1,10 @@
 //! A consumer's cursor as text: opaque to clients, valid at any agent.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use cairn_gossip::event::format1::OldVector;
 use cairn_gossip::{Cursor, VersionVector};
 use cairn_types::problem::Problem;
-
-use crate::base64url;
 
 /// Format of the bytes inside. That of the first release, a whole vector, is read for ever; another
 /// one is refused, never guessed at.
@@ -15,7 +15,7 @@ pub const CURSOR_CHARS_MAX: usize = 512 << 10;
 /// The cursor as base64url text, which may stand in a path, a query and a header.
 pub fn encode(cursor: &Cursor) -> String {
     // Encoding into memory cannot fail; an empty rest would be refused when it is presented.
-    base64url::encode(&postcard::to_extend(cursor, vec![FORMAT]).unwrap_or_default())
+    URL_SAFE_NO_PAD.encode(postcard::to_extend(cursor, vec![FORMAT]).unwrap_or_default())
 }
 
 /// The cursor in a text.
@@ -34,7 +34,7 @@ pub fn decode(text: &str) -> Result<Cursor, Problem> {
             CURSOR_CHARS_MAX as u64,
         ));
     }
-    let bytes = base64url::decode(text).ok_or_else(|| wrong("it is not base64url"))?;
+    let bytes = URL_SAFE_NO_PAD.decode(text).map_err(|_| wrong("it is not base64url"))?;
     let Some((&format, rest)) = bytes.split_first() else {
         return Err(wrong("it is empty"));
     };
@@ -63,7 +63,7 @@ mod tests {
         let seen: VersionVector = [(stream, 300)].into_iter().collect();
         // One stream: its origin, its third life, event 300.
         let old = [&[1, 1][..], &[7; 16], &[3, 0xac, 0x02]].concat();
-        assert_eq!(decode(&base64url::encode(&old)), Ok(Cursor::from(&seen)));
+        assert_eq!(decode(&URL_SAFE_NO_PAD.encode(old)), Ok(Cursor::from(&seen)));
     }
 
     #[test]

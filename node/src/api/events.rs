@@ -10,6 +10,8 @@ use axum::http::header::ACCEPT;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::sse::{Event as Message, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use cairn_core::Gap;
 use cairn_gossip::EventKey;
@@ -22,7 +24,6 @@ use serde_json::value::RawValue;
 
 use super::{Api, body, consumers, cursor, wait};
 use crate::agent::{ConsumeRequest, Consumer, Delivery, PublishError, PublishEvent};
-use crate::base64url;
 
 /// Most events in one long poll's answer; the rest comes with the next.
 pub const EVENTS_COUNT_MAX: usize = 256;
@@ -157,7 +158,7 @@ pub(super) fn shown_payload(payload: &[u8]) -> (Option<Box<RawValue>>, Option<St
     let text = std::str::from_utf8(payload).ok();
     let json = text.and_then(|text| serde_json::from_str::<Box<RawValue>>(text).ok());
     let is_opaque = json.is_none() && !payload.is_empty();
-    (json, is_opaque.then(|| base64url::encode(payload)))
+    (json, is_opaque.then(|| URL_SAFE_NO_PAD.encode(payload)))
 }
 
 /// `GET`: a long poll, or a stream when the client accepts `text/event-stream`.

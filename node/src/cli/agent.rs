@@ -9,6 +9,10 @@ use cairn_gossip::Address;
 use cairn_ruleset::key::SecretKey;
 use cairn_ruleset::scope::{self, Scope};
 use cairn_ruleset::trust::{Keyring, Role};
+use cairn_trust::directory;
+use cairn_trust::tls::{
+    CertificateFiles, CredentialFiles, Credentials, HttpsServer, NamePattern, PkiFiles, SecureError,
+};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use tokio::signal::unix::Signal;
@@ -20,14 +24,11 @@ use crate::agent::{self, AgentConfig, AgentHandle, Compile, Defects, Limits};
 use crate::api::{ApiConfig, ApiError};
 use crate::client::address::{API_PORT, GOSSIP_PORT};
 use crate::config::Settings;
+use crate::descriptors;
 use crate::node::{self, Node, NodeError};
-use crate::secure::{
-    CertificateFiles, CredentialFiles, Credentials, HttpsServer, NamePattern, PkiFiles, SecureError,
-};
 use crate::service::Supervisor;
 use crate::store::{self, KEYS_LIST, StoreError};
 use crate::telemetry::{self, LogFormat, TelemetryError};
-use crate::{descriptors, trust};
 
 const EXAMPLES: &str = "Examples:
   cairn agent --state /var/lib/cairn --trust /etc/cairn/trust --channel treasure_hunt/prod \\
@@ -378,8 +379,8 @@ pub fn check(args: &Args, settings: &Settings) -> Result<Checked, Failure> {
         return Err(refused(&ApiError::NoCertificate { addr: args.api }.into()));
     }
     // What this node was told while it ran may be later than what was copied here.
-    let heard = trust::read(&state_dir.join(KEYS_LIST)).ok();
-    let trust = trust::open_with(trust_dir, heard.as_deref()).map_err(|error| {
+    let heard = directory::read(&state_dir.join(KEYS_LIST)).ok();
+    let trust = directory::open_with(trust_dir, heard.as_deref()).map_err(|error| {
         let failure = keys::failed(&error);
         Failure { exit: Exit::Usage, ..failure }
     })?;
@@ -449,11 +450,11 @@ fn https(
 
 /// The key that signs what a leader decides. Agents without it may lead as well; they sign nothing.
 fn controller(trust_dir: &Path) -> Option<Arc<SecretKey>> {
-    if !trust_dir.join(trust::key_file(Role::Controller)).exists() {
+    if !trust_dir.join(directory::key_file(Role::Controller)).exists() {
         return None;
     }
     // The first release never read this file, so one that cannot be used stops no agent.
-    let key = trust::secret(trust_dir, Role::Controller);
+    let key = directory::secret(trust_dir, Role::Controller);
     key.inspect_err(|error| output::note(&format!("this agent signs no epochs: {error}")))
         .ok()
         .map(Arc::new)

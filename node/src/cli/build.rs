@@ -7,6 +7,7 @@ use cairn_merkle::Digest;
 use cairn_ruleset::envelope::Envelope;
 use cairn_ruleset::trust::Role;
 use cairn_ruleset::upload::Upload;
+use cairn_trust::directory;
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -15,7 +16,7 @@ use serde::Serialize;
 use super::node::KeyArgs;
 use super::output::{self, Format};
 use super::{keys, local};
-use crate::{compile, trust};
+use crate::compile;
 
 const EXAMPLES: &str = "Examples:
   cairn build rules/ --version 1.4.2                            the digest, nothing written
@@ -73,7 +74,7 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         .map_err(|error| local::refused(&args.rules, &error.into()))?;
     let key = match &args.keys.keys {
         Some(dir) => {
-            Some(trust::secret(dir, Role::Publisher).map_err(|error| keys::failed(&error))?)
+            Some(directory::secret(dir, Role::Publisher).map_err(|error| keys::failed(&error))?)
         }
         None => None,
     };

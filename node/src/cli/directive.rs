@@ -6,6 +6,7 @@ use bytes::Bytes;
 use cairn_gossip::directive::{DIRECTIVE_FORMAT, before, released};
 use cairn_gossip::rollout::PLAN_REACH;
 use cairn_gossip::{BundleRef, Directive, Quarantined, Rollout};
+use cairn_trust::identity;
 use cairn_types::channels::{Channel, Proposed};
 use cairn_types::clock::wall_ms;
 use cairn_types::exit::Exit;
@@ -16,7 +17,6 @@ use hyper::Method;
 use super::node::KeyArgs;
 use super::signer::Signer;
 use crate::client::{Answer, Client};
-use crate::identity;
 
 /// The writer of what `cairn rollout` puts on record.
 pub const ROLLOUT: &str = "cli rollout";

@@ -4,6 +4,8 @@ use std::time::{Duration, Instant};
 
 use cairn_ruleset::trust::Role;
 use cairn_ruleset::value::instant_text;
+use cairn_trust::directory;
+use cairn_trust::kill::Kill;
 use cairn_types::clock::wall_ms;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -17,8 +19,6 @@ use super::node::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs, actor, said};
 use super::output::{self, Format};
 use super::{channel, directive, keys};
 use crate::client::{Answer, Client, escape};
-use crate::kill::Kill;
-use crate::trust;
 
 const EXAMPLES: &str = "Examples:
   cairn kill crypt_drop --reason \"drops twice\"             off everywhere, the rest goes on
@@ -189,7 +189,7 @@ async fn switch(
     format: Format,
 ) -> Result<Exit, Failure> {
     let dir = directive::key_dir(key_args)?;
-    let key = trust::secret(&dir, Role::Operator).map_err(|error| keys::failed(&error))?;
+    let key = directory::secret(&dir, Role::Operator).map_err(|error| keys::failed(&error))?;
     let signed = kill.sign(&key).map_err(|fault| {
         Failure::usage(format!("the record does not fit: {fault}")).hint("shorten --reason")
     })?;

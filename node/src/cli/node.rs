@@ -5,6 +5,8 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use cairn_trust::directory;
+use cairn_trust::tls::{CredentialFiles, Credentials, HttpsClient, SecureError};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use clap::Args;
@@ -12,8 +14,6 @@ use clap::Args;
 use super::keys;
 use crate::client::address::Address;
 use crate::client::{Client, Https};
-use crate::secure::{CredentialFiles, Credentials, HttpsClient, SecureError};
-use crate::trust;
 
 /// Which agent, and how long to wait for it.
 #[derive(Clone, Debug, Args)]
@@ -93,7 +93,7 @@ impl NodeArgs {
         };
         let dir = self.trust.as_ref();
         let dir = dir.ok_or_else(|| unknown("nothing says which agents to believe over https"))?;
-        let trusted = trust::open_with(dir, None).map_err(|error| keys::failed(&error))?;
+        let trusted = directory::open_with(dir, None).map_err(|error| keys::failed(&error))?;
         let secret = dir.join("cluster.key");
         let files = CredentialFiles { secret, pki: None, cluster: trusted.cluster() };
         let credentials = Credentials::open(files).map_err(failed)?;

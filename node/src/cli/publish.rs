@@ -13,6 +13,8 @@ use cairn_ruleset::manifest::{FragmentKind, Manifest};
 use cairn_ruleset::meta::{BESIDE_FORMAT, LootTables, Segment as _};
 use cairn_ruleset::trust::Role;
 use cairn_ruleset::upload::Upload;
+use cairn_trust::directory;
+use cairn_trust::identity::{self, Package};
 use cairn_types::clock::wall_ms;
 use cairn_types::duration;
 use cairn_types::exit::Exit;
@@ -25,8 +27,7 @@ use super::output::{self, Format};
 use super::{build, directive, keys, local};
 use crate::api::bundles::UPLOAD_BYTES_MAX;
 use crate::client::Answer;
-use crate::identity::{self, Package};
-use crate::{compile, trust};
+use crate::compile;
 
 const EXAMPLES: &str = "Examples:
   cairn publish rules/ --version 1.4.2      compile, sign, upload
@@ -57,7 +58,7 @@ pub struct Args {
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let started = Instant::now();
     let dir = directive::key_dir(&args.keys)?;
-    let key = trust::secret(&dir, Role::Publisher).map_err(|error| keys::failed(&error))?;
+    let key = directory::secret(&dir, Role::Publisher).map_err(|error| keys::failed(&error))?;
     let (manifest, blobs) = content(args)?;
     if let Some(warning) = older_ones(&manifest, &blobs) {
         output::note(&format!("warning: {warning}"));

@@ -8,13 +8,13 @@ use cairn_gossip::notice::Signed;
 use cairn_gossip::{BundleHead, Directive, Mandate, Pace, Policy};
 use cairn_ruleset::key::SecretKey;
 use cairn_ruleset::trust::Role;
+use cairn_trust::directory;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use hyper::Method;
 
 use super::keys;
 use crate::client::Client;
-use crate::trust;
 
 /// The file beside `bridge.key` that lets it sign.
 pub const POLICY: &str = "bridge.policy";
@@ -32,12 +32,12 @@ impl Signer {
     /// # Errors
     /// Exit code 2 for a file that is missing or that others can read, 3 for one that does not hold.
     pub fn open(dir: &Path) -> Result<Signer, Failure> {
-        let has = |role| dir.join(trust::key_file(role)).exists();
+        let has = |role| dir.join(directory::key_file(role)).exists();
         let role = match !has(Role::Operator) && has(Role::Bridge) {
             true => Role::Bridge,
             false => Role::Operator,
         };
-        let key = trust::secret(dir, role).map_err(|error| keys::failed(&error))?;
+        let key = directory::secret(dir, role).map_err(|error| keys::failed(&error))?;
         let policy = (role == Role::Bridge).then(|| policy(&dir.join(POLICY))).transpose()?;
         Ok(Signer { key, policy })
     }
@@ -71,7 +71,7 @@ impl Signer {
 fn policy(path: &Path) -> Result<Signed, Failure> {
     const HINT: &str = "an operator makes it: \
         cairn keys allow KEYS bridge --channel RULESET/NAME --out bridge/bridge.policy";
-    let bytes = trust::read(path).map_err(|error| keys::failed(&error).hint(HINT))?;
+    let bytes = directory::read(path).map_err(|error| keys::failed(&error).hint(HINT))?;
     let broken = |reason: String| {
         Failure::new(Exit::Findings, format!("{}: {reason}", path.display())).hint(HINT)
     };

@@ -3,6 +3,8 @@
 use std::time::{Duration, SystemTime};
 
 use cairn_ruleset::trust::Role;
+use cairn_trust::directory;
+use cairn_trust::token::{self, TTL_MAX, TokenRole};
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -11,8 +13,6 @@ use serde::Serialize;
 use super::node::KeyArgs;
 use super::output::{self, Format};
 use super::{directive, keys};
-use crate::token::{self, TTL_MAX, TokenRole};
-use crate::trust;
 
 const EXAMPLES: &str = "Examples:
   export CAIRN_TOKEN=$(cairn token --keys keys/)           read for an hour
@@ -46,8 +46,8 @@ struct Made {
 /// Exit code 2 without an operator's key.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let dir = directive::key_dir(&args.keys)?;
-    let key = trust::secret(&dir, Role::Operator).map_err(|error| keys::failed(&error))?;
-    let trusted = trust::open_with(&dir, None).map_err(|error| keys::failed(&error))?;
+    let key = directory::secret(&dir, Role::Operator).map_err(|error| keys::failed(&error))?;
+    let trusted = directory::open_with(&dir, None).map_err(|error| keys::failed(&error))?;
     let cluster = trusted.cluster();
     let token = token::issue(&key, &cluster, args.role, args.ttl, SystemTime::now());
     match format {

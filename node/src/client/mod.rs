@@ -5,6 +5,7 @@ pub mod address;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_trust::tls::HttpsClient;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::problem::Problem;
@@ -17,7 +18,6 @@ use serde::de::DeserializeOwned;
 use tokio::net::{TcpStream, UnixStream};
 
 use self::address::Address;
-use crate::secure::HttpsClient;
 
 /// Longest wait for a connection: an agent that takes longer is not there.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);

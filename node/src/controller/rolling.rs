@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use cairn_gossip::rollout::Move;
 use cairn_gossip::{Directive, SignedDirective};
+use cairn_trust::identity::sign_directive;
 use cairn_types::clock::wall_ms;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::rollout::{Decision, Rollouts};
 use crate::agent::{AgentHandle, Overlooked, ProposeError, Release, Releases, Stopped};
-use crate::identity::sign_directive;
 
 /// How often the nodes' words are looked at.
 const LOOK_PERIOD: Duration = Duration::from_millis(200);

@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_trust::identity::LinkSide;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
@@ -16,7 +17,6 @@ use super::greeting::Greeter;
 use super::refusals::Refusals;
 use super::{LinkError, LinkEvent};
 use crate::descriptors;
-use crate::identity::LinkSide;
 
 /// Connections whose other end is not known yet: about 50 KB each.
 const STRANGERS_MAX: usize = 256;

@@ -8,13 +8,13 @@ use std::time::Duration;
 use bytes::{Buf, Bytes};
 use cairn_gossip::Peer;
 use cairn_gossip::frame::{HEARD, SILENCE};
+use cairn_trust::tls::SecureStream;
 use tokio::io::{AsyncWrite, AsyncWriteExt as _, ReadHalf, WriteHalf};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::timeout;
 
 use super::queue::Queue;
 use super::{LinkError, LinkEvent, LinkLimits, reader};
-use crate::secure::SecureStream;
 
 /// Frames handed to one vectored write.
 const SLICES_MAX: usize = 64;

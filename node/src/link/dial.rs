@@ -3,13 +3,13 @@
 use std::net::SocketAddr;
 
 use cairn_gossip::{Address, NodeId};
+use cairn_trust::identity::LinkSide;
 use rand::seq::SliceRandom as _;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
 use super::LinkError;
 use super::greeting::{Greeted, Greeter};
-use crate::identity::LinkSide;
 
 /// Addresses of one name that are tried.
 const TRIED_MAX: usize = 8;

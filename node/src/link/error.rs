@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use cairn_gossip::{Address, FrameError, NodeId};
 use cairn_merkle::Digest;
+use cairn_trust::tls::HandshakeError;
 use thiserror::Error;
-
-use crate::secure::HandshakeError;
 
 /// A link ended, or never began. What was queued on it is lost; anti-entropy brings it again.
 #[derive(Debug, Error)]

@@ -5,14 +5,13 @@ use std::time::Duration;
 
 use cairn_gossip::frame::{PROTOCOL_MAX, PROTOCOL_MIN};
 use cairn_gossip::{Address, Body, Frame, Hello, Peer};
+use cairn_trust::identity::{Identity, LinkSide, proves_link};
+use cairn_trust::tls::{Credentials, SecureStream};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::LinkError;
-use super::reader;
-use crate::identity::{Identity, LinkSide, proves_link};
-use crate::secure::{Credentials, SecureStream};
+use super::{LinkError, reader};
 
 /// What this node says and asks first on every connection.
 pub(super) struct Greeter {

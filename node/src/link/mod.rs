@@ -35,19 +35,19 @@ use std::time::{Duration, SystemTime};
 
 use cairn_gossip::frame::PROTOCOL_MIN;
 use cairn_gossip::{Address, Class, Frame, Hello, Input, Peer};
+use cairn_trust::identity::Identity;
+use cairn_trust::tls::{Credentials, Proof};
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinHandle;
 
-pub use error::LinkError;
-pub use greeting::Greeted;
+use crate::telemetry::Metrics;
 use greeting::Greeter;
 use queue::Queue;
 use refusals::Refusals;
 
-use crate::identity::Identity;
-use crate::secure::{Credentials, Proof};
-use crate::telemetry::Metrics;
+pub use error::LinkError;
+pub use greeting::Greeted;
 
 /// What the tasks of the links tell the loop; [`Links::happened`] makes of it what the core hears.
 #[derive(Debug)]

@@ -5,12 +5,12 @@ use std::time::Duration;
 use cairn_gossip::frame::{FRAME_BYTES_MAX, PROTOCOL_MAX, PROTOCOL_MIN};
 use cairn_gossip::{Body, Sign as _, Signature};
 use cairn_merkle::Digest;
+use cairn_trust::identity::LinkSide;
+use cairn_trust::tls::{CredentialFiles, SecureStream};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::*;
-use crate::identity::LinkSide;
-use crate::secure::{CredentialFiles, SecureStream};
 
 const PATIENCE: Duration = Duration::from_secs(20);
 

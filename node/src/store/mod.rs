@@ -14,6 +14,7 @@ mod dir;
 mod error;
 mod journal;
 mod meta;
+pub mod node_key;
 mod record;
 mod retained;
 mod room;

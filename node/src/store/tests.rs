@@ -13,9 +13,9 @@ use cairn_gossip::{
     VersionVector, Write,
 };
 use cairn_merkle::Digest;
+use cairn_trust::identity::Identity;
 
-use super::*;
-use crate::identity::Identity;
+use super::{node_key, *};
 
 /// A bundle whose envelope says which fragments it has: one digest and length after another.
 fn opener(_: &Digest, envelope: &[u8]) -> Result<Vec<BlobRef>, String> {
@@ -32,7 +32,7 @@ struct Opened {
 
 fn open(state: &Path) -> Result<Opened, StoreError> {
     let dir = Arc::new(StateDir::open(state)?);
-    let identity = Identity::load_or_create(&dir).unwrap();
+    let identity = node_key::load_or_create(&dir).unwrap();
     let (store, recovered) = Store::open(dir, identity.node(), &opener)?;
     let (tell, done) = mpsc::channel();
     let writer = store.writer(move |group| drop(tell.send(group)))?;
@@ -265,12 +265,12 @@ fn no_damaged_page_keeps_a_store_from_opening() {
             fs::write(&database, &bytes).unwrap();
             fs::write(&key, &whole[1]).unwrap();
             let state_dir = Arc::new(StateDir::open(&state).unwrap());
-            let node = Identity::load_or_create(&state_dir).unwrap().node();
+            let node = node_key::load_or_create(&state_dir).unwrap().node();
             let opened = Store::open(state_dir.clone(), node, &opener).map(drop);
             if let Err(error) = opened {
                 let put = Store::begin_again(error, &state_dir, node);
                 put.unwrap_or_else(|error| panic!("page {page} from {from}: {error:?}"));
-                let node = Identity::load_or_create(&state_dir).unwrap().node();
+                let node = node_key::load_or_create(&state_dir).unwrap().node();
                 Store::open(state_dir, node, &opener).unwrap();
             }
         }

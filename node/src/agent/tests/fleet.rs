@@ -13,11 +13,11 @@ use cairn_ruleset::ir::Program;
 use cairn_ruleset::key::SecretKey;
 use cairn_ruleset::lang::Source;
 use cairn_ruleset::trust::{KeyEntry, KeyList, Keyring, Role, SignedKeyList};
+use cairn_trust::identity::{seal_head, sign_directive};
 use cairn_types::versions::Stored;
 use futures::StreamExt;
 
 use crate::agent::{AgentConfig, AgentHandle, Compile, ConsumeRequest, Consumer, PublishEvent};
-use crate::identity::{seal_head, sign_directive};
 
 pub(super) const CHANNEL: &str = "hunt/prod";
 

@@ -76,7 +76,7 @@ async fn a_newer_format_is_refused_at_the_door() {
     envelope.manifest[0] += 1;
     envelope.signatures = vec![fleet.keys.publisher.sign(MANIFEST_DOMAIN, &envelope.manifest)];
     let built = Envelope::decode(&bundle.envelope).unwrap().open_in(&fleet.keys.trust).unwrap();
-    let head = crate::identity::seal_head(&envelope, &built, 1, &fleet.keys.publisher);
+    let head = cairn_trust::identity::seal_head(&envelope, &built, 1, &fleet.keys.publisher);
     let refused = fleet.agents[0].add_bundle(head, envelope.encode(), bundle.blobs.clone()).await;
     let Err(AddBundleError::Rejected { code, reason }) = refused else { panic!("{refused:?}") };
     assert_eq!(code, "bundle.format");

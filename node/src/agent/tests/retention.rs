@@ -5,12 +5,12 @@ use std::time::{Duration, SystemTime};
 
 use cairn_core::Gap;
 use cairn_gossip::{Cursor, Epoch, Write};
+use cairn_trust::identity::{Identity, sign_epoch};
 use cairn_types::status::LogStatus;
 
 use super::fleet::{Fleet, PATIENCE, config, consumer, event, next};
 use crate::agent::{AgentHandle, ConsumeRequest, Consumer};
-use crate::identity::{Identity, sign_epoch};
-use crate::store::{Persist, StateDir, Store, TicketId};
+use crate::store::{Persist, StateDir, Store, TicketId, node_key};
 
 async fn starts(fleet: &Fleet, age_max: Duration) -> AgentHandle {
     let dir = fleet.dir.path().join("node");
@@ -56,7 +56,7 @@ async fn a_consumer_that_was_away_for_too_long_is_told_and_goes_on() {
 async fn in_a_later_epoch(fleet: &Fleet, first: &AgentHandle) -> (AgentHandle, Consumer) {
     let path = fleet.dir.path().join("later");
     let dir = Arc::new(StateDir::open(&path).unwrap());
-    let node = Identity::load_or_create(&dir).unwrap().node();
+    let node = node_key::load_or_create(&dir).unwrap().node();
     let (store, _) = Store::open(dir, node, &|_, _| Ok(Vec::new())).unwrap();
     let (tell, done) = mpsc::channel();
     let writer = store.writer(move |group| drop(tell.send(group))).unwrap();

@@ -8,13 +8,13 @@ use cairn_gossip::{Directive, Gates, Rollout, Step};
 use cairn_ruleset::key::SecretKey;
 use cairn_ruleset::lang::Source;
 use cairn_ruleset::limits::DIALECT;
+use cairn_trust::identity::sign_directive;
 use cairn_types::clock::wall_ms;
 use serde::Deserialize;
 
 use super::fleet::{Bundle, CHANNEL, Fleet, PATIENCE, config, consumer, next};
 use crate::agent::{AgentHandle, Consumer};
 use crate::controller;
-use crate::identity::sign_directive;
 
 const RULES: &str = r#"
 ruleset "hunt" {

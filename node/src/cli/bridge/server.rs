@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use cairn_trust::tls::HttpsClient;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
 use hyper::{Method, Request, Response, StatusCode};
@@ -17,7 +18,6 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::object::{MANAGER, Metadata, RulesetRelease, Status, Unreadable};
-use crate::secure::HttpsClient;
 
 /// How long an answer may take. What hangs longer has an etcd that hangs.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);

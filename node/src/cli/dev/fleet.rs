@@ -10,6 +10,7 @@ use cairn_coordinator::embedded::Embedded;
 use cairn_gossip::Address;
 use cairn_ruleset::scope::Scope;
 use cairn_ruleset::trust::{Keyring, Role};
+use cairn_trust::directory;
 use cairn_types::failure::Failure;
 use tempfile::TempDir;
 
@@ -20,7 +21,6 @@ use crate::api::ApiConfig;
 use crate::cli::agent::refused;
 use crate::cli::keys;
 use crate::node::Node;
-use crate::trust;
 
 /// Longest path of a Unix socket that systems take. Under a deeper `TMPDIR` nodes have none.
 const SOCKET_PATH_BYTES_MAX: usize = 100;
@@ -43,7 +43,7 @@ impl Fleet {
                 .hint("set TMPDIR to a directory that you may write to")
         })?;
         let keys = dir.path().join("keys");
-        let trust = trust::create(&keys).map_err(|error| keys::failed(&error))?;
+        let trust = directory::create(&keys).map_err(|error| keys::failed(&error))?;
         let coordinator = Embedded::in_memory();
         Ok(Fleet { dir, keys, trust, coordinator, channel: String::new(), nodes: Vec::new() })
     }
@@ -57,7 +57,7 @@ impl Fleet {
     ) -> Result<(), Failure> {
         self.channel = format!("{ruleset}/dev");
         report.say(&Step::Keys { dir: &self.keys });
-        let controller = trust::secret(&self.keys, Role::Controller);
+        let controller = directory::secret(&self.keys, Role::Controller);
         let controller = Arc::new(controller.map_err(|error| keys::failed(&error))?);
         for number in 1..=options.node_count {
             let started = Instant::now();

@@ -8,6 +8,7 @@ use cairn_ruleset::envelope::Envelope;
 use cairn_ruleset::ir::Program;
 use cairn_ruleset::key::SecretKey;
 use cairn_ruleset::trust::Role;
+use cairn_trust::{directory, identity};
 use cairn_types::channels::Channel;
 use cairn_types::clock::wall_ms;
 use cairn_types::exit::Exit;
@@ -18,8 +19,8 @@ use super::fleet::Fleet;
 use super::report::{Activation, Report, Step};
 use crate::agent::{AddBundleError, AgentHandle, ProposeError};
 use crate::cli::{directive, keys, local};
+use crate::compile;
 use crate::node::Node;
-use crate::{compile, identity, trust};
 
 /// How long a node may take to activate before the line says that it did not.
 const ACTIVE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -46,7 +47,8 @@ pub(super) struct Releases<'a> {
 impl<'a> Releases<'a> {
     /// Reads the throwaway keys.
     pub(super) fn new(fleet: &'a Fleet) -> Result<Releases<'a>, Failure> {
-        let key = |role| trust::secret(fleet.keys(), role).map_err(|error| keys::failed(&error));
+        let key =
+            |role| directory::secret(fleet.keys(), role).map_err(|error| keys::failed(&error));
         let first = first(fleet)?;
         Ok(Releases {
             publisher: key(Role::Publisher)?,

@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use cairn_coordinator::Coordinator as _;
 use cairn_ruleset::trust::Role;
+use cairn_trust::directory;
 
 use super::Check;
 use crate::cli::agent::{self, Args};
 use crate::cli::coordinator::Choice;
 use crate::cli::{config, keys};
 use crate::config::{FILE, Settings};
-use crate::{store, trust};
+use crate::store;
 
 /// Free space below which an agent is near its end: one large version and its image, a few times.
 const FREE_BYTES_MIN: u64 = 256 << 20;
@@ -53,7 +54,7 @@ fn trusted(dir: &Path) -> Vec<Check> {
     };
     let mut checks: Vec<Check> =
         problems.into_iter().map(|one| Check::finding(CHECK, one.cause, one.fix)).collect();
-    let controller = trust::key_file(Role::Controller);
+    let controller = directory::key_file(Role::Controller);
     if !dir.join(controller).exists() {
         checks.push(Check::finding(
             CHECK,

@@ -6,13 +6,13 @@ use std::path::PathBuf;
 use cairn_gossip::Policy;
 use cairn_gossip::policy::POLICY_FORMAT;
 use cairn_ruleset::trust::{KeyEntry, Role};
+use cairn_trust::{directory, identity};
 use serde::Serialize;
 
 use super::list::resolve;
 use super::{Exit, Failure, Format, failed};
 use crate::cli::output;
 use crate::cli::steps::StepArgs;
-use crate::{identity, trust};
 
 const EXAMPLES: &str = "Examples:
   cairn keys allow keys/ bridge --channel treasure_hunt/prod --out bridge/bridge.policy
@@ -55,7 +55,7 @@ struct Allowed<'a> {
 }
 
 pub(super) fn run(args: &AllowArgs, format: Format) -> Result<Exit, Failure> {
-    let keyring = trust::open_with(&args.dir, None).map_err(|error| failed(&error))?;
+    let keyring = directory::open_with(&args.dir, None).map_err(|error| failed(&error))?;
     let listed = |name: &str, role: Role, what: &str| -> Result<KeyEntry, Failure> {
         let entry = resolve(&keyring, name)?;
         let is_listed = keyring.list().entries.contains(&entry);
@@ -78,7 +78,7 @@ pub(super) fn run(args: &AllowArgs, format: Format) -> Result<Exit, Failure> {
         publishers: publishers.iter().map(|entry| entry.key.to_bytes()).collect(),
         pace,
     };
-    let operator = trust::secret(&args.dir, Role::Operator).map_err(|error| failed(&error))?;
+    let operator = directory::secret(&args.dir, Role::Operator).map_err(|error| failed(&error))?;
     let signed = identity::sign_policy(&policy, &operator)
         .map_err(|fault| Failure::usage(fault.to_string()).hint("name fewer channels"))?;
     let bytes = postcard::to_stdvec(&signed)

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use cairn_merkle::Digest;
 use cairn_ruleset::limits::NAME_BYTES_MAX;
 use cairn_ruleset::trust::{KeyEntry, Keyring, Role, TrustError};
+use cairn_trust::directory::{self, Change};
 use cairn_types::kills::Kills;
 use cairn_types::status::Status;
 use cairn_types::suggest;
@@ -13,7 +14,6 @@ use serde::Serialize;
 use super::{Exit, Failure, Format, Key, ROLES, RootFiles, failed, new, word};
 use crate::cli::node::NodeArgs;
 use crate::cli::{channel, output, runtime};
-use crate::trust::{self, Change};
 
 const ADD: &str = "Examples:
   cairn keys add keys/ alice --role publisher --public alice.pub
@@ -89,7 +89,7 @@ pub(super) fn add(args: &AddArgs, format: Format) -> Result<Exit, Failure> {
             .hint("choose another name, or revoke that key first"));
     }
     let key = match (&args.public, &args.out) {
-        (Some(path), _) => trust::read_public(path).map_err(|error| failed(&error))?,
+        (Some(path), _) => directory::read_public(path).map_err(|error| failed(&error))?,
         (None, Some(path)) => new::create(path)?.public(),
         (None, None) => return Err(Failure::usage("neither --public nor --out was given")),
     };
@@ -111,7 +111,7 @@ pub(super) fn add(args: &AddArgs, format: Format) -> Result<Exit, Failure> {
     let keyring = change.commit(&draft, &root).map_err(|error| failed(&error))?;
     done(&args.dir, &keyring, &entry, None, format)?;
     if let (Format::Table, Some(path)) = (format, &args.out) {
-        let file = entry.roles.first().map_or("", |role| trust::key_file(*role));
+        let file = entry.roles.first().map_or("", |role| directory::key_file(*role));
         output::note(&format!(
             "{} signs for {}: in a directory of their own, as {file}, --keys finds it",
             path.display(),

@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 
 use cairn_ruleset::trust::{KeyEntry, Role};
+use cairn_trust::directory::TrustDirError;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use serde::Serialize;
 
 use super::output::Format;
-use crate::trust::TrustDirError;
 
 mod allow;
 mod list;

@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 
 use cairn_ruleset::key::SecretKey;
 use cairn_ruleset::trust::Role;
+use cairn_trust::directory::{self, TrustDirError};
 use serde::Serialize;
 
 use super::{Exit, Failure, Format, Key, failed};
 use crate::cli::output;
-use crate::trust::{self, TrustDirError};
 
 const NEW: &str = "Example:
   cairn keys new keys/     root, publisher, operator and controller keys in a new directory";
@@ -31,7 +31,7 @@ struct Made {
 }
 
 pub(super) fn new(args: &NewArgs, format: Format) -> Result<Exit, Failure> {
-    let made = trust::create(&args.dir).map_err(|error| failed(&error))?;
+    let made = directory::create(&args.dir).map_err(|error| failed(&error))?;
     let keys: Vec<Key> = made.list().entries.iter().map(Key::of).collect();
     let (root, dir) = (made.root().id().to_string(), args.dir.display());
     match format {
@@ -44,7 +44,7 @@ pub(super) fn new(args: &NewArgs, format: Format) -> Result<Exit, Failure> {
                 "agents need root.pub, keys.list and cluster.key of {dir}, and {} where they may \
                  lead;\nkeep root.key offline, and root-2.key, which can replace it, in another \
                  place\n`cairn keys show {dir}` tells what a directory is good for",
-                trust::key_file(Role::Controller)
+                directory::key_file(Role::Controller)
             ));
         }
     }
@@ -79,7 +79,7 @@ pub(super) fn make(args: &MakeArgs, format: Format) -> Result<Exit, Failure> {
         return Err(failed(&TrustDirError::Exists { path: public }));
     }
     let key = create(&args.file)?;
-    trust::create_public(&public, &key.public()).map_err(|error| failed(&error))?;
+    directory::create_public(&public, &key.public()).map_err(|error| failed(&error))?;
     let (secret, public) = (args.file.display().to_string(), public.display().to_string());
     let id = key.public().id().to_string();
     match format {
@@ -105,5 +105,5 @@ pub(super) fn create(path: &Path) -> Result<SecretKey, Failure> {
                 .hint("choose another file")
         })?;
     }
-    trust::create_key(path).map_err(|error| failed(&error))
+    directory::create_key(path).map_err(|error| failed(&error))
 }

@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 
 use cairn_ruleset::trust::{RootError, digest_of};
+use cairn_trust::directory::{self, Change};
 use serde::Serialize;
 
 use super::{Exit, Failure, Format, RootFiles, failed};
 use crate::cli::output;
-use crate::trust::{self, Change};
 
 const EXAMPLES: &str = "Examples:
   cairn keys root keys/ --replace --root /media/safe/root-2.key    the announced next root takes over
@@ -65,7 +65,7 @@ pub(super) fn run(args: &RootArgs, format: Format) -> Result<Exit, Failure> {
         }
     };
     let (file, next) = match &args.public {
-        Some(path) => (None, trust::read_public(path).map_err(|error| failed(&error))?),
+        Some(path) => (None, directory::read_public(path).map_err(|error| failed(&error))?),
         None => {
             let (path, key) = change.create_next_root().map_err(|error| failed(&error))?;
             (Some(path.display().to_string()), key.public())

@@ -2,12 +2,12 @@
 
 use std::path::PathBuf;
 
+use cairn_trust::directory::ClusterSecrets;
 use cairn_types::suggest;
 use serde::Serialize;
 
 use super::{Exit, Failure, Format, failed};
 use crate::cli::output;
-use crate::trust::ClusterSecrets;
 
 const EXAMPLES: &str = "Examples:
   cairn keys secret keys/                          which secrets there are

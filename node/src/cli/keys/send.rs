@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use bytes::Bytes;
+use cairn_trust::directory;
 use cairn_types::keys::{KeysRenewed, Renewed};
 use hyper::Method;
 
 use super::{Exit, Failure, Format, failed};
 use crate::cli::node::NodeArgs;
 use crate::cli::{output, runtime};
-use crate::trust;
 
 const EXAMPLES: &str = "Example:
   cairn keys send keys/     one agent takes the list and tells the others";
@@ -25,7 +25,7 @@ pub(super) struct SendArgs {
 }
 
 pub(super) fn run(args: &SendArgs, format: Format) -> Result<Exit, Failure> {
-    let keyring = trust::open_with(&args.dir, None).map_err(|error| failed(&error))?;
+    let keyring = directory::open_with(&args.dir, None).map_err(|error| failed(&error))?;
     let serial = keyring.list().serial;
     let list = Bytes::from(keyring.signed().encode());
     let client = args.node.client()?;

@@ -1,18 +1,17 @@
 //! `cairn keys show`: what a key directory is good for, and what is wrong with it.
 
-use std::fmt;
-use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
+use std::{fmt, fs};
 
 use cairn_merkle::Digest;
 use cairn_ruleset::key::PublicKey;
 use cairn_ruleset::trust::{Keyring, Role, digest_of};
+use cairn_trust::directory::{self, ClusterSecrets, TrustDirError};
 use serde::{Serialize, Serializer};
 
 use super::{Exit, Failure, Format, Key, failed};
 use crate::cli::output;
-use crate::trust::{self, ClusterSecrets, TrustDirError};
 
 const EXAMPLES: &str = "Examples:
   cairn keys show keys/             who may sign what, and what this directory can do
@@ -102,7 +101,7 @@ struct Job {
 /// # Errors
 /// Exit code 3 when something is wrong with a file, after everything was shown.
 pub(super) fn run(args: &ShowArgs, format: Format) -> Result<Exit, Failure> {
-    let keyring = trust::open_with(&args.dir, None).map_err(|error| failed(&error))?;
+    let keyring = directory::open_with(&args.dir, None).map_err(|error| failed(&error))?;
     let shown = examine(&args.dir, &keyring)?;
     match format {
         Format::Json => output::json(&shown)?,
@@ -116,7 +115,7 @@ pub(super) fn run(args: &ShowArgs, format: Format) -> Result<Exit, Failure> {
 /// # Errors
 /// What keeps it from being read.
 pub fn problems(dir: &Path) -> Result<Vec<Problem>, Failure> {
-    let keyring = trust::open_with(dir, None).map_err(|error| failed(&error))?;
+    let keyring = directory::open_with(dir, None).map_err(|error| failed(&error))?;
     Ok(examine(dir, &keyring)?.problems)
 }
 
@@ -129,8 +128,8 @@ struct Held {
 fn examine(dir: &Path, keyring: &Keyring) -> Result<Shown, Failure> {
     let mut problems = Vec::new();
     let mut held = Vec::new();
-    for path in trust::key_files(dir).map_err(|error| failed(&error))? {
-        match trust::read_key(&path) {
+    for path in directory::key_files(dir).map_err(|error| failed(&error))? {
+        match directory::read_key(&path) {
             Ok(key) => held.push(Held { file: file_name(&path), key: key.public() }),
             Err(error) => problems.push(Problem::of(&error)),
         }
@@ -221,7 +220,7 @@ fn examine(dir: &Path, keyring: &Keyring) -> Result<Shown, Failure> {
 
 /// The verbs look for a role's key under one name: another file would not be found.
 fn signing(job: &'static str, role: Role, keyring: &Keyring, held: &[Held]) -> Job {
-    let file = trust::key_file(role);
+    let file = directory::key_file(role);
     let job = |ready, with: String| Job { job, ready, with };
     let Some(held) = held.iter().find(|held| held.file == file) else {
         return job(false, format!("{file} is missing"));

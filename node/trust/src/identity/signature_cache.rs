@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use cairn_bundle::trust::{Keyring, Role};
 use cairn_merkle::Digest;
-use cairn_ruleset::trust::{Keyring, Role};
 
 use super::Signed;
 

@@ -9,7 +9,7 @@ use zeroize::Zeroizing;
 
 use super::error::SecureError;
 use super::name::NamePattern;
-use crate::trust;
+use crate::directory;
 
 /// Where to find what proves membership.
 #[derive(Clone, Debug)]
@@ -52,14 +52,14 @@ impl Contents {
     pub(super) fn read(files: &CredentialFiles) -> Result<Contents, SecureError> {
         let secrets = match fs::metadata(&files.secret) {
             Err(error) if error.kind() == ErrorKind::NotFound => None,
-            _ => Some(trust::read_secret(&files.secret)?),
+            _ => Some(directory::read_secret(&files.secret)?),
         };
         let pki = match &files.pki {
             None => None,
             Some(files) => Some(PkiContents {
-                certificate: trust::read(&files.certificate)?,
-                key: trust::read_secret(&files.key)?,
-                authority: trust::read(&files.authority)?,
+                certificate: directory::read(&files.certificate)?,
+                key: directory::read_secret(&files.key)?,
+                authority: directory::read(&files.authority)?,
             }),
         };
         Ok(Contents { secrets, pki })

@@ -3,7 +3,7 @@
 use cairn_merkle::Digest;
 use zeroize::{Zeroize as _, Zeroizing};
 
-use crate::trust::secrets_in;
+use crate::directory::secrets_in;
 
 /// 32 random bytes that all members share. Overwritten when dropped.
 pub(super) type Secret = Zeroizing<[u8; 32]>;

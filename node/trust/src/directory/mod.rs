@@ -16,8 +16,8 @@ use std::fs;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
-use cairn_ruleset::key::{PublicKey, SecretKey};
-use cairn_ruleset::trust::{Draft, KeyEntry, KeyList, Keyring, Role, digest_of};
+use cairn_bundle::key::{PublicKey, SecretKey};
+use cairn_bundle::trust::{Draft, KeyEntry, KeyList, Keyring, Role, digest_of};
 use zeroize::Zeroizing;
 
 mod change;
@@ -26,14 +26,14 @@ mod files;
 mod list;
 mod secrets;
 
+use error::{content, file};
+
 pub use change::{Change, key_files};
 pub use error::TrustDirError;
-pub(crate) use files::{read, read_secret};
+pub use files::{read, read_secret};
 pub use list::open_with;
 pub(crate) use secrets::secrets_in;
 pub use secrets::{ClusterSecrets, new_cluster_key};
-
-use error::{content, file};
 
 const ROOT_PUB: &str = "root.pub";
 const ROOT_KEY: &str = "root.key";

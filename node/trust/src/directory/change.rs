@@ -3,9 +3,9 @@
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
+use cairn_bundle::key::SecretKey;
+use cairn_bundle::trust::{Draft, Keyring, digest_of};
 use cairn_merkle::Digest;
-use cairn_ruleset::key::SecretKey;
-use cairn_ruleset::trust::{Draft, Keyring, digest_of};
 
 use super::error::{content, file};
 use super::{
@@ -13,7 +13,7 @@ use super::{
 };
 
 /// Most root keys in one directory: a cluster has no more changes of its root than that.
-const ROOT_FILES_MAX: usize = cairn_ruleset::trust::ROOT_CHANGES_MAX + 2;
+const ROOT_FILES_MAX: usize = cairn_bundle::trust::ROOT_CHANGES_MAX + 2;
 
 /// A key directory that is being changed. Nobody else can change it until this is dropped.
 pub struct Change {

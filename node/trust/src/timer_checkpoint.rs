@@ -8,11 +8,11 @@
 //! Whoever leads signs it with `controller.key`, as it signs epochs: a record decides what is not fired.
 
 use bytes::Bytes;
+use cairn_bundle::key::SecretKey;
+use cairn_bundle::trust::Role;
 use cairn_gossip::directive::CHANNEL_BYTES_MAX;
 use cairn_gossip::{Fault, Noted, Notice, Signature, notice};
 use cairn_merkle::Digest;
-use cairn_ruleset::key::SecretKey;
-use cairn_ruleset::trust::Role;
 use serde::{Deserialize, Serialize};
 
 use crate::identity::{Signed, Verifier};
@@ -72,7 +72,7 @@ impl Handled {
     }
 
     /// What a notice says that this node has taken before: its signature is not checked again.
-    pub(crate) fn taken(notice: &Notice) -> Option<Handled> {
+    pub fn taken(notice: &Notice) -> Option<Handled> {
         Handled::decode(&signed(notice).ok()?.body).ok()
     }
 }
@@ -110,9 +110,10 @@ impl From<&Handled> for Noted {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use cairn_bundle::trust::{KeyEntry, KeyList, Keyring, SignedKeyList};
     use cairn_gossip::Verify as _;
-    use cairn_ruleset::trust::{KeyEntry, KeyList, Keyring, SignedKeyList};
+
+    use super::*;
 
     fn key(seed: u8) -> SecretKey {
         SecretKey::from_seed([seed; 32])

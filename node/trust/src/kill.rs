@@ -6,10 +6,10 @@
 //! with it.
 
 use bytes::Bytes;
+use cairn_bundle::key::SecretKey;
+use cairn_bundle::trust::Role;
 use cairn_gossip::{Fault, Noted, Notice, Signature, notice};
 use cairn_merkle::Digest;
-use cairn_ruleset::key::SecretKey;
-use cairn_ruleset::trust::Role;
 use serde::{Deserialize, Serialize};
 
 use crate::identity::{Signed, Verifier};
@@ -201,9 +201,10 @@ impl From<&Kill> for Noted {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use cairn_bundle::trust::{KeyEntry, KeyList, Keyring, SignedKeyList};
     use cairn_gossip::Verify as _;
-    use cairn_ruleset::trust::{KeyEntry, KeyList, Keyring, SignedKeyList};
+
+    use super::*;
 
     fn key(seed: u8) -> SecretKey {
         SecretKey::from_seed([seed; 32])

@@ -4,21 +4,21 @@ use std::sync::Arc;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use bytes::Bytes;
+use cairn_bundle::bundle_error::BundleError;
+use cairn_bundle::envelope::Envelope;
+use cairn_bundle::key::{self, PublicKey};
+use cairn_bundle::manifest::Manifest;
+use cairn_bundle::trust::{
+    Keyring, Refusal, Role, SignedKeyList, Succession, TrustError, place, succession,
+};
 use cairn_gossip::{
     Batch, BundleHead, Directive, Epoch, Fault, Mandate, NodeId, Noted, Notice, Policy, Signature,
     SignedBatch, SignedDirective, Verify, notice,
 };
 use cairn_merkle::Digest;
-use cairn_ruleset::bundle_error::BundleError;
-use cairn_ruleset::envelope::Envelope;
-use cairn_ruleset::key::{self, PublicKey};
-use cairn_ruleset::manifest::Manifest;
-use cairn_ruleset::trust::{
-    Keyring, Refusal, Role, SignedKeyList, Succession, TrustError, place, succession,
-};
 use cairn_types::keys::Renewed;
 
-use super::believed::{self, Believed};
+use super::signature_cache::{self, Believed};
 use super::{
     BATCH_DOMAIN, BATCH_DOMAIN_1, DIRECTIVE_DOMAIN, EPOCH_DOMAIN, EPOCHS_KEPT, HEAD_DOMAIN,
     POLICY_DOMAIN,
@@ -149,7 +149,7 @@ impl Verifier {
         let what = signed.what;
         let denied = |reason: String| Fault::KeyNotAllowed { what, reason };
         let keyring = self.keyring.load();
-        let claim = believed::claim(role, signed, digest);
+        let claim = signature_cache::claim(role, signed, digest);
         if self.believed.holds(&keyring, &claim) {
             return Ok(());
         }

@@ -18,7 +18,7 @@ const FILE_BYTES_MAX: u64 = 64 << 10;
 ///
 /// # Errors
 /// `File`, or `Content` when it is longer than 64 KiB.
-pub(crate) fn read(path: &Path) -> Result<Vec<u8>, TrustDirError> {
+pub fn read(path: &Path) -> Result<Vec<u8>, TrustDirError> {
     read_from(File::open(path).map_err(|error| file(path, &error))?, path)
 }
 
@@ -29,7 +29,7 @@ pub(crate) fn read(path: &Path) -> Result<Vec<u8>, TrustDirError> {
 ///
 /// # Errors
 /// `File`, `Exposed`, or `Content` when it is longer than 64 KiB.
-pub(crate) fn read_secret(path: &Path) -> Result<Zeroizing<Vec<u8>>, TrustDirError> {
+pub fn read_secret(path: &Path) -> Result<Zeroizing<Vec<u8>>, TrustDirError> {
     let source = File::open(path).map_err(|error| file(path, &error))?;
     // Of the file that is read, whatever the path names by now.
     let about = source.metadata().map_err(|error| file(path, &error))?;

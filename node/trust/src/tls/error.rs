@@ -3,11 +3,10 @@
 use std::io;
 use std::path::PathBuf;
 
-use rustls::CertificateError;
-use rustls::{AlertDescription, Error, PeerIncompatible};
+use rustls::{AlertDescription, CertificateError, Error, PeerIncompatible};
 
 use super::verify::CertificateFault;
-use crate::trust::TrustDirError;
+use crate::directory::TrustDirError;
 
 /// Credentials that cannot be used. Those that were in force stay in force.
 #[derive(Debug, thiserror::Error)]

@@ -17,7 +17,7 @@ use super::error::{HandshakeError, SecureError};
 use super::handshake::Own;
 use super::loaded::{certificates, certified};
 use super::verify::Accepted;
-use crate::trust;
+use crate::directory;
 
 /// Keeps a connection that was meant for the gossip port from being taken for one to the API.
 const ALPN: &[u8] = b"http/1.1";
@@ -102,8 +102,8 @@ struct Read<'a> {
 
 impl Read<'_> {
     fn of<'a>(certificate: &'a Path, key: &'a Path) -> Result<Read<'a>, SecureError> {
-        let chain = trust::read(certificate)?;
-        Ok(Read { certificate: (certificate, chain), key: (key, trust::read_secret(key)?) })
+        let chain = directory::read(certificate)?;
+        Ok(Read { certificate: (certificate, chain), key: (key, directory::read_secret(key)?) })
     }
 
     /// A failure has one too: it is told once.

@@ -4,13 +4,14 @@
 use std::fmt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use cairn_bundle::key::SecretKey;
+use cairn_bundle::value::instant_text;
 use cairn_merkle::Digest;
-use cairn_ruleset::key::SecretKey;
-use cairn_ruleset::value::instant_text;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::base64url;
 use crate::identity::Verifier;
 
 /// Longest time that a token is good for: one that leaked ends by itself.
@@ -121,7 +122,7 @@ pub fn issue(
     let iat = seconds(now);
     let claims = Claims { aud: cluster.to_string(), role, iat, exp: iat + ttl.as_secs() };
     let signed = format!("{}.{}", part(&header), part(&claims));
-    format!("{signed}.{}", base64url::encode(&operator.sign_token(&signed)))
+    format!("{signed}.{}", URL_SAFE_NO_PAD.encode(operator.sign_token(&signed)))
 }
 
 /// What a token lets its holder do, if an operator whom `verifier` believes signed it for this
@@ -160,16 +161,16 @@ fn read(token: &str) -> Option<(Header, Claims, &str, [u8; 64])> {
     let (signed, signature) = token.rsplit_once('.')?;
     let (header, claims) = signed.split_once('.')?;
     let header: Header = json(header).filter(|header: &Header| header.alg == ALGORITHM)?;
-    Some((header, json(claims)?, signed, base64url::decode(signature)?.try_into().ok()?))
+    Some((header, json(claims)?, signed, URL_SAFE_NO_PAD.decode(signature).ok()?.try_into().ok()?))
 }
 
 fn part(value: &impl Serialize) -> String {
     // Two structures of texts and numbers: they have no way to fail.
-    base64url::encode(&serde_json::to_vec(value).unwrap_or_default())
+    URL_SAFE_NO_PAD.encode(serde_json::to_vec(value).unwrap_or_default())
 }
 
 fn json<T: DeserializeOwned>(part: &str) -> Option<T> {
-    serde_json::from_slice(&base64url::decode(part)?).ok()
+    serde_json::from_slice(&URL_SAFE_NO_PAD.decode(part).ok()?).ok()
 }
 
 fn seconds(time: SystemTime) -> u64 {
@@ -182,7 +183,7 @@ fn text(seconds: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use cairn_ruleset::trust::{KeyEntry, KeyList, Keyring, Role, SignedKeyList};
+    use cairn_bundle::trust::{KeyEntry, KeyList, Keyring, Role, SignedKeyList};
 
     use super::*;
 
@@ -222,12 +223,12 @@ mod tests {
         // Nothing in it can be changed, and nothing else is taken for one.
         let (signed, signature) = token.rsplit_once('.').unwrap();
         let (header, claims) = signed.split_once('.').unwrap();
-        let claims = String::from_utf8(base64url::decode(claims).unwrap()).unwrap();
-        let more = base64url::encode(claims.replace("reader", "publisher").as_bytes());
+        let claims = String::from_utf8(URL_SAFE_NO_PAD.decode(claims).unwrap()).unwrap();
+        let more = URL_SAFE_NO_PAD.encode(claims.replace("reader", "publisher").as_bytes());
         let more = format!("{header}.{more}.{signature}");
         assert_eq!(code(&more, &own, now), Err("token-untrusted"));
-        let none = base64url::encode(br#"{"alg":"none","typ":"JWT","kid":""}"#);
-        let none = format!("{none}.{}.", base64url::encode(claims.as_bytes()));
+        let none = URL_SAFE_NO_PAD.encode(br#"{"alg":"none","typ":"JWT","kid":""}"#);
+        let none = format!("{none}.{}.", URL_SAFE_NO_PAD.encode(claims.as_bytes()));
         for text in ["", "..", "a.b.c", &none, &token[1..], &"a".repeat(CHARS_MAX + 1)] {
             assert_eq!(code(text, &own, now), Err("token-malformed"), "{text}");
         }

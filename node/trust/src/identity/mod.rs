@@ -6,29 +6,22 @@
 //! controller, who also signs how far timers are and the steps of a release that an operator planned. A
 //! bridge signs the directives that a policy allows.
 
-mod believed;
 mod package;
+mod signature_cache;
 mod verifier;
 
-use std::fs;
-use std::io::ErrorKind;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
+use cairn_bundle::envelope::Envelope;
+use cairn_bundle::key::{PublicKey, SecretKey};
+use cairn_bundle::manifest::Manifest;
 use cairn_gossip::{
     BlobRef, BundleHead, BundleRef, Directive, Epoch, Fault, NodeId, Notice, Policy, Sign,
     Signature, SignedDirective, notice,
 };
 use cairn_merkle::Digest;
-use cairn_ruleset::envelope::Envelope;
-use cairn_ruleset::key::{PublicKey, SecretKey};
-use cairn_ruleset::manifest::Manifest;
-use thiserror::Error;
-use zeroize::Zeroizing;
-
-use crate::store::{StateDir, StoreError};
 
 pub use package::{PACKAGE_FORMAT, Package};
 pub(crate) use verifier::Signed;
@@ -51,51 +44,15 @@ pub struct Identity {
     public: [u8; 32],
 }
 
-/// The identity in a state directory cannot be used. Nothing was changed.
-#[derive(Debug, Error)]
-pub enum IdentityError {
-    /// The key file could not be read or written.
-    #[error(transparent)]
-    Store(#[from] StoreError),
-    /// The key file holds something else.
-    #[error("{} is not a node's key: {reason}", path.display())]
-    Malformed {
-        /// The file.
-        path: std::path::PathBuf,
-        /// What is wrong with it.
-        reason: String,
-    },
-}
-
 impl Identity {
-    /// The key in the directory; drawn and made durable when there is none.
-    pub fn load_or_create(dir: &StateDir) -> Result<Identity, IdentityError> {
-        let path = dir.path("origin.key");
-        let text = match fs::read_to_string(&path) {
-            Ok(text) => Some(Zeroizing::new(text)),
-            Err(error) if error.kind() == ErrorKind::NotFound => None,
-            Err(error) if error.kind() == ErrorKind::InvalidData => {
-                return Err(malformed(&path, &error));
-            }
-            Err(source) => return Err(StoreError::Io { what: "read", path, source }.into()),
-        };
-        let secret = match text {
-            Some(text) => SecretKey::from_file(&text).map_err(|error| malformed(&path, &error))?,
-            None => {
-                let secret = SecretKey::from_seed(rand::random());
-                dir.write_durable(&path, secret.to_file().as_bytes())?;
-                secret
-            }
-        };
-        let public = secret.public().to_bytes();
-        Ok(Identity { secret: Arc::new(secret), public })
+    /// The identity that `secret` signs for.
+    pub fn new(secret: SecretKey) -> Identity {
+        Identity { public: secret.public().to_bytes(), secret: Arc::new(secret) }
     }
 
-    /// The key of a seed.
-    #[cfg(test)]
-    pub(crate) fn from_seed(seed: [u8; 32]) -> Identity {
-        let secret = Arc::new(SecretKey::from_seed(seed));
-        Identity { public: secret.public().to_bytes(), secret }
+    /// The identity of a fixed seed, for tests.
+    pub fn from_seed(seed: [u8; 32]) -> Identity {
+        Identity::new(SecretKey::from_seed(seed))
     }
 
     /// The node that this key is.
@@ -138,10 +95,6 @@ impl LinkSide {
 pub fn proves_link(key: &[u8; 32], side: LinkSide, binding: &[u8; 32], proof: &Signature) -> bool {
     PublicKey::from_bytes(key)
         .is_ok_and(|key| key.verify(LINK_DOMAIN, &side.signed(binding), &proof.0))
-}
-
-fn malformed(path: &Path, error: &dyn std::fmt::Display) -> IdentityError {
-    IdentityError::Malformed { path: path.to_owned(), reason: error.to_string() }
 }
 
 impl Sign for Identity {
@@ -230,7 +183,7 @@ pub fn sign_policy(policy: &Policy, operator: &SecretKey) -> Result<notice::Sign
 }
 
 /// Hashes a caller's idempotency key into the 16 bytes that an event carries.
-pub(crate) fn idempotency(key: &str) -> [u8; 16] {
+pub fn idempotency(key: &str) -> [u8; 16] {
     let digest = Digest::derive("cairn 2026 idempotency key v1", &[key.as_bytes()]);
     let mut short = [0; 16];
     short.copy_from_slice(&digest.0[..16]);
@@ -239,6 +192,7 @@ pub(crate) fn idempotency(key: &str) -> [u8; 16] {
 
 #[cfg(test)]
 mod tests {
+    use cairn_bundle::trust::{Draft, KeyEntry, KeyList, Keyring, Refusal, Role, SignedKeyList};
     use cairn_gossip::directive::DIRECTIVE_FORMAT;
     use cairn_gossip::event::BATCH_FORMAT;
     use cairn_gossip::rollout::{Move, WHOLE};
@@ -246,7 +200,7 @@ mod tests {
         Batch, Event, Gates, Life, Mandate, Rollout, SignedBatch, Step, Stream, Verify,
         VersionVector,
     };
-    use cairn_ruleset::trust::{Draft, KeyEntry, KeyList, Keyring, Refusal, Role, SignedKeyList};
+    use cairn_types::keys::Renewed;
 
     use super::*;
 

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use cairn_ruleset::key::PublicKey;
-use cairn_ruleset::trust::{Keyring, SignedKeyList, Succession, succession};
+use cairn_bundle::key::PublicKey;
+use cairn_bundle::trust::{Keyring, SignedKeyList, Succession, succession};
 
 use super::error::content;
 use super::{KEYS_LIST, ROOT_PUB, TrustDirError, files};

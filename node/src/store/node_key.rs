@@ -1,0 +1,54 @@
+//! `origin.key`: the secret key that identifies this node.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::path::Path;
+
+use cairn_ruleset::key::SecretKey;
+use cairn_trust::identity::Identity;
+use thiserror::Error;
+use zeroize::Zeroizing;
+
+use super::{StateDir, StoreError};
+
+/// The identity in a state directory cannot be used. Nothing was changed.
+#[derive(Debug, Error)]
+pub enum IdentityError {
+    /// The key file could not be read or written.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// The key file holds something else.
+    #[error("{} is not a node's key: {reason}", path.display())]
+    Malformed {
+        /// The file.
+        path: std::path::PathBuf,
+        /// What is wrong with it.
+        reason: String,
+    },
+}
+
+/// The key in the directory; drawn and made durable when there is none.
+pub fn load_or_create(dir: &StateDir) -> Result<Identity, IdentityError> {
+    let path = dir.path("origin.key");
+    let text = match fs::read_to_string(&path) {
+        Ok(text) => Some(Zeroizing::new(text)),
+        Err(error) if error.kind() == ErrorKind::NotFound => None,
+        Err(error) if error.kind() == ErrorKind::InvalidData => {
+            return Err(malformed(&path, &error));
+        }
+        Err(source) => return Err(StoreError::Io { what: "read", path, source }.into()),
+    };
+    let secret = match text {
+        Some(text) => SecretKey::from_file(&text).map_err(|error| malformed(&path, &error))?,
+        None => {
+            let secret = SecretKey::from_seed(rand::random());
+            dir.write_durable(&path, secret.to_file().as_bytes())?;
+            secret
+        }
+    };
+    Ok(Identity::new(secret))
+}
+
+fn malformed(path: &Path, error: &dyn std::fmt::Display) -> IdentityError {
+    IdentityError::Malformed { path: path.to_owned(), reason: error.to_string() }
+}

@@ -1,0 +1,23 @@
+//! Keys, signatures, certificates and tokens: who a node is and what it trusts.
+//!
+//! | module | contents |
+//! |---|---|
+//! | [`directory`] | the key directory on disk: root key, key list, signing keys, `cluster.key` |
+//! | [`identity`] | the node's key, signature domains, and verification against the key list |
+//! | [`kill`], [`timer_checkpoint`] | the signed records of kill switches and of timer progress |
+//! | [`tls`] | mutual TLS between agents, and TLS for the remote API |
+//! | [`token`] | bearer tokens for the remote API |
+//!
+//! This crate is internal to Cairn: its API can change in any release.
+#![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "an I/O crate: it uses the real clock and the system's random source"
+)]
+
+pub mod directory;
+pub mod identity;
+pub mod kill;
+pub mod timer_checkpoint;
+pub mod tls;
+pub mod token;
