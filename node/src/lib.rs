@@ -56,7 +56,6 @@ pub mod node;
 pub mod sarif;
 pub mod service;
 pub mod stage;
-pub mod store;
 pub mod telemetry;
 
 #[doc(hidden)]

@@ -2,6 +2,7 @@
 
 pub use cairn_coordinator as coordinator;
 pub use cairn_sources as sources;
+pub use cairn_store as store;
 pub use cairn_trust::{
     directory as trust, identity, kill, timer_checkpoint as handled, tls as secure, token,
 };

@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicBool;
 
 use cairn_core::Input;
 use cairn_gossip::{Dot, Event as GossipEvent, Publish, Write};
+use cairn_store::{Persist, TicketId};
 use cairn_types::clock::wall_ms;
 use tokio::sync::{mpsc, oneshot};
 
@@ -13,7 +14,6 @@ use super::event::Request;
 use super::publishing::place;
 use super::request::{ConsumeRequest, Consumer, PublishEvent, Published};
 use super::running::{Adding, Proposing, Running, Session};
-use crate::store::{Persist, TicketId};
 
 impl Running {
     pub(super) fn asked(&mut self, request: Request) {

@@ -54,7 +54,7 @@ pub enum StartError {
     },
     /// The state directory could not be opened.
     #[error("state directory cannot be used")]
-    Store(#[from] crate::store::StoreError),
+    Store(#[from] cairn_store::StoreError),
     /// The identity in the state directory could not be used.
     #[error("identity in {} cannot be used: {reason}", path.display())]
     Identity {

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use cairn_core::{ActivationRecord, Recovered};
 use cairn_sdk::live::{LiveRecord, later_record_path, record_path};
+use cairn_store::node_key::{self, IdentityError};
+use cairn_store::{StateDir, Store};
 use cairn_trust::identity::{Identity, Verifier, blobs_of};
 
 use super::error::StartError;
-use crate::store::node_key::{self, IdentityError};
-use crate::store::{StateDir, Store};
 
 /// What an agent starts with.
 pub(super) struct Opened {

@@ -7,6 +7,7 @@ use cairn_core::{ConsumerError, Input, Output};
 use cairn_gossip::frame::pack_events;
 use cairn_gossip::{Body, Class, Frame, Notice, Peer, Write};
 use cairn_merkle::Digest;
+use cairn_store::{Persist, TicketId};
 use cairn_trust::identity::blobs_of;
 use cairn_types::clock::wall_ms;
 
@@ -16,7 +17,6 @@ use super::publishing::place;
 use super::request::{Delivery, Published};
 use super::running::Running;
 use crate::link::LinkQueue;
-use crate::store::{Persist, TicketId};
 
 impl Running {
     pub(super) fn perform(&mut self, output: Output) {

@@ -1,12 +1,12 @@
 //! A new key list while the agent runs.
 
 use cairn_gossip::Notice;
+use cairn_store::KEYS_LIST;
 use cairn_types::keys::{KeysRenewed, Renewed};
 use cairn_types::status::KeysStatus;
 
 use super::error::RenewKeysError;
 use super::running::Running;
-use crate::store::KEYS_LIST;
 
 impl Running {
     /// Takes a key list if it succeeds the one in force, whoever told it, passes it on and keeps it

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use cairn_gossip::{Batch, Dot, Event as GossipEvent, Level, STREAMS_MAX};
+use cairn_store::{AsideKey, Store, StoreError};
 use cairn_types::status::LogStatus;
 use tokio::sync::oneshot;
 
@@ -11,7 +12,6 @@ use super::event::Event;
 use super::handle::AgentHandle;
 use super::request::PublishEvent;
 use super::running::Running;
-use crate::store::{AsideKey, Store, StoreError};
 
 /// What a host took so soon after its start, without knowing which epoch it is, is published again
 /// without asking: it was only slow to hear that.

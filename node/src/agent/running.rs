@@ -10,6 +10,7 @@ use cairn_core::{Agent, Input, Output, SessionId};
 use cairn_gossip::{Batch, Body, Frame, NodeId, Peer, Time};
 use cairn_merkle::Digest;
 use cairn_ruleset::key::SecretKey;
+use cairn_store::{Done, Persist, Store, StoreError, TicketId, Writer};
 use cairn_trust::identity::Verifier;
 use cairn_trust::tls::Credentials;
 use cairn_types::status::Trial;
@@ -35,7 +36,6 @@ use super::timers::{Clock, Due, Timers};
 use crate::link::{LinkEvent, Links};
 use crate::live::LiveTable;
 use crate::stage::Stager;
-use crate::store::{Done, Persist, Store, StoreError, TicketId, Writer};
 use crate::telemetry::Metrics;
 
 /// Link events and requests handled before timers and the disk are looked at again.

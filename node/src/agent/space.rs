@@ -6,9 +6,9 @@
 
 use cairn_gossip::frame::Record;
 use cairn_gossip::{Body, Notice};
+use cairn_store::StoreError;
 
 use super::running::Running;
-use crate::store::StoreError;
 
 /// More than enough: what is written at the limit must not tell all nodes something new each time.
 const SLACK_BYTES: usize = 1 << 20;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use cairn_coordinator::{Coordinator, CoordinatorError, Registered, VersionRecord};
 use cairn_gossip::{BundleHead, Directive, Verify as _};
 use cairn_merkle::Digest;
+use cairn_store::{Store, StoreError};
 use futures::future::try_join_all;
 use tokio::time::{Instant, sleep};
 
@@ -14,7 +15,6 @@ use super::error::AddBundleError;
 use super::handle::AgentHandle;
 use super::publishing::refused_bundle;
 use super::running::Running;
-use crate::store::{Store, StoreError};
 
 /// How long whoever publishes waits for those who watch the coordinator to tell it what it lost.
 const TOLD_AGAIN_WITHIN: Duration = Duration::from_secs(5);

@@ -13,13 +13,13 @@ use cairn_merkle::Digest;
 use cairn_ruleset::envelope::Envelope;
 use cairn_ruleset::manifest::Manifest;
 use cairn_ruleset::upload;
+use cairn_store::Store;
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
 use futures::stream;
 use serde::Deserialize;
 
 use super::{Api, etag};
-use crate::store::Store;
 
 /// The type of an answer: the bytes of [`cairn_ruleset::upload`].
 pub const MEDIA_TYPE: &str = "application/vnd.cairn.bundle";

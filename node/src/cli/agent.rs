@@ -9,6 +9,7 @@ use cairn_gossip::Address;
 use cairn_ruleset::key::SecretKey;
 use cairn_ruleset::scope::{self, Scope};
 use cairn_ruleset::trust::{Keyring, Role};
+use cairn_store::{KEYS_LIST, StoreError};
 use cairn_trust::directory;
 use cairn_trust::tls::{
     CertificateFiles, CredentialFiles, Credentials, HttpsServer, NamePattern, PkiFiles, SecureError,
@@ -27,7 +28,6 @@ use crate::config::Settings;
 use crate::descriptors;
 use crate::node::{self, Node, NodeError};
 use crate::service::Supervisor;
-use crate::store::{self, KEYS_LIST, StoreError};
 use crate::telemetry::{self, LogFormat, TelemetryError};
 
 const EXAMPLES: &str = "Examples:
@@ -191,7 +191,7 @@ pub async fn run(
     descriptors::raise_limit();
     let (ready_file, log) = (args.ready_file.clone(), args.log.clone());
     if let Some(path) = &ready_file
-        && !args.state.as_deref().is_some_and(store::is_held)
+        && !args.state.as_deref().is_some_and(cairn_store::is_held)
     {
         // It names a run that is over. Never written is as good.
         let _ = std::fs::remove_file(path);
@@ -403,7 +403,7 @@ fn agent_config(args: Args, settings: &Settings, defects: Defects) -> Result<Age
     let routes = args.coordinator.routes();
     let Checked { state_dir, trust, credentials, controller, channels, coordinator } =
         check(&args, settings)?;
-    store::make_room(&state_dir);
+    cairn_store::make_room(&state_dir);
     let coordinator = coordinator.open(&state_dir)?;
     Ok(AgentConfig {
         state_dir,

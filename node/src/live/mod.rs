@@ -29,10 +29,10 @@ use cairn_ruleset::image::IMAGE_FORMAT;
 use cairn_ruleset::meta::FragmentMeta;
 use cairn_sdk::live::{LiveRecord, later_record_path, record_path};
 use cairn_sdk::{Kills, Scope};
+use cairn_store::{StateDir, StoreError};
 use tokio::sync::watch;
 
 use crate::stage::{Loaded, StageError, Staged};
-use crate::store::{StateDir, StoreError};
 use crate::telemetry::Metrics;
 use switched::{write_changed, write_kills, write_word};
 

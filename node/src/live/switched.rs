@@ -10,9 +10,9 @@ use cairn_ruleset::ir::On;
 use cairn_sdk::Kills;
 use cairn_sdk::kills::{encode, kills_path};
 use cairn_sdk::live::{generation_path, word};
+use cairn_store::{StateDir, StoreError};
 
 use super::{Live, LiveTable};
-use crate::store::{StateDir, StoreError};
 
 /// What is switched off on a channel, and how often that changed: the files of readers say both.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -11,9 +11,9 @@ use std::time::Duration;
 
 use cairn_merkle::Digest;
 use cairn_ruleset::{emit, whitelist};
+use cairn_store::StoreError;
 
 use super::{StageError, Turn};
-use crate::store::StoreError;
 
 /// How fragments become machine code.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -162,7 +162,7 @@ pub(super) fn link_for_first_games(code: &Path) -> Result<(), StoreError> {
         return Ok(());
     };
     let dir = dir.join(cairn_sdk::Engine::first_key());
-    crate::store::create_dir(&dir)?;
+    cairn_store::create_dir(&dir)?;
     let (new, place) = (dir.join("new"), dir.join(name));
     let _ = fs::remove_file(&new);
     // Some file systems of containers have no links.
@@ -188,7 +188,7 @@ fn compile_one(engine: &wasmtime::Engine, from: &Path, to: &Path) -> Result<(), 
     };
     let code = engine.precompile_module(&module).map_err(|error| refused(&error))?;
     let sealed = cairn_sdk::seal_code(&digest, &code);
-    crate::store::write_file(to, &sealed)?;
+    cairn_store::write_file(to, &sealed)?;
     Ok(())
 }
 

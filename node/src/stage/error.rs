@@ -6,10 +6,9 @@ use std::time::Duration;
 
 use cairn_core::StageFault;
 use cairn_merkle::Digest;
+use cairn_store::StoreError;
 use cairn_types::status::is_of_host;
 use thiserror::Error;
-
-use crate::store::StoreError;
 
 /// A bundle failed a step between stored and staged. What is live stays live.
 #[derive(Debug, Error)]

@@ -26,11 +26,11 @@ use cairn_ruleset::limits::DIALECT;
 use cairn_ruleset::manifest::{FragmentKind, Manifest};
 use cairn_ruleset::scope::Scope;
 use cairn_sdk::chain;
+use cairn_store::{Store, StoreError, create_dir};
 use cairn_trust::identity::Verifier;
 use cairn_types::text::with_sources;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::store::{Store, StoreError, create_dir};
 use loaded::code_path;
 
 pub use compile::{COMPILE_VERB, Compile, compile_main};

@@ -5,12 +5,12 @@ use std::time::{Duration, SystemTime};
 
 use cairn_core::Gap;
 use cairn_gossip::{Cursor, Epoch, Write};
+use cairn_store::{Persist, StateDir, Store, TicketId, node_key};
 use cairn_trust::identity::{Identity, sign_epoch};
 use cairn_types::status::LogStatus;
 
 use super::fleet::{Fleet, PATIENCE, config, consumer, event, next};
 use crate::agent::{AgentHandle, ConsumeRequest, Consumer};
-use crate::store::{Persist, StateDir, Store, TicketId, node_key};
 
 async fn starts(fleet: &Fleet, age_max: Duration) -> AgentHandle {
     let dir = fleet.dir.path().join("node");

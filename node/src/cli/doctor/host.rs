@@ -13,7 +13,6 @@ use crate::cli::agent::{self, Args};
 use crate::cli::coordinator::Choice;
 use crate::cli::{config, keys};
 use crate::config::{FILE, Settings};
-use crate::store;
 
 /// Free space below which an agent is near its end: one large version and its image, a few times.
 const FREE_BYTES_MIN: u64 = 256 << 20;
@@ -73,7 +72,7 @@ fn trusted(dir: &Path) -> Vec<Check> {
 
 fn state(dir: &Path) -> Check {
     const CHECK: &str = "state";
-    match store::check_modes(dir) {
+    match cairn_store::check_modes(dir) {
         Ok(()) => Check::ok(CHECK, dir.display().to_string()),
         Err(error) => {
             let fix = error.hint().unwrap_or_else(|| "run this as the agent's user".to_owned());

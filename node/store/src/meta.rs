@@ -7,8 +7,8 @@ use cairn_gossip::NodeId;
 use redb::{ReadableTable, Table, TableDefinition, TableHandle as _, WriteTransaction};
 use serde::de::DeserializeOwned;
 
-use super::error::StoreError;
-use super::journal::{decoded, encoded};
+use crate::error::StoreError;
+use crate::journal::{decoded, encoded};
 
 /// The layout of the directory and its tables.
 ///

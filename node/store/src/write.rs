@@ -27,7 +27,7 @@ pub struct Persist {
 impl Persist {
     /// Whether it is only what the fleet says of the rules (which version is to be live, what is off), and that
     /// it is so here. Peers say it again after a crash.
-    pub(crate) fn is_told_again(&self) -> bool {
+    pub fn is_told_again(&self) -> bool {
         let replica = self.replica.iter().all(|write| match write {
             cairn_gossip::Write::Notice { kind, .. } => *kind == Notice::KILL,
             cairn_gossip::Write::Channel { .. } => true,

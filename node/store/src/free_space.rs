@@ -15,9 +15,9 @@ use std::path::Path;
 
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 
-use super::Store;
-use super::dir::StateDir;
-use super::error::StoreError;
+use crate::Store;
+use crate::dir::StateDir;
+use crate::error::StoreError;
 
 /// What callers' events and versions leave to the records of the whole fleet.
 const CALLERS_LEAVE_BYTES: u64 = 8 << 20;
@@ -44,7 +44,7 @@ pub(super) fn has_spare_room(state: &Path) -> bool {
 }
 
 /// Before anything is written at a start: gives up the reserve of a state directory whose disk is full.
-pub(crate) fn make_room(state: &Path) {
+pub fn make_room(state: &Path) {
     if free_bytes(state) < WRITES_LEAVE_BYTES {
         // None is there at the second start on a full disk.
         let _ = std::fs::remove_file(state.join(RESERVE));
@@ -82,7 +82,7 @@ impl StateDir {
     }
 
     /// Writes what must not wait for a full disk, with some of the reserve if it must be.
-    pub(crate) fn write_at_once(
+    pub fn write_at_once(
         &self,
         write: impl Fn() -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {

@@ -2,17 +2,16 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc;
-use std::sync::{Arc, PoisonError};
+use std::sync::{Arc, PoisonError, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use cairn_merkle::Digest;
 
-use super::Inner;
-use super::content::{Kind, remove_if_there};
-use super::error::StoreError;
-use super::write::{Persist, TicketId};
+use crate::Inner;
+use crate::content::{Kind, remove_if_there};
+use crate::error::StoreError;
+use crate::write::{Persist, TicketId};
 
 /// Requests in one transaction at most: bounds what one commit holds in memory.
 const GROUP_COUNT_MAX: usize = 512;

@@ -11,8 +11,8 @@ use bytes::Bytes;
 use cairn_gossip::{BlobRef, HeldBundle};
 use cairn_merkle::Digest;
 
-use super::dir::{StateDir, sync_dir};
-use super::error::StoreError;
+use crate::dir::{StateDir, sync_dir};
+use crate::error::StoreError;
 
 /// Bytes of fragments that are hashed at start. Enough for three bundles of the largest size;
 /// what is beyond it is checked when it is loaded.

@@ -15,10 +15,10 @@ use cairn_gossip::{
 use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction};
 use serde::de::DeserializeOwned;
 
-use super::error::StoreError;
-use super::meta::{self, Meta};
-use super::record::Unread;
-use super::{record, retained, versions};
+use crate::error::StoreError;
+use crate::meta::{self, Meta};
+use crate::record::{self, Unread};
+use crate::{retained, versions};
 
 /// Cache of the database. The log is read from its end, so a small one serves.
 const CACHE_BYTES: usize = 4 << 20;

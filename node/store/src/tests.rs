@@ -15,7 +15,7 @@ use cairn_gossip::{
 use cairn_merkle::Digest;
 use cairn_trust::identity::Identity;
 
-use super::{node_key, *};
+use crate::{node_key, *};
 
 /// A bundle whose envelope says which fragments it has: one digest and length after another.
 fn opener(_: &Digest, envelope: &[u8]) -> Result<Vec<BlobRef>, String> {

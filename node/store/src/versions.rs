@@ -6,8 +6,8 @@ use redb::{
     ReadableDatabase, ReadableTable, ReadableTableMetadata, TableDefinition, WriteTransaction,
 };
 
-use super::error::StoreError;
-use super::journal::{HEADS, Journal, decoded, encoded};
+use crate::error::StoreError;
+use crate::journal::{HEADS, Journal, decoded, encoded};
 
 /// Rule set and version.
 const VERSIONS: TableDefinition<'_, (&str, &str), &[u8]> = TableDefinition::new("versions");

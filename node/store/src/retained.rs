@@ -4,9 +4,9 @@
 use cairn_gossip::{BatchHeader, Dropped, DroppedKeys, NodeId, SignedBatch};
 use redb::{ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction};
 
-use super::error::StoreError;
-use super::journal::{Journal, LOG, Writing, batch, decoded, encoded, header, sound};
-use super::meta;
+use crate::error::StoreError;
+use crate::journal::{Journal, LOG, Writing, batch, decoded, encoded, header, sound};
+use crate::meta;
 
 /// By the text of the stream.
 const DROPPED: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("dropped");

@@ -4,12 +4,12 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
-use cairn_ruleset::key::SecretKey;
+use cairn_bundle::key::SecretKey;
 use cairn_trust::identity::Identity;
 use thiserror::Error;
 use zeroize::Zeroizing;
 
-use super::{StateDir, StoreError};
+use crate::{StateDir, StoreError};
 
 /// The identity in a state directory cannot be used. Nothing was changed.
 #[derive(Debug, Error)]

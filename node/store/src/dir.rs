@@ -6,7 +6,7 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::error::StoreError;
+use crate::error::StoreError;
 
 /// The key list that was taken last while the agent ran, in its state directory.
 pub const KEYS_LIST: &str = "keys.list";
@@ -120,7 +120,7 @@ impl StateDir {
 }
 
 /// Create a private directory, parents included, if it is not there.
-pub(crate) fn create_dir(path: &Path) -> Result<(), StoreError> {
+pub fn create_dir(path: &Path) -> Result<(), StoreError> {
     DirBuilder::new()
         .recursive(true)
         .mode(DIR_MODE)
@@ -129,7 +129,7 @@ pub(crate) fn create_dir(path: &Path) -> Result<(), StoreError> {
 }
 
 /// Make the names in a directory durable.
-pub(crate) fn sync_dir(path: &Path) -> Result<(), StoreError> {
+pub fn sync_dir(path: &Path) -> Result<(), StoreError> {
     File::open(path).and_then(|dir| dir.sync_all()).map_err(StoreError::io("sync", path))
 }
 
@@ -139,7 +139,7 @@ fn write_new(path: &Path, bytes: &[u8]) -> Result<(), StoreError> {
 }
 
 /// Create or replace a private file.
-pub(crate) fn write_file(path: &Path, bytes: &[u8]) -> Result<File, StoreError> {
+pub fn write_file(path: &Path, bytes: &[u8]) -> Result<File, StoreError> {
     let mut file = OpenOptions::new()
         .write(true)
         .create(true)
@@ -183,7 +183,7 @@ fn take_back(root: &Path) -> Result<(), StoreError> {
 }
 
 /// Whether nobody but this user gets at what is in a state directory.
-pub(crate) fn check_modes(root: &Path) -> Result<(), StoreError> {
+pub fn check_modes(root: &Path) -> Result<(), StoreError> {
     check_mode(root, DIR_MODE)?;
     let dirs = DIRS.iter().map(|name| (root.join(name), DIR_MODE));
     let files = ["origin.key", "cairn.redb"].iter().map(|name| (root.join(name), FILE_MODE));
@@ -204,7 +204,7 @@ fn check_mode(path: &Path, expected: u32) -> Result<(), StoreError> {
 }
 
 /// Whether an agent that runs has a state directory.
-pub(crate) fn is_held(root: &Path) -> bool {
+pub fn is_held(root: &Path) -> bool {
     let lock = File::open(root.join("lock"));
     lock.is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock)))
 }

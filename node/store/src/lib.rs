@@ -1,4 +1,4 @@
-//! What survives a power cut.
+//! An agent's durable state: the journal and the content files.
 //!
 //! A redb database holds what is small and ordered (the event log, directives, heads, cursors,
 //! activations); envelopes and fragments are files named by digest. One thread writes: whatever
@@ -8,16 +8,23 @@
 //! name is, its name before the transaction that refers to it, and removal comes after the
 //! transaction that no longer does. A failed write is final: nothing more is acknowledged, the
 //! agent stops, and the next start goes by what is on disk.
+//!
+//! This crate is internal to Cairn: its API can change in any release.
+#![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "an I/O crate: it uses the real clock and the system's random source"
+)]
 
 mod content;
 mod dir;
 mod error;
+mod free_space;
 mod journal;
 mod meta;
 pub mod node_key;
 mod record;
 mod retained;
-mod room;
 mod swap;
 #[cfg(test)]
 mod tests;
@@ -34,15 +41,16 @@ use cairn_core::Recovered;
 use cairn_gossip::{BundleHead, NodeId, Paging, SignedBatch, SignedDirective};
 use cairn_merkle::Digest;
 
-pub use content::OpenEnvelope;
 use content::remove_if_there;
-pub use dir::{KEYS_LIST, StateDir};
-pub(crate) use dir::{check_modes, create_dir, is_held, sync_dir, write_file};
-pub use error::StoreError;
 use journal::Journal;
-pub use retained::AsideKey;
-pub(crate) use room::make_room;
 use swap::SwapFile;
+
+pub use content::OpenEnvelope;
+pub use dir::{KEYS_LIST, StateDir};
+pub use dir::{check_modes, create_dir, is_held, sync_dir, write_file};
+pub use error::StoreError;
+pub use free_space::make_room;
+pub use retained::AsideKey;
 pub use write::{Persist, TicketId};
 pub use writer::{Done, Writer};
 

@@ -10,8 +10,8 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use cairn_gossip::paged::{Page, Swap};
 use cairn_merkle::Digest;
 
-use super::error::StoreError;
-use super::room::has_spare_room;
+use crate::error::StoreError;
+use crate::free_space::has_spare_room;
 
 const BLOCK_BYTES: usize = 4_096;
 
