@@ -49,13 +49,11 @@ pub mod descriptors;
 pub mod diagnostics;
 pub mod github;
 pub mod link;
-pub mod live;
 pub mod lsp;
 mod moved;
 pub mod node;
 pub mod sarif;
 pub mod service;
-pub mod stage;
 pub mod telemetry;
 
 #[doc(hidden)]

@@ -1,6 +1,7 @@
 //! Modules that live in other crates, re-exported at the paths that they had in this one.
 
 pub use cairn_coordinator as coordinator;
+pub use cairn_runtime::{live, stage};
 pub use cairn_sources as sources;
 pub use cairn_store as store;
 pub use cairn_trust::{

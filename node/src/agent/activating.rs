@@ -5,13 +5,13 @@ use std::time::Instant;
 
 use cairn_core::{ActivationRecord, Input};
 use cairn_merkle::Digest;
+use cairn_runtime::live::read_by_older_games;
+use cairn_runtime::stage::{StageError, Staged};
 use cairn_trust::identity::blobs_of;
 
 use super::event::Event;
 use super::retrying::Goal;
 use super::running::Running;
-use crate::live::read_by_older_games;
-use crate::stage::{StageError, Staged};
 
 impl Running {
     /// Start staging. What is staged already answers at once.

@@ -10,9 +10,9 @@ use cairn_gossip::Address;
 use cairn_ruleset::key::SecretKey;
 use cairn_ruleset::scope::Scope;
 use cairn_ruleset::trust::Keyring;
+use cairn_runtime::stage::Compile;
 use cairn_trust::tls::CredentialFiles;
 
-use crate::stage::Compile;
 use crate::telemetry::Metrics;
 
 /// Everything an agent needs to start; the local API and the command line build on the handle.

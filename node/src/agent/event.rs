@@ -4,6 +4,7 @@ use bytes::Bytes;
 use cairn_coordinator::{Leadership, NodeRecord, Revision, WatchEvent};
 use cairn_gossip::{BlobRef, BundleHead, ChannelRecord, Cursor, Dot, EventKey, Notice};
 use cairn_merkle::Digest;
+use cairn_runtime::stage::{StageError, Staged};
 use cairn_store::Done;
 use cairn_trust::kill::Kill;
 use cairn_types::keys::KeysRenewed;
@@ -18,7 +19,6 @@ use super::request::{ConsumeReply, ConsumeRequest, PublishEvent, Published};
 use super::timed::TimedChannels;
 use super::trials::Releases;
 use crate::link::LinkEvent;
-use crate::stage::{StageError, Staged};
 
 /// One thing that happened; the loop takes them one at a time.
 pub(crate) enum Event {

@@ -11,13 +11,13 @@ use std::os::unix::fs::{FileExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use cairn_runtime::live::LiveTable;
 use cairn_sdk::agent::{BEAT, Beat, beat_path};
 use cairn_sdk::kills::kills_path;
 use cairn_sdk::live::{LiveRecord, generation_path, image_path, later_record_path, record_path};
 use cairn_store::StoreError;
 
 use super::error::StartError;
-use crate::live::LiveTable;
 
 /// What everybody may enter, and read.
 const DIR_MODE: u32 = 0o755;

@@ -9,6 +9,7 @@ use cairn_gossip::{
     BundleHead, ChannelRecord, Cursor, Dot, EventKey, NodeId, Notice, SignedDirective,
 };
 use cairn_ruleset::key::SecretKey;
+use cairn_runtime::live::{Live, LiveTable};
 use cairn_store::Store;
 use cairn_trust::identity::Verifier;
 use cairn_trust::kill::Kill;
@@ -28,7 +29,6 @@ use super::publishing;
 use super::request::{ConsumeRequest, Consumer, PublishEvent, Published};
 use super::timed::TimedChannels;
 use super::trials::Releases;
-use crate::live::{Live, LiveTable};
 use crate::telemetry::Metrics;
 
 /// A running agent. Cheap to clone; the agent stops when [`AgentHandle::shutdown`] is called or

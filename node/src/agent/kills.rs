@@ -5,12 +5,11 @@ use std::time::Duration;
 
 use cairn_gossip::{Notice, Time};
 use cairn_merkle::Digest;
+use cairn_runtime::live::Switched;
 use cairn_sdk::Kills as Names;
 use cairn_trust::identity::Verifier;
 use cairn_trust::kill::{Kill, signed_in};
 use cairn_types::kills::KillStatus;
-
-use crate::live::Switched;
 
 /// The last word on every rule and fragment that was ever switched off, by the name of its register.
 /// As many as the replica keeps ([`cairn_gossip::notice::NOTICES_MAX`]).

@@ -78,6 +78,8 @@ use std::sync::Arc;
 use cairn_coordinator::NodeRecord;
 use cairn_gossip::frame::{PROTOCOL_MAX, PROTOCOL_MIN};
 use cairn_gossip::{Address, Notice, Sign as _, Signature};
+use cairn_runtime::live::LiveTable;
+use cairn_runtime::stage::{Stager, Staging};
 use cairn_store::StateDir;
 use cairn_trust::identity::Verifier;
 use cairn_trust::tls::{CredentialFiles, Credentials};
@@ -91,15 +93,13 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 use crate::link::{LinkLimits, Links};
-use crate::live::LiveTable;
-use crate::stage::{Stager, Staging};
 use advertised::advertised;
 use coordination::Coordination;
 use handle::Shared;
 use opening::Opened;
 use running::Running;
 
-pub use crate::stage::Compile;
+pub use cairn_runtime::stage::Compile;
 pub use config::{AgentConfig, Limits};
 pub use error::{
     AddBundleError, ConsumeError, KillError, ProposeError, PublishError, RenewKeysError,
@@ -145,7 +145,7 @@ pub async fn start(config: AgentConfig) -> Result<AgentHandle, StartError> {
     let starts = cairn_gossip::id::starts(boot);
 
     let metrics = config.metrics.clone().unwrap_or_default();
-    let live = Arc::new(LiveTable::new(&config.channels, metrics.clone()));
+    let live = Arc::new(LiveTable::new(&config.channels, metrics.evaluation()));
     let staging = Staging {
         code_cache: config.code_cache.clone(),
         compile: config.compile.clone(),

@@ -9,10 +9,10 @@ use std::time::Instant;
 use cairn_core::Input;
 use cairn_gossip::BundleHead;
 use cairn_merkle::Digest;
+use cairn_runtime::stage::{StageError, Staged};
 
 use super::event::Event;
 use super::running::Running;
-use crate::stage::{StageError, Staged};
 
 /// What is staged before anybody asks for it.
 #[derive(Debug, Default)]

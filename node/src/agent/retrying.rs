@@ -9,9 +9,9 @@ use std::time::Duration;
 use cairn_core::{ActivationRecord, StageFault};
 use cairn_gossip::Time;
 use cairn_merkle::Digest;
+use cairn_runtime::stage::{StageError, Staged};
 
 use super::running::Running;
-use crate::stage::{StageError, Staged};
 
 /// Pause after the first failure; each further one doubles it.
 const PAUSE_MIN: Duration = Duration::from_millis(250);

@@ -10,6 +10,8 @@ use cairn_core::{Agent, Input, Output, SessionId};
 use cairn_gossip::{Batch, Body, Frame, NodeId, Peer, Time};
 use cairn_merkle::Digest;
 use cairn_ruleset::key::SecretKey;
+use cairn_runtime::live::LiveTable;
+use cairn_runtime::stage::Stager;
 use cairn_store::{Done, Persist, Store, StoreError, TicketId, Writer};
 use cairn_trust::identity::Verifier;
 use cairn_trust::tls::Credentials;
@@ -34,8 +36,6 @@ use super::retrying::Retries;
 use super::switching::Switching;
 use super::timers::{Clock, Due, Timers};
 use crate::link::{LinkEvent, Links};
-use crate::live::LiveTable;
-use crate::stage::Stager;
 use crate::telemetry::Metrics;
 
 /// Link events and requests handled before timers and the disk are looked at again.
@@ -108,7 +108,7 @@ pub(super) struct Running {
     /// Trace of the newest directive per channel: staging and activation belong to it.
     pub(super) traces: BTreeMap<String, String>,
     pub(super) staging_since: BTreeMap<(String, u64), Instant>,
-    pub(super) staged: BTreeMap<Digest, crate::stage::Staged>,
+    pub(super) staged: BTreeMap<Digest, cairn_runtime::stage::Staged>,
     pub(super) preparing: Preparing,
     pub(super) retries: Retries,
     pub(super) next_request: u64,

@@ -6,10 +6,10 @@ use std::time::Duration;
 use axum::http::header::{CACHE_CONTROL, ETAG, IF_NONE_MATCH};
 use axum::http::{HeaderMap, HeaderValue};
 use axum::response::Response;
+use cairn_runtime::live::Live;
 use cairn_types::problem::Problem;
 
 use super::Api;
-use crate::live::Live;
 
 /// The tag that the client has, when it is still the current one.
 pub fn matches(headers: &HeaderMap, etag: &str) -> bool {

@@ -4,14 +4,14 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
+use cairn_runtime::live::EvalRequest;
+use cairn_runtime::live::json::refused;
 use cairn_types::evaluate::{Answer, Batch, Outcome, REQUESTS_COUNT_MAX, answered};
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
 use serde::Deserialize;
 
 use super::{Api, body};
-use crate::live::EvalRequest;
-use crate::live::json::refused;
 
 /// Query of the batch.
 #[derive(Debug, Deserialize)]

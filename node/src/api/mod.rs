@@ -44,13 +44,13 @@ use axum::Router;
 use axum::extract::DefaultBodyLimit;
 use axum::http::StatusCode;
 use axum::routing::{get, post, put};
+use cairn_runtime::live::Live;
 use cairn_types::body::BODY_BYTES_MAX;
 use cairn_types::problem::Problem;
 use cairn_types::suggest;
 use tokio::sync::watch;
 
 use crate::agent::AgentHandle;
-use crate::live::Live;
 
 pub use server::{ApiConfig, ApiError, ApiServer};
 

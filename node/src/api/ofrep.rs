@@ -14,6 +14,8 @@ use axum::response::{IntoResponse as _, Response};
 use cairn_merkle::Digest;
 use cairn_ruleset::ir::On;
 use cairn_ruleset::rng::name_hash;
+use cairn_runtime::live::json::fields;
+use cairn_runtime::live::{EvalError, EvalRequest, Evaluated, Live, ParamInfo, Place};
 use cairn_sdk::Scope;
 use cairn_types::evaluate::{Outcome, PityMap};
 use cairn_types::number::Whole;
@@ -25,8 +27,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use super::{Api, body, etag};
-use crate::live::json::fields;
-use crate::live::{EvalError, EvalRequest, Evaluated, Live, ParamInfo, Place};
 
 /// Behind the name of a rule: all that it decides instead of whether it fires.
 const OUTCOMES: &str = ".outcomes";

@@ -6,6 +6,9 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
+use cairn_runtime::live::given::type_word;
+use cairn_runtime::live::json::refused;
+use cairn_runtime::live::{Live, ParamInfo, Place};
 use cairn_types::problem::Problem;
 use cairn_types::query::{Path, Query};
 use cairn_types::served::Served;
@@ -16,9 +19,6 @@ use serde::{Deserialize, Serialize};
 use super::etag::{self, Read};
 use super::served::Scope;
 use super::{Api, wait};
-use crate::live::given::type_word;
-use crate::live::json::refused;
-use crate::live::{Live, ParamInfo, Place};
 
 /// Query of both reads.
 #[derive(Debug, Deserialize)]

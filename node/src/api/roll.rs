@@ -5,14 +5,14 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::{IntoResponse as _, Response};
+use cairn_runtime::live::RollRequest;
+use cairn_runtime::live::json::refused;
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
 use cairn_types::roll::{Answer, Request};
 
 use super::evaluate::Which;
 use super::{Api, body};
-use crate::live::RollRequest;
-use crate::live::json::refused;
 
 /// Rolls: the same seed on the same version gives the same loot, everywhere.
 ///

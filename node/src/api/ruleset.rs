@@ -4,6 +4,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
+use cairn_runtime::live::Live;
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
 use cairn_types::served::Served;
@@ -11,7 +12,6 @@ use serde::{Deserialize, Serialize};
 
 use super::etag::{self, Read};
 use super::{Api, wait};
-use crate::live::Live;
 
 /// Query of the read.
 #[derive(Debug, Deserialize)]

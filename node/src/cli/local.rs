@@ -7,6 +7,7 @@ use cairn_ruleset::emit::Built;
 use cairn_ruleset::envelope::MANIFEST_DOMAIN;
 use cairn_ruleset::ir::Program;
 use cairn_ruleset::upload::Upload;
+use cairn_runtime::live::Live;
 use cairn_sources::{Fault, Overlooked, SourcesError};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -14,7 +15,6 @@ use cairn_types::failure::Failure;
 use super::{output, version};
 use crate::compile::{self, CompileError, Judged};
 use crate::diagnostics::{self, Tally};
-use crate::live::Live;
 
 /// The program of a folder or a file.
 ///
@@ -53,7 +53,7 @@ pub fn live(path: &Path, evaluates: bool) -> Result<Live, Failure> {
     let built =
         compile::bundle(&program, "0.0.0", "").map_err(|error| refused(path, &error.into()))?;
     let digest = Digest::derive(MANIFEST_DOMAIN, &[&built.manifest.encode()]);
-    Live::local(&built, digest, evaluates).map_err(Failure::internal)
+    Live::local(&built.manifest, &built.blobs, digest, evaluates).map_err(Failure::internal)
 }
 
 /// A bundle, ready to be asked.
@@ -63,7 +63,7 @@ pub fn live(path: &Path, evaluates: bool) -> Result<Live, Failure> {
 pub fn of_upload(upload: Upload, evaluates: bool) -> Result<Live, Failure> {
     let built = Built { manifest: upload.manifest, blobs: upload.blobs };
     let digest = Digest::derive(MANIFEST_DOMAIN, &[&built.manifest.encode()]);
-    Live::local(&built, digest, evaluates).map_err(|reason| {
+    Live::local(&built.manifest, &built.blobs, digest, evaluates).map_err(|reason| {
         Failure::new(Exit::Findings, format!("a node would refuse this version: {reason}"))
             .hint("build it again with this version of cairn")
     })

@@ -207,7 +207,7 @@ fn run(cli: Cli, settings: &Settings, defects: Defects) -> Result<Exit, Failure>
     match verb {
         Verb::Compile { files } => {
             // Its exit code is a message to the agent that started it.
-            let code = crate::stage::compile_main(&files);
+            let code = cairn_runtime::stage::compile_main(&files);
             let all = [Exit::Ok, Exit::Usage, Exit::Findings];
             let exit = all.into_iter().find(|exit| ExitCode::from(*exit) == code);
             Ok(exit.unwrap_or(Exit::Internal))

@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 
 use cairn_ruleset::value::instant_text;
+use cairn_runtime::live::json::refused;
+use cairn_runtime::live::{Live, RollRequest};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::roll::{Absent, Fallen, Request};
@@ -17,8 +19,6 @@ use super::output::{self, Format};
 use super::place::PlaceArgs;
 use super::version::Version;
 use crate::client::escape;
-use crate::live::json::refused;
-use crate::live::{Live, RollRequest};
 
 const EXAMPLES: &str = "Examples:
   cairn roll crypt_rare --seed 7 --count 10

@@ -19,6 +19,8 @@ use cairn_ruleset::sim::odds::{self, Declared};
 use cairn_ruleset::sim::plot::{self, Bar};
 use cairn_ruleset::sim::{self, Plan, ROLLS_PER_PLAYER, ROLLS_PER_PLAYER_MAX, RUNS_MAX, Tally};
 use cairn_ruleset::{rng, value};
+use cairn_runtime::live::json::refused;
+use cairn_runtime::live::{EvalRequest, LeftOut};
 use cairn_sdk::ImageBytes;
 use cairn_types::evaluate::Request;
 use cairn_types::exit::Exit;
@@ -35,8 +37,6 @@ use super::place::PlaceArgs;
 use super::roll::needs_trigger;
 use super::signal::Stop;
 use super::version::Version;
-use crate::live::json::refused;
-use crate::live::{EvalRequest, LeftOut};
 
 const EXAMPLES: &str = "Examples:
   cairn sim crypt_rare --runs 1000000 --seed 7        what is live on the agent

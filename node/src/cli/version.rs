@@ -15,6 +15,7 @@ use cairn_ruleset::manifest::Manifest;
 use cairn_ruleset::plan::{Interpreted, Machine};
 use cairn_ruleset::reads::Reads;
 use cairn_ruleset::upload::{UPLOAD_BYTES_MAX, Upload};
+use cairn_runtime::live::{Live, Runner};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use hyper::Method;
@@ -23,7 +24,6 @@ use super::local;
 use super::node::{ChannelArgs, NodeArgs};
 use crate::client::{Client, escape};
 use crate::compile;
-use crate::live::{Live, Runner};
 
 /// A version, opened up.
 pub struct Version {
@@ -94,7 +94,10 @@ impl Version {
     /// # Errors
     /// Exit code 1 when this machine cannot.
     pub fn evaluator(&self, evaluates: bool) -> Result<Live, Failure> {
-        Live::opened(&self.contents, self.digest, evaluates).map_err(Failure::internal)
+        let Contents { image, fragments, version, .. } = &self.contents;
+        let code: Vec<_> = fragments.iter().map(|code| (code.digest, &code.wasm[..])).collect();
+        Live::of_image(image.clone(), evaluates.then_some(&code), version, self.digest)
+            .map_err(Failure::internal)
     }
 
     /// The condition of a table's entry in the words of its sources, when they are at hand.

@@ -9,6 +9,7 @@ use cairn_coordinator::Leadership;
 use cairn_gossip::{BundleRef, Directive, EventKey, Level};
 use cairn_merkle::Digest;
 use cairn_ruleset::ir::Audience;
+use cairn_runtime::live::{EvalRequest, Live, Place};
 use cairn_sdk::Kills;
 use cairn_types::evaluate::PityMap;
 use cairn_types::value::Shown;
@@ -22,7 +23,6 @@ use super::host::{Broadcast, Host, NotPublished, Sight};
 use super::timers::{Epoch, Instant, Skipped, View};
 use super::versions::{Version, Versions};
 use crate::agent::{AgentHandle, PublishError, PublishEvent, Timed, TimedChannels};
-use crate::live::{EvalRequest, Live, Place};
 
 /// For one event to become durable here.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(5);

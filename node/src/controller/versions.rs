@@ -8,10 +8,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use cairn_merkle::Digest;
 use cairn_ruleset::image;
+use cairn_runtime::live::Live;
 
 use super::timers::Timer;
 use crate::agent::AgentHandle;
-use crate::live::Live;
 
 /// A version, as far as it can be evaluated here.
 #[derive(Clone)]

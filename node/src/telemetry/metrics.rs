@@ -208,9 +208,9 @@ impl Metrics {
         text
     }
 
-    /// A batch was evaluated.
-    pub fn evaluated(&self, took: Duration) {
-        self.evaluation.observe(took.as_secs_f64());
+    /// The histogram of evaluation latency, for the live table to record into.
+    pub fn evaluation(&self) -> Histogram {
+        self.evaluation.clone()
     }
 
     /// Something published elsewhere was accepted here.

@@ -200,7 +200,8 @@ impl StoreError {
         }
     }
 
-    pub(crate) fn io(
+    /// Wraps an I/O error with the operation and the path, for `map_err`.
+    pub fn io(
         what: &'static str,
         path: impl Into<PathBuf>,
     ) -> impl FnOnce(std::io::Error) -> StoreError {

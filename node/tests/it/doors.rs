@@ -75,7 +75,7 @@ impl Doors {
         let judged = cairn::compile::judge_sources(vec![source]);
         let program = judged.program.unwrap_or_else(|| panic!("{:?}", judged.diagnostics));
         let built = cairn::compile::bundle(&program, "1.0.0", "test").unwrap();
-        let live = Live::local(&built, Digest::of(b"doors"), true).unwrap();
+        let live = Live::local(&built.manifest, &built.blobs, Digest::of(b"doors"), true).unwrap();
         let image = image::build(&built.manifest, &|digest| built.blobs.get(digest).cloned());
         let version = Arc::new(Version::open(1, image.unwrap()).unwrap());
         let evaluator = Evaluator::interpreted(&version).unwrap();

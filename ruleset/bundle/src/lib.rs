@@ -25,6 +25,8 @@ pub mod loot;
 pub mod manifest;
 pub mod meta;
 pub mod page;
+#[cfg(feature = "pin")]
+pub mod pin;
 pub mod pity;
 pub mod reads;
 pub mod rng;

@@ -4,10 +4,9 @@ mod builder;
 mod bundle;
 mod code;
 mod fragment;
-mod pin;
 pub mod rust;
 
 pub use builder::Builder;
 pub use bundle::{BuildError, Built, bundle};
+pub use cairn_bundle::pin::pinned;
 pub use fragment::{encode, fragment};
-pub use pin::pinned;

@@ -105,13 +105,17 @@ rule "drop" {{
 "#
         );
         let source = Source { name: "hunt.rules.hcl".to_owned(), text };
-        let judged = crate::compile::judge_sources(vec![source]);
+        let judged = cairn_ruleset::lang::check(&[source]);
         let diagnostics = format!("{:?}", judged.diagnostics);
         judged.program.unwrap_or_else(|| panic!("{diagnostics}"))
     }
 
     pub(super) fn of(keys: &Keys, program: &Program, version: &str, published_ms: u64) -> Bundle {
-        let built = crate::compile::bundle(program, version, "test").unwrap();
+        let provenance = cairn_ruleset::manifest::Provenance {
+            revision: "test".to_owned(),
+            builder: "test".to_owned(),
+        };
+        let built = cairn_ruleset::emit::bundle(program, version, provenance).unwrap();
         let envelope = Envelope::seal(&built.manifest, &[&keys.publisher]).unwrap();
         let head = seal_head(&envelope, &built.manifest, published_ms, &keys.publisher);
         let blobs = built.blobs.into_values().collect();

@@ -13,10 +13,10 @@ use std::sync::Arc;
 use cairn_coordinator::Coordinator;
 use cairn_coordinator::embedded::Embedded;
 use cairn_gossip::{ChannelRecord, Level};
+use cairn_runtime::live::{EvalRequest, Given, RollRequest};
 
 use super::event::Request;
 use super::{AddBundleError, AgentHandle, ConsumeRequest, ProposeError, StartError};
-use crate::live::{EvalRequest, Given, RollRequest};
 use fleet::{Bundle, CHANNEL, Fleet, active, config, consumer, event, next};
 
 fn bonus(agent: &AgentHandle) -> String {

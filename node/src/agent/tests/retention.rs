@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use cairn_core::Gap;
 use cairn_gossip::{Cursor, Epoch, Write};
 use cairn_store::{Persist, StateDir, Store, TicketId, node_key};
-use cairn_trust::identity::{Identity, sign_epoch};
+use cairn_trust::identity::sign_epoch;
 use cairn_types::status::LogStatus;
 
 use super::fleet::{Fleet, PATIENCE, config, consumer, event, next};

@@ -39,7 +39,7 @@ struct Tick {
 
 fn bundle(fleet: &Fleet, version: &str, dialect: u32) -> Bundle {
     let source = Source { name: "hunt.rules.hcl".to_owned(), text: RULES.to_owned() };
-    let mut program = crate::compile::judge_sources(vec![source]).program.expect("sound rules");
+    let mut program = cairn_ruleset::lang::check(&[source]).program.expect("sound rules");
     program.dialect = dialect;
     Bundle::of(&fleet.keys, &program, version, 1)
 }

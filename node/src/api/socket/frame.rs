@@ -4,13 +4,13 @@ use bytes::{Buf as _, Bytes, BytesMut};
 use cairn_ruleset::ir::On;
 use cairn_ruleset::layout::context_bytes;
 use cairn_ruleset::loot::Drop;
+use cairn_runtime::live::{Answers, EvalError, Packed};
 use cairn_sdk::{Decision, Emission};
 use cairn_types::body::BODY_BYTES_MAX;
 use cairn_types::evaluate::REQUESTS_COUNT_MAX;
 use cairn_types::problem::Problem;
 
 use super::problem_of;
-use crate::live::{Answers, EvalError, Packed};
 
 /// The protocol's name and version, as a client asks for it in `Upgrade`.
 pub const PROTOCOL: &str = "cairn/1";

@@ -15,6 +15,8 @@ use axum::http::header::{CONNECTION, UPGRADE};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::Response;
 use bytes::BytesMut;
+use cairn_runtime::live::json::refused;
+use cairn_runtime::live::{Caller, EvalError, Live, Place};
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
 use hyper_util::rt::TokioIo;
@@ -23,8 +25,6 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 use super::Api;
 use super::idle::{Busy, USAGE, Usage};
-use crate::live::json::refused;
-use crate::live::{Caller, EvalError, Live, Place};
 use frame::{Asked, Writer};
 use version::Described;
 

@@ -4,11 +4,11 @@ use cairn_ruleset::ir::{Audience, Slot, Type};
 use cairn_ruleset::loot::Tables as _;
 use cairn_ruleset::schema_hash::shape;
 use cairn_ruleset::value::Names as _;
+use cairn_runtime::live::Live;
 use cairn_types::served::Served;
 use serde::Serialize;
 
 use crate::api::served::Scope;
-use crate::live::Live;
 
 /// One version at one place. Everything is found by its index in these lists. Numbers of 64 bits are
 /// texts, since JSON of many languages has room for 53.

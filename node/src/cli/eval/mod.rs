@@ -5,16 +5,17 @@ use std::path::PathBuf;
 
 use cairn_merkle::Digest;
 use cairn_ruleset::calendar::TimeZone;
+use cairn_runtime::live::EvalRequest;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Map, Value};
-
-use crate::live::EvalRequest;
 
 mod batch;
 mod explained;
 mod why;
 
+use cairn_runtime::live::Live;
+use cairn_runtime::live::json::refused;
 use cairn_types::evaluate::{Outcome, PityMap, Request, Unknown};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -26,8 +27,6 @@ use crate::cli::node::{ChannelArgs, NodeArgs, or_rules};
 use crate::cli::output::{self, Format};
 use crate::cli::place::PlaceArgs;
 use crate::client::escape;
-use crate::live::Live;
-use crate::live::json::refused;
 
 const EXAMPLES: &str = "Examples:
   cairn eval crypt_drop --context fight.json --seed 7          every field of its trigger is named there

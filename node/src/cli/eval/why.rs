@@ -11,6 +11,8 @@ use cairn_ruleset::explain::{Explained, explain};
 use cairn_ruleset::lang::{Shape, Source};
 use cairn_ruleset::meta::FragmentMeta;
 use cairn_ruleset::value;
+use cairn_runtime::live::json::refused;
+use cairn_runtime::live::{EvalRequest, wall_ms};
 use cairn_types::evaluate::Request;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -22,8 +24,6 @@ use crate::cli::local;
 use crate::cli::output::{self, Format};
 use crate::cli::testing::{Place, words};
 use crate::compile;
-use crate::live::json::refused;
-use crate::live::{EvalRequest, wall_ms};
 
 /// Lines of a tree for people; the rest is counted.
 const LINES_MAX: usize = 400;

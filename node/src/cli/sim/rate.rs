@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use cairn_ruleset::sim::interval::Z_999;
 use cairn_ruleset::{rng, value};
+use cairn_runtime::live::json::refused;
+use cairn_runtime::live::{EvalRequest, Live};
 use cairn_types::evaluate::PityMap;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -16,8 +18,6 @@ use crate::cli::node::or_rules;
 use crate::cli::output::{self, Format};
 use crate::cli::version::Version;
 use crate::cli::{csv, plan};
-use crate::live::json::refused;
-use crate::live::{EvalRequest, Live};
 
 /// Evaluations of each trigger where nobody says how many.
 const RUNS: u64 = 100_000;

@@ -19,11 +19,11 @@ use cairn_ruleset::emit::Built;
 use cairn_ruleset::envelope::MANIFEST_DOMAIN;
 use cairn_ruleset::ir::Program;
 use cairn_ruleset::lang::Source;
+use cairn_runtime::live::Live;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
 use crate::compile;
-use crate::live::Live;
 
 pub use coverage::{Coverage, Missing};
 pub use place::Place;
@@ -157,7 +157,8 @@ impl<'a> Compiled<'a> {
     fn new(program: &'a Program) -> Result<Compiled<'a>, Failure> {
         let built = bundle(program)?;
         let digest = Digest::derive(MANIFEST_DOMAIN, &[&built.manifest.encode()]);
-        let live = Live::local(&built, digest, true).map_err(Failure::internal)?;
+        let live =
+            Live::local(&built.manifest, &built.blobs, digest, true).map_err(Failure::internal)?;
         Ok(Compiled { program, live })
     }
 

@@ -1,6 +1,6 @@
 //! Values of the rule language in JSON: what clients give, and the words for their types.
 
-use cairn_ruleset::value::Value;
+use cairn_bundle::value::Value;
 use cairn_types::number;
 use serde_json::value::RawValue;
 

@@ -5,8 +5,8 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::Arc;
 
+use cairn_bundle::ir::On;
 use cairn_merkle::Digest;
-use cairn_ruleset::ir::On;
 use cairn_sdk::Kills;
 use cairn_sdk::kills::{encode, kills_path};
 use cairn_sdk::live::{generation_path, word};
@@ -16,9 +16,11 @@ use super::{Live, LiveTable};
 
 /// What is switched off on a channel, and how often that changed: the files of readers say both.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Switched {
-    pub(crate) kills: Kills,
-    pub(crate) changes: u64,
+pub struct Switched {
+    /// The disabled rules and fragments.
+    pub kills: Kills,
+    /// How often they have changed.
+    pub changes: u64,
 }
 
 impl Live {
@@ -28,12 +30,12 @@ impl Live {
     }
 
     /// The same version with something else switched off.
-    pub(crate) fn under(&self, kills: &Kills) -> Live {
+    pub fn under(&self, kills: &Kills) -> Live {
         Live {
             channel: self.channel.clone(),
             record: self.record.clone(),
             heard: self.heard.clone(),
-            metrics: self.metrics.clone(),
+            latency: self.latency.clone(),
             figures: self.figures.clone(),
             kills: kills.clone(),
             loaded: self.loaded.clone(),
@@ -60,7 +62,7 @@ impl Live {
             let whole = kills.contains(&fragment.name);
             fragment.rules.iter().filter(move |rule| whole || kills.contains(&rule.name))
         });
-        let rolls = |loot: &cairn_ruleset::meta::LootMeta| loot.table == table;
+        let rolls = |loot: &cairn_bundle::meta::LootMeta| loot.table == table;
         rules
             .filter(|rule| rule.outcomes.iter().any(|one| one.loot.as_ref().is_some_and(rolls)))
             .map(|rule| rule.name.clone())
@@ -77,7 +79,7 @@ impl Live {
 impl LiveTable {
     /// Switch off exactly these on a channel. Who reads in this process obeys at once, also when the
     /// files for the others could not be written.
-    pub(crate) fn switch(
+    pub fn switch(
         &self,
         channel: &str,
         switched: &Switched,
@@ -187,10 +189,14 @@ rule "dragon" {
     #[test]
     fn what_is_off_is_off_for_triggers_timers_and_in_every_tag() {
         let source = Source { name: "hunt.rules.hcl".to_owned(), text: RULES.to_owned() };
-        let judged = crate::compile::judge_sources(vec![source]);
+        let judged = cairn_ruleset::lang::check(&[source]);
         let program = judged.program.unwrap_or_else(|| panic!("{:?}", judged.diagnostics));
-        let built = crate::compile::bundle(&program, "1.0.0", "test").unwrap();
-        let on = Live::local(&built, Digest::of(b"x"), true).unwrap();
+        let provenance = cairn_bundle::manifest::Provenance {
+            revision: "test".to_owned(),
+            builder: "test".to_owned(),
+        };
+        let built = cairn_ruleset::emit::bundle(&program, "1.0.0", provenance).unwrap();
+        let on = Live::local(&built.manifest, &built.blobs, Digest::of(b"x"), true).unwrap();
         let names = |names: &[&str]| Kills::new(names.iter().map(|name| (*name).to_owned()));
         let off = on.under(&names(&["drop", "hunt/timer.night", "of another version"]));
         let fired = |live: &Live, trigger: &str| {

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use cairn_bundle::ir::On;
 use cairn_merkle::Digest;
-use cairn_ruleset::ir::On;
 use cairn_sdk::{Code, Context, Engine, Evaluator, ImageBytes, Kills, Scope, Version, chain};
 use cairn_types::text::with_sources;
 

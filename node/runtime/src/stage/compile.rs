@@ -9,8 +9,9 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use cairn_bundle::pin::pinned;
+use cairn_bundle::whitelist;
 use cairn_merkle::Digest;
-use cairn_ruleset::{emit, whitelist};
 use cairn_store::StoreError;
 
 use super::{StageError, Turn};
@@ -184,7 +185,7 @@ fn compile_one(engine: &wasmtime::Engine, from: &Path, to: &Path) -> Result<(), 
     } else {
         // The stager proved it already; whoever calls this verb by hand gets the same gate.
         whitelist::prove(&wasm).map_err(|error| refused(&error))?;
-        emit::pinned(&wasm).map_err(|error| refused(&error))?
+        pinned(&wasm).map_err(|error| refused(&error))?
     };
     let code = engine.precompile_module(&module).map_err(|error| refused(&error))?;
     let sealed = cairn_sdk::seal_code(&digest, &code);

@@ -46,7 +46,7 @@ impl Live {
             if name.is_empty() {
                 return Ok(None);
             }
-            cairn_ruleset::scope::check_name(what, name)
+            cairn_bundle::scope::check_name(what, name)
                 .map_err(|error| EvalError::scope(&error).at(format!(".{what}")))?;
             Ok(Some(name.clone()))
         };

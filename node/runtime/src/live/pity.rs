@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_ruleset::loot::Tables as _;
+use cairn_bundle::loot::Tables as _;
 use cairn_sdk::Pity;
 use cairn_types::evaluate::PityMap;
 use cairn_types::suggest;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-use cairn_ruleset::context::ContextView;
-use cairn_ruleset::ir::On;
-use cairn_ruleset::loot::Drop;
+use cairn_bundle::context::ContextView;
+use cairn_bundle::ir::On;
+use cairn_bundle::loot::Drop;
 use cairn_sdk::{Context, Decision, Emission, Evaluator, Pity, Scope, Version};
 
 use super::Live;
@@ -17,7 +17,7 @@ use super::error::EvalError;
 pub struct Packed<'a> {
     /// What happened; `None` for a roll that asks no condition.
     pub on: Option<On>,
-    /// See [`cairn_ruleset::layout`].
+    /// See [`cairn_bundle::layout`].
     pub context: &'a [u8],
     /// Table, entry and misses of the player.
     pub pity: Vec<(&'a str, &'a str, u64)>,
@@ -92,7 +92,7 @@ impl Caller {
             refusals.iter().for_each(|why| answers.refuse(why));
         }
         let took = began.elapsed();
-        live.metrics.evaluated(took);
+        live.latency.observe(took.as_secs_f64());
         live.figures.evaluated(asked.len(), &refusals, took);
     }
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use cairn_ruleset::ir::{Audience, On, Slot, Type};
-use cairn_ruleset::value::{self, ValueError};
+use cairn_bundle::ir::{Audience, On, Slot, Type};
+use cairn_bundle::value::{self, ValueError};
 use cairn_sdk::{Context, Evaluator, Value};
 use cairn_types::evaluate::PityMap;
 use cairn_types::number::without_zeros;
@@ -100,7 +100,7 @@ impl Live {
             answers
         });
         let took = began.elapsed();
-        self.metrics.evaluated(took);
+        self.latency.observe(took.as_secs_f64());
         let answers: Vec<_> = match answered {
             Ok(answers) => answers.into_iter().flatten().collect(),
             Err(error) => requests.iter().map(|_| Err(EvalError::from_sdk(&error))).collect(),
@@ -188,7 +188,7 @@ impl Live {
     }
 
     /// The same where fields that are not read may be left out: they have their least value then.
-    pub(crate) fn context_reading(
+    pub fn context_reading(
         &self,
         on: On,
         request: &EvalRequest,
@@ -306,7 +306,8 @@ impl Live {
     }
 }
 
-pub(crate) fn wall_ms() -> i64 {
+/// Milliseconds since the Unix epoch: the default time of an evaluation.
+pub fn wall_ms() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }

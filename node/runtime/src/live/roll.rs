@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use cairn_ruleset::layout::OutShape;
-use cairn_ruleset::loot::{Drop, Gives, Roll, Tables as _};
-use cairn_ruleset::rng;
+use cairn_bundle::layout::OutShape;
+use cairn_bundle::loot::{Drop, Gives, Roll, Tables as _};
+use cairn_bundle::rng;
 use cairn_sdk::Kills;
 use cairn_types::evaluate::PityMap;
 
@@ -70,9 +70,9 @@ pub struct LeftOut {
 
 /// Who takes part in the rolls of one table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Eligible {
+pub struct Eligible {
     /// Bit by entry.
-    pub(crate) mask: u64,
+    pub mask: u64,
     /// Whether conditions were looked at.
     pub(crate) judged: bool,
 }
@@ -136,7 +136,7 @@ impl Live {
     }
 
     /// Conditional entries that take no part in rolls of a table, or of those that it leads to.
-    pub(crate) fn left_out(&self, table: u16, eligible: &[Eligible]) -> Vec<LeftOut> {
+    pub fn left_out(&self, table: u16, eligible: &[Eligible]) -> Vec<LeftOut> {
         let (image, mut found) = (self.image(), Vec::new());
         for (table, one) in self.reached(table, eligible) {
             let name = image.table(table).map_or("?", |table| table.name);
@@ -152,7 +152,7 @@ impl Live {
 
     /// Whether what takes part in rolls of a table, or of those that it leads to, was settled by a
     /// condition.
-    pub(crate) fn judges(&self, table: u16, eligible: &[Eligible]) -> bool {
+    pub fn judges(&self, table: u16, eligible: &[Eligible]) -> bool {
         let (image, version) = (self.image(), self.loaded.version());
         self.reached(table, eligible).iter().any(|(table, one)| {
             let free = version.unconditional(*table);
@@ -187,7 +187,7 @@ impl Live {
     }
 
     /// The same where fields of the trigger that are not read may be left out.
-    pub(crate) fn eligible_reading(
+    pub fn eligible_reading(
         &self,
         request: &EvalRequest,
         reads: &dyn Fn(u16) -> bool,

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use cairn_ruleset::ir::Audience;
+use cairn_bundle::ir::Audience;
 use cairn_types::evaluate::{self, Dropped, Emitted, Outcome, Unknown};
 use cairn_types::number;
 use cairn_types::problem::Problem;

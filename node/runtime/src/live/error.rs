@@ -1,7 +1,7 @@
 //! Why an evaluation or a roll was refused.
 
-use cairn_ruleset::limits::MISSES_MAX;
-use cairn_ruleset::pity::PityError;
+use cairn_bundle::limits::MISSES_MAX;
+use cairn_bundle::pity::PityError;
 use cairn_sdk::{ScopeError, Value};
 use cairn_types::suggest;
 use thiserror::Error;
@@ -168,7 +168,7 @@ impl EvalError {
     }
 
     /// A player's misses that no version takes over.
-    pub(crate) fn from_pity(error: &PityError) -> EvalError {
+    pub fn from_pity(error: &PityError) -> EvalError {
         let mut refused = EvalError::new("out-of-range", error.to_string());
         match error {
             PityError::TooMany { table, entry, .. } => {

@@ -6,16 +6,16 @@
 
 mod error;
 mod evaluate;
-mod figures;
+mod gate_metrics;
 pub mod given;
 pub mod json;
+mod kill_switch;
 mod local;
 mod packed;
 mod params;
 mod pity;
 mod place;
 mod roll;
-mod switched;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,30 +23,30 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
 use arc_swap::ArcSwapOption;
+use cairn_bundle::image::IMAGE_FORMAT;
+use cairn_bundle::meta::FragmentMeta;
 use cairn_core::ActivationRecord;
 use cairn_merkle::Digest;
-use cairn_ruleset::image::IMAGE_FORMAT;
-use cairn_ruleset::meta::FragmentMeta;
 use cairn_sdk::live::{LiveRecord, later_record_path, record_path};
 use cairn_sdk::{Kills, Scope};
 use cairn_store::{StateDir, StoreError};
+use prometheus_client::metrics::histogram::Histogram;
 use tokio::sync::watch;
 
 use crate::stage::{Loaded, StageError, Staged};
-use crate::telemetry::Metrics;
-use switched::{write_changed, write_kills, write_word};
+use kill_switch::{write_changed, write_kills, write_word};
 
 pub use error::EvalError;
-pub(crate) use evaluate::wall_ms;
+pub use evaluate::wall_ms;
 pub use evaluate::{EvalRequest, Evaluated, Given, Outcome};
-pub use figures::{Failed, Figures};
+pub use gate_metrics::{Failed, Figures};
+pub use kill_switch::Switched;
 pub use local::Runner;
 pub use packed::{Answers, Caller, Packed};
 pub use params::ParamInfo;
 pub use pity::UnknownPity;
 pub use place::Place;
-pub use roll::{LeftOut, RollRequest, Rolled, Spoils};
-pub(crate) use switched::Switched;
+pub use roll::{Eligible, LeftOut, RollRequest, Rolled, Spoils};
 
 /// What answers reads on one channel: one version at one generation, with what is switched off of it,
 /// immutable.
@@ -54,7 +54,7 @@ pub struct Live {
     channel: String,
     record: ActivationRecord,
     heard: Arc<Heard>,
-    metrics: Arc<Metrics>,
+    latency: Histogram,
     figures: Arc<Figures>,
     kills: Kills,
     loaded: Arc<Loaded>,
@@ -97,7 +97,7 @@ impl Live {
     }
 
     /// The image and its names, for reads that need no evaluation.
-    pub fn image(&self) -> &cairn_ruleset::image::Image<cairn_sdk::ImageBytes> {
+    pub fn image(&self) -> &cairn_bundle::image::Image<cairn_sdk::ImageBytes> {
         self.loaded.version().image()
     }
 
@@ -133,7 +133,7 @@ impl Live {
 }
 
 /// When coordinator or peers last spoke of what should be live.
-pub(crate) struct Heard {
+pub struct Heard {
     start: Instant,
     last_ms: AtomicU64,
     watching: AtomicBool,
@@ -150,12 +150,12 @@ impl Heard {
     }
 
     /// A peer compared its state with ours, or told a channel's record.
-    pub(crate) fn peer_spoke(&self) {
+    pub fn peer_spoke(&self) {
         self.last_ms.store(self.now_ms(), Ordering::Relaxed);
     }
 
     /// The coordinator's watch stands, or ended just now.
-    pub(crate) fn coordinator(&self, watching: bool) {
+    pub fn coordinator(&self, watching: bool) {
         // The moment it ended is the last word, unless it had ended before.
         if watching || self.watching.load(Ordering::Relaxed) {
             self.peer_spoke();
@@ -163,7 +163,8 @@ impl Heard {
         self.watching.store(watching, Ordering::Relaxed);
     }
 
-    pub(crate) fn staleness_ms(&self) -> u64 {
+    /// Milliseconds since the last contact with a peer; 0 while the coordinator is watched.
+    pub fn staleness_ms(&self) -> u64 {
         if self.watching.load(Ordering::Relaxed) {
             return 0;
         }
@@ -172,41 +173,45 @@ impl Heard {
 }
 
 /// One atomic pointer per channel of an agent.
-pub(crate) struct LiveTable {
+pub struct LiveTable {
     slots: BTreeMap<String, ArcSwapOption<Live>>,
     changes: watch::Sender<u64>,
     heard: Arc<Heard>,
-    metrics: Arc<Metrics>,
+    latency: Histogram,
 }
 
 impl LiveTable {
-    pub(crate) fn new(channels: &[String], metrics: Arc<Metrics>) -> LiveTable {
+    /// A table with nothing live. Evaluations record their duration in `latency`.
+    pub fn new(channels: &[String], latency: Histogram) -> LiveTable {
         let slots = channels.iter().map(|name| (name.clone(), ArcSwapOption::empty())).collect();
         let (changes, heard) = (watch::Sender::new(0), Arc::new(Heard::new()));
-        LiveTable { slots, changes, heard, metrics }
+        LiveTable { slots, changes, heard, latency }
     }
 
-    pub(crate) fn load(&self, channel: &str) -> Option<Arc<Live>> {
+    /// The live version of a channel, if it has one.
+    pub fn load(&self, channel: &str) -> Option<Arc<Live>> {
         self.slots.get(channel)?.load_full()
     }
 
-    pub(crate) fn changes(&self) -> watch::Receiver<u64> {
+    /// A counter that changes with every activation, kill switch and rejection.
+    pub fn changes(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
     }
 
     /// A version was rejected: what is live stays, and whoever waits for the version looks again.
-    pub(crate) fn rejected(&self) {
+    pub fn rejected(&self) {
         self.changes.send_modify(|count| *count += 1);
     }
 
-    pub(crate) fn heard(&self) -> &Heard {
+    /// The last contact with peers and the coordinator.
+    pub fn heard(&self) -> &Heard {
         &self.heard
     }
 
     /// Make a staged version live. Readers of the files see it first, then, with one atomic
     /// store, readers of this process. When the files cannot be written both go on with what they
     /// have; only where nothing answers yet, this process does.
-    pub(crate) fn activate(
+    pub fn activate(
         &self,
         channel: &str,
         record: &ActivationRecord,
@@ -229,7 +234,7 @@ impl LiveTable {
             channel: channel.to_owned(),
             record: record.clone(),
             heard: self.heard.clone(),
-            metrics: self.metrics.clone(),
+            latency: self.latency.clone(),
             figures: Arc::new(figures),
             kills: switched.kills.clone(),
             loaded: staged.loaded.clone(),
@@ -271,14 +276,14 @@ fn write_files(
 
 /// What games on this machine read that are linked with an older SDK: the live version, or the last one
 /// before it whose image they can read.
-pub(crate) fn read_by_older_games(channel: &str, dir: &StateDir) -> Option<Digest> {
+pub fn read_by_older_games(channel: &str, dir: &StateDir) -> Option<Digest> {
     let bytes = std::fs::read(record_path(dir.root(), channel)).ok()?;
     LiveRecord::decode(&bytes).ok().map(|record| record.digest)
 }
 
 #[cfg(test)]
 mod tests {
-    use cairn_ruleset::image::IMAGE_FORMAT_NEWEST;
+    use cairn_bundle::image::IMAGE_FORMAT_NEWEST;
 
     use super::*;
 
@@ -299,17 +304,21 @@ rule "cheer" {
         let folder = tempfile::tempdir().unwrap();
         let dir = StateDir::open(&folder.path().join("state")).unwrap();
         let channel = "hunt/prod".to_owned();
-        let table = LiveTable::new(std::slice::from_ref(&channel), Arc::new(Metrics::new()));
+        let table = LiveTable::new(std::slice::from_ref(&channel), Histogram::new([]));
         let source = cairn_ruleset::lang::Source {
             name: "hunt.rules.hcl".to_owned(),
             text: RULES.to_owned(),
         };
-        let program = crate::compile::judge_sources(vec![source]).program.unwrap();
+        let program = cairn_ruleset::lang::check(&[source]).program.unwrap();
         let staged = |generation: u64| {
             let version = format!("{generation}.0.0");
-            let built = crate::compile::bundle(&program, &version, "test").unwrap();
+            let provenance = cairn_bundle::manifest::Provenance {
+                revision: "test".to_owned(),
+                builder: "test".to_owned(),
+            };
+            let built = cairn_ruleset::emit::bundle(&program, &version, provenance).unwrap();
             let digest = Digest::of(version.as_bytes());
-            let loaded = Live::local(&built, digest, true).unwrap().loaded;
+            let loaded = Live::local(&built.manifest, &built.blobs, digest, true).unwrap().loaded;
             let record = ActivationRecord { generation, digest, version };
             table
                 .activate(&channel, &record, &Staged { loaded }, &Switched::default(), &dir)

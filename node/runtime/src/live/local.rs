@@ -1,22 +1,20 @@
 //! Evaluation on a bundle that was just built, without an agent: what `cairn eval --rules` uses.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 
+use cairn_bundle::image;
+use cairn_bundle::ir::On;
+use cairn_bundle::manifest::{FragmentKind, Manifest};
 use cairn_core::ActivationRecord;
 use cairn_merkle::Digest;
-use cairn_ruleset::contents::Contents;
-use cairn_ruleset::emit::Built;
-use cairn_ruleset::image;
-use cairn_ruleset::ir::On;
-use cairn_ruleset::manifest::FragmentKind;
 use cairn_sdk::{Code, Engine, Evaluator, Kills, Scope, Version};
+use prometheus_client::metrics::histogram::Histogram;
 
 use super::{Heard, Live};
 use crate::stage::{self, Lacking, Loaded};
-use crate::telemetry::Metrics;
 
 /// The channel and generation that such a version answers with: it is on no record.
 const CHANNEL: &str = "local";
@@ -27,30 +25,28 @@ impl Live {
     ///
     /// # Errors
     /// What failed, in words. Its temporary files are gone either way.
-    pub fn local(built: &Built, digest: Digest, evaluates: bool) -> Result<Live, String> {
-        let bytes = image::build(&built.manifest, &|digest| built.blobs.get(digest).cloned())
+    pub fn local(
+        manifest: &Manifest,
+        blobs: &BTreeMap<Digest, Vec<u8>>,
+        digest: Digest,
+        evaluates: bool,
+    ) -> Result<Live, String> {
+        let bytes = image::build(manifest, &|digest| blobs.get(digest).cloned())
             .map_err(|error| format!("the image cannot be built: {error}"))?;
-        let code = built.manifest.fragments.iter();
+        let code = manifest.fragments.iter();
         let code = code.filter(|entry| entry.kind == FragmentKind::Code);
-        let wasm = |digest| built.blobs.get(digest).map_or(&[][..], Vec::as_slice);
+        let wasm = |digest| blobs.get(digest).map_or(&[][..], Vec::as_slice);
         let code: Vec<_> = code.map(|e| (e.digest, wasm(&e.digest))).collect();
-        Live::of_image(bytes, evaluates.then_some(&code), &built.manifest.version, digest)
+        Live::of_image(bytes, evaluates.then_some(&code), &manifest.version, digest)
     }
 
-    /// The same for a version that was opened up.
+    /// Loads an image. With `code`, the WebAssembly of its fragments by digest, it can evaluate.
     ///
     /// # Errors
     /// As [`Live::local`].
-    pub fn opened(contents: &Contents, digest: Digest, evaluates: bool) -> Result<Live, String> {
-        let code = contents.fragments.iter().map(|code| (code.digest, code.wasm.as_slice()));
-        let code: Vec<_> = code.collect();
-        let (image, version) = (contents.image.clone(), &contents.version);
-        Live::of_image(image, evaluates.then_some(&code), version, digest)
-    }
-
-    fn of_image(
+    pub fn of_image(
         image: Vec<u8>,
-        code: Option<&Vec<(Digest, &[u8])>>,
+        code: Option<&[(Digest, &[u8])]>,
         version: &str,
         digest: Digest,
     ) -> Result<Live, String> {
@@ -67,11 +63,7 @@ impl Live {
 
     /// The same without machine code, for whoever evaluates little: the SDK's own interpreter runs it.
     /// Every fragment is tried once, as before a version goes live.
-    pub(crate) fn interpreted(
-        image: Vec<u8>,
-        version: &str,
-        digest: Digest,
-    ) -> Result<Live, String> {
+    pub fn interpreted(image: Vec<u8>, version: &str, digest: Digest) -> Result<Live, String> {
         let failed = |error: cairn_sdk::Error| cairn_types::text::with_sources(&error);
         let opened = Version::open(0, image).map_err(failed)?;
         let code = Code::interpreted(&opened).map_err(failed)?;
@@ -86,7 +78,7 @@ impl Live {
             channel: CHANNEL.to_owned(),
             record: ActivationRecord { generation: 0, digest, version },
             heard: Arc::new(Heard::new()),
-            metrics: Arc::new(Metrics::new()),
+            latency: Histogram::new([]),
             figures: Arc::default(),
             kills: Kills::default(),
             loaded: Arc::new(loaded),
@@ -96,7 +88,7 @@ impl Live {
 
 impl Live {
     /// What every fragment of a trigger or timer writes for a context's bytes and for parameters of
-    /// the caller's own: its name and its output, see [`cairn_ruleset::layout`].
+    /// the caller's own: its name and its output, see [`cairn_bundle::layout`].
     ///
     /// # Errors
     /// When a fragment cannot run on them.
@@ -129,7 +121,7 @@ impl Live {
 pub struct Runner(Evaluator);
 
 impl Runner {
-    /// The output slots of a fragment by name, see `cairn_ruleset::layout`.
+    /// The output slots of a fragment by name, see `cairn_bundle::layout`.
     ///
     /// # Errors
     /// In words.

@@ -20,11 +20,11 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use cairn_bundle::image::{self, ImageError};
+use cairn_bundle::limits::DIALECT;
+use cairn_bundle::manifest::{FragmentKind, Manifest};
+use cairn_bundle::scope::Scope;
 use cairn_merkle::Digest;
-use cairn_ruleset::image::{self, ImageError};
-use cairn_ruleset::limits::DIALECT;
-use cairn_ruleset::manifest::{FragmentKind, Manifest};
-use cairn_ruleset::scope::Scope;
 use cairn_sdk::chain;
 use cairn_store::{Store, StoreError, create_dir};
 use cairn_trust::identity::Verifier;

@@ -1,7 +1,7 @@
 //! Parameters and timers of a live version, as people see them.
 
-use cairn_ruleset::ir::TimerDef;
-use cairn_ruleset::value::Value;
+use cairn_bundle::ir::TimerDef;
+use cairn_bundle::value::Value;
 use cairn_sdk::{Origin, Page, Scope};
 
 use super::Live;
