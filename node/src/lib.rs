@@ -37,24 +37,19 @@
     reason = "the shell is where the real clock and the system's randomness enter"
 )]
 
-pub mod agent;
 pub mod api;
 pub mod cli;
 pub mod client;
 pub mod compile;
 pub mod config;
 pub mod console;
-pub mod controller;
-pub mod descriptors;
 pub mod diagnostics;
 pub mod github;
-pub mod link;
 pub mod lsp;
 mod moved;
 pub mod node;
 pub mod sarif;
 pub mod service;
-pub mod telemetry;
 
 #[doc(hidden)]
 pub use moved::*;

@@ -1,5 +1,7 @@
 //! Modules that live in other crates, re-exported at the paths that they had in this one.
+#![allow(missing_docs, reason = "documented where they are defined")]
 
+pub use cairn_agent::{controller, descriptors, link, telemetry};
 pub use cairn_coordinator as coordinator;
 pub use cairn_runtime::{live, stage};
 pub use cairn_sources as sources;
@@ -8,3 +10,9 @@ pub use cairn_trust::{
     directory as trust, identity, kill, timer_checkpoint as handled, tls as secure, token,
 };
 pub use cairn_types::{duration, exit, failure, size, suggest, text};
+
+pub mod agent {
+    pub use cairn_agent::agent::*;
+    pub use cairn_runtime::stage::Compile;
+    pub use cairn_types::status::*;
+}

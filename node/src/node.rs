@@ -6,14 +6,14 @@
 use std::net::SocketAddr;
 use std::path::Path;
 
+use cairn_agent::agent::{self, AgentConfig, AgentHandle, StartError};
+use cairn_agent::controller::{self, ControllerHandle};
+use cairn_agent::telemetry::{self, TelemetryError};
 use serde::Serialize;
 
-use crate::agent::{self, AgentConfig, AgentHandle, StartError};
 use crate::api::server::Bound;
 use crate::api::{ApiConfig, ApiError, ApiServer};
 use crate::console;
-use crate::controller::{self, ControllerHandle};
-use crate::telemetry::{self, TelemetryError};
 
 /// A node that runs.
 pub struct Node {

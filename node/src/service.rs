@@ -7,10 +7,9 @@ use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram as StdDatagram};
 use std::time::Duration;
 
+use cairn_agent::agent::AgentHandle;
 use tokio::net::UnixDatagram;
 use tokio::signal::unix::Signal;
-
-use crate::agent::AgentHandle;
 
 /// How long a supervisor that reads nothing may hold up what we do.
 const TELL_TIMEOUT: Duration = Duration::from_secs(5);

@@ -5,12 +5,12 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
+use cairn_agent::agent::AsideError;
 use cairn_types::aside::{Aside, Decided, Decision, Done, Shown};
 use cairn_types::problem::Problem;
 
 use super::events::{EVENTS_COUNT_MAX, shown_payload};
 use super::{Api, body};
-use crate::agent::AsideError;
 
 /// `GET`: what is set aside.
 ///

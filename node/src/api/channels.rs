@@ -8,6 +8,8 @@ use axum::extract::State;
 use axum::http::header::{ETAG, IF_MATCH};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
+use cairn_agent::agent::{ProposeError, Stage, Tried};
+use cairn_agent::controller::rollout::{Judged, judge};
 use cairn_gossip::directive::DIRECTIVE_BYTES_MAX;
 use cairn_gossip::{Directive, SignedDirective};
 use cairn_merkle::Digest;
@@ -17,8 +19,6 @@ use cairn_types::problem::Problem;
 use cairn_types::query::Path;
 
 use super::{Api, body};
-use crate::agent::{ProposeError, Stage, Tried};
-use crate::controller::rollout::{Judged, judge};
 
 const IF_MATCH_HINT: &str =
     "send If-Match: \"N\" with the generation that GET of this path answers";
@@ -62,17 +62,15 @@ pub async fn history(
     Ok(Json(History { channel, generations }).into_response())
 }
 
-impl From<Tried> for Node {
-    fn from(tried: Tried) -> Node {
-        let (stage, reason) = match tried.stage {
-            Stage::Outside => ("outside", None),
-            Stage::Silent => ("silent", None),
-            Stage::Coming => ("coming", None),
-            Stage::Active => ("active", None),
-            Stage::Failed(reason) => ("failed", Some(reason)),
-        };
-        Node { name: tried.name, stage: stage.to_owned(), reason }
-    }
+fn node(tried: Tried) -> Node {
+    let (stage, reason) = match tried.stage {
+        Stage::Outside => ("outside", None),
+        Stage::Silent => ("silent", None),
+        Stage::Coming => ("coming", None),
+        Stage::Active => ("active", None),
+        Stage::Failed(reason) => ("failed", Some(reason)),
+    };
+    Node { name: tried.name, stage: stage.to_owned(), reason }
 }
 
 /// `GET …/rollout`: how the release in steps does that is under way.
@@ -107,7 +105,7 @@ pub async fn rollout(
         rollout: release.directive.rollout.as_ref().map(Rollout::from),
         state: state.to_owned(),
         detail,
-        nodes: release.nodes.into_iter().map(Node::from).collect(),
+        nodes: release.nodes.into_iter().map(node).collect(),
     };
     Ok(Json(shown).into_response())
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::serve::Listener;
+use cairn_agent::descriptors;
 use hyper::server::conn::http1;
 use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -15,7 +16,6 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 
 use super::idle::{Answer, Busy, Connections, USAGE};
-use crate::descriptors;
 
 /// Bounds of one socket.
 #[derive(Clone, Copy, Debug)]

@@ -5,12 +5,12 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
+use cairn_agent::agent::ConsumeError;
 use cairn_types::events::{Ack, Acked};
 use cairn_types::problem::Problem;
 use cairn_types::query::Path;
 
 use super::{Api, body, cursor};
-use crate::agent::ConsumeError;
 
 /// Moves the stored cursor; answers once that is fsynced. It never moves back.
 ///

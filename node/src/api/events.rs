@@ -13,6 +13,7 @@ use axum::response::{IntoResponse as _, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
+use cairn_agent::agent::{ConsumeRequest, Consumer, Delivery, PublishError, PublishEvent};
 use cairn_core::Gap;
 use cairn_gossip::EventKey;
 use cairn_types::events::{Accepted, Delivered, Key, Polled, Publish, parse_level, show_level};
@@ -23,7 +24,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use super::{Api, body, consumers, cursor, wait};
-use crate::agent::{ConsumeRequest, Consumer, Delivery, PublishError, PublishEvent};
 
 /// Most events in one long poll's answer; the rest comes with the next.
 pub const EVENTS_COUNT_MAX: usize = 256;

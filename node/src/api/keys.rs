@@ -5,11 +5,11 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
+use cairn_agent::agent::RenewKeysError;
 use cairn_ruleset::trust::KEY_LIST_BYTES_MAX;
 use cairn_types::problem::Problem;
 
 use super::{Api, body};
-use crate::agent::RenewKeysError;
 
 /// Body: a signed list, as it lies in `keys.list`. 200 also when the agent has a later one.
 ///

@@ -5,6 +5,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
+use cairn_agent::agent::KillError;
 use cairn_gossip::{Fault, Notice};
 use cairn_trust::kill::KILL_BYTES_MAX;
 use cairn_types::kills::{Kills, Switched};
@@ -13,7 +14,6 @@ use cairn_types::query::Query;
 use serde::Deserialize;
 
 use super::{Api, body};
-use crate::agent::KillError;
 
 /// Largest body: a record that shows the one which it ends, with both signatures.
 const BODY_BYTES_MAX: usize = 2 * KILL_BYTES_MAX + 512;

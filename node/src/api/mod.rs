@@ -44,13 +44,12 @@ use axum::Router;
 use axum::extract::DefaultBodyLimit;
 use axum::http::StatusCode;
 use axum::routing::{get, post, put};
+use cairn_agent::agent::AgentHandle;
 use cairn_runtime::live::Live;
 use cairn_types::body::BODY_BYTES_MAX;
 use cairn_types::problem::Problem;
 use cairn_types::suggest;
 use tokio::sync::watch;
-
-use crate::agent::AgentHandle;
 
 pub use server::{ApiConfig, ApiError, ApiServer};
 

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
+use cairn_agent::telemetry::Metrics;
 use cairn_trust::tls::HttpsServer;
 use cairn_types::problem::Problem;
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, watch};
 
 use super::connections::{self, Limits};
-use crate::telemetry::Metrics;
 
 /// Connections at once. [`Limits`] allows more: the rest is for this machine, whatever comes from
 /// outside.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
+use cairn_agent::agent::AgentHandle;
 use cairn_trust::tls::HttpsServer;
 use cairn_types::host;
 use tokio::net::{TcpListener, UnixListener, UnixStream};
@@ -18,7 +19,6 @@ use tokio::task::JoinHandle;
 use super::connections::{self, Limits};
 use super::remote::Remote;
 use super::{Api, access, probes, router};
-use crate::agent::AgentHandle;
 
 /// How long open requests may take to end once the server stops. They are cut off after that.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);

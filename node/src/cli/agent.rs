@@ -5,10 +5,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_agent::agent::{self, AgentConfig, AgentHandle, Defects, Limits};
+use cairn_agent::descriptors;
+use cairn_agent::telemetry::{self, LogFormat, TelemetryError};
 use cairn_gossip::Address;
 use cairn_ruleset::key::SecretKey;
 use cairn_ruleset::scope::{self, Scope};
 use cairn_ruleset::trust::{Keyring, Role};
+use cairn_runtime::stage::Compile;
 use cairn_store::{KEYS_LIST, StoreError};
 use cairn_trust::directory;
 use cairn_trust::tls::{
@@ -21,14 +25,11 @@ use tokio::signal::unix::Signal;
 use super::output::{self, Format};
 use super::signal::Stop;
 use super::{config, coordinator, keys, place};
-use crate::agent::{self, AgentConfig, AgentHandle, Compile, Defects, Limits};
 use crate::api::{ApiConfig, ApiError};
 use crate::client::address::{API_PORT, GOSSIP_PORT};
 use crate::config::Settings;
-use crate::descriptors;
 use crate::node::{self, Node, NodeError};
 use crate::service::Supervisor;
-use crate::telemetry::{self, LogFormat, TelemetryError};
 
 const EXAMPLES: &str = "Examples:
   cairn agent --state /var/lib/cairn --trust /etc/cairn/trust --channel treasure_hunt/prod \\
@@ -478,7 +479,7 @@ fn host_name() -> String {
 
 /// A node that did not start.
 pub fn refused(error: &NodeError) -> Failure {
-    use crate::agent::StartError;
+    use cairn_agent::agent::StartError;
     let exit = match error {
         NodeError::Api(_)
         | NodeError::Log(_)

@@ -60,12 +60,12 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use cairn_agent::agent::Defects;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
-use crate::agent::Defects;
 use crate::config::Settings;
 use output::{Format, Output};
 

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use cairn_agent::telemetry::{self, LogFormat};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
@@ -12,7 +13,6 @@ use crate::cli::output::{self, Format};
 use crate::cli::signal::Stop;
 use crate::cli::signer::Signer;
 use crate::client::address::Address;
-use crate::telemetry::{self, LogFormat};
 
 const EXAMPLES: &str = "Examples:
   cairn bridge --keys bridge/     in a pod, with its service account; the chart `cairn` does it

@@ -2,8 +2,9 @@
 
 use std::path::PathBuf;
 
+use cairn_agent::agent::Defects;
+
 use super::Options;
-use crate::agent::Defects;
 use crate::cli::output::Format;
 use crate::cli::place;
 

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
+use cairn_agent::agent::{AgentConfig, Limits};
 use cairn_coordinator::Coordinator;
 use cairn_coordinator::embedded::Embedded;
 use cairn_gossip::Address;
@@ -16,7 +17,6 @@ use tempfile::TempDir;
 
 use super::Options;
 use super::report::{Report, Step};
-use crate::agent::{AgentConfig, Limits};
 use crate::api::ApiConfig;
 use crate::cli::agent::refused;
 use crate::cli::keys;

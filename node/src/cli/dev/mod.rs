@@ -14,17 +14,18 @@ pub(super) mod watch;
 use std::path::PathBuf;
 use std::time::Instant;
 
+use cairn_agent::agent::Defects;
+use cairn_agent::descriptors;
+use cairn_agent::telemetry::{self, LogFormat};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use serde::Serialize;
 
-use crate::agent::Defects;
 use crate::cli::local;
 use crate::cli::output::Format;
 use crate::cli::signal::Stop;
+use crate::compile;
 use crate::node::{self, Place};
-use crate::telemetry::{self, LogFormat};
-use crate::{compile, descriptors};
 use fleet::Fleet;
 use release::Releases;
 use report::{Report, Step};

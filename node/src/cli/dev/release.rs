@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use cairn_agent::agent::{AddBundleError, AgentHandle, ProposeError};
 use cairn_gossip::SignedDirective;
 use cairn_ruleset::emit;
 use cairn_ruleset::envelope::Envelope;
@@ -17,7 +18,6 @@ use tokio::sync::watch;
 
 use super::fleet::Fleet;
 use super::report::{Activation, Report, Step};
-use crate::agent::{AddBundleError, AgentHandle, ProposeError};
 use crate::cli::{directive, keys, local};
 use crate::compile;
 use crate::node::Node;

@@ -1,0 +1,408 @@
+//! What can go wrong between a caller and an agent.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use cairn_bundle::trust::Refusal;
+use cairn_merkle::Digest;
+use cairn_trust::kill::Kill;
+use thiserror::Error;
+
+/// What to do when an agent cannot keep what it is given.
+const DISK_FULL_HINT: &str =
+    "make room on the disk of that agent's state directory, or ask another agent; reads go on";
+
+/// The agent did not start. Nothing runs and nothing is bound.
+#[derive(Debug, Error)]
+pub enum StartError {
+    /// A setting is wrong.
+    #[error("setting {setting} is {value}: {reason}")]
+    Setting {
+        /// Its name.
+        setting: &'static str,
+        /// What was given.
+        value: String,
+        /// What it must be.
+        reason: String,
+    },
+    /// Without a secret of the cluster a node speaks on its own machine only.
+    #[error("--gossip {addr} is no loopback address, and there is no {}", secret.display())]
+    NoSecret {
+        /// What was given.
+        addr: SocketAddr,
+        /// Where the secret would be.
+        secret: PathBuf,
+    },
+    /// What is to prove membership cannot be used.
+    #[error(transparent)]
+    Credentials(#[from] cairn_trust::tls::SecureError),
+    /// Peers cannot dial every address at once.
+    #[error("gossip listens on {bound}, and which address peers are to dial is not known")]
+    Advertise {
+        /// Where it listens.
+        bound: SocketAddr,
+    },
+    /// The gossip socket could not be bound.
+    #[error("cannot listen on {addr}")]
+    Bind {
+        /// Where.
+        addr: SocketAddr,
+        /// Why.
+        #[source]
+        source: std::io::Error,
+    },
+    /// The state directory could not be opened.
+    #[error("state directory cannot be used")]
+    Store(#[from] cairn_store::StoreError),
+    /// The identity in the state directory could not be used.
+    #[error("identity in {} cannot be used: {reason}", path.display())]
+    Identity {
+        /// The file.
+        path: PathBuf,
+        /// Why.
+        reason: String,
+    },
+    /// The evaluation engine could not be made.
+    #[error("evaluation engine cannot be made: {reason}")]
+    Engine {
+        /// Why.
+        reason: String,
+    },
+}
+
+impl StartError {
+    /// What to do now.
+    pub fn hint(&self) -> Option<String> {
+        match self {
+            StartError::NoSecret { .. } => Some(
+                "copy cluster.key from another machine of the cluster, or make one with \
+                 `cairn keys secret DIR --add`"
+                    .into(),
+            ),
+            StartError::Credentials(error) => Some(error.hint()),
+            StartError::Advertise { bound } => {
+                Some(format!("name it: --advertise HOST:{}", bound.port()))
+            }
+            StartError::Bind { addr, .. } => Some(format!(
+                "choose another address or port 0 instead of {addr}, or stop who holds it"
+            )),
+            StartError::Store(error) => error.hint(),
+            StartError::Identity { .. } => Some(
+                "an identity is never repaired in place: restore the file, or start with a new \
+                 state directory (a new origin)"
+                    .into(),
+            ),
+            StartError::Setting { .. } | StartError::Engine { .. } => None,
+        }
+    }
+}
+
+/// The agent is gone: it was shut down, or stopped itself after a failed write.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[error("the agent has stopped: {reason}")]
+pub struct Stopped {
+    /// Why.
+    pub reason: String,
+}
+
+/// An event was not accepted.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+pub enum PublishError {
+    /// The request itself is wrong. Nothing was stored.
+    #[error("{what} is {actual}, limit {limit}")]
+    Limit {
+        /// Which part: `payload bytes`, `topic bytes`, `key scope bytes`.
+        what: &'static str,
+        /// What was given.
+        actual: u64,
+        /// What is allowed.
+        limit: u64,
+    },
+    /// The event was refused for another reason. Nothing was stored.
+    #[error("event refused: {reason}")]
+    Refused {
+        /// Why.
+        reason: String,
+        /// What to do now.
+        hint: &'static str,
+    },
+    /// The disk is full. Nothing was stored.
+    #[error("event refused: {reason}")]
+    DiskFull {
+        /// What is free, and what is needed.
+        reason: String,
+    },
+    /// The log is full. Nothing was stored.
+    #[error("event log holds {actual_bytes} bytes, limit {limit_bytes}")]
+    LogFull {
+        /// Bytes held.
+        actual_bytes: u64,
+        /// Bytes allowed.
+        limit_bytes: u64,
+    },
+    /// The level was not reached in time: **the outcome is unknown**.
+    #[error("level not reached within {timeout:?}: outcome unknown")]
+    Timeout {
+        /// How long it waited.
+        timeout: Duration,
+    },
+    /// The core gave up waiting for the level: **the outcome is unknown**.
+    #[error("outcome unknown: {reason}")]
+    Unconfirmed {
+        /// Who confirmed, and who was asked.
+        reason: String,
+    },
+    /// The agent is gone: the outcome is unknown.
+    #[error(transparent)]
+    Stopped(#[from] Stopped),
+}
+
+impl PublishError {
+    /// What to do now.
+    pub fn hint(&self) -> Option<&'static str> {
+        match self {
+            PublishError::Timeout { .. }
+            | PublishError::Unconfirmed { .. }
+            | PublishError::Stopped(_) => {
+                Some("retry with the same idempotency key: a retry returns the first id")
+            }
+            PublishError::Refused { hint, .. } => Some(hint),
+            PublishError::DiskFull { .. } => Some(DISK_FULL_HINT),
+            PublishError::LogFull { .. } => {
+                Some("publish more slowly, or raise --event-log: the oldest make room in a moment")
+            }
+            PublishError::Limit { .. } => {
+                Some("put large content elsewhere and publish its address")
+            }
+        }
+    }
+}
+
+/// A consumer could not be opened or acknowledged. The stored cursor is unchanged.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+pub enum ConsumeError {
+    /// The core refused it.
+    #[error("consumer {name:?} refused: {reason}")]
+    Refused {
+        /// Whose.
+        name: String,
+        /// Why.
+        reason: String,
+        /// What to do now.
+        hint: &'static str,
+    },
+    /// The disk is full. Cursors stay where they are.
+    #[error("cursor refused: {reason}")]
+    DiskFull {
+        /// What is free, and what is needed.
+        reason: String,
+    },
+    /// The agent is gone.
+    #[error(transparent)]
+    Stopped(#[from] Stopped),
+}
+
+impl ConsumeError {
+    /// What to do now.
+    pub fn hint(&self) -> Option<&'static str> {
+        match self {
+            ConsumeError::Refused { hint, .. } => Some(hint),
+            ConsumeError::DiskFull { .. } => Some(DISK_FULL_HINT),
+            ConsumeError::Stopped(_) => Some("restart the agent; the stored cursor is safe"),
+        }
+    }
+}
+
+/// A bundle was not taken. Nothing is announced; fragments that were written stay as garbage
+/// that the next collection removes.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+pub enum AddBundleError {
+    /// Signature, format or limits of the envelope do not hold.
+    #[error("bundle rejected: {reason}")]
+    Rejected {
+        /// Code, such as `bundle.signature`.
+        code: String,
+        /// Why.
+        reason: String,
+    },
+    /// A fragment that the manifest names was not in the upload.
+    #[error("fragment {name:?} ({digest}) is missing from the upload")]
+    MissingFragment {
+        /// Its name in the manifest.
+        name: String,
+        /// Its digest.
+        digest: Digest,
+    },
+    /// The version exists with other content. Versions are create-only.
+    #[error("{ruleset} {version} exists as {existing}, this bundle is {offered}")]
+    VersionExists {
+        /// Rule set.
+        ruleset: String,
+        /// Version.
+        version: String,
+        /// Digest on record.
+        existing: Digest,
+        /// Digest of this upload.
+        offered: Digest,
+    },
+    /// The disk is full. Nothing was stored, and the version is not taken.
+    #[error("bundle refused: {reason}")]
+    DiskFull {
+        /// What is free, and what is needed.
+        reason: String,
+    },
+    /// The coordinator cannot be reached, so create-only cannot be promised.
+    #[error("coordinator unreachable: {reason}")]
+    Unreachable {
+        /// Why.
+        reason: String,
+    },
+    /// The agent is gone.
+    #[error(transparent)]
+    Stopped(#[from] Stopped),
+}
+
+impl AddBundleError {
+    /// What to do now.
+    pub fn hint(&self) -> Option<&'static str> {
+        match self {
+            AddBundleError::DiskFull { .. } => Some(DISK_FULL_HINT),
+            AddBundleError::VersionExists { .. } => {
+                Some("choose the next version: a published version never changes")
+            }
+            AddBundleError::Unreachable { .. } => Some(
+                "publishing a bundle needs the coordinator (events and reads do not): restore it \
+                 and publish again, the same bundle is accepted twice",
+            ),
+            AddBundleError::MissingFragment { .. } => {
+                Some("upload the envelope together with every fragment of its manifest")
+            }
+            _ => None,
+        }
+    }
+}
+
+/// A directive was not accepted. The channel is unchanged, unless the reply says unknown.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+pub enum ProposeError {
+    /// Somebody was faster, or the caller looked at an old state.
+    #[error("channel {channel} is at generation {actual}, expected {expected}")]
+    Conflict {
+        /// Which.
+        channel: String,
+        /// What the caller expected.
+        expected: u64,
+        /// What is.
+        actual: u64,
+    },
+    /// Signature, chain or content do not hold.
+    #[error("directive refused: {reason}")]
+    Refused {
+        /// Why.
+        reason: String,
+    },
+    /// The coordinator cannot be reached, and the directive is not a break-glass one.
+    #[error("coordinator unreachable: {reason}")]
+    Unreachable {
+        /// Why.
+        reason: String,
+    },
+    /// The agent is gone.
+    #[error(transparent)]
+    Stopped(#[from] Stopped),
+}
+
+impl ProposeError {
+    /// What to do now.
+    pub fn hint(&self) -> Option<&'static str> {
+        match self {
+            ProposeError::Conflict { .. } => Some("read the channel again and decide again"),
+            ProposeError::Unreachable { .. } => Some(
+                "a break-glass rollback does not need the coordinator: cairn rollback --break-glass",
+            ),
+            _ => None,
+        }
+    }
+}
+
+/// A rule was not switched off or on.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+pub enum KillError {
+    /// Signature or content do not hold, or there is no room for it.
+    #[error("record refused: {reason}")]
+    Refused {
+        /// Why.
+        reason: String,
+    },
+    /// Somebody was faster, or the caller looked at an old state.
+    #[error("`{rule}` on {channel} was switched {} meanwhile, by {actor}: {reason}", word(*off))]
+    Overtaken {
+        /// Where.
+        channel: String,
+        /// The rule or fragment.
+        rule: String,
+        /// Off, or on.
+        off: bool,
+        /// Who did.
+        actor: String,
+        /// Why.
+        reason: String,
+    },
+    /// The agent is gone: the outcome is unknown.
+    #[error(transparent)]
+    Stopped(#[from] Stopped),
+}
+
+fn word(off: bool) -> &'static str {
+    if off { "off" } else { "on" }
+}
+
+impl KillError {
+    pub(super) fn overtaken(by: &Kill) -> KillError {
+        KillError::Overtaken {
+            channel: by.channel.clone(),
+            rule: by.rule.clone(),
+            off: by.off,
+            actor: by.actor.clone(),
+            reason: by.reason.clone(),
+        }
+    }
+
+    /// What to do now.
+    pub fn hint(&self) -> &'static str {
+        match self {
+            KillError::Refused { .. } => "sign it with an operator's key of this cluster",
+            KillError::Overtaken { .. } => "`cairn kill` shows what is off; decide again",
+            KillError::Stopped(_) => "ask another agent: it may have been told on",
+        }
+    }
+}
+
+/// A key list was not taken, or not whole.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+pub enum RenewKeysError {
+    /// It is not to be believed. The list in force stays.
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+    /// It is in force, but not on disk: the next start does not know it.
+    #[error("the key list is in force, but could not be kept: {reason}")]
+    NotKept {
+        /// Why.
+        reason: String,
+    },
+    /// The agent is gone.
+    #[error(transparent)]
+    Stopped(#[from] Stopped),
+}
+
+impl RenewKeysError {
+    /// What to do now.
+    pub fn hint(&self) -> &'static str {
+        match self {
+            RenewKeysError::Refused(refusal) => refusal.hint(),
+            RenewKeysError::NotKept { .. } => "make room in its state directory and send it again",
+            RenewKeysError::Stopped(_) => "ask another agent, or start it again",
+        }
+    }
+}

@@ -1,0 +1,301 @@
+//! An agent as the controller's host.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use bytes::Bytes;
+use cairn_bundle::ir::Audience;
+use cairn_coordinator::Leadership;
+use cairn_gossip::{BundleRef, Directive, EventKey, Level};
+use cairn_merkle::Digest;
+use cairn_runtime::live::{EvalRequest, Live, Place};
+use cairn_sdk::Kills;
+use cairn_types::evaluate::PityMap;
+use cairn_types::value::Shown;
+use futures::future::BoxFuture;
+use futures::stream::{self, BoxStream};
+use futures::{FutureExt, StreamExt};
+use serde::Serialize;
+
+use super::host::{Broadcast, Host, NotPublished, Sight};
+use super::timer_events::{key, seed};
+use super::timers::{Epoch, Instant, Skipped, View};
+use super::versions::{Version, Versions};
+use crate::agent::{AgentHandle, PublishError, PublishEvent, Timed, TimedChannels};
+
+/// For one event to become durable here.
+const PUBLISH_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// See the [module](self).
+pub(super) struct AgentHost {
+    agent: AgentHandle,
+    versions: Versions,
+    /// What is switched off now, by channel: it is off for late instants and older versions, too.
+    kills: Mutex<BTreeMap<String, Kills>>,
+}
+
+impl AgentHost {
+    pub(super) fn new(agent: AgentHandle) -> AgentHost {
+        let versions = Versions::new(agent.clone());
+        AgentHost { agent, versions, kills: Mutex::default() }
+    }
+
+    /// What a channel is to the timers; `None` while none of its versions is here. Adds the versions that
+    /// it looked at.
+    async fn view(&self, timed: Timed, looked_at: &mut BTreeSet<Digest>) -> Option<View> {
+        let Timed { channel, record, handled_ms, .. } = timed;
+        let (mut epochs, mut held_from_ms) = (Vec::new(), None);
+        for directive in record.chain.iter().filter_map(|one| Directive::decode(&one.body).ok()) {
+            let since_ms = i64::try_from(directive.time_ms).unwrap_or(i64::MAX);
+            let digest = served(&directive).digest;
+            looked_at.insert(digest);
+            match self.versions.get(&channel, &digest).await {
+                Version::Here { timers, .. } => {
+                    let generation = directive.generation;
+                    epochs.push(Epoch { generation, digest, since_ms, timers });
+                }
+                Version::Coming if epochs.is_empty() => held_from_ms = Some(since_ms),
+                // No node ever served it, or what it left undone is nobody's business any more.
+                Version::Coming | Version::Refused => {}
+            }
+            // Older versions matter while something of their time may be left to do.
+            if !epochs.is_empty() && handled_ms.is_none_or(|handled_ms| since_ms <= handled_ms) {
+                break;
+            }
+        }
+        (!epochs.is_empty()).then_some(View { channel, epochs, held_from_ms, handled_ms })
+    }
+
+    fn kills(&self) -> std::sync::MutexGuard<'_, BTreeMap<String, Kills>> {
+        self.kills.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The version that most nodes serve: during a release in steps the one that it leaves.
+fn served(directive: &Directive) -> &BundleRef {
+    directive.rollout.as_ref().map_or(&directive.target, |rollout| &rollout.from)
+}
+
+/// The payload of an event that a timer caused. Field order is part of the format.
+#[derive(Serialize)]
+struct Payload<'a> {
+    rule: &'a str,
+    name: &'a str,
+    timer: &'a str,
+    instant_ms: i64,
+    version: &'a str,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    loot: Vec<Dropped<'a>>,
+    payload: BTreeMap<&'a str, Shown>,
+}
+
+#[derive(Serialize)]
+struct Dropped<'a> {
+    item: &'a str,
+    count: u32,
+}
+
+/// What an instant publishes: equal on every node.
+fn broadcasts(live: &Live, instant: &Instant) -> Result<Vec<Broadcast>, String> {
+    let request = EvalRequest {
+        trigger: Some(format!("timer.{}", instant.timer)),
+        rule: None,
+        context: BTreeMap::new(),
+        seed: seed(&instant.digest, &instant.timer, instant.at_ms),
+        player: 0,
+        // Whoever leads, wherever it runs: the whole fleet gets the same broadcast.
+        place: Place::nowhere(),
+        now_ms: Some(instant.at_ms),
+        counters: BTreeMap::new(),
+        active: BTreeMap::new(),
+        pity: PityMap::new(),
+    };
+    let Some(evaluated) = live.evaluate(&[request]).pop() else {
+        return Err("no answer to an evaluation".to_owned());
+    };
+    let evaluated = evaluated.map_err(|error| error.to_string())?;
+    let mut seen: BTreeMap<(&str, &str), usize> = BTreeMap::new();
+    let mut broadcasts = Vec::new();
+    for outcome in &evaluated.outcomes {
+        if outcome.audience != Audience::Cluster {
+            continue;
+        }
+        let index = seen.entry((&outcome.rule, &outcome.name)).or_default();
+        let key = key(instant, &outcome.rule, &outcome.name, *index);
+        *index += 1;
+        let payload = Payload {
+            rule: &outcome.rule,
+            name: &outcome.name,
+            timer: &instant.timer,
+            instant_ms: instant.at_ms,
+            version: live.version(),
+            loot: outcome
+                .loot
+                .iter()
+                .map(|drop| Dropped { item: &drop.item, count: drop.count })
+                .collect(),
+            payload: outcome
+                .payload
+                .iter()
+                .map(|(name, value)| (name.as_str(), Shown(value.clone())))
+                .collect(),
+        };
+        let payload = serde_json::to_vec(&payload).map_err(|error| error.to_string())?;
+        let (topic, payload) = (outcome.name.clone(), Bytes::from(payload));
+        broadcasts.push(Broadcast { topic, payload, key });
+    }
+    Ok(broadcasts)
+}
+
+fn not_published(error: &PublishError) -> NotPublished {
+    match error {
+        PublishError::Stopped(_) => NotPublished::Stopped,
+        PublishError::Limit { .. } => NotPublished::Never(error.to_string()),
+        // A queue, a log or a disk that is full, an outcome that is unknown: they pass.
+        _ => NotPublished::Later(error.to_string()),
+    }
+}
+
+impl Host for AgentHost {
+    fn campaign(&self) -> BoxStream<'static, Leadership> {
+        self.agent.campaign()
+    }
+
+    fn led_by(&self, leadership: &Leadership) {
+        self.agent.report_leadership(leadership);
+    }
+
+    fn changes(&self) -> BoxStream<'static, ()> {
+        let changes = self.agent.live_changes();
+        stream::unfold(changes, |mut changes| async move {
+            changes.changed().await.ok()?;
+            changes.mark_unchanged();
+            Some(((), changes))
+        })
+        .boxed()
+    }
+
+    fn look(&self) -> BoxFuture<'_, Option<Sight>> {
+        async move {
+            let TimedChannels { now_ms, channels } = self.agent.timed().await.ok()?;
+            let kills = channels.iter().map(|one| (one.channel.clone(), one.kills.clone()));
+            *self.kills() = kills.collect();
+            let mut views = Vec::with_capacity(channels.len());
+            let mut looked_at = BTreeSet::new();
+            for channel in channels {
+                views.extend(self.view(channel, &mut looked_at).await);
+            }
+            self.versions.retain(|digest| looked_at.contains(digest));
+            Some(Sight { now_ms, views })
+        }
+        .boxed()
+    }
+
+    fn rest(&self) {
+        self.versions.retain(|_| false);
+    }
+
+    fn handled(&self, channel: String, until_ms: i64) -> BoxFuture<'_, ()> {
+        // Who leads next asks the keys of events then.
+        async move { self.agent.timers_handled(channel, until_ms).await.unwrap_or_default() }
+            .boxed()
+    }
+
+    fn is_lowest(&self) -> BoxFuture<'_, bool> {
+        async move {
+            let Ok(status) = self.agent.status().await else { return false };
+            let mut alive = status.members.iter().filter(|member| member.alive);
+            alive.all(|member| member.node > status.node)
+        }
+        .boxed()
+    }
+
+    fn broadcasts<'a>(
+        &'a self,
+        instant: &'a Instant,
+    ) -> BoxFuture<'a, Result<Vec<Broadcast>, String>> {
+        async move {
+            let version = self.versions.get(&instant.channel, &instant.digest).await;
+            let Version::Here { live, .. } = version else {
+                return Err(format!("version {} is not here any more", instant.digest.short()));
+            };
+            let kills = self.kills().get(&instant.channel).cloned().unwrap_or_default();
+            broadcasts(&live.under(&kills), instant)
+        }
+        .boxed()
+    }
+
+    fn known<'a>(&'a self, keys: &'a [EventKey]) -> BoxFuture<'a, Vec<bool>> {
+        async move { self.agent.known_keys(keys.to_vec()).await.unwrap_or_default() }.boxed()
+    }
+
+    fn publish(&self, broadcast: Broadcast) -> BoxFuture<'_, Result<(), NotPublished>> {
+        async move {
+            let key = broadcast.key;
+            let event = PublishEvent {
+                topic: broadcast.topic,
+                payload: broadcast.payload,
+                // A retry of ours whose first attempt went through gets that one's id.
+                idempotency: Some(format!("{}@{}", key.scope, key.n)),
+                key: Some(key),
+                context: None,
+                level: Level::Local,
+                timeout: PUBLISH_TIMEOUT,
+            };
+            self.agent.publish_event(event).await.map(drop).map_err(|error| not_published(&error))
+        }
+        .boxed()
+    }
+
+    fn fired(&self, instant: &Instant, count: usize) {
+        let Instant { channel, timer, at_ms, .. } = instant;
+        let late_ms = now_ms().saturating_sub(*at_ms);
+        tracing::info!(channel, timer, at_ms, late_ms, count, "timer fired");
+        self.agent.metrics().timers_fired(1);
+    }
+
+    fn skipped(&self, skipped: &Skipped) {
+        let Skipped { channel, timer, first_ms, last_ms, count, more, why } = skipped;
+        tracing::warn!(
+            channel,
+            timer,
+            first_ms,
+            last_ms,
+            count,
+            more,
+            ?why,
+            "timer instants were missed and are not fired"
+        );
+        self.agent.metrics().timers_skipped(u64::try_from(*count).unwrap_or(u64::MAX));
+    }
+
+    fn failed(&self, instant: &Instant, reason: &str) {
+        let Instant { channel, timer, at_ms, .. } = instant;
+        tracing::error!(channel, timer, at_ms, reason, "timer instant cannot be fired");
+        self.agent.metrics().timers_skipped(1);
+    }
+}
+
+fn now_ms() -> i64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_can_never_be_published_is_left_out() {
+        let full = PublishError::Refused { reason: "1024 publishes wait".to_owned(), hint: "" };
+        let log = PublishError::LogFull { actual_bytes: 2, limit_bytes: 1 };
+        let late = PublishError::Timeout { timeout: PUBLISH_TIMEOUT };
+        let unknown = PublishError::Unconfirmed { reason: String::new() };
+        for passes in [full, log, late, unknown] {
+            assert!(matches!(not_published(&passes), NotPublished::Later(_)), "{passes}");
+        }
+        let large = PublishError::Limit { what: "payload bytes", actual: 2, limit: 1 };
+        assert!(matches!(not_published(&large), NotPublished::Never(_)));
+    }
+}

@@ -1,0 +1,55 @@
+//! Dialling: from an address, maybe a name, to a connection whose other end is known.
+
+use std::net::SocketAddr;
+
+use cairn_gossip::{Address, NodeId};
+use cairn_trust::identity::LinkSide;
+use rand::seq::SliceRandom as _;
+use tokio::net::{TcpStream, lookup_host};
+use tokio::time::timeout;
+
+use super::LinkError;
+use super::handshake::{Greeted, Greeter};
+
+/// Addresses of one name that are tried.
+const TRIED_MAX: usize = 8;
+
+/// Dials the addresses that `addr` stands for now, one after another, until `wanted` answers.
+/// Whoever else answered last is given back all the same: it is a peer too.
+///
+/// # Errors
+/// Why nobody answered: the first reason.
+pub(super) async fn dial(
+    greeter: &Greeter,
+    addr: &Address,
+    wanted: impl Fn(&NodeId) -> bool,
+) -> Result<Greeted, LinkError> {
+    let late = |_| LinkError::Timeout { what: "answer", limit: greeter.within };
+    let failed = |source| LinkError::Io { what: "look up the address", source };
+    let found = timeout(greeter.within, lookup_host(addr.parts())).await;
+    let mut found: Vec<SocketAddr> = found.map_err(late)?.map_err(failed)?.collect();
+    // One name may stand for the whole fleet: not everybody begins with the same node.
+    found.shuffle(&mut rand::rng());
+    let mut outcome = Err(LinkError::NoAddress { addr: addr.clone() });
+    for at in found.into_iter().take(TRIED_MAX) {
+        match one(greeter, at).await {
+            Ok(greeted) if wanted(&greeted.peer.node) => return Ok(greeted),
+            Ok(other) => outcome = Ok(other),
+            Err(error) if matches!(outcome, Err(LinkError::NoAddress { .. })) => {
+                outcome = Err(error);
+            }
+            Err(_) => {}
+        }
+    }
+    outcome
+}
+
+async fn one(greeter: &Greeter, at: SocketAddr) -> Result<Greeted, LinkError> {
+    if greeter.credentials.is_loopback_only() && !at.ip().to_canonical().is_loopback() {
+        return Err(LinkError::NoSecret { addr: at });
+    }
+    let late = |_| LinkError::Timeout { what: "answer", limit: greeter.within };
+    let failed = |source| LinkError::Io { what: "connect", source };
+    let stream = timeout(greeter.within, TcpStream::connect(at)).await;
+    greeter.greet(stream.map_err(late)?.map_err(failed)?, LinkSide::Dialler).await
+}
