@@ -37,7 +37,6 @@
     reason = "the shell is where the real clock and the system's randomness enter"
 )]
 
-pub mod api;
 pub mod cli;
 pub mod client;
 pub mod compile;

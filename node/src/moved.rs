@@ -16,3 +16,8 @@ pub mod agent {
     pub use cairn_runtime::stage::Compile;
     pub use cairn_types::status::*;
 }
+pub mod api {
+    pub use cairn_api::*;
+    pub use cairn_runtime::live::given as value;
+    pub use cairn_types::{host, number, problem, query};
+}

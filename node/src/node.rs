@@ -9,10 +9,10 @@ use std::path::Path;
 use cairn_agent::agent::{self, AgentConfig, AgentHandle, StartError};
 use cairn_agent::controller::{self, ControllerHandle};
 use cairn_agent::telemetry::{self, TelemetryError};
+use cairn_api::server::Bound;
+use cairn_api::{ApiConfig, ApiError, ApiServer};
 use serde::Serialize;
 
-use crate::api::server::Bound;
-use crate::api::{ApiConfig, ApiError, ApiServer};
 use crate::console;
 
 /// A node that runs.

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use bytes::Bytes;
+use cairn_api::bundles::UPLOAD_BYTES_MAX;
 use cairn_merkle::Digest;
 use cairn_ruleset::bundle_error::BundleError;
 use cairn_ruleset::envelope::Envelope;
@@ -25,7 +26,6 @@ use hyper::Method;
 use super::node::{KeyArgs, NodeArgs};
 use super::output::{self, Format};
 use super::{build, directive, keys, local};
-use crate::api::bundles::UPLOAD_BYTES_MAX;
 use crate::client::Answer;
 use crate::compile;
 

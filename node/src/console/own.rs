@@ -8,6 +8,7 @@ use axum::Router;
 use axum::body::Body;
 use axum::http::Request;
 use axum::middleware::map_response;
+use cairn_api::Api;
 use cairn_types::failure::Failure;
 use http_body_util::BodyExt as _;
 use hyper::service::Service as _;
@@ -15,7 +16,6 @@ use hyper_util::service::TowerToHyperService;
 
 use super::look::{Ask, Lookout};
 use super::site::{self, Site, guarded};
-use crate::api::{self, Api};
 use crate::client::Answer;
 
 /// The API, asked without a connection.
@@ -41,7 +41,7 @@ impl Ask for Own {
 
 /// The page's routes.
 pub fn routes(api: Api) -> Router {
-    let routes = TowerToHyperService::new(api::router(api.clone()));
+    let routes = TowerToHyperService::new(cairn_api::router(api.clone()));
     let lookout = Lookout::new(Own { api, routes });
     let site = Site { lookout, base: "/console", desk: None };
     site::routes(Arc::new(site)).layer(map_response(guarded))

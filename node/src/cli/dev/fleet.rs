@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use cairn_agent::agent::{AgentConfig, Limits};
+use cairn_api::ApiConfig;
 use cairn_coordinator::Coordinator;
 use cairn_coordinator::embedded::Embedded;
 use cairn_gossip::Address;
@@ -17,7 +18,6 @@ use tempfile::TempDir;
 
 use super::Options;
 use super::report::{Report, Step};
-use crate::api::ApiConfig;
 use crate::cli::agent::refused;
 use crate::cli::keys;
 use crate::node::Node;

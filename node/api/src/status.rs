@@ -5,7 +5,7 @@ use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
 use cairn_types::problem::Problem;
 
-use super::Api;
+use crate::Api;
 
 /// The node, its members, its channels and the coordinator as seen from here.
 ///

@@ -16,9 +16,9 @@ use cairn_types::suggest;
 use cairn_types::value::Shown;
 use serde::{Deserialize, Serialize};
 
-use super::etag::{self, Read};
-use super::served::Scope;
-use super::{Api, wait};
+use crate::etag::{self, Read};
+use crate::served::Scope;
+use crate::{Api, wait};
 
 /// Query of both reads.
 #[derive(Debug, Deserialize)]

@@ -9,19 +9,19 @@ use axum::http::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE, ETAG};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
+use cairn_bundle::envelope::Envelope;
+use cairn_bundle::manifest::Manifest;
+use cairn_bundle::upload;
 use cairn_merkle::Digest;
-use cairn_ruleset::envelope::Envelope;
-use cairn_ruleset::manifest::Manifest;
-use cairn_ruleset::upload;
 use cairn_store::Store;
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
 use futures::stream;
 use serde::Deserialize;
 
-use super::{Api, etag};
+use crate::{Api, etag};
 
-/// The type of an answer: the bytes of [`cairn_ruleset::upload`].
+/// The type of an answer: the bytes of [`cairn_bundle::upload`].
 pub const MEDIA_TYPE: &str = "application/vnd.cairn.bundle";
 
 /// Query of a bundle.

@@ -8,12 +8,12 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use cairn_agent::agent::AddBundleError;
-use cairn_ruleset::upload::Upload;
+use cairn_bundle::upload::Upload;
 use cairn_trust::identity::Package;
 use cairn_types::problem::Problem;
 use tokio::sync::Semaphore;
 
-use super::{Api, body};
+use crate::{Api, body};
 
 /// Largest upload: a bundle of 64 MiB, its manifest and signatures.
 pub const UPLOAD_BYTES_MAX: usize = (64 << 20) + (2 << 20);

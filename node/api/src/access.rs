@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | reader | a token | read, evaluate, consume events |
 //! | publisher | a token | the same, publish events, signal how a version does, and upload versions signed by a publisher's key |
-//! | operator | any token | change what is live by what an operator's key signed: see [`super::channels`] |
+//! | operator | any token | change what is live by what an operator's key signed: see [`crate::channels`] |
 //! | agent | its certificate, to the gossip port | nothing here |
 //!
 //! So an agent that is shown a token can read with it, and change nothing that is live.
@@ -20,7 +20,7 @@ use cairn_trust::token::{self, TokenRole};
 use cairn_types::problem::Problem;
 use http_body_util::BodyExt as _;
 
-use super::Api;
+use crate::Api;
 
 /// How long a refused client may go on sending its request.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);

@@ -1,9 +1,9 @@
 //! The bytes of the socket: `docs/socket.md` lays them out, this file reads and writes them.
 
 use bytes::{Buf as _, Bytes, BytesMut};
-use cairn_ruleset::ir::On;
-use cairn_ruleset::layout::context_bytes;
-use cairn_ruleset::loot::Drop;
+use cairn_bundle::ir::On;
+use cairn_bundle::layout::context_bytes;
+use cairn_bundle::loot::Drop;
 use cairn_runtime::live::{Answers, EvalError, Packed};
 use cairn_sdk::{Decision, Emission};
 use cairn_types::body::BODY_BYTES_MAX;

@@ -1,14 +1,14 @@
 //! What a client has to know of a version to ask it in bytes, as JSON.
 
-use cairn_ruleset::ir::{Audience, Slot, Type};
-use cairn_ruleset::loot::Tables as _;
-use cairn_ruleset::schema_hash::shape;
-use cairn_ruleset::value::Names as _;
+use cairn_bundle::ir::{Audience, Slot, Type};
+use cairn_bundle::loot::Tables as _;
+use cairn_bundle::schema_hash::shape;
+use cairn_bundle::value::Names as _;
 use cairn_runtime::live::Live;
 use cairn_types::served::Served;
 use serde::Serialize;
 
-use crate::api::served::Scope;
+use crate::served::Scope;
 
 /// One version at one place. Everything is found by its index in these lists. Numbers of 64 bits are
 /// texts, since JSON of many languages has room for 53.
@@ -164,7 +164,7 @@ impl<'a> Described<'a> {
 }
 
 impl<'a> Fragment<'a> {
-    fn of(meta: &'a cairn_ruleset::meta::FragmentMeta) -> Fragment<'a> {
+    fn of(meta: &'a cairn_bundle::meta::FragmentMeta) -> Fragment<'a> {
         let rules = meta.rules.iter().map(|rule| {
             let outcomes = rule.outcomes.iter().map(|outcome| {
                 let payload = outcome.payload.iter();

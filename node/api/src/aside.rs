@@ -9,8 +9,8 @@ use cairn_agent::agent::AsideError;
 use cairn_types::aside::{Aside, Decided, Decision, Done, Shown};
 use cairn_types::problem::Problem;
 
-use super::events::{EVENTS_COUNT_MAX, shown_payload};
-use super::{Api, body};
+use crate::events::{EVENTS_COUNT_MAX, shown_payload};
+use crate::{Api, body};
 
 /// `GET`: what is set aside.
 ///

@@ -11,9 +11,9 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
+use cairn_bundle::ir::On;
+use cairn_bundle::rng::name_hash;
 use cairn_merkle::Digest;
-use cairn_ruleset::ir::On;
-use cairn_ruleset::rng::name_hash;
 use cairn_runtime::live::json::fields;
 use cairn_runtime::live::{EvalError, EvalRequest, Evaluated, Live, ParamInfo, Place};
 use cairn_sdk::Scope;
@@ -26,7 +26,7 @@ use cairn_types::value::Shown;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use super::{Api, body, etag};
+use crate::{Api, body, etag};
 
 /// Behind the name of a rule: all that it decides instead of whether it fires.
 const OUTCOMES: &str = ".outcomes";

@@ -23,8 +23,8 @@ use hyper_util::rt::TokioIo;
 use serde::Deserialize;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
-use super::Api;
-use super::idle::{Busy, USAGE, Usage};
+use crate::Api;
+use crate::idle::{Busy, USAGE, Usage};
 use frame::{Asked, Writer};
 use version::Described;
 

@@ -11,7 +11,7 @@ use cairn_types::problem::Problem;
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, watch};
 
-use super::connections::{self, Limits};
+use crate::connections::{self, Limits};
 
 /// Connections at once. [`Limits`] allows more: the rest is for this machine, whatever comes from
 /// outside.

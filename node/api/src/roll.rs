@@ -11,8 +11,8 @@ use cairn_types::problem::Problem;
 use cairn_types::query::Query;
 use cairn_types::roll::{Answer, Request};
 
-use super::evaluate::Which;
-use super::{Api, body};
+use crate::evaluate::Which;
+use crate::{Api, body};
 
 /// Rolls: the same seed on the same version gives the same loot, everywhere.
 ///

@@ -8,7 +8,7 @@ use cairn_merkle::Digest;
 use cairn_types::problem::Problem;
 use cairn_types::query::Path;
 
-use super::Api;
+use crate::Api;
 
 /// The announcement of a version that this agent holds (postcard of [`cairn_gossip::BundleHead`]): who signs
 /// a directive under a policy shows it.

@@ -13,7 +13,7 @@ use cairn_types::problem::Problem;
 use cairn_types::query::Query;
 use serde::Deserialize;
 
-use super::{Api, body};
+use crate::{Api, body};
 
 /// Largest body: a record that shows the one which it ends, with both signatures.
 const BODY_BYTES_MAX: usize = 2 * KILL_BYTES_MAX + 512;

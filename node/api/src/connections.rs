@@ -15,7 +15,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 
-use super::idle::{Answer, Busy, Connections, USAGE};
+use crate::idle::{Answer, Busy, Connections, USAGE};
 
 /// Bounds of one socket.
 #[derive(Clone, Copy, Debug)]

@@ -11,7 +11,7 @@ use cairn_types::problem::Problem;
 use cairn_types::query::Query;
 use serde::Deserialize;
 
-use super::{Api, body};
+use crate::{Api, body};
 
 /// Query of the batch.
 #[derive(Debug, Deserialize)]

@@ -10,15 +10,15 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use cairn_agent::agent::{ProposeError, Stage, Tried};
 use cairn_agent::controller::rollout::{Judged, judge};
+use cairn_bundle::trust::Role;
 use cairn_gossip::directive::DIRECTIVE_BYTES_MAX;
 use cairn_gossip::{Directive, SignedDirective};
 use cairn_merkle::Digest;
-use cairn_ruleset::trust::Role;
 use cairn_types::channels::{Channel, History, Node, Progress, Proposed, Rollout, Step};
 use cairn_types::problem::Problem;
 use cairn_types::query::Path;
 
-use super::{Api, body};
+use crate::{Api, body};
 
 const IF_MATCH_HINT: &str =
     "send If-Match: \"N\" with the generation that GET of this path answers";

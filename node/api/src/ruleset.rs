@@ -10,8 +10,8 @@ use cairn_types::query::Query;
 use cairn_types::served::Served;
 use serde::{Deserialize, Serialize};
 
-use super::etag::{self, Read};
-use super::{Api, wait};
+use crate::etag::{self, Read};
+use crate::{Api, wait};
 
 /// Query of the read.
 #[derive(Debug, Deserialize)]

@@ -23,7 +23,7 @@ use futures::Stream;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use super::{Api, body, consumers, cursor, wait};
+use crate::{Api, body, consumers, cursor, wait};
 
 /// Most events in one long poll's answer; the rest comes with the next.
 pub const EVENTS_COUNT_MAX: usize = 256;

@@ -8,7 +8,7 @@ use cairn_types::problem::Problem;
 use cairn_types::query::Query;
 use serde::Deserialize;
 
-use super::Api;
+use crate::Api;
 
 /// Query of `/readyz`.
 #[derive(Debug, Deserialize)]

@@ -6,10 +6,10 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use cairn_agent::agent::RenewKeysError;
-use cairn_ruleset::trust::KEY_LIST_BYTES_MAX;
+use cairn_bundle::trust::KEY_LIST_BYTES_MAX;
 use cairn_types::problem::Problem;
 
-use super::{Api, body};
+use crate::{Api, body};
 
 /// Body: a signed list, as it lies in `keys.list`. 200 also when the agent has a later one.
 ///

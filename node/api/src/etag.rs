@@ -9,7 +9,7 @@ use axum::response::Response;
 use cairn_runtime::live::Live;
 use cairn_types::problem::Problem;
 
-use super::Api;
+use crate::Api;
 
 /// The tag that the client has, when it is still the current one.
 pub fn matches(headers: &HeaderMap, etag: &str) -> bool {

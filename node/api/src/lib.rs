@@ -5,6 +5,13 @@
 //! so that a web page cannot reach it by DNS tricks. From elsewhere it takes TLS and a token, see
 //! [`access`]. Errors are problem documents, see [`problem`]. Every answer about a channel carries
 //! version, generation, digest and staleness.
+//!
+//! This crate is internal to Cairn: its API can change in any release.
+#![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "an I/O crate: it uses the real clock and the system's random source"
+)]
 
 pub mod access;
 pub mod aside;

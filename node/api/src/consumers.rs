@@ -10,7 +10,7 @@ use cairn_types::events::{Ack, Acked};
 use cairn_types::problem::Problem;
 use cairn_types::query::Path;
 
-use super::{Api, body, cursor};
+use crate::{Api, body, cursor};
 
 /// Moves the stored cursor; answers once that is fsynced. It never moves back.
 ///

@@ -9,8 +9,8 @@ use cairn_types::problem::Problem;
 use cairn_types::query::Query;
 use serde::Deserialize;
 
-use super::evaluate::Which;
-use super::{Api, body};
+use crate::evaluate::Which;
+use crate::{Api, body};
 
 /// Most characters of a reason that count.
 const REASON_CHARS_MAX: usize = 160;

@@ -16,9 +16,9 @@ use tokio::net::{TcpListener, UnixListener, UnixStream};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use super::connections::{self, Limits};
-use super::remote::Remote;
-use super::{Api, access, probes, router};
+use crate::connections::{self, Limits};
+use crate::remote::Remote;
+use crate::{Api, access, probes, router};
 
 /// How long open requests may take to end once the server stops. They are cut off after that.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);

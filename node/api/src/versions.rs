@@ -10,7 +10,7 @@ use cairn_types::query::Query;
 use cairn_types::versions::{Version, Versions};
 use serde::Deserialize;
 
-use super::Api;
+use crate::Api;
 
 /// Query of the list.
 #[derive(Debug, Deserialize)]
