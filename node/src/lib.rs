@@ -38,7 +38,6 @@
 )]
 
 pub mod cli;
-pub mod client;
 pub mod compile;
 pub mod config;
 pub mod console;

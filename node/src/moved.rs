@@ -21,3 +21,4 @@ pub mod api {
     pub use cairn_runtime::live::given as value;
     pub use cairn_types::{host, number, problem, query};
 }
+pub use cairn_client as client;

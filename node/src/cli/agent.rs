@@ -9,6 +9,7 @@ use cairn_agent::agent::{self, AgentConfig, AgentHandle, Defects, Limits};
 use cairn_agent::descriptors;
 use cairn_agent::telemetry::{self, LogFormat, TelemetryError};
 use cairn_api::{ApiConfig, ApiError};
+use cairn_client::address::{API_PORT, GOSSIP_PORT};
 use cairn_gossip::Address;
 use cairn_ruleset::key::SecretKey;
 use cairn_ruleset::scope::{self, Scope};
@@ -25,8 +26,7 @@ use tokio::signal::unix::Signal;
 
 use super::output::{self, Format};
 use super::signal::Stop;
-use super::{config, coordinator, keys, place};
-use crate::client::address::{API_PORT, GOSSIP_PORT};
+use super::{config, coordinator, place};
 use crate::config::Settings;
 use crate::node::{self, Node, NodeError};
 use crate::service::Supervisor;
@@ -382,7 +382,7 @@ pub fn check(args: &Args, settings: &Settings) -> Result<Checked, Failure> {
     // What this node was told while it ran may be later than what was copied here.
     let heard = directory::read(&state_dir.join(KEYS_LIST)).ok();
     let trust = directory::open_with(trust_dir, heard.as_deref()).map_err(|error| {
-        let failure = keys::failed(&error);
+        let failure = cairn_client::keys::failed(&error);
         Failure { exit: Exit::Usage, ..failure }
     })?;
     let controller = controller(trust_dir);

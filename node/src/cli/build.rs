@@ -13,9 +13,9 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use serde::Serialize;
 
+use super::local;
 use super::node::KeyArgs;
 use super::output::{self, Format};
-use super::{keys, local};
 use crate::compile;
 
 const EXAMPLES: &str = "Examples:
@@ -73,9 +73,10 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let built = compile::bundle(&program, &args.version, &args.revision)
         .map_err(|error| local::refused(&args.rules, &error.into()))?;
     let key = match &args.keys.keys {
-        Some(dir) => {
-            Some(directory::secret(dir, Role::Publisher).map_err(|error| keys::failed(&error))?)
-        }
+        Some(dir) => Some(
+            directory::secret(dir, Role::Publisher)
+                .map_err(|error| cairn_client::keys::failed(&error))?,
+        ),
         None => None,
     };
     let signers: Vec<_> = key.iter().collect();

@@ -5,6 +5,7 @@ mod archive;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use cairn_client::channel;
 use cairn_gossip::Step;
 use cairn_merkle::Digest;
 use cairn_types::exit::Exit;
@@ -13,7 +14,6 @@ use cairn_types::versions::{Version, Versions};
 use cairn_types::{duration, suggest};
 use serde::Serialize;
 
-use super::channel;
 use super::node::{ChannelArgs, NodeArgs};
 use super::output::{self, Format};
 

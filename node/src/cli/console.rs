@@ -11,6 +11,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Instant;
 
+use cairn_client::escape;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use futures::StreamExt as _;
@@ -22,7 +23,6 @@ use tokio::sync::mpsc;
 use super::node::{ChannelArgs, KeyArgs, NodeArgs};
 use super::output::{self, Format};
 use super::signal::Stop;
-use crate::client::escape;
 use desk::Desk;
 
 const EXAMPLES: &str = "Examples:

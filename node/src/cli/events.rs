@@ -1,5 +1,6 @@
 //! `cairn events`: publish a cluster event, follow events.
 
+use cairn_client::escape;
 use cairn_types::aside::{Decided, Decision};
 use cairn_types::events::{self, Accepted, Ack, Acked, Delivered, Key, Polled, parse_level};
 use cairn_types::exit::Exit;
@@ -10,7 +11,6 @@ use serde_json::value::RawValue;
 
 use super::node::NodeArgs;
 use super::output::{self, Format};
-use crate::client::escape;
 
 const EXAMPLES: &str = "Examples:
   cairn events publish dragon.spawn '{\"zone\":\"crypt\"}'

@@ -1,5 +1,6 @@
 //! `cairn history`: what was live on a channel, and what two of its versions differ in.
 
+use cairn_client::{Client, channel};
 use cairn_gossip::BundleRef;
 use cairn_ruleset::value::instant_text;
 use cairn_types::channels::History;
@@ -10,9 +11,8 @@ use cairn_types::versions::Versions;
 
 use super::node::{ChannelArgs, NodeArgs};
 use super::output::{self, Format};
+use super::plan;
 use super::version::Version;
-use super::{channel, plan};
-use crate::client::Client;
 
 const EXAMPLES: &str = "Examples:
   cairn history                    every generation, newest first

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use cairn_client::{Answer, Client, channel, directive, escape};
 use cairn_ruleset::trust::Role;
 use cairn_ruleset::value::instant_text;
 use cairn_trust::directory;
@@ -17,8 +18,6 @@ use serde::Serialize;
 
 use super::node::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs, actor, said};
 use super::output::{self, Format};
-use super::{channel, directive, keys};
-use crate::client::{Answer, Client, escape};
 
 const EXAMPLES: &str = "Examples:
   cairn kill crypt_drop --reason \"drops twice\"             off everywhere, the rest goes on
@@ -188,8 +187,9 @@ async fn switch(
     timeout: Duration,
     format: Format,
 ) -> Result<Exit, Failure> {
-    let dir = directive::key_dir(key_args)?;
-    let key = directory::secret(&dir, Role::Operator).map_err(|error| keys::failed(&error))?;
+    let dir = directive::key_dir(key_args.path())?;
+    let key = directory::secret(&dir, Role::Operator)
+        .map_err(|error| cairn_client::keys::failed(&error))?;
     let signed = kill.sign(&key).map_err(|fault| {
         Failure::usage(format!("the record does not fit: {fault}")).hint("shorten --reason")
     })?;

@@ -2,18 +2,16 @@
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::fs::MetadataExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use cairn_client::address::Address;
+use cairn_client::{Client, Https};
 use cairn_trust::directory;
 use cairn_trust::tls::{CredentialFiles, Credentials, HttpsClient, SecureError};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use clap::Args;
-
-use super::keys;
-use crate::client::address::Address;
-use crate::client::{Client, Https};
 
 /// Which agent, and how long to wait for it.
 #[derive(Clone, Debug, Args)]
@@ -93,7 +91,8 @@ impl NodeArgs {
         };
         let dir = self.trust.as_ref();
         let dir = dir.ok_or_else(|| unknown("nothing says which agents to believe over https"))?;
-        let trusted = directory::open_with(dir, None).map_err(|error| keys::failed(&error))?;
+        let trusted =
+            directory::open_with(dir, None).map_err(|error| cairn_client::keys::failed(&error))?;
         let secret = dir.join("cluster.key");
         let files = CredentialFiles { secret, pki: None, cluster: trusted.cluster() };
         let credentials = Credentials::open(files).map_err(failed)?;
@@ -165,4 +164,11 @@ pub struct KeyArgs {
     /// Directory with the keys to sign with (`cairn dev` prints one; `cairn keys new DIR` makes one)
     #[arg(long, env = "CAIRN_KEYS", value_name = "DIR")]
     pub keys: Option<PathBuf>,
+}
+
+impl KeyArgs {
+    /// The key directory, if one was given.
+    pub fn path(&self) -> Option<&Path> {
+        self.keys.as_deref()
+    }
 }

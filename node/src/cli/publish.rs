@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use cairn_api::bundles::UPLOAD_BYTES_MAX;
+use cairn_client::{Answer, directive};
 use cairn_merkle::Digest;
 use cairn_ruleset::bundle_error::BundleError;
 use cairn_ruleset::envelope::Envelope;
@@ -25,8 +26,7 @@ use hyper::Method;
 
 use super::node::{KeyArgs, NodeArgs};
 use super::output::{self, Format};
-use super::{build, directive, keys, local};
-use crate::client::Answer;
+use super::{build, local};
 use crate::compile;
 
 const EXAMPLES: &str = "Examples:
@@ -57,8 +57,9 @@ pub struct Args {
 /// Exit code 7 when the version exists with other content, 6 when the coordinator is unreachable.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let started = Instant::now();
-    let dir = directive::key_dir(&args.keys)?;
-    let key = directory::secret(&dir, Role::Publisher).map_err(|error| keys::failed(&error))?;
+    let dir = directive::key_dir(args.keys.path())?;
+    let key = directory::secret(&dir, Role::Publisher)
+        .map_err(|error| cairn_client::keys::failed(&error))?;
     let (manifest, blobs) = content(args)?;
     if let Some(warning) = older_ones(&manifest, &blobs) {
         output::note(&format!("warning: {warning}"));

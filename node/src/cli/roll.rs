@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use cairn_client::escape;
 use cairn_ruleset::value::instant_text;
 use cairn_runtime::live::json::refused;
 use cairn_runtime::live::{Live, RollRequest};
@@ -18,7 +19,6 @@ use super::node::{ChannelArgs, NodeArgs, or_rules};
 use super::output::{self, Format};
 use super::place::PlaceArgs;
 use super::version::Version;
-use crate::client::escape;
 
 const EXAMPLES: &str = "Examples:
   cairn roll crypt_rare --seed 7 --count 10

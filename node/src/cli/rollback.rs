@@ -1,5 +1,6 @@
 //! `cairn rollback`: a new generation that names an old version. Nothing is downloaded.
 
+use cairn_client::{Client, channel, directive};
 use cairn_gossip::BundleRef;
 use cairn_gossip::rollout::CONTROLLER;
 use cairn_types::channels::Channel;
@@ -11,10 +12,10 @@ use cairn_types::versions::Versions;
 
 use super::node::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs};
 use super::output::{self, Format};
-use super::steps::StepArgs;
+use super::plan;
+use super::step_args::StepArgs;
 use super::version::Version;
-use super::{channel, directive, plan, progress, rollout};
-use crate::client::Client;
+use super::wait::Wait;
 
 const EXAMPLES: &str = "Examples:
   cairn rollback --reason \"drops too high\"                      to the version before
@@ -75,7 +76,9 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         return Ok(Exit::Ok);
     }
     let rollout = match args.staged || args.steps.are_given() {
-        true => Some(rollout::steps_from(&client, &now, &target, args.steps.pace()?).await?),
+        true => {
+            Some(cairn_client::steps::steps_from(&client, &now, &target, args.steps.pace()?).await?)
+        }
         false => None,
     };
     let intent = directive::Intent {
@@ -100,16 +103,17 @@ pub(super) async fn back(
     format: Format,
 ) -> Result<Exit, Failure> {
     let target = intent.target.clone();
-    let wait = progress::Wait::start(client.clone(), node.timeout, format);
+    let wait = Wait::start(client.clone(), node.timeout, format);
     let mut now = now.clone();
     // What brought the bad version does not know of this, and must not bring it again.
     let freeze = (intent.break_glass && rollout.is_none()).then_some(true);
     let generation = loop {
         let change = directive::Change { rollout: rollout.clone(), freeze };
-        let failure = match directive::change(client, keys, &now, intent.clone(), change).await {
-            Ok(proposed) => break proposed.generation,
-            Err(failure) => failure,
-        };
+        let failure =
+            match directive::change(client, keys.path(), &now, intent.clone(), change).await {
+                Ok(proposed) => break proposed.generation,
+                Err(failure) => failure,
+            };
         if failure.exit != Exit::Conflict || rollout.is_some() {
             return Err(failure);
         }

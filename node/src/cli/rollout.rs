@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use cairn_client::steps::{NOBODY_MOVES, steps_from};
+use cairn_client::{Client, channel, directive};
+use cairn_gossip::BundleRef;
 use cairn_gossip::rollout::CONTROLLER;
-use cairn_gossip::{BundleRef, Pace};
 use cairn_types::channels::{Channel, History, Node, Progress, Step as Generation};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -14,9 +16,9 @@ use cairn_types::{duration, suggest};
 
 use super::node::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs, actor, said};
 use super::output::{self, Format};
-use super::steps::{self, StepArgs};
-use super::{channel, directive, progress, rollback};
-use crate::client::Client;
+use super::rollback;
+use super::step_args::StepArgs;
+use super::wait::Wait;
 
 const EXAMPLES: &str = "Examples:
   cairn rollout 1.4.2 --reason \"autumn event\"
@@ -27,9 +29,6 @@ const EXAMPLES: &str = "Examples:
 
 /// How often a release is looked at while it is followed.
 const LOOK_PERIOD: Duration = Duration::from_millis(200);
-/// What whoever starts a release is told when it would stay at its first step.
-pub(crate) const NOBODY_MOVES: &str = "no agent that is up has controller.key: nobody takes the next step or \
-    goes back by itself; copy the key to agents, or use `cairn rollout promote` and `abort`";
 /// Most nodes that fail or are behind that are named in a table.
 const NAMED_MAX: usize = 10;
 
@@ -182,7 +181,7 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
                 let generation = live.generation;
                 output::note(&format!("{name}: generation {generation} names {wanted} already"));
             }
-            let wait = progress::Wait::start(client.clone(), args.node.timeout, format);
+            let wait = Wait::start(client.clone(), args.node.timeout, format);
             return wait.active(&name, live.generation, live.digest, &live.version).await;
         }
         (Some(_), Some(rollout)) if args.steps.are_given() => {
@@ -212,32 +211,6 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
     put(&client, &args.keys, &args.node, &now, (intent, change), args.watch, format).await
 }
 
-/// The plan of a release in steps from what is live on the channel now.
-///
-/// # Errors
-/// Exit code 2 when there is nothing that the other nodes could stay on, 7 for a frozen channel.
-pub(crate) async fn steps_from(
-    client: &Client,
-    now: &Channel,
-    target: &BundleRef,
-    pace: Pace,
-) -> Result<cairn_gossip::Rollout, Failure> {
-    if now.frozen {
-        let message = format!("{} is frozen: it would stay at its first step", now.channel);
-        return Err(Failure::new(Exit::Conflict, message)
-            .hint("`cairn rollout unfreeze` first, or go back at once, without steps"));
-    }
-    let Some(from) = directive::standing(now).into_iter().next() else {
-        return Err(Failure::usage(format!("nothing is live on {} yet", now.channel))
-            .hint("the first version has nothing to go back to: leave the steps out"));
-    };
-    if from.digest == target.digest {
-        let message = format!("the nodes of {} are on {} already", now.channel, target.version);
-        return Err(Failure::usage(message).hint("`cairn rollout abort` ends a release in steps"));
-    }
-    steps::plan(client, &now.channel, from, pace).await
-}
-
 /// Puts a change on record, says so, and waits for the nodes that it is for; `watch` to the end.
 pub(super) async fn put(
     client: &Client,
@@ -256,8 +229,8 @@ pub(super) async fn put(
         .rollout
         .as_ref()
         .map(|rollout| format!(", {}", cairn_types::channels::Rollout::from(rollout).shown()));
-    let wait = progress::Wait::start(client.clone(), node.timeout, format);
-    let proposed = directive::change(client, keys, now, intent, change).await?;
+    let wait = Wait::start(client.clone(), node.timeout, format);
+    let proposed = directive::change(client, keys.path(), now, intent, change).await?;
     if format == Format::Table {
         let (generation, step) = (proposed.generation, step.unwrap_or_default());
         output::note(&format!(
@@ -385,7 +358,7 @@ impl<'a> Step<'a> {
         change: directive::Change,
         writer: &str,
     ) -> Result<Exit, Failure> {
-        let proposed = directive::change(client, self.keys, now, intent, change).await?;
+        let proposed = directive::change(client, self.keys.path(), now, intent, change).await?;
         match self.format {
             Format::Json => output::json(&proposed)?,
             Format::Table => {

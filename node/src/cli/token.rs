@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use cairn_client::directive;
 use cairn_ruleset::trust::Role;
 use cairn_trust::directory;
 use cairn_trust::token::{self, TTL_MAX, TokenRole};
@@ -12,7 +13,6 @@ use serde::Serialize;
 
 use super::node::KeyArgs;
 use super::output::{self, Format};
-use super::{directive, keys};
 
 const EXAMPLES: &str = "Examples:
   export CAIRN_TOKEN=$(cairn token --keys keys/)           read for an hour
@@ -45,9 +45,11 @@ struct Made {
 /// # Errors
 /// Exit code 2 without an operator's key.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
-    let dir = directive::key_dir(&args.keys)?;
-    let key = directory::secret(&dir, Role::Operator).map_err(|error| keys::failed(&error))?;
-    let trusted = directory::open_with(&dir, None).map_err(|error| keys::failed(&error))?;
+    let dir = directive::key_dir(args.keys.path())?;
+    let key = directory::secret(&dir, Role::Operator)
+        .map_err(|error| cairn_client::keys::failed(&error))?;
+    let trusted =
+        directory::open_with(&dir, None).map_err(|error| cairn_client::keys::failed(&error))?;
     let cluster = trusted.cluster();
     let token = token::issue(&key, &cluster, args.role, args.ttl, SystemTime::now());
     match format {

@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
 
+use cairn_client::{Client, escape};
 use cairn_gossip::BundleRef;
 use cairn_merkle::Digest;
 use cairn_ruleset::bundle_error::BundleError;
@@ -22,7 +23,6 @@ use hyper::Method;
 
 use super::local;
 use super::node::{ChannelArgs, NodeArgs};
-use crate::client::{Client, escape};
 use crate::compile;
 
 /// A version, opened up.

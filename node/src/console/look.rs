@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use cairn_client::{Answer, Client, escape};
 use cairn_types::channels::{Channel, History, Progress, Step};
 use cairn_types::clock::wall_ms;
 use cairn_types::exit::Exit;
@@ -21,7 +22,6 @@ use super::memory::{Memory, when};
 use super::page::Lost;
 use super::survey::survey;
 use super::view::{Mood, View};
-use crate::client::{Answer, Client, escape};
 
 /// How old a view may be.
 pub const PERIOD: Duration = Duration::from_secs(1);

@@ -9,6 +9,7 @@ use axum::body::Body;
 use axum::http::Request;
 use axum::middleware::map_response;
 use cairn_api::Api;
+use cairn_client::Answer;
 use cairn_types::failure::Failure;
 use http_body_util::BodyExt as _;
 use hyper::service::Service as _;
@@ -16,7 +17,6 @@ use hyper_util::service::TowerToHyperService;
 
 use super::look::{Ask, Lookout};
 use super::site::{self, Site, guarded};
-use crate::client::Answer;
 
 /// The API, asked without a connection.
 struct Own {

@@ -1,5 +1,6 @@
 //! The page of one channel. Each section has an id, so that a browser can be sent it alone.
 
+use cairn_client::escape;
 use cairn_types::text::words;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
@@ -9,7 +10,6 @@ use super::parts::bar;
 use super::view::{
     Change, Fleet, Mood, Release, Spread, Stage, Trouble, View, When, Zone, ago, grouped, lasting,
 };
-use crate::client::escape;
 
 /// Of one kind on the page; the rest is counted.
 const SHOWN_MAX: usize = 8;

@@ -3,16 +3,16 @@
 use std::path::{Path, PathBuf};
 
 use cairn_agent::telemetry::{self, LogFormat};
+use cairn_client::address::Address;
+use cairn_client::directive;
+use cairn_client::signer::Signer;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
 use super::{Account, Bridge, Server};
-use crate::cli::directive;
 use crate::cli::node::{KeyArgs, NodeArgs};
 use crate::cli::output::{self, Format};
 use crate::cli::signal::Stop;
-use crate::cli::signer::Signer;
-use crate::client::address::Address;
 
 const EXAMPLES: &str = "Examples:
   cairn bridge --keys bridge/     in a pod, with its service account; the chart `cairn` does it
@@ -62,8 +62,8 @@ pub async fn run(args: Args, format: Format) -> Result<Exit, Failure> {
         account: Account { token: args.kube_token, authority: args.kube_ca },
     };
     // Said now, and not by the first release.
-    Signer::open(&directive::key_dir(&args.keys)?)
-        .map_err(|failure| Failure { exit: Exit::Usage, ..failure })?;
+    let keys = directive::key_dir(args.keys.path())?;
+    Signer::open(&keys).map_err(|failure| Failure { exit: Exit::Usage, ..failure })?;
     let logs = match format {
         Format::Table => LogFormat::Text,
         Format::Json => LogFormat::Json,
@@ -75,7 +75,7 @@ pub async fn run(args: Args, format: Format) -> Result<Exit, Failure> {
         "follows the RulesetReleases of {} at {}",
         server.namespace, server.host
     ));
-    let bridge = Bridge { server, agent: args.node.client()?, keys: args.keys };
+    let bridge = Bridge { server, agent: args.node.client()?, keys };
     tokio::select! {
         () = bridge.run() => {}
         () = stop.requested() => {}

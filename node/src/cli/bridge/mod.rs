@@ -14,20 +14,21 @@ mod releasing;
 mod server;
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_client::Client;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
-pub use self::args::{Args, run};
-pub use self::object::RulesetRelease;
 use self::releasing::Releasing;
 use self::server::Change;
+
+pub use self::args::{Args, run};
+pub use self::object::RulesetRelease;
 pub use self::server::{Account, Server, ServerError};
-use crate::cli::node::KeyArgs;
-use crate::client::Client;
 
 /// How long a watch may be silent before everything is read again. An API server whose own etcd hangs keeps
 /// a watch open and tells nothing; a list says so.
@@ -43,7 +44,7 @@ pub struct Bridge {
     /// The agent that releases go through.
     pub agent: Client,
     /// Where the operator's key is that signs them.
-    pub keys: KeyArgs,
+    pub keys: PathBuf,
 }
 
 /// One object that is followed until it is dropped.

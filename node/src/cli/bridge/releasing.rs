@@ -3,6 +3,10 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use cairn_client::channel;
+use cairn_client::directive::{self, Change, Intent};
+use cairn_client::progress::{self, State};
+use cairn_client::signer::Signer;
 use cairn_gossip::rollout::CONTROLLER;
 use cairn_gossip::{BundleRef, Pace, Step};
 use cairn_merkle::Digest;
@@ -19,11 +23,6 @@ use tokio::time::sleep;
 
 use super::object::{Condition, RulesetRelease, Status, Steps, Unreadable};
 use super::{Bridge, Server};
-use crate::cli::directive::{self, Change, Intent};
-use crate::cli::progress::{self, State};
-use crate::cli::signer::Signer;
-use crate::cli::steps::StepArgs;
-use crate::cli::{channel, rollout};
 
 /// Which program the record names.
 const WRITER: &str = "kubernetes";
@@ -189,7 +188,7 @@ impl Releasing {
         let actor = object.actor().to_owned();
         let version = target.version.clone();
         let intent = Intent { target, reason, actor, writer: WRITER, break_glass: false };
-        let proposed = directive::change(agent, keys, &now, intent, change).await?;
+        let proposed = directive::change(agent, Some(keys), &now, intent, change).await?;
         let (channel, generation) = (proposed.channel, proposed.generation);
         tracing::info!(channel, generation, version, object = object.metadata.name, "released");
         Ok(())
@@ -237,7 +236,7 @@ impl Releasing {
         object: &RulesetRelease,
     ) -> Result<Change, Report> {
         let Bridge { agent, keys, .. } = &*self.bridge;
-        let allowed = Signer::open(&directive::key_dir(keys)?)?.pace();
+        let allowed = Signer::open(keys)?.pace();
         if was_live(now, target) || (object.spec.overriding.is_some() && allowed.is_none()) {
             // Said outright, it is in no frozen channel's way.
             return Ok(Change { rollout: None, freeze: Some(now.frozen) });
@@ -259,7 +258,7 @@ impl Releasing {
             }
             (Some(pace), _) | (None, Some(pace)) => pace,
         };
-        let plan = rollout::steps_from(agent, now, target, pace).await?;
+        let plan = cairn_client::steps::steps_from(agent, now, target, pace).await?;
         Ok(Change { rollout: Some(plan), freeze: None })
     }
 
@@ -308,7 +307,7 @@ fn pace(steps: &Steps) -> Result<Pace, Report> {
     let read = steps.steps.iter().map(|step| step.parse::<Step>());
     let read = read.collect::<Result<Vec<_>, _>>().map_err(wrong)?;
     let bake = duration::parse(&steps.bake).map_err(wrong)?;
-    Ok(StepArgs::of(read, bake).pace()?)
+    Ok(cairn_client::steps::pace(read, bake)?)
 }
 
 /// A version that a person or a gate went back from stays away until somebody says why not.
@@ -375,9 +374,10 @@ fn report(now: &Channel, status: &AgentStatus, wanted: &str) -> Report {
     let report = match (fault, behind, &now.rollout) {
         (Some(fault), ..) => Report::stalls("Rejected", fault),
         (None, Some(behind), _) => Report::waits("Converging", behind),
-        (None, None, Some(rollout)) if !status.coordinator.moves_releases => {
-            Report::waits("InSteps", format!("{}; {}", rollout.shown(), rollout::NOBODY_MOVES))
-        }
+        (None, None, Some(rollout)) if !status.coordinator.moves_releases => Report::waits(
+            "InSteps",
+            format!("{}; {}", rollout.shown(), cairn_client::steps::NOBODY_MOVES),
+        ),
         (None, None, Some(rollout)) => Report::waits("InSteps", rollout.shown()),
         (None, None, None) => {
             let message = format!("{wanted} is live, generation {}", newest.generation);

@@ -5,14 +5,15 @@ use std::ffi::OsString;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use cairn_client::directive;
+use cairn_client::signer::Signer;
 use cairn_merkle::Digest;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use tokio::sync::mpsc::Sender;
 
+use super::super::Change;
 use super::super::node::{KeyArgs, NodeArgs};
-use super::super::signer::Signer;
-use super::super::{Change, directive};
 use super::words::shown;
 use crate::console::offer::Act;
 use crate::console::page::{self, Deed, Outcome};
@@ -74,7 +75,7 @@ impl Desk {
 
     /// Why nothing can be signed here. Looked at each time: a key may be put there while the page is open.
     fn keyless(&self) -> Option<String> {
-        let signer = directive::key_dir(&self.keys).and_then(|dir| Signer::open(&dir));
+        let signer = directive::key_dir(self.keys.path()).and_then(|dir| Signer::open(&dir));
         let failure = signer.err()?;
         Some(format!("Nothing can be changed from here: {}.", failure.message))
     }

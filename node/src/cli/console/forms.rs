@@ -1,12 +1,12 @@
 //! The form of each act: what it does, to whom, and why it is done. Pure.
 
+use cairn_client::escape;
 use cairn_types::channels::Quarantined;
 use cairn_types::failure::Failure;
 use cairn_types::versions::Version;
 use maud::{Markup, html};
 
 use super::words::{Fields, shown, words};
-use crate::client::escape;
 use crate::console::memory::when;
 use crate::console::offer::Act;
 use crate::console::page::sentence;

@@ -19,7 +19,6 @@ use tempfile::TempDir;
 use super::Options;
 use super::report::{Report, Step};
 use crate::cli::agent::refused;
-use crate::cli::keys;
 use crate::node::Node;
 
 /// Longest path of a Unix socket that systems take. Under a deeper `TMPDIR` nodes have none.
@@ -43,7 +42,7 @@ impl Fleet {
                 .hint("set TMPDIR to a directory that you may write to")
         })?;
         let keys = dir.path().join("keys");
-        let trust = directory::create(&keys).map_err(|error| keys::failed(&error))?;
+        let trust = directory::create(&keys).map_err(|error| cairn_client::keys::failed(&error))?;
         let coordinator = Embedded::in_memory();
         Ok(Fleet { dir, keys, trust, coordinator, channel: String::new(), nodes: Vec::new() })
     }
@@ -58,7 +57,7 @@ impl Fleet {
         self.channel = format!("{ruleset}/dev");
         report.say(&Step::Keys { dir: &self.keys });
         let controller = directory::secret(&self.keys, Role::Controller);
-        let controller = Arc::new(controller.map_err(|error| keys::failed(&error))?);
+        let controller = Arc::new(controller.map_err(|error| cairn_client::keys::failed(&error))?);
         for number in 1..=options.node_count {
             let started = Instant::now();
             let name = format!("node-{number}");

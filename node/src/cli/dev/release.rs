@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use cairn_agent::agent::{AddBundleError, AgentHandle, ProposeError};
+use cairn_client::directive;
 use cairn_gossip::SignedDirective;
 use cairn_ruleset::emit;
 use cairn_ruleset::envelope::Envelope;
@@ -18,7 +19,7 @@ use tokio::sync::watch;
 
 use super::fleet::Fleet;
 use super::report::{Activation, Report, Step};
-use crate::cli::{directive, keys, local};
+use crate::cli::local;
 use crate::compile;
 use crate::node::Node;
 
@@ -47,8 +48,10 @@ pub(super) struct Releases<'a> {
 impl<'a> Releases<'a> {
     /// Reads the throwaway keys.
     pub(super) fn new(fleet: &'a Fleet) -> Result<Releases<'a>, Failure> {
-        let key =
-            |role| directory::secret(fleet.keys(), role).map_err(|error| keys::failed(&error));
+        let key = |role| {
+            directory::secret(fleet.keys(), role)
+                .map_err(|error| cairn_client::keys::failed(&error))
+        };
         let first = first(fleet)?;
         Ok(Releases {
             publisher: key(Role::Publisher)?,

@@ -8,6 +8,7 @@ mod host;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
+use cairn_client::address::Address;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use serde::Serialize;
@@ -15,7 +16,6 @@ use serde::Serialize;
 use super::agent;
 use super::node::NodeArgs;
 use super::output::{self, Format};
-use crate::client::address::Address;
 use crate::config::Settings;
 
 const EXAMPLES: &str = "Examples:

@@ -8,6 +8,7 @@ use std::io::BufRead;
 use std::path::Path;
 
 use bytes::Bytes;
+use cairn_client::Client;
 use cairn_runtime::live::Live;
 use cairn_types::body::BODY_BYTES_MAX;
 use cairn_types::evaluate::{Answer, REQUESTS_COUNT_MAX, Refusal, answered};
@@ -20,7 +21,6 @@ use serde_json::value::RawValue;
 use super::{CONTEXT_BYTES_MAX, evaluate_here};
 use crate::cli::node::or_rules;
 use crate::cli::{local, output};
-use crate::client::Client;
 
 /// Bytes of the requests of one batch: what an agent takes, less what is put around them.
 const BATCH_BYTES_MAX: usize = BODY_BYTES_MAX - 64;

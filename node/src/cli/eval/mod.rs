@@ -14,6 +14,7 @@ mod batch;
 mod explained;
 mod why;
 
+use cairn_client::escape;
 use cairn_runtime::live::Live;
 use cairn_runtime::live::json::refused;
 use cairn_types::evaluate::{Outcome, PityMap, Request, Unknown};
@@ -26,7 +27,6 @@ use crate::cli::local;
 use crate::cli::node::{ChannelArgs, NodeArgs, or_rules};
 use crate::cli::output::{self, Format};
 use crate::cli::place::PlaceArgs;
-use crate::client::escape;
 
 const EXAMPLES: &str = "Examples:
   cairn eval crypt_drop --context fight.json --seed 7          every field of its trigger is named there

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
+use cairn_client::keys::failed;
 use cairn_gossip::Policy;
 use cairn_gossip::policy::POLICY_FORMAT;
 use cairn_ruleset::trust::{KeyEntry, Role};
@@ -10,9 +11,9 @@ use cairn_trust::{directory, identity};
 use serde::Serialize;
 
 use super::list::resolve;
-use super::{Exit, Failure, Format, failed};
+use super::{Exit, Failure, Format};
 use crate::cli::output;
-use crate::cli::steps::StepArgs;
+use crate::cli::step_args::StepArgs;
 
 const EXAMPLES: &str = "Examples:
   cairn keys allow keys/ bridge --channel treasure_hunt/prod --out bridge/bridge.policy

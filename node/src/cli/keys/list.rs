@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use cairn_client::channel;
+use cairn_client::keys::failed;
 use cairn_merkle::Digest;
 use cairn_ruleset::limits::NAME_BYTES_MAX;
 use cairn_ruleset::trust::{KeyEntry, Keyring, Role, TrustError};
@@ -11,9 +13,9 @@ use cairn_types::status::Status;
 use cairn_types::suggest;
 use serde::Serialize;
 
-use super::{Exit, Failure, Format, Key, ROLES, RootFiles, failed, new, word};
+use super::{Exit, Failure, Format, Key, ROLES, RootFiles, new, word};
 use crate::cli::node::NodeArgs;
-use crate::cli::{channel, output, runtime};
+use crate::cli::{output, runtime};
 
 const ADD: &str = "Examples:
   cairn keys add keys/ alice --role publisher --public alice.pub

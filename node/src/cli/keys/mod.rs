@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use cairn_ruleset::trust::{KeyEntry, Role};
-use cairn_trust::directory::TrustDirError;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use serde::Serialize;
@@ -108,19 +107,4 @@ fn word(role: Role) -> &'static str {
         Role::Controller => "controller",
         Role::Bridge => "bridge",
     }
-}
-
-/// A trust directory's error as a failure.
-pub fn failed(error: &TrustDirError) -> Failure {
-    let exit = match error {
-        TrustDirError::NotEmpty { .. }
-        | TrustDirError::Exists { .. }
-        | TrustDirError::Busy { .. } => Exit::Conflict,
-        TrustDirError::File { .. }
-        | TrustDirError::Exposed { .. }
-        | TrustDirError::ReadOnly { .. }
-        | TrustDirError::NoRoot { .. } => Exit::Usage,
-        TrustDirError::Content { .. } => Exit::Findings,
-    };
-    Failure::new(exit, error.to_string()).hint(error.hint())
 }

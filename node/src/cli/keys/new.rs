@@ -4,12 +4,13 @@ use std::fs;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
+use cairn_client::keys::failed;
 use cairn_ruleset::key::SecretKey;
 use cairn_ruleset::trust::Role;
 use cairn_trust::directory::{self, TrustDirError};
 use serde::Serialize;
 
-use super::{Exit, Failure, Format, Key, failed};
+use super::{Exit, Failure, Format, Key};
 use crate::cli::output;
 
 const NEW: &str = "Example:

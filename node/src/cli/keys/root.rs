@@ -2,11 +2,12 @@
 
 use std::path::PathBuf;
 
+use cairn_client::keys::failed;
 use cairn_ruleset::trust::{RootError, digest_of};
 use cairn_trust::directory::{self, Change};
 use serde::Serialize;
 
-use super::{Exit, Failure, Format, RootFiles, failed};
+use super::{Exit, Failure, Format, RootFiles};
 use crate::cli::output;
 
 const EXAMPLES: &str = "Examples:

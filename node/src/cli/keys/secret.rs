@@ -2,11 +2,12 @@
 
 use std::path::PathBuf;
 
+use cairn_client::keys::failed;
 use cairn_trust::directory::ClusterSecrets;
 use cairn_types::suggest;
 use serde::Serialize;
 
-use super::{Exit, Failure, Format, failed};
+use super::{Exit, Failure, Format};
 use crate::cli::output;
 
 const EXAMPLES: &str = "Examples:

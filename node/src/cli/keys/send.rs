@@ -3,11 +3,12 @@
 use std::path::PathBuf;
 
 use bytes::Bytes;
+use cairn_client::keys::failed;
 use cairn_trust::directory;
 use cairn_types::keys::{KeysRenewed, Renewed};
 use hyper::Method;
 
-use super::{Exit, Failure, Format, failed};
+use super::{Exit, Failure, Format};
 use crate::cli::node::NodeArgs;
 use crate::cli::{output, runtime};
 

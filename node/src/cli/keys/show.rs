@@ -4,13 +4,14 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::{fmt, fs};
 
+use cairn_client::keys::failed;
 use cairn_merkle::Digest;
 use cairn_ruleset::key::PublicKey;
 use cairn_ruleset::trust::{Keyring, Role, digest_of};
 use cairn_trust::directory::{self, ClusterSecrets, TrustDirError};
 use serde::{Serialize, Serializer};
 
-use super::{Exit, Failure, Format, Key, failed};
+use super::{Exit, Failure, Format, Key};
 use crate::cli::output;
 
 const EXAMPLES: &str = "Examples:

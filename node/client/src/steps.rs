@@ -1,75 +1,65 @@
-//! Options of a release in steps, and the choice of who goes first.
+//! Planning a staged rollout: its steps, and which nodes are its canaries.
 
 use std::time::Duration;
 
-use cairn_gossip::rollout::{Share, WHOLE, rank};
+use cairn_gossip::rollout::{WHOLE, rank};
 use cairn_gossip::{BundleRef, Gates, NodeId, Pace, Rollout, Step};
+use cairn_types::channels::Channel;
+use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::status::{MemberStatus, Status};
 
-use crate::client::Client;
+use crate::{Client, directive};
 
 /// What a release in steps goes through when nobody says it.
 const STEPS: [Step; 4] = [Step::Part(100), Step::Part(1_000), Step::Part(5_000), Step::Part(WHOLE)];
+/// What whoever starts a release is told when it would stay at its first step.
+pub const NOBODY_MOVES: &str = "no agent that is up has controller.key: nobody takes the next step or \
+    goes back by itself; copy the key to agents, or use `cairn rollout promote` and `abort`";
 /// Hashes that may be spent on the choice of who goes first: a tenth of a second.
 const HASHES_MAX: usize = 1_000_000;
 
-/// How a version goes through the channel.
-#[derive(Clone, Debug, clap::Args)]
-pub struct StepArgs {
-    /// Go step by step, as in 1%,10%,100%; a step may also be zone=NAME or label=NAME
-    #[arg(long, value_name = "STEPS", value_delimiter = ',')]
-    steps: Vec<Step>,
-    /// How long a step must hold before the next one
-    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = cairn_types::duration::parse)]
-    bake: Duration,
-    /// Take further steps by `cairn rollout promote` alone
-    #[arg(long)]
-    manual: bool,
-    /// Nodes that may reject the version or fail a check below before it goes back by itself
-    #[arg(long, value_name = "COUNT", default_value_t = 0)]
-    max_failing: u16,
-    /// Evaluations that a node may refuse beyond those that it refused before
-    #[arg(long, value_name = "PERCENT", default_value = "1%")]
-    max_refused: Share,
-    /// What 99 of 100 evaluations may take on a node, as in 2ms
-    #[arg(long, value_name = "DURATION", value_parser = cairn_types::duration::parse)]
-    max_p99: Option<Duration>,
+/// A rollout strategy with the default gates. It ends at 100 %; without steps it has the default ones.
+///
+/// # Errors
+/// Exit code 2 for a bake time that is too long.
+pub fn pace(mut steps: Vec<Step>, bake: Duration) -> Result<Pace, Failure> {
+    if steps.is_empty() {
+        steps.extend(STEPS);
+    }
+    if steps.last() != Some(&Step::Part(WHOLE)) {
+        steps.push(Step::Part(WHOLE));
+    }
+    let bake_ms = u32::try_from(bake.as_millis())
+        .map_err(|_| Failure::usage("--bake is longer than seven weeks"))?;
+    let gates = Gates { failing_max: 0, refused_max: 100, p99_us_max: None };
+    Ok(Pace { steps, bake_ms, gates, paused: false })
 }
 
-impl StepArgs {
-    /// As if these had been given, and nothing else.
-    #[must_use]
-    pub fn of(steps: Vec<Step>, bake: Duration) -> StepArgs {
-        let max_refused = Share(100);
-        StepArgs { steps, bake, manual: false, max_failing: 0, max_refused, max_p99: None }
+/// The plan of a release in steps from what is live on the channel now.
+///
+/// # Errors
+/// Exit code 2 when there is nothing that the other nodes could stay on, 7 for a frozen channel.
+pub async fn steps_from(
+    client: &Client,
+    now: &Channel,
+    target: &BundleRef,
+    pace: Pace,
+) -> Result<Rollout, Failure> {
+    if now.frozen {
+        let message = format!("{} is frozen: it would stay at its first step", now.channel);
+        return Err(Failure::new(Exit::Conflict, message)
+            .hint("`cairn rollout unfreeze` first, or go back at once, without steps"));
     }
-
-    /// Whether steps were named.
-    #[must_use]
-    pub fn are_given(&self) -> bool {
-        !self.steps.is_empty()
+    let Some(from) = directive::standing(now).into_iter().next() else {
+        return Err(Failure::usage(format!("nothing is live on {} yet", now.channel))
+            .hint("the first version has nothing to go back to: leave the steps out"));
+    };
+    if from.digest == target.digest {
+        let message = format!("the nodes of {} are on {} already", now.channel, target.version);
+        return Err(Failure::usage(message).hint("`cairn rollout abort` ends a release in steps"));
     }
-
-    /// The steps, whatever they bring and whoever is in them.
-    ///
-    /// # Errors
-    /// Exit code 2 for a time that no step takes.
-    pub fn pace(&self) -> Result<Pace, Failure> {
-        let mut steps = self.steps.clone();
-        if steps.is_empty() {
-            steps.extend(STEPS);
-        }
-        if steps.last() != Some(&Step::Part(WHOLE)) {
-            steps.push(Step::Part(WHOLE));
-        }
-        let bake_ms = u32::try_from(self.bake.as_millis())
-            .map_err(|_| Failure::usage("--bake is longer than seven weeks"))?;
-        let p99 = self.max_p99.map(|max| u32::try_from(max.as_micros()).unwrap_or(u32::MAX));
-        let (failing_max, Share(refused_max)) = (self.max_failing, self.max_refused);
-        let gates = Gates { failing_max, refused_max, p99_us_max: p99 };
-        Ok(Pace { steps, bake_ms, gates, paused: self.manual })
-    }
+    plan(client, &now.channel, from, pace).await
 }
 
 /// The plan of a release from `from`. Who goes first is drawn so that each step has its share of the nodes
@@ -77,7 +67,7 @@ impl StepArgs {
 ///
 /// # Errors
 /// Exit code 6 when the agent cannot be asked.
-pub async fn plan(
+async fn plan(
     client: &Client,
     channel: &str,
     from: BundleRef,

@@ -8,7 +8,7 @@ use cairn_types::failure::Failure;
 use cairn_types::status::Status;
 use cairn_types::suggest;
 
-use crate::client::Client;
+use crate::Client;
 
 /// How long an agent may take to hear what the coordinator has.
 const HEARD_WITHIN: Duration = Duration::from_secs(5);

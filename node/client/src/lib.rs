@@ -1,6 +1,23 @@
-//! The HTTP client of the verbs: one request, one connection.
+//! The client of an agent's API, and the operations that the command line and the Kubernetes
+//! controller share.
+//!
+//! [`Client`] opens one connection per request. [`channel`] reads a channel, [`steps`] plans a staged
+//! rollout, [`directive`] and [`signer`] sign and submit a change, and [`progress`] judges how far it is.
+//!
+//! This crate is internal to Cairn: its API can change in any release.
+#![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "an I/O crate: it uses the real clock and the system's random source"
+)]
 
 pub mod address;
+pub mod channel;
+pub mod directive;
+pub mod keys;
+pub mod progress;
+pub mod signer;
+pub mod steps;
 
 use std::time::Duration;
 
@@ -22,7 +39,7 @@ use self::address::Address;
 /// Longest wait for a connection: an agent that takes longer is not there.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Largest answer that is read: a whole bundle.
-const ANSWER_BYTES_MAX: usize = cairn_ruleset::upload::UPLOAD_BYTES_MAX;
+const ANSWER_BYTES_MAX: usize = cairn_bundle::upload::UPLOAD_BYTES_MAX;
 
 /// A way to one agent.
 #[derive(Clone)]

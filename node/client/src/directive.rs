@@ -1,5 +1,6 @@
 //! Making, signing and sending the next generation of a channel.
 
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,9 +15,8 @@ use cairn_types::failure::Failure;
 use cairn_types::status::{CoordinatorStatus, Status};
 use hyper::Method;
 
-use super::node::KeyArgs;
-use super::signer::Signer;
-use crate::client::{Answer, Client};
+use crate::signer::Signer;
+use crate::{Answer, Client};
 
 /// The writer of what `cairn rollout` puts on record.
 pub const ROLLOUT: &str = "cli rollout";
@@ -99,28 +99,14 @@ pub fn next(channel: &Channel, intent: Intent, change: Change) -> Directive {
     }
 }
 
-/// The next generation after `channel`, signed by the operator's key and put on record: the whole
-/// channel moves at once.
+/// Signs the next generation of `channel` with the key in `keys` and submits it.
 ///
 /// # Errors
-/// Exit code 7 when somebody else was first or the channel is frozen, 6 when the coordinator is needed
-/// and unreachable.
-pub async fn propose(
-    client: &Client,
-    keys: &KeyArgs,
-    channel: &Channel,
-    intent: Intent,
-) -> Result<Proposed, Failure> {
-    change(client, keys, channel, intent, Change::default()).await
-}
-
-/// The same with more to it.
-///
-/// # Errors
-/// As [`propose`].
+/// Exit code 7 after a concurrent change or on a frozen channel, 6 when the coordinator is needed and
+/// unreachable.
 pub async fn change(
     client: &Client,
-    keys: &KeyArgs,
+    keys: Option<&Path>,
     channel: &Channel,
     intent: Intent,
     change: Change,
@@ -185,8 +171,8 @@ async fn coordinator_away(client: &Client) -> Option<String> {
 ///
 /// # Errors
 /// Exit code 2 when the setting is missing.
-pub fn key_dir(keys: &KeyArgs) -> Result<std::path::PathBuf, Failure> {
-    keys.keys.clone().ok_or_else(|| {
+pub fn key_dir(keys: Option<&Path>) -> Result<PathBuf, Failure> {
+    keys.map(Path::to_owned).ok_or_else(|| {
         Failure::new(Exit::Usage, "the setting --keys (CAIRN_KEYS) is missing")
             .hint("it names the directory with your keys; `cairn dev` prints one")
     })

@@ -3,18 +3,17 @@
 use std::path::Path;
 
 use bytes::Bytes;
+use cairn_bundle::key::SecretKey;
+use cairn_bundle::trust::Role;
 use cairn_gossip::directive::MANDATED_FORMAT;
 use cairn_gossip::notice::Signed;
 use cairn_gossip::{BundleHead, Directive, Mandate, Pace, Policy};
-use cairn_ruleset::key::SecretKey;
-use cairn_ruleset::trust::Role;
 use cairn_trust::directory;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use hyper::Method;
 
-use super::keys;
-use crate::client::Client;
+use crate::{Client, keys};
 
 /// The file beside `bridge.key` that lets it sign.
 pub const POLICY: &str = "bridge.policy";

@@ -1,0 +1,20 @@
+//! Errors of a key directory as failures of a command.
+
+use cairn_trust::directory::TrustDirError;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+
+/// A trust directory's error as a failure.
+pub fn failed(error: &TrustDirError) -> Failure {
+    let exit = match error {
+        TrustDirError::NotEmpty { .. }
+        | TrustDirError::Exists { .. }
+        | TrustDirError::Busy { .. } => Exit::Conflict,
+        TrustDirError::File { .. }
+        | TrustDirError::Exposed { .. }
+        | TrustDirError::ReadOnly { .. }
+        | TrustDirError::NoRoot { .. } => Exit::Usage,
+        TrustDirError::Content { .. } => Exit::Findings,
+    };
+    Failure::new(exit, error.to_string()).hint(error.hint())
+}
