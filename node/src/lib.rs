@@ -37,10 +37,10 @@
     reason = "the shell is where the real clock and the system's randomness enter"
 )]
 
+pub mod agent_page;
 pub mod cli;
 pub mod compile;
 pub mod config;
-pub mod console;
 pub mod diagnostics;
 pub mod github;
 pub mod lsp;

@@ -22,3 +22,4 @@ pub mod api {
     pub use cairn_types::{host, number, problem, query};
 }
 pub use cairn_client as client;
+pub use cairn_console as console;

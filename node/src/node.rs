@@ -13,8 +13,6 @@ use cairn_api::server::Bound;
 use cairn_api::{ApiConfig, ApiError, ApiServer};
 use serde::Serialize;
 
-use crate::console;
-
 /// A node that runs.
 pub struct Node {
     agent: AgentHandle,
@@ -93,7 +91,7 @@ impl Node {
                 return Err(error.into());
             }
         };
-        let api = ApiServer::start(agent.clone(), bound, console::own::routes);
+        let api = ApiServer::start(agent.clone(), bound, crate::agent_page::routes);
         let controller = controller::spawn(agent.clone());
         Ok(Node { agent, api, controller: Some(controller) })
     }

@@ -2,14 +2,14 @@
 
 use std::io::IsTerminal as _;
 
+use cairn_console::poller::Lookout;
+use cairn_console::terminal::screen;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
 use super::node::{ChannelArgs, NodeArgs};
 use super::output::{self, Format};
 use super::signal::Stop;
-use crate::console::look::Lookout;
-use crate::console::terminal::screen;
 use crate::diagnostics::colour_on_stdout;
 
 const EXAMPLES: &str = "Examples:

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use cairn_console::parts;
 use cairn_ruleset::calendar::{Calendar, TimeZone, Window};
 use cairn_ruleset::value::duration_text;
 use cairn_types::text::plural;
 use maud::{Markup, html};
 
 use super::Failure;
-use crate::console::parts;
 
 /// The line's own units.
 const WIDTH: f64 = 1_000.0;

@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use cairn_client::directive;
 use cairn_client::signer::Signer;
+use cairn_console::actions::Act;
+use cairn_console::page::{self, Deed, Outcome};
 use cairn_merkle::Digest;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -15,8 +17,6 @@ use tokio::sync::mpsc::Sender;
 use super::super::Change;
 use super::super::node::{KeyArgs, NodeArgs};
 use super::words::shown;
-use crate::console::offer::Act;
-use crate::console::page::{self, Deed, Outcome};
 
 /// What was asked for and is still shown; the oldest goes first.
 const DEEDS_MAX: usize = 2;

@@ -1,16 +1,16 @@
 //! The form of each act: what it does, to whom, and why it is done. Pure.
 
 use cairn_client::escape;
+use cairn_console::actions::Act;
+use cairn_console::memory::when;
+use cairn_console::page::sentence;
+use cairn_console::view::{View, ago, grouped};
 use cairn_types::channels::Quarantined;
 use cairn_types::failure::Failure;
 use cairn_types::versions::Version;
 use maud::{Markup, html};
 
 use super::words::{Fields, shown, words};
-use crate::console::memory::when;
-use crate::console::offer::Act;
-use crate::console::page::sentence;
-use crate::console::view::{View, ago, grouped};
 
 /// What a release goes through unless somebody says otherwise.
 const STEPS: &str = "10%,50%,100%";

@@ -11,6 +11,11 @@ use axum::middleware::{Next, from_fn, from_fn_with_state, map_response};
 use axum::response::{Html, IntoResponse as _, Response};
 use axum::routing::get;
 use cairn_client::{Client, channel, escape};
+use cairn_console::actions::Act;
+use cairn_console::changes::changes;
+use cairn_console::page::beside;
+use cairn_console::poller::{Lookout, Seen};
+use cairn_console::site::{self, Site, guarded, refused};
 use cairn_types::channels::History;
 use cairn_types::failure::Failure;
 use cairn_types::host;
@@ -24,11 +29,6 @@ use super::super::{history, plan};
 use super::desk::Desk;
 use super::forms::{self, Form};
 use super::words::{Fields, words};
-use crate::console::changes::changes;
-use crate::console::look::{Lookout, Seen};
-use crate::console::offer::Act;
-use crate::console::page::beside;
-use crate::console::site::{self, Site, guarded, refused};
 
 /// How long a form waits to be able to show what it changes. Who is in a hurry is not kept.
 const COMPARE_TIMEOUT: Duration = Duration::from_secs(3);

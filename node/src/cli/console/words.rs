@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use cairn_console::actions::Act;
 use cairn_types::failure::Failure;
-
-use crate::console::offer::Act;
 
 /// What a form was sent with, by name.
 pub(super) type Fields = BTreeMap<String, String>;

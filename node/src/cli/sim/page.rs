@@ -2,15 +2,15 @@
 
 use std::path::Path;
 
+use cairn_console::changes::changes;
+use cairn_console::page::sentence;
+use cairn_console::parts::{self, bar};
+use cairn_console::view::grouped;
 use cairn_ruleset::plan::Plan;
 use cairn_ruleset::sim::plot::percent;
 use maud::{Markup, html};
 
 use super::{Answer, Failure, Line};
-use crate::console::changes::changes;
-use crate::console::page::sentence;
-use crate::console::parts::{self, bar};
-use crate::console::view::grouped;
 
 /// Writes the page to a file. `compared` is what the version changes of the one that is live, or why that is
 /// not known.

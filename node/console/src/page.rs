@@ -4,10 +4,10 @@ use cairn_client::escape;
 use cairn_types::text::words;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
-use super::heat::heat_map;
-use super::offer::{Act, offers};
-use super::parts::bar;
-use super::view::{
+use crate::actions::{Act, offers};
+use crate::heat::heat_map;
+use crate::parts::bar;
+use crate::view::{
     Change, Fleet, Mood, Release, Spread, Stage, Trouble, View, When, Zone, ago, grouped, lasting,
 };
 

@@ -10,13 +10,12 @@ use axum::http::Request;
 use axum::middleware::map_response;
 use cairn_api::Api;
 use cairn_client::Answer;
+use cairn_console::poller::{Ask, Lookout};
+use cairn_console::site::{self, Site, guarded};
 use cairn_types::failure::Failure;
 use http_body_util::BodyExt as _;
 use hyper::service::Service as _;
 use hyper_util::service::TowerToHyperService;
-
-use super::look::{Ask, Lookout};
-use super::site::{self, Site, guarded};
 
 /// The API, asked without a connection.
 struct Own {

@@ -20,9 +20,9 @@ use cairn_types::query::Query;
 use futures::Stream;
 use maud::html;
 
-use super::look::{Ask, Lookout, MOVING_PERIOD, Seen, Which};
-use super::page::{Desk, Frame, beside, page, sections, sentence, title};
-use super::parts::{POLICY, STYLE};
+use crate::page::{Desk, Frame, beside, page, sections, sentence, title};
+use crate::parts::{POLICY, STYLE};
+use crate::poller::{Ask, Lookout, MOVING_PERIOD, Seen, Which};
 
 const SCRIPT: &str = include_str!("live.js");
 

@@ -3,7 +3,7 @@
 use cairn_gossip::rollout::CONTROLLER;
 use cairn_types::text::plural;
 
-use super::view::{Change, Fleet, Mood, Off, Release, Trouble, Verdict, View, grouped};
+use crate::view::{Change, Fleet, Mood, Off, Release, Trouble, Verdict, View, grouped};
 
 /// Of a hundred nodes so many serve what they should where nobody has to be woken.
 const MOST: usize = 90;

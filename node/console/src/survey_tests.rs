@@ -7,10 +7,10 @@ use cairn_types::channels::{Channel, Step};
 use cairn_types::status::MemberState;
 use serde_json::{Value, json};
 
-use super::super::memory::Memory;
-use super::super::page::{Frame, page, sections};
-use super::super::view::{Mood, View};
 use super::*;
+use crate::memory::Memory;
+use crate::page::{Frame, page, sections};
+use crate::view::{Mood, View};
 
 const HUNT: &str = "hunt/prod";
 

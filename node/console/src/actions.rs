@@ -1,6 +1,6 @@
 //! What an operator can do from here, and why not: pure.
 
-use super::view::View;
+use crate::view::View;
 
 /// A change of what is live, named as in the addresses of the page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

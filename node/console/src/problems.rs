@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use cairn_types::status::MemberState;
 use cairn_types::text::plural;
 
-use super::answers::Answers;
-use super::fleet::Placed;
-use super::view::{Stage, Trouble, Who};
+use crate::answers::Answers;
+use crate::fleet::Placed;
+use crate::view::{Stage, Trouble, Who};
 
 /// Most nodes of one trouble that are named; the others are counted.
 const WHO_MAX: usize = 50;

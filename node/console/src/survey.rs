@@ -7,11 +7,11 @@ use cairn_types::channels::{Progress, Rollout, Step};
 use cairn_types::duration;
 use cairn_types::kills::KillStatus;
 
-use super::answers::Answers;
-use super::fleet::{Placed, fleet, nodes};
-use super::memory::{Memory, when};
-use super::verdict::verdict;
-use super::view::{Change, Off, Release, Stage, View};
+use crate::answers::Answers;
+use crate::fleet::{Placed, fleet, nodes};
+use crate::memory::{Memory, when};
+use crate::summary::verdict;
+use crate::view::{Change, Off, Release, Stage, View};
 
 /// Generations that are shown; `cairn history` has all.
 const HISTORY_MAX: usize = 50;

@@ -17,11 +17,11 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::Mutex;
 
-use super::answers::Answers;
-use super::memory::{Memory, when};
-use super::page::Lost;
-use super::survey::survey;
-use super::view::{Mood, View};
+use crate::answers::Answers;
+use crate::memory::{Memory, when};
+use crate::page::Lost;
+use crate::survey::survey;
+use crate::view::{Mood, View};
 
 /// How old a view may be.
 pub const PERIOD: Duration = Duration::from_secs(1);

@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 
 use cairn_types::text::words;
 
-use super::page::{Lost, spread_words};
-use super::view::{Mood, View, Zone, ago, grouped};
+use crate::page::{Lost, spread_words};
+use crate::view::{Mood, View, Zone, ago, grouped};
 
 /// Columns of the bar of a zone.
 const BAR: usize = 30;

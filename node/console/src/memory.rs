@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use cairn_ruleset::value::instant_text;
 use cairn_types::text::plural;
 
-use super::answers::Answers;
-use super::fleet::Placed;
-use super::trouble::troubles;
-use super::view::{Events, News, SPANS_MS, Spread, Stage, Trouble, When};
+use crate::answers::Answers;
+use crate::fleet::Placed;
+use crate::problems::troubles;
+use crate::view::{Events, News, SPANS_MS, Spread, Stage, Trouble, When};
 
 /// What happened that is remembered; the oldest goes first.
 const NEWS_MAX: usize = 40;

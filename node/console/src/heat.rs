@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 
-use super::view::{Arrivals, SPANS_MS, Spread, Zone, grouped};
+use crate::view::{Arrivals, SPANS_MS, Spread, Zone, grouped};
 
 /// Shades beside none: a cell's share of its row, in so many steps.
 const SHADES: usize = 3;

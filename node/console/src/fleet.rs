@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use cairn_merkle::Digest;
 use cairn_types::status::{MemberChannel, MemberState, Trial, is_passing};
 
-use super::answers::Answers;
-use super::view::{Fleet, Node, Stage, Zone};
+use crate::answers::Answers;
+use crate::view::{Fleet, Node, Stage, Zone};
 
 /// Most nodes that are named one by one; of a larger fleet the page names those that differ.
 pub const NAMED_MAX: usize = 60;
