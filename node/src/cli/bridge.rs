@@ -6,10 +6,10 @@ use cairn_agent::telemetry::{self, LogFormat};
 use cairn_client::address::Address;
 use cairn_client::directive;
 use cairn_client::signer::Signer;
+use cairn_kubernetes::bridge::{Account, Bridge, Server};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
-use super::{Account, Bridge, Server};
 use crate::cli::node::{KeyArgs, NodeArgs};
 use crate::cli::output::{self, Format};
 use crate::cli::signal::Stop;

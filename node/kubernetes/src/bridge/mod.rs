@@ -8,9 +8,8 @@
 //! Several bridges may run. What one of them released stands in the channel's own record, with the change that
 //! asked for it, so the others see it there.
 
-mod args;
 mod object;
-mod releasing;
+mod reconcile;
 mod server;
 
 use std::collections::BTreeMap;
@@ -23,10 +22,9 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
-use self::releasing::Releasing;
+use self::reconcile::Releasing;
 use self::server::Change;
 
-pub use self::args::{Args, run};
 pub use self::object::RulesetRelease;
 pub use self::server::{Account, Server, ServerError};
 
@@ -112,7 +110,7 @@ impl Bridge {
             Change::Gone(name) => drop(followed.remove(&name)),
             Change::Unreadable(object) => {
                 followed.remove(&object.metadata.name);
-                releasing::refuse(&self.server, &object).await;
+                reconcile::refuse(&self.server, &object).await;
             }
         }
     }
