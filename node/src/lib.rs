@@ -43,7 +43,6 @@ pub mod compile;
 pub mod config;
 pub mod diagnostics;
 pub mod github;
-pub mod lsp;
 mod moved;
 pub mod node;
 pub mod sarif;

@@ -23,3 +23,4 @@ pub mod api {
 }
 pub use cairn_client as client;
 pub use cairn_console as console;
+pub use cairn_lsp as lsp;

@@ -5,8 +5,6 @@ use std::io::{self, BufReader};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
-use crate::lsp;
-
 const EXAMPLES: &str = "Examples:
   cairn lsp                          started by an editor; see editors/README.md
 
@@ -30,7 +28,7 @@ pub struct Args {
 /// What the editor sends is out of step, or it cannot be written to.
 pub fn run(_: &Args) -> Result<Exit, Failure> {
     let input = BufReader::new(io::stdin());
-    match lsp::run(input, &mut io::stdout().lock()) {
+    match cairn_lsp::run(input, &mut io::stdout().lock()) {
         Ok(true) => Ok(Exit::Ok),
         Ok(false) => Ok(Exit::Internal),
         // Nothing may be printed where the editor reads messages.

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{SyncSender, sync_channel};
 
-use super::Event;
-use super::job::{Job, Report};
+use crate::Event;
+use crate::job::{Job, Report};
 
 /// What the worker says of its job.
 #[derive(Debug, PartialEq, Eq)]

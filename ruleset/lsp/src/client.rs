@@ -9,7 +9,7 @@ use lsp_types::{
 };
 use serde_json::Value;
 
-use super::uri;
+use crate::uri;
 
 /// The editor's abilities, as far as answers depend on them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

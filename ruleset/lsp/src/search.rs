@@ -3,8 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
-use super::documents::Documents;
-use super::uri;
+use crate::documents::Documents;
+use crate::uri;
 
 /// Bytes of a file that are searched for the `ruleset` block when a root is looked for.
 const SEARCHED_BYTES_MAX: u64 = cairn_sources::FILE_BYTES_MAX;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use cairn_ruleset::lang::{SUFFIX, TEST_SUFFIX};
 use lsp_types::Uri;
 
-use super::uri;
+use crate::uri;
 
 /// One rule set.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -11,11 +11,11 @@ use lsp_types::{
 };
 use serde_json::Value;
 
-use super::answer::{Here, to};
-use super::client::Client;
-use super::convert::Convert;
-use super::server::{Fault, Server, params};
-use super::uri;
+use crate::answer::{Here, to};
+use crate::client::Client;
+use crate::convert::Convert;
+use crate::server::{Fault, Server, params};
+use crate::uri;
 
 /// Places in order, each once, though several rule sets hold its file.
 #[derive(Default)]

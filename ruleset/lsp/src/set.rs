@@ -10,9 +10,9 @@ use cairn_ruleset::lang::ide::Analysis;
 use cairn_ruleset::lang::{self, Source};
 use cairn_sources::{SourcesError, Which};
 
-use super::documents::Documents;
-use super::root::{Root, is_ours, relative};
-use super::uri;
+use crate::documents::Documents;
+use crate::root::{Root, is_ours, relative};
+use crate::uri;
 
 /// How old what was read from disk may be when a document changes. Editors tell when files
 /// change; this is for those that do not.

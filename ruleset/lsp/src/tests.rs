@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::{frame, uri};
+use crate::{frame, uri};
 
 mod editor;
 mod live;
@@ -34,7 +34,7 @@ fn frames(messages: &[Value]) -> Vec<u8> {
 /// Sends everything at once; gives all answers and whether the session ended well.
 fn session(bytes: Vec<u8>) -> (Vec<Value>, std::io::Result<bool>) {
     let mut out = Vec::new();
-    let ended = super::run(Cursor::new(bytes), &mut out);
+    let ended = crate::run(Cursor::new(bytes), &mut out);
     let mut answers = Vec::new();
     let mut rest = out.as_slice();
     while !rest.is_empty() {
@@ -142,7 +142,7 @@ fn an_edit_of_one_file_shows_in_another() {
 fn a_request_that_was_cancelled_while_it_waited_is_not_worked_on() {
     // Both lie in the queue before the loop looks at the first.
     let (send, receive) = std::sync::mpsc::sync_channel(8);
-    let budget = super::Budget::new(super::QUEUE_BYTES_MAX);
+    let budget = crate::Budget::new(crate::QUEUE_BYTES_MAX);
     let cursor = &mut Cursor::new(frames(&[
         request(5, "textDocument/hover", json!({})),
         tell("$/cancelRequest", json!({ "id": 5 })),
@@ -150,14 +150,14 @@ fn a_request_that_was_cancelled_while_it_waited_is_not_worked_on() {
         tell("$/cancelRequest", json!({ "id": 99 })),
     ]));
     for _ in 0..4 {
-        send.send(super::read_event(cursor, &budget).unwrap()).unwrap();
+        send.send(crate::read_event(cursor, &budget).unwrap()).unwrap();
     }
-    let mut queue = super::Queue { receive, waiting: Default::default() };
+    let mut queue = crate::Queue { receive, waiting: Default::default() };
     let mut out = Vec::new();
     // What does not wait here may be a test that runs: that it is cancelled comes first.
     for method in ["$/cancelRequest", "exit"] {
         let event = queue.next(None, &mut out).unwrap();
-        let super::Event::Frame(frame::Frame::Message(lsp_server::Message::Notification(told)), _) =
+        let crate::Event::Frame(frame::Frame::Message(lsp_server::Message::Notification(told)), _) =
             event
         else {
             panic!("the request was handed on")

@@ -3,9 +3,9 @@
 use serde_json::{Value, json};
 
 use super::editor::{Editor, main};
-use crate::lsp::job::DIFFERENCE_COUNT_MAX;
-use crate::lsp::runs::RUN_COUNT_MAX;
-use crate::lsp::worker::{End, Ran};
+use crate::job::DIFFERENCE_COUNT_MAX;
+use crate::runs::RUN_COUNT_MAX;
+use crate::worker::{End, Ran};
 
 /// Two tests of the hunt that fail, the second one in two of its four cases.
 fn failing() -> String {

@@ -13,10 +13,10 @@ use lsp_types::{
     SymbolInformation, SymbolKind, TextDocumentEdit, TextEdit, Uri, WorkspaceEdit,
 };
 
-use super::client::Client;
-use super::documents::Documents;
-use super::pages::Pages;
-use super::root::Root;
+use crate::client::Client;
+use crate::documents::Documents;
+use crate::pages::Pages;
+use crate::root::Root;
 
 /// One rule set seen by one editor.
 pub(super) struct Convert<'a> {

@@ -4,8 +4,8 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use lsp_server::{ErrorCode, Message, Notification, Request, RequestId, Response};
-use lsp_types::notification::{self as told, Notification as _};
-use lsp_types::request::{self as asked, Request as _};
+use lsp_types::notification::Notification as _;
+use lsp_types::request::Request as _;
 use lsp_types::{
     CodeActionKind, CodeActionOptions, CodeActionProviderCapability, CodeLensOptions,
     CompletionOptions, DidChangeWatchedFilesRegistrationOptions, ExecuteCommandOptions,
@@ -14,22 +14,22 @@ use lsp_types::{
     RegistrationParams, RenameOptions, SaveOptions, ServerCapabilities, ServerInfo,
     ShowMessageParams, TextDocumentSyncCapability, TextDocumentSyncKind, TextDocumentSyncOptions,
     TextDocumentSyncSaveOptions, Uri, WorkDoneProgressOptions, WorkspaceFoldersServerCapabilities,
-    WorkspaceServerCapabilities,
+    WorkspaceServerCapabilities, notification as told, request as asked,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::client::{self, Client};
-use super::convert::Convert;
-use super::documents::{Documents, Refused};
-use super::failures::Failures;
-use super::job::Job;
-use super::pages::Pages;
-use super::root::{self, Root};
-use super::rulesets::Rulesets;
-use super::runs::{self, Runs};
-use super::uri;
+use crate::client::{self, Client};
+use crate::convert::Convert;
+use crate::documents::{Documents, Refused};
+use crate::failures::Failures;
+use crate::job::Job;
+use crate::pages::Pages;
+use crate::root::{self, Root};
+use crate::rulesets::Rulesets;
+use crate::runs::{self, Runs};
+use crate::uri;
 
 /// What an event led to.
 #[derive(Default)]

@@ -7,21 +7,20 @@
 use std::collections::VecDeque;
 
 use lsp_server::{ErrorCode, Message, RequestId, Response};
-use lsp_types::notification as told;
 use lsp_types::{
     ExecuteCommandParams, MessageType, ProgressParams, ProgressParamsValue, ProgressToken,
     ShowMessageParams, Uri, WorkDoneProgress, WorkDoneProgressBegin, WorkDoneProgressEnd,
-    WorkDoneProgressReport,
+    WorkDoneProgressReport, notification as told,
 };
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::answer::{failed, to};
-use super::client::Client;
-use super::job::{Job, Report};
-use super::root::Root;
-use super::server::{Fault, Server, Step, params, refuse, tell};
-use super::worker::{End, Ran};
+use crate::answer::{failed, to};
+use crate::client::Client;
+use crate::job::{Job, Report};
+use crate::root::Root;
+use crate::server::{Fault, Server, Step, params, refuse, tell};
+use crate::worker::{End, Ran};
 
 /// The command of the lens.
 pub(super) const COMMAND: &str = "cairn.runTest";
@@ -120,7 +119,7 @@ impl Server {
             )));
         }
         let first = params.arguments.into_iter().next().unwrap_or_default();
-        let argument: Argument = super::server::params(first)?;
+        let argument: Argument = crate::server::params(first)?;
         let here = self
             .here(&argument.uri)
             .ok_or_else(|| failed(format!("{} holds no rules", argument.uri.as_str())))?;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use cairn_ruleset::lang::ide::{Encoding, LineStarts};
 use lsp_types::{TextDocumentContentChangeEvent, Uri};
 
-use super::uri;
+use crate::uri;
 
 /// Most documents open at once; one more is not followed.
 pub(super) const DOCUMENT_COUNT_MAX: usize = 1_024;

@@ -7,22 +7,22 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use cairn_ruleset::lang::ide::Analysis;
 use cairn_ruleset::lang::{self, FormatError, Span};
 use lsp_server::ErrorCode;
-use lsp_types::request::{self as asked, Request as _};
+use lsp_types::request::Request as _;
 use lsp_types::{
     CodeAction, CodeActionKind, CodeLens, Command, DocumentHighlight, DocumentSymbolResponse,
     FoldingRange, FoldingRangeKind, Hover, HoverContents, MarkupContent, MarkupKind, Position,
     PrepareRenameResponse, SymbolInformation, TextDocumentPositionParams, TextEdit, Uri,
+    request as asked,
 };
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::client::Client;
-use super::convert::Convert;
-use super::pages::Pages;
-use super::root::Root;
-use super::runs;
-use super::server::{Fault, Server, params};
-use super::uri;
+use crate::client::Client;
+use crate::convert::Convert;
+use crate::pages::Pages;
+use crate::root::Root;
+use crate::server::{Fault, Server, params};
+use crate::{runs, uri};
 
 /// A document in its rule set.
 pub(super) struct Here {

@@ -7,10 +7,10 @@ use std::path::Path;
 use lsp_server::Message;
 use serde_json::{Value, json};
 
-use crate::lsp::job::Job;
-use crate::lsp::server::{Server, Step};
-use crate::lsp::uri;
-use crate::lsp::worker::{End, Ran};
+use crate::job::Job;
+use crate::server::{Server, Step};
+use crate::uri;
+use crate::worker::{End, Ran};
 
 pub(super) const ZONES: &str = "enum \"zone\" { values = [\"meadow\", \"crypt\"] }\n";
 

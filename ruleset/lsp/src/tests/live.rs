@@ -12,10 +12,9 @@ use cairn_ruleset::lang::ide::Analysis;
 use serde_json::{Value, json};
 
 use super::{RULES, frames, open, request, tell};
-use crate::lsp::Event;
-use crate::lsp::job::Job;
-use crate::lsp::uri;
-use crate::lsp::worker::{End, Ran, Worker};
+use crate::job::Job;
+use crate::worker::{End, Ran, Worker};
+use crate::{Event, uri};
 
 /// Nothing here waits for a time; this ends a test that would wait for ever.
 const DEADLINE: Duration = Duration::from_secs(120);
@@ -92,7 +91,7 @@ impl Live {
         let session = std::thread::spawn(move || {
             let wire = Wire { from: receive, bytes: io::Cursor::default() };
             let mut frames = Frames { to: send, bytes: Vec::new() };
-            crate::lsp::run(BufReader::new(wire), &mut frames)
+            crate::run(BufReader::new(wire), &mut frames)
         });
         let mut live = Live { dir, to, from, said: Vec::new(), session };
         let folder = json!({ "uri": uri::of(live.dir.path()).unwrap(), "name": "rules" });

@@ -10,19 +10,19 @@ use std::sync::Arc;
 use cairn_ruleset::lang::ide::Analysis;
 use cairn_ruleset::lang::{Edit, Span};
 use lsp_server::{Message, Notification};
-use lsp_types::notification::{self as told, Notification as _};
+use lsp_types::notification::Notification as _;
 use lsp_types::{
     AnnotatedTextEdit, ChangeAnnotation, DocumentChanges, MessageType, OneOf, RenameParams,
-    ShowMessageParams, TextEdit, Uri, WorkspaceEdit,
+    ShowMessageParams, TextEdit, Uri, WorkspaceEdit, notification as told,
 };
 use serde_json::Value;
 
-use super::answer::{failed, to};
-use super::client::Client;
-use super::convert::{Convert, workspace_edit};
-use super::root::Root;
-use super::server::{Fault, Server, params};
-use super::uri;
+use crate::answer::{failed, to};
+use crate::client::Client;
+use crate::convert::{Convert, workspace_edit};
+use crate::root::Root;
+use crate::server::{Fault, Server, params};
+use crate::uri;
 
 /// What a person should know before draws change.
 const REDRAWS: &str = "chance, pick, loot, bucket and jitter follow the name, so players draw \

@@ -7,7 +7,7 @@ use cairn_ruleset::lang::{self, Code};
 use lsp_types::Uri;
 use tempfile::TempDir;
 
-use super::uri;
+use crate::uri;
 
 /// Pages that were asked for.
 #[derive(Default)]

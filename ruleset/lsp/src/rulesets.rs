@@ -12,11 +12,11 @@ use cairn_ruleset::lang::{SUFFIX, Source};
 use cairn_sources::SourcesError;
 use lsp_types::Uri;
 
-use super::documents::Documents;
-use super::root::{Root, is_ours, relative};
-use super::search::{has_ruleset, rulesets_below};
-use super::set::Set;
-use super::uri;
+use crate::documents::Documents;
+use crate::root::{Root, is_ours, relative};
+use crate::search::{has_ruleset, rulesets_below};
+use crate::set::Set;
+use crate::uri;
 
 /// Levels above a document outside the editor's folders on which rule sets that import it are
 /// looked for.

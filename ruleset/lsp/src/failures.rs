@@ -7,9 +7,9 @@ use cairn_ruleset::lang::Span;
 use cairn_ruleset::lang::ide::Analysis;
 use lsp_types::{DiagnosticSeverity, Uri};
 
-use super::convert::Convert;
-use super::job::{self, Report};
-use super::root::Root;
+use crate::convert::Convert;
+use crate::job::{self, Report};
+use crate::root::Root;
 
 /// What failed, by rule set.
 #[derive(Default)]

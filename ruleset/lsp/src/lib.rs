@@ -19,6 +19,13 @@
 //! | `pages` | pages about codes, as files |
 //! | `runs`, `failures` | tests that were asked to run, from a lens; what they found |
 //! | `job`, `worker` | one test, run; the thread that does it |
+//!
+//! This crate is internal to Cairn: its API can change in any release.
+#![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "an I/O crate: it uses the real clock and the system's random source"
+)]
 #![allow(
     clippy::mutable_key_type,
     reason = "a `Uri` keeps a parsed form in a cell; it is ordered by its text alone"
