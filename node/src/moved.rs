@@ -1,4 +1,4 @@
-//! Modules that live in other crates, re-exported at the paths that they had in this one.
+//! Modules that have moved, re-exported at their former paths.
 #![allow(missing_docs, reason = "documented where they are defined")]
 
 pub use cairn_agent::{controller, descriptors, link, telemetry};
@@ -21,6 +21,8 @@ pub mod api {
     pub use cairn_runtime::live::given as value;
     pub use cairn_types::{host, number, problem, query};
 }
+pub use crate::authoring::{compile, diagnostics, github, sarif};
+pub use crate::serving::{node, service, settings as config};
 pub use cairn_client as client;
 pub use cairn_console as console;
 pub use cairn_lsp as lsp;

@@ -7,6 +7,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use cairn_agent::agent::AsideError;
 use cairn_types::aside::{Aside, Decided, Decision, Done, Shown};
+use cairn_types::body::{BODY_BYTES_MAX, from_json};
 use cairn_types::problem::Problem;
 
 use crate::events::{EVENTS_COUNT_MAX, shown_payload};
@@ -36,8 +37,8 @@ pub async fn decide(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
-    let bytes = body::read(&headers, body, cairn_types::body::BODY_BYTES_MAX).await?;
-    let Decided { action } = cairn_types::body::json(&bytes)?;
+    let bytes = body::read(&headers, body, BODY_BYTES_MAX).await?;
+    let Decided { action } = from_json(&bytes)?;
     let done = match action {
         Decision::Publish => api.agent.publish_aside().await,
         Decision::Drop => api.agent.drop_aside().await,

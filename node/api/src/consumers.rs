@@ -6,6 +6,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use cairn_agent::agent::ConsumeError;
+use cairn_types::body::{BODY_BYTES_MAX, from_json};
 use cairn_types::events::{Ack, Acked};
 use cairn_types::problem::Problem;
 use cairn_types::query::Path;
@@ -22,8 +23,8 @@ pub async fn ack(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
-    let bytes = body::read(&headers, body, cairn_types::body::BODY_BYTES_MAX).await?;
-    let request: Ack = cairn_types::body::json(&bytes)?;
+    let bytes = body::read(&headers, body, BODY_BYTES_MAX).await?;
+    let request: Ack = from_json(&bytes)?;
     let vector = cursor::decode(&request.cursor)?;
     api.agent.ack(&name, vector).await.map_err(refused)?;
     Ok(Json(Acked { consumer: name, cursor: request.cursor }).into_response())

@@ -6,6 +6,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use cairn_runtime::live::EvalRequest;
 use cairn_runtime::live::json::refused;
+use cairn_types::body::{BODY_BYTES_MAX, from_json};
 use cairn_types::evaluate::{Answer, Batch, Outcome, REQUESTS_COUNT_MAX, answered};
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
@@ -37,8 +38,8 @@ pub async fn evaluate(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
-    let bytes = body::read(&headers, body, cairn_types::body::BODY_BYTES_MAX).await?;
-    let batch: Batch = cairn_types::body::json(&bytes)?;
+    let bytes = body::read(&headers, body, BODY_BYTES_MAX).await?;
+    let batch: Batch = from_json(&bytes)?;
     let count = batch.requests.len();
     if count > REQUESTS_COUNT_MAX {
         return Err(Problem::of(

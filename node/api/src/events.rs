@@ -16,6 +16,7 @@ use bytes::Bytes;
 use cairn_agent::agent::{ConsumeRequest, Consumer, Delivery, PublishError, PublishEvent};
 use cairn_core::Gap;
 use cairn_gossip::EventKey;
+use cairn_types::body::{BODY_BYTES_MAX, from_json};
 use cairn_types::events::{Accepted, Delivered, Key, Polled, Publish, parse_level, show_level};
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
@@ -50,8 +51,8 @@ pub async fn publish(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
-    let bytes = body::read(&headers, body, cairn_types::body::BODY_BYTES_MAX).await?;
-    let request: Publish = cairn_types::body::json(&bytes)?;
+    let bytes = body::read(&headers, body, BODY_BYTES_MAX).await?;
+    let request: Publish = from_json(&bytes)?;
     let level = parse_level(request.level.as_deref().unwrap_or("local"))
         .map_err(|reason| Problem::bad("bad-level", "no such level", reason).field("level"))?;
     let timeout =

@@ -17,6 +17,7 @@ use cairn_merkle::Digest;
 use cairn_runtime::live::json::fields;
 use cairn_runtime::live::{EvalError, EvalRequest, Evaluated, Live, ParamInfo, Place};
 use cairn_sdk::Scope;
+use cairn_types::body::{BODY_BYTES_MAX, from_json};
 use cairn_types::evaluate::{Outcome, PityMap};
 use cairn_types::number::Whole;
 use cairn_types::problem::Problem;
@@ -119,9 +120,7 @@ impl Circumstances {
     fn read(bytes: &[u8]) -> Result<Circumstances, Failure> {
         let asked = match bytes.trim_ascii() {
             [] => Asked::default(),
-            some => {
-                cairn_types::body::json(some).map_err(|problem| Failure::of_request(&problem))?
-            }
+            some => from_json(some).map_err(|problem| Failure::of_request(&problem))?,
         };
         let attributes = asked.context;
         let text = |name: &str| match attributes.get(name) {
@@ -179,7 +178,7 @@ pub async fn one(
     body: Body,
 ) -> Response {
     let answer = async {
-        let bytes = body::read(&headers, body, cairn_types::body::BODY_BYTES_MAX).await;
+        let bytes = body::read(&headers, body, BODY_BYTES_MAX).await;
         let bytes = bytes.map_err(|problem| Failure::of_request(&problem))?;
         let at = Circumstances::read(&bytes)?;
         let live = at.live(&api)?;
@@ -200,7 +199,7 @@ pub async fn one(
 /// answer, since time and context have a say in it.
 pub async fn all(State(api): State<Api>, headers: HeaderMap, body: Body) -> Response {
     let answer = async {
-        let bytes = body::read(&headers, body, cairn_types::body::BODY_BYTES_MAX).await;
+        let bytes = body::read(&headers, body, BODY_BYTES_MAX).await;
         let bytes = bytes.map_err(|problem| Failure::of_request(&problem))?;
         let at = Circumstances::read(&bytes)?;
         let live = at.live(&api)?;

@@ -7,6 +7,7 @@ use axum::http::HeaderMap;
 use axum::response::{IntoResponse as _, Response};
 use cairn_runtime::live::RollRequest;
 use cairn_runtime::live::json::refused;
+use cairn_types::body::{BODY_BYTES_MAX, from_json};
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
 use cairn_types::roll::{Answer, Request};
@@ -24,8 +25,8 @@ pub async fn roll(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
-    let bytes = body::read(&headers, body, cairn_types::body::BODY_BYTES_MAX).await?;
-    let request: Request = cairn_types::body::json(&bytes)?;
+    let bytes = body::read(&headers, body, BODY_BYTES_MAX).await?;
+    let request: Request = from_json(&bytes)?;
     let live = api.live(which.channel())?;
     let (table, seed) = (request.table.clone(), request.seed.0);
     let request = RollRequest::try_from(request).map_err(|(field, reason)| {

@@ -5,6 +5,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
+use cairn_types::body::{BODY_BYTES_MAX, from_json};
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
 use serde::Deserialize;
@@ -38,8 +39,8 @@ pub async fn tell(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
-    let bytes = body::read(&headers, body, cairn_types::body::BODY_BYTES_MAX).await?;
-    let signal: Signal = cairn_types::body::json(&bytes)?;
+    let bytes = body::read(&headers, body, BODY_BYTES_MAX).await?;
+    let signal: Signal = from_json(&bytes)?;
     let reason = signal.reason.trim();
     if !signal.ok && reason.is_empty() {
         return Err(Problem::bad("reason-missing", "a bad signal wants a reason", "it has none")

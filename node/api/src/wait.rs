@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cairn_types::duration;
 use cairn_types::problem::Problem;
 
 /// Longest a request is held. Longer ones are shortened: proxies and clients give up around a
@@ -14,7 +15,7 @@ pub const WAIT_MAX: Duration = Duration::from_secs(60);
 /// 400 when it is no duration.
 pub fn parse(text: Option<&str>) -> Result<Duration, Problem> {
     let Some(text) = text else { return Ok(Duration::ZERO) };
-    cairn_types::duration::parse(text)
+    duration::parse(text)
         .map(|wait| wait.min(WAIT_MAX))
         .map_err(|reason| Problem::bad("bad-wait", "wait is not a duration", reason).field("wait"))
 }

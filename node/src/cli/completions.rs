@@ -7,7 +7,7 @@ use cairn_types::failure::Failure;
 use clap::Command;
 use clap_complete::Shell;
 
-use super::output;
+use crate::output;
 
 const EXAMPLES: &str = "Examples:
   cairn completions bash > /etc/bash_completion.d/cairn

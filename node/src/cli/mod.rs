@@ -1,57 +1,9 @@
-//! The command line: one binary, `cairn`, one file per verb.
+//! The command line: one binary, `cairn`, its arguments and the dispatch to a subcommand.
 //!
 //! Data goes to stdout, progress and hints to stderr, and the exit code says how it ended, see
 //! [`Exit`]. With `-o json` an error is one JSON document on stdout.
 
-pub mod agent;
-pub mod breaking;
-pub mod bridge;
-pub mod build;
-pub mod calendar;
-pub mod chart;
-pub mod check;
-pub mod codegen;
 pub mod completions;
-pub mod config;
-pub mod console;
-pub mod coordinator;
-pub mod cost;
-mod csv;
-pub mod dev;
-pub mod doctor;
-pub mod drift;
-pub mod eval;
-pub mod events;
-pub mod explain;
-pub mod export;
-pub mod fmt;
-pub mod given;
-pub mod history;
-pub mod import;
-pub mod init;
-pub mod keys;
-pub mod kill;
-pub mod local;
-pub mod lsp;
-pub mod node;
-pub mod output;
-pub mod place;
-pub mod plan;
-pub mod publish;
-mod replace;
-pub mod roll;
-pub mod rollback;
-pub mod rollout;
-pub mod signal;
-pub mod sim;
-pub mod status;
-pub mod step_args;
-pub mod test;
-pub mod testing;
-pub mod token;
-pub mod top;
-pub mod version;
-pub mod wait;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -63,8 +15,24 @@ use cairn_types::failure::Failure;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
-use crate::config::Settings;
-use output::{Format, Output};
+use crate::executor::runtime;
+use crate::output::{Format, Output};
+use crate::serving::settings::Settings;
+
+// The subcommands, also re-exported at their former paths.
+#[doc(hidden)]
+pub use {
+    crate::authoring::{
+        breaking, build, calendar, check, codegen, cost, drift, eval, explain, export, fmt, given,
+        import, init, local, lsp, place, plan, roll, sim, test, testing, version,
+    },
+    crate::operating::{
+        chart, console, events, history, keys, kill, publish, rollback, rollout, status, token, top,
+    },
+    crate::serving::{agent, bridge, config, coordinator, dev, doctor},
+    crate::{flags as node, output, signal},
+    cairn_client::{channel, directive, progress, signer, steps},
+};
 
 /// Examples come first: most people copy one and change it.
 const TEMPLATE: &str =
@@ -173,7 +141,7 @@ pub fn main_with(defects: Defects) -> ExitCode {
         output::line(command().render_help().to_string().trim_end());
         return output::ending(Exit::Ok).into();
     }
-    let parsed = config::parse(&arguments).and_then(|(mut matches, settings)| {
+    let parsed = config::parse(command, &arguments).and_then(|(mut matches, settings)| {
         Ok((Cli::from_arg_matches_mut(&mut matches)?, settings))
     });
     let (cli, settings) = match parsed {
@@ -243,57 +211,12 @@ fn run(cli: Cli, settings: &Settings, defects: Defects) -> Result<Exit, Failure>
                 Verb::Dev(args) => dev::run(args.options(format, defects)).await,
                 Verb::Bridge(args) => bridge::run(args, format).await,
                 Verb::Chart(args) => chart::run(&args, format).await,
-                Verb::Agent(args) => agent::run(args, settings, format, defects).await,
+                Verb::Agent(args) => agent::run(args, settings, command, format, defects).await,
                 Verb::Doctor(args) => doctor::run(&args, settings, format).await,
                 _ => Err(Failure::internal("this verb needs no runtime")),
             }
         }),
     }
-}
-
-/// A change of what is live, asked for in the words of the command line.
-pub(crate) struct Change(Verb);
-
-impl Change {
-    /// Reads the words, the program's name first.
-    ///
-    /// # Errors
-    /// Exit code 2, as the command line says it.
-    pub(crate) fn parse(words: Vec<OsString>) -> Result<Change, Failure> {
-        let wrong = |error: clap::Error| {
-            let text = error.to_string();
-            let first = text.lines().next().unwrap_or_default();
-            Failure::usage(first.strip_prefix("error: ").unwrap_or(first))
-        };
-        let mut matches = command().try_get_matches_from(words).map_err(wrong)?;
-        match Cli::from_arg_matches_mut(&mut matches).map_err(wrong)?.verb {
-            verb @ (Verb::Rollout(_) | Verb::Rollback(_) | Verb::Kill(_) | Verb::Unkill(_)) => {
-                Ok(Change(verb))
-            }
-            _ => Err(Failure::usage("this changes nothing that is live")),
-        }
-    }
-
-    /// Does it, and says on the terminal what came of it.
-    ///
-    /// # Errors
-    /// As the verb.
-    pub(crate) async fn run(&self) -> Result<Exit, Failure> {
-        match &self.0 {
-            Verb::Rollout(args) => rollout::run(args, Format::Table).await,
-            Verb::Rollback(args) => rollback::run(args, Format::Table).await,
-            Verb::Kill(args) => kill::run(args, Format::Table).await,
-            Verb::Unkill(args) => kill::unkill(args, Format::Table).await,
-            _ => Err(Failure::internal("no verb that changes what is live")),
-        }
-    }
-}
-
-pub(crate) fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
-    tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| Failure::internal(format!("cannot start the runtime: {error}")))
 }
 
 fn command() -> clap::Command {

@@ -11,7 +11,7 @@ pub const BODY_BYTES_MAX: usize = 1 << 20;
 ///
 /// # Errors
 /// 400 with the field, the line and the column.
-pub fn json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Problem> {
+pub fn from_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Problem> {
     let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
     // To keep track of the place costs more than reading: only what does not fit is read again for it.
     if let Ok(value) = serde_json::from_slice(bytes) {
@@ -65,13 +65,13 @@ mod tests {
     #[test]
     fn a_byte_order_mark_means_nothing() {
         let marked = "\u{feff}{\"requests\": []}";
-        assert!(json::<Outer>(marked.as_bytes()).unwrap().requests.is_empty());
+        assert!(from_json::<Outer>(marked.as_bytes()).unwrap().requests.is_empty());
     }
 
     #[test]
     fn numbers_keep_their_text() {
         let outer: Outer =
-            json(br#"{"requests":[{"seed":7,"context":{"a":1.250000,"b":"x"}}]}"#).unwrap();
+            from_json(br#"{"requests":[{"seed":7,"context":{"a":1.250000,"b":"x"}}]}"#).unwrap();
         assert_eq!(outer.requests[0].seed, 7);
         assert_eq!(outer.requests[0].context["a"].get(), "1.250000");
         assert_eq!(outer.requests[0].context["b"].get(), "\"x\"");
@@ -79,13 +79,13 @@ mod tests {
 
     #[test]
     fn errors_name_field_line_and_column() {
-        let problem = json::<Outer>(b"{\"requests\":[\n{\"seed\":-7}]}").unwrap_err();
+        let problem = from_json::<Outer>(b"{\"requests\":[\n{\"seed\":-7}]}").unwrap_err();
         assert_eq!(problem.place.field.as_deref(), Some("requests[0].seed"));
         assert_eq!((problem.place.line, problem.code.as_str()), (Some(2), "bad-request"));
-        let problem = json::<Outer>(b"{\"requests\": [").unwrap_err();
+        let problem = from_json::<Outer>(b"{\"requests\": [").unwrap_err();
         assert_eq!((problem.place.line, problem.code.as_str()), (Some(1), "bad-json"));
-        assert!(json::<Outer>(b"{\"requests\":[]} x").is_err());
+        assert!(from_json::<Outer>(b"{\"requests\":[]} x").is_err());
         let nested = [b"{\"requests\":".as_slice(), &[b'['; 5_000]].concat();
-        assert!(json::<Outer>(&nested).is_err());
+        assert!(from_json::<Outer>(&nested).is_err());
     }
 }

@@ -16,6 +16,7 @@ use cairn_store::{Done, Persist, Store, StoreError, TicketId, Writer};
 use cairn_trust::identity::Verifier;
 use cairn_trust::tls::Credentials;
 use cairn_types::status::Trial;
+use cairn_types::text::with_sources;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
@@ -359,7 +360,7 @@ impl Running {
     /// A write failed: whatever it was about is not known to be durable, so nothing more may be
     /// acknowledged. The next start goes by what is on disk.
     pub(super) fn fail(&mut self, error: &dyn std::error::Error) {
-        let reason = cairn_types::text::with_sources(error);
+        let reason = with_sources(error);
         tracing::error!(reason, "the disk failed: stopping, the next start recovers from disk");
         self.stopping = Some(Ended::because(reason));
     }

@@ -16,6 +16,7 @@ use cairn_sdk::agent::{BEAT, Beat, beat_path};
 use cairn_sdk::kills::kills_path;
 use cairn_sdk::live::{LiveRecord, generation_path, image_path, later_record_path, record_path};
 use cairn_store::StoreError;
+use cairn_types::text::with_sources;
 
 use super::error::StartError;
 
@@ -89,7 +90,7 @@ impl Games {
             if let Err(error) = &written
                 && told
             {
-                let reason = cairn_types::text::with_sources(error);
+                let reason = with_sources(error);
                 tracing::warn!(reason, "games on this machine do not hear from the agent");
             }
             told = written.is_ok() && copied;

@@ -4,6 +4,7 @@ use cairn_gossip::Notice;
 use cairn_store::KEYS_LIST;
 use cairn_types::keys::{KeysRenewed, Renewed};
 use cairn_types::status::KeysStatus;
+use cairn_types::text::with_sources;
 
 use super::error::RenewKeysError;
 use super::event_loop::Running;
@@ -23,9 +24,8 @@ impl Running {
         if self.keys_unkept {
             let dir = self.store.dir();
             // Waits for the disk: this happens a few times a year.
-            dir.write_durable(&dir.path(KEYS_LIST), &self.verifier.list_bytes()).map_err(
-                |error| RenewKeysError::NotKept { reason: cairn_types::text::with_sources(&error) },
-            )?;
+            dir.write_durable(&dir.path(KEYS_LIST), &self.verifier.list_bytes())
+                .map_err(|error| RenewKeysError::NotKept { reason: with_sources(&error) })?;
             self.keys_unkept = false;
         }
         Ok(KeysRenewed { result, serial })

@@ -12,6 +12,7 @@ use cairn_merkle::Digest;
 use cairn_trust::kill::Kill;
 use cairn_types::clock::wall_ms;
 use cairn_types::kills::KillStatus;
+use cairn_types::text::with_sources;
 use tokio::sync::oneshot;
 
 use super::error::KillError;
@@ -139,7 +140,7 @@ impl Running {
             }
             Err(error) => {
                 if self.switching.unwritten.insert(channel.to_owned()) {
-                    let reason = cairn_types::text::with_sources(&error);
+                    let reason = with_sources(&error);
                     tracing::error!(
                         channel,
                         reason,

@@ -84,10 +84,9 @@ use cairn_store::StateDir;
 use cairn_trust::identity::Verifier;
 use cairn_trust::tls::{CredentialFiles, Credentials};
 use cairn_types::keys::Renewed;
+use cairn_types::text::with_sources;
 #[doc(hidden)]
 pub use config::Defects;
-use event_loop::Running;
-use recovery::Opened;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -95,7 +94,9 @@ use tokio::task::JoinSet;
 use crate::link::{LinkLimits, Links};
 use advertised::advertised;
 use coordination::Coordination;
+use event_loop::Running;
 use handle::Shared;
+use recovery::Opened;
 
 pub use config::{AgentConfig, Limits};
 pub use error::{
@@ -150,7 +151,7 @@ pub async fn start(config: AgentConfig) -> Result<AgentHandle, StartError> {
         scope: config.scope.clone(),
     };
     let stager = Stager::new(store.clone(), (*verifier).clone(), staging)
-        .map_err(|error| StartError::Engine { reason: cairn_types::text::with_sources(&error) })?;
+        .map_err(|error| StartError::Engine { reason: with_sources(&error) })?;
 
     let (events, events_rx) = mpsc::channel(config.limits.requests_count_max);
     let (internal, internal_rx) = mpsc::unbounded_channel();

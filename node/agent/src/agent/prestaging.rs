@@ -10,6 +10,7 @@ use cairn_core::Input;
 use cairn_gossip::BundleHead;
 use cairn_merkle::Digest;
 use cairn_runtime::stage::{StageError, Staged};
+use cairn_types::text::with_sources;
 
 use super::event::Event;
 use super::event_loop::Running;
@@ -103,7 +104,7 @@ impl Running {
                 self.forget_staged();
             }
             Err(error) => {
-                let reason = cairn_types::text::with_sources(&error);
+                let reason = with_sources(&error);
                 tracing::debug!(%digest, reason, "a version that nobody asked for cannot be staged");
             }
         }

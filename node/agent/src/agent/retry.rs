@@ -10,6 +10,7 @@ use cairn_core::{ActivationRecord, StageFault};
 use cairn_gossip::Time;
 use cairn_merkle::Digest;
 use cairn_runtime::stage::{StageError, Staged};
+use cairn_types::text::with_sources;
 
 use super::event_loop::Running;
 
@@ -121,7 +122,7 @@ impl Running {
         let (fault, now) = (error.fault(), self.clock.now());
         tracing::debug!(channel, generation, %fault, "an attempt failed");
         if self.retries.failed((channel, generation), goal, fault, now) {
-            let reason = cairn_types::text::with_sources(error);
+            let reason = with_sources(error);
             tracing::warn!(
                 channel,
                 generation,

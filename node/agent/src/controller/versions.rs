@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use cairn_bundle::image;
 use cairn_merkle::Digest;
 use cairn_runtime::live::Live;
+use cairn_types::text::with_sources;
 
 use super::timers::Timer;
 use crate::agent::AgentHandle;
@@ -91,7 +92,7 @@ fn stored(agent: &AgentHandle, digest: &Digest) -> Version {
         blobs.insert(entry.digest, Vec::from(bytes));
     }
     let image = image::build(&manifest, &|digest| blobs.get(digest).cloned());
-    let image = image.map_err(|error| cairn_types::text::with_sources(&error));
+    let image = image.map_err(|error| with_sources(&error));
     match image.and_then(|image| Live::interpreted(image, &manifest.version, *digest)) {
         Ok(live) => here(Arc::new(live)),
         Err(reason) => {

@@ -7,6 +7,7 @@ use cairn_client::channel;
 use cairn_client::directive::{self, Change, Intent};
 use cairn_client::progress::{self, State};
 use cairn_client::signer::Signer;
+use cairn_client::steps::steps_from;
 use cairn_gossip::rollout::CONTROLLER;
 use cairn_gossip::{BundleRef, Pace, Step};
 use cairn_merkle::Digest;
@@ -258,7 +259,7 @@ impl Releasing {
             }
             (Some(pace), _) | (None, Some(pace)) => pace,
         };
-        let plan = cairn_client::steps::steps_from(agent, now, target, pace).await?;
+        let plan = steps_from(agent, now, target, pace).await?;
         Ok(Change { rollout: Some(plan), freeze: None })
     }
 

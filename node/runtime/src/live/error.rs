@@ -4,6 +4,7 @@ use cairn_bundle::limits::MISSES_MAX;
 use cairn_bundle::pity::PityError;
 use cairn_sdk::{ScopeError, Value};
 use cairn_types::suggest;
+use cairn_types::text::with_sources;
 use thiserror::Error;
 
 /// Mistakes of one request that its refusal tells; the rest is counted.
@@ -156,7 +157,7 @@ impl EvalError {
             }
             _ => ("internal", None),
         };
-        let mut refused = EvalError::new(code, cairn_types::text::with_sources(error));
+        let mut refused = EvalError::new(code, with_sources(error));
         refused.hint = hint;
         refused.field = match error {
             Sdk::OutOfRange { name, .. } | Sdk::Value { name, .. } | Sdk::Unset { name, .. } => {

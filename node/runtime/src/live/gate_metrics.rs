@@ -1,11 +1,13 @@
 //! How evaluations of a version go on this node: what decides whether a release goes on.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use cairn_gossip::Gates;
 use cairn_gossip::rollout::WHOLE;
+use cairn_types::duration;
 
 use super::error::EvalError;
 
@@ -118,7 +120,7 @@ impl Figures {
         }
         let max = gates.p99_us_max.map(|max| Duration::from_micros(max.into()))?;
         let p99 = self.p99().filter(|p99| *p99 > max)?;
-        let (p99, max) = (cairn_types::duration::show(p99), cairn_types::duration::show(max));
+        let (p99, max) = (duration::show(p99), duration::show(max));
         let reason = format!("the slowest hundredth of evaluations takes {p99}, allowed are {max}");
         Some(Failed { gate: "slow", reason })
     }

@@ -11,6 +11,7 @@ use cairn_bundle::manifest::{FragmentKind, Manifest};
 use cairn_core::ActivationRecord;
 use cairn_merkle::Digest;
 use cairn_sdk::{Code, Engine, Evaluator, Kills, Scope, Version};
+use cairn_types::text::with_sources;
 use prometheus_client::metrics::histogram::Histogram;
 
 use super::{Heard, Live};
@@ -64,11 +65,11 @@ impl Live {
     /// The same without machine code, for whoever evaluates little: the SDK's own interpreter runs it.
     /// Every fragment is tried once, as before a version goes live.
     pub fn interpreted(image: Vec<u8>, version: &str, digest: Digest) -> Result<Live, String> {
-        let failed = |error: cairn_sdk::Error| cairn_types::text::with_sources(&error);
+        let failed = |error: cairn_sdk::Error| with_sources(&error);
         let opened = Version::open(0, image).map_err(failed)?;
         let code = Code::interpreted(&opened).map_err(failed)?;
         let loaded = Loaded::assemble(Engine::new().map_err(failed)?, opened, code);
-        loaded.smoke(None).map_err(|error| cairn_types::text::with_sources(&error))?;
+        loaded.smoke(None).map_err(|error| with_sources(&error))?;
         Ok(Live::on_no_record(loaded, version, digest))
     }
 
@@ -129,10 +130,7 @@ impl Runner {
         let mut fragments = self.0.version().fragments().iter().zip(0u16..);
         let found = fragments.find(|(meta, _)| meta.name == fragment).map(|(_, index)| index);
         let index = found.ok_or_else(|| format!("there is no fragment `{fragment}`"))?;
-        let out = self
-            .0
-            .eval_raw(index, context)
-            .map_err(|error| cairn_types::text::with_sources(&error))?;
+        let out = self.0.eval_raw(index, context).map_err(|error| with_sources(&error))?;
         let words = out.chunks_exact(8).filter_map(|word| word.try_into().ok());
         Ok(words.map(i64::from_le_bytes).collect())
     }
@@ -146,9 +144,9 @@ impl Live {
     pub fn runner(image: &[u8], fragments: &[(Digest, &[u8])]) -> Result<Runner, String> {
         let engine = Engine::new().map_err(|error| error.to_string())?;
         let loaded = compiled(fragments, image, &engine)?;
-        let code = loaded.code().map_err(|error| cairn_types::text::with_sources(&error))?;
+        let code = loaded.code().map_err(|error| with_sources(&error))?;
         let evaluator = Evaluator::new(&engine, loaded.version(), &code);
-        evaluator.map(Runner).map_err(|error| cairn_types::text::with_sources(&error))
+        evaluator.map(Runner).map_err(|error| with_sources(&error))
     }
 }
 

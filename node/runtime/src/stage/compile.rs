@@ -13,6 +13,7 @@ use cairn_bundle::pin::pinned;
 use cairn_bundle::whitelist;
 use cairn_merkle::Digest;
 use cairn_store::StoreError;
+use cairn_types::text::with_sources;
 
 use super::{StageError, Turn};
 
@@ -123,7 +124,7 @@ pub fn compile_main(args: &[PathBuf]) -> ExitCode {
     match compile_all(&jobs) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("{}", cairn_types::text::with_sources(&error));
+            eprintln!("{}", with_sources(&error));
             ExitCode::from(if error.passes() { 1 } else { REFUSED })
         }
     }

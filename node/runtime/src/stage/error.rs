@@ -8,6 +8,7 @@ use cairn_core::StageFault;
 use cairn_merkle::Digest;
 use cairn_store::StoreError;
 use cairn_types::status::is_of_host;
+use cairn_types::text::with_sources;
 use thiserror::Error;
 
 /// A bundle failed a step between stored and staged. What is live stays live.
@@ -156,7 +157,7 @@ impl StageError {
 
     /// The same for the core and for people.
     pub fn fault(&self) -> StageFault {
-        StageFault { code: self.code().to_owned(), detail: cairn_types::text::with_sources(self) }
+        StageFault { code: self.code().to_owned(), detail: with_sources(self) }
     }
 
     /// Content that the disk lost or changed: peers have it.

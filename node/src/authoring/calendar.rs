@@ -1,0 +1,191 @@
+//! `cairn calendar`: when timers are active, and which of them at once.
+
+mod page;
+
+use std::path::PathBuf;
+
+use cairn_ruleset::calendar::{Calendar, PeriodError, TimeZone, calendar, document};
+use cairn_ruleset::ir::{Schedule, TimerDef};
+use cairn_ruleset::schedule;
+use cairn_ruleset::value::duration_text;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::suggest;
+use cairn_types::text::plural;
+use serde::Serialize;
+
+use super::version::Version;
+use crate::output::{self, Format};
+
+const EXAMPLES: &str = "Examples:
+  cairn calendar rules/ --from 2026-12-01 --to 2026-12-31 --zone Europe/Paris
+  cairn calendar rules/ --from 2026-12-24 --to 2026-12-26 --timer night_hunt
+  cairn calendar rules/ --from 2026-12-01 --to 2026-12-31 --ics > events.ics    for any calendar program
+  cairn calendar rules/ --from 2026-12-01 --to 2026-12-31 --page december.html        to send to a colleague";
+
+/// List when timers are active in a period, and which of them are active at once
+#[derive(Debug, clap::Args)]
+#[command(before_help = EXAMPLES)]
+pub struct Args {
+    /// A folder of rules, a rule file or a bundle file
+    rules: PathBuf,
+    /// First day, or a time such as 2026-12-01T18:00:00Z
+    #[arg(long, value_name = "DATE")]
+    from: String,
+    /// Last day, which is included, or a time
+    #[arg(long, value_name = "DATE")]
+    to: String,
+    /// Whose days and times are meant and shown; without it the timers' own, if they have one alone,
+    /// else UTC
+    #[arg(long, value_name = "ZONE")]
+    zone: Option<String>,
+    /// Only this timer; repeat it
+    #[arg(long, value_name = "TIMER")]
+    timer: Vec<String>,
+    /// Write iCalendar (RFC 5545) instead
+    #[arg(long)]
+    ics: bool,
+    /// Write it to one page that opens in any browser, to send to a colleague
+    #[arg(long, value_name = "FILE.html", conflicts_with = "ics")]
+    page: Option<PathBuf>,
+}
+
+#[derive(Serialize)]
+struct Report<'a> {
+    ruleset: &'a str,
+    zone: &'a str,
+    from_ms: i64,
+    to_ms: i64,
+    #[serde(flatten)]
+    calendar: &'a Calendar,
+}
+
+/// Lists and prints.
+///
+/// # Errors
+/// Exit code 2 for a period or a timer that does not exist, 3 for rules that do not hold.
+pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
+    let wrong = |error: PeriodError| {
+        let hint = match &error {
+            PeriodError::Zone { zone } => near_zone(zone),
+            _ => "write it as in --from 2026-12-01 --to 2026-12-31".to_owned(),
+        };
+        Failure::usage(error.to_string()).hint(hint)
+    };
+    let mut contents = Version::at(&args.rules)?.contents;
+    if let Some(unknown) =
+        args.timer.iter().find(|name| !contents.timers.iter().any(|timer| timer.name == **name))
+    {
+        let known = contents.timers.iter().map(|timer| timer.name.as_str());
+        return Err(Failure::usage(format!("no timer `{unknown}` in {}", args.rules.display()))
+            .hint(suggest::hint(unknown, known)));
+    }
+    contents.timers.retain(|timer| args.timer.is_empty() || args.timer.contains(&timer.name));
+    let zone_name = args.zone.as_deref().unwrap_or_else(|| own_zone(&contents.timers));
+    let zone = TimeZone::named(zone_name).map_err(wrong)?;
+    let (from_ms, to_ms) =
+        (zone.first(&args.from).map_err(wrong)?, zone.last(&args.to).map_err(wrong)?);
+    let calendar = calendar(&contents, from_ms, to_ms).map_err(wrong)?;
+    if args.ics {
+        // Stamped with the period, not with the clock: equal calendars are equal files.
+        output::raw(&document(&contents, &calendar, from_ms));
+        warn(&calendar, zone);
+        return Ok(Exit::Ok);
+    }
+    if let Some(path) = &args.page {
+        let title = format!("Events of {}", contents.schema.ruleset);
+        page::write(path, &title, (zone_name, zone), (from_ms, to_ms), &calendar)?;
+    }
+    match format {
+        Format::Json => output::json(&Report {
+            ruleset: &contents.schema.ruleset,
+            zone: zone_name,
+            from_ms,
+            to_ms,
+            calendar: &calendar,
+        })?,
+        Format::Table => {
+            output::line(&show(&calendar, zone));
+            warn(&calendar, zone);
+        }
+    }
+    Ok(Exit::Ok)
+}
+
+/// The one zone in which timers are planned that have any, or UTC.
+fn own_zone(timers: &[TimerDef]) -> &str {
+    let mut zones = timers.iter().filter_map(|timer| match &timer.schedule {
+        Schedule::Cron { zone, .. } => Some(zone.as_str()),
+        Schedule::Every { .. } => None,
+    });
+    let first = zones.next().unwrap_or("UTC");
+    if zones.all(|zone| zone == first) { first } else { "UTC" }
+}
+
+/// The zone that was probably meant: that of the city or the abbreviation, or the nearest.
+fn near_zone(written: &str) -> String {
+    let near = match schedule::zone_of(written) {
+        None if schedule::is_short_zone(written) => None,
+        None => suggest::nearest_by_edits(written, schedule::zone_names()),
+        known => known,
+    };
+    match near {
+        Some(near) => format!("did you mean `{near}`?"),
+        None => "name a city of the zone, such as `Europe/Paris`, or `UTC`".to_owned(),
+    }
+}
+
+fn show(calendar: &Calendar, zone: TimeZone) -> String {
+    let rows: Vec<Vec<String>> = calendar
+        .windows
+        .iter()
+        .map(|window| {
+            let lasts = window.end_ms - window.start_ms;
+            let (until, lasts) = match lasts {
+                0 => ("-".to_owned(), "an instant".to_owned()),
+                lasts => (zone.text(window.end_ms), duration_text(lasts)),
+            };
+            vec![zone.text(window.start_ms), until, lasts, window.timer.clone()]
+        })
+        .collect();
+    let mut text = match rows.is_empty() {
+        true => String::new(),
+        false => output::table(&["FROM", "UNTIL", "LASTS", "TIMER"], &rows) + "\n\n",
+    };
+    let rows: Vec<Vec<String>> = calendar
+        .overlaps
+        .iter()
+        .map(|overlap| {
+            let lasts = duration_text(overlap.end_ms - overlap.start_ms);
+            let (a, b) = &overlap.timers;
+            let both = if a == b { format!("{a} twice") } else { format!("{a} and {b}") };
+            vec![zone.text(overlap.start_ms), zone.text(overlap.end_ms), lasts, both]
+        })
+        .collect();
+    if !rows.is_empty() {
+        text.push_str(&output::table(&["FROM", "UNTIL", "LASTS", "AT ONCE"], &rows));
+        text.push_str("\n\n");
+    }
+    for timer in &calendar.always {
+        text.push_str(&format!("{timer} is active throughout the period\n"));
+    }
+    text.push_str(&format!(
+        "{}, {}",
+        plural(calendar.windows.len(), "window"),
+        plural(calendar.overlaps.len(), "overlap")
+    ));
+    text
+}
+
+/// Says what the lists leave out.
+fn warn(calendar: &Calendar, zone: TimeZone) {
+    for (timer, at) in &calendar.cut {
+        output::note(&format!(
+            "{timer} fires too often to be listed: cut off at {}\n  hint: ask for a shorter period",
+            zone.text(*at)
+        ));
+    }
+    if calendar.overlaps_cut {
+        output::note("more overlaps than are listed\n  hint: ask for a shorter period, or --timer");
+    }
+}

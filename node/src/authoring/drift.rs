@@ -1,0 +1,116 @@
+//! `cairn drift`: what differs between the values of two environments and should not.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use cairn_ruleset::import::{Input, leaves};
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::text::plural;
+use serde::Serialize;
+
+use crate::output::{self, Format};
+
+const EXAMPLES: &str = "Examples:
+  cairn drift staging.yaml prod.yaml       files of values that the chart `cairn` is installed with
+  helm get values cairn --all --kube-context prod > prod.yaml     what it was installed with
+  cairn drift staging.yaml prod.yaml -o json                      for a pipeline";
+
+/// Say what two environments differ in, but for replicas and resources
+#[derive(Debug, clap::Args)]
+#[command(before_help = EXAMPLES, after_help = "Exit codes: 0 no drift, 3 something differs")]
+pub struct Args {
+    /// A file of values: YAML, or JSON by its name
+    a: PathBuf,
+    /// That of the other environment
+    b: PathBuf,
+}
+
+/// A setting that is not the same, or not there, in one of the two.
+#[derive(Debug, PartialEq, Eq, Serialize)]
+struct Difference {
+    setting: String,
+    a: Option<String>,
+    b: Option<String>,
+}
+
+#[derive(Serialize)]
+struct Report {
+    a: String,
+    b: String,
+    count: usize,
+    differences: Vec<Difference>,
+}
+
+/// Compares and prints.
+///
+/// # Errors
+/// Exit code 2 for a file that cannot be read.
+pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
+    let differences = between(&read(&args.a)?, &read(&args.b)?);
+    let (a, b) = (args.a.display().to_string(), args.b.display().to_string());
+    let count = differences.len();
+    match format {
+        Format::Json => output::json(&Report { a, b, count, differences })?,
+        Format::Table if count == 0 => {
+            output::line(&format!(
+                "no drift: {a} and {b} differ in replicas and resources at most"
+            ));
+        }
+        Format::Table => {
+            let shown = |value: Option<String>| value.unwrap_or_else(|| "-".to_owned());
+            let row = |one: Difference| vec![one.setting, shown(one.a), shown(one.b)];
+            let rows: Vec<_> = differences.into_iter().map(row).collect();
+            output::line(&output::table(&["SETTING", &a, &b], &rows));
+            output::note(&format!("{} differ", plural(count, "setting")));
+        }
+    }
+    Ok(if count == 0 { Exit::Ok } else { Exit::Findings })
+}
+
+fn read(path: &Path) -> Result<BTreeMap<String, String>, Failure> {
+    let name = path.display().to_string();
+    let text = std::fs::read_to_string(path)
+        .map_err(|error| Failure::usage(format!("cannot read {name}: {error}")))?;
+    leaves(&Input { path: name, id: String::new(), text })
+        .map_err(|error| Failure::usage(error.to_string()))
+}
+
+/// Settings that differ, by name.
+fn between(a: &BTreeMap<String, String>, b: &BTreeMap<String, String>) -> Vec<Difference> {
+    let names: BTreeSet<&String> = a.keys().chain(b.keys()).collect();
+    let differ = names.into_iter().filter(|name| !may_differ(name) && a.get(*name) != b.get(*name));
+    let difference = |name: &String| Difference {
+        setting: name.clone(),
+        a: a.get(name).cloned(),
+        b: b.get(name).cloned(),
+    };
+    differ.map(difference).collect()
+}
+
+/// How many there are and how much they get: that follows from how many players there are.
+fn may_differ(name: &str) -> bool {
+    name.split('.').any(|part| part == "resources") || name.rsplit('.').next() == Some("replicas")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_replicas_and_resources_may_differ() {
+        let said = |settings: &[(&str, &str)]| -> BTreeMap<String, String> {
+            settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
+        };
+        let a = said(&[
+            ("bridge.replicas", "1"),
+            ("agents.resources.limits.memory", "1"),
+            ("zone", "1"),
+        ]);
+        let b = said(&[("bridge.replicas", "2"), ("resources", "{}"), ("zone", "1")]);
+        assert_eq!(between(&a, &b), []);
+        let b = said(&[("zone", "2"), ("log", "debug")]);
+        let found: Vec<_> = between(&a, &b).into_iter().map(|one| (one.setting, one.a)).collect();
+        assert_eq!(found, [("log".to_owned(), None), ("zone".to_owned(), Some("1".to_owned()))]);
+    }
+}

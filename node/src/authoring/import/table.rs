@@ -1,0 +1,286 @@
+//! `cairn import table`: loot tables from a spreadsheet, into rules that may be there already.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use cairn_ruleset::import::Target;
+use cairn_ruleset::import::sheet::{self, Change, Column, Mark, Question, Reading, Rest};
+use cairn_ruleset::lang::Source;
+use cairn_sources::SourcesError;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::text::plural;
+use clap::ValueEnum;
+use encoding_rs::Encoding;
+use serde::Serialize;
+
+use super::sheet::{Titled, read};
+use super::write;
+use crate::authoring::{compile, local};
+use crate::output::{self, Format};
+
+pub(super) const EXAMPLES: &str = "Examples:
+  cairn import table loot.xlsx                                what would be read, and what is unclear
+  cairn import table loot.csv --out rules/                    write it, or change the numbers of tables that are there
+  cairn import table loot.csv --table harbour --out rules/    the table's name, where no column says it
+  cairn import table loot.csv --column item=Beute --column weight=Los --out rules/";
+
+/// Most questions that are shown at once.
+const QUESTION_COUNT_MAX: usize = 20;
+
+/// `--decimal`.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Decimal {
+    /// 0.5
+    Point,
+    /// 0,5
+    Comma,
+}
+
+/// `--rest`.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Remainder {
+    /// The rest gives nothing
+    Nothing,
+    /// They are parts of their sum
+    Shared,
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Args {
+    /// The sheet: .csv, .tsv, .txt, .xlsx, .xls or .ods
+    #[arg(value_name = "FILE")]
+    file: PathBuf,
+    /// Folder of the rules, new or not; nothing is written without it
+    #[arg(long, value_name = "FOLDER")]
+    out: Option<PathBuf>,
+    /// Name of the loot table where no column says it [default: that of the file, or of the sheet where there
+    /// are several]
+    #[arg(long, value_name = "NAME")]
+    table: Option<String>,
+    /// Which column is which, where its heading does not tell: item, entry, weight, chance, min, max, count or
+    /// table; repeat it
+    #[arg(long, value_name = "WHAT=HEADING", value_parser = column)]
+    column: Vec<(Column, String)>,
+    /// What stands before decimals, where the numbers do not tell
+    #[arg(long, value_enum)]
+    decimal: Option<Decimal>,
+    /// What chances mean that are not 100 % together
+    #[arg(long, value_enum)]
+    rest: Option<Remainder>,
+    /// Encoding of a text file that is not in Unicode, as in windows-1252, shift_jis or gbk
+    #[arg(long, value_name = "NAME", value_parser = encoding)]
+    encoding: Option<&'static Encoding>,
+    /// Name of the rule set, where the folder has none
+    #[arg(long, value_name = "NAME", default_value = "imported")]
+    ruleset: String,
+    /// Name and version of the context that games supply, where the folder has none [default: the rule set's
+    /// name, version 1]
+    #[arg(long, value_name = "NAME@VERSION")]
+    context: Option<String>,
+}
+
+fn column(text: &str) -> Result<(Column, String), String> {
+    let known = || Column::names().collect::<Vec<_>>().join(", ");
+    let (name, heading) = text.split_once('=').ok_or("write WHAT=HEADING, as in item=Beute")?;
+    let column = Column::named(name).ok_or_else(|| format!("`{name}` is none of {}", known()))?;
+    Ok((column, heading.to_owned()))
+}
+
+fn encoding(text: &str) -> Result<&'static Encoding, String> {
+    Encoding::for_label(text.as_bytes()).ok_or_else(|| {
+        "it is not known; write windows-1252, windows-1251, shift_jis, gbk or the like".to_owned()
+    })
+}
+
+#[derive(Serialize)]
+struct Document {
+    /// Written, or to be written.
+    files: Vec<String>,
+    written: bool,
+    tables: Vec<Line>,
+    /// What of the sheet is not in the rules.
+    left_out: Vec<String>,
+}
+
+#[derive(Serialize)]
+struct Line {
+    table: String,
+    file: String,
+    new: bool,
+    changed: Vec<String>,
+    added: Vec<String>,
+    /// The sheet does not name them.
+    kept: Vec<String>,
+    /// They have a weight of 0.
+    never: Vec<String>,
+}
+
+impl From<Change> for Line {
+    fn from(change: Change) -> Line {
+        let Change { table, file, is_new, changed, added, kept, never } = change;
+        Line { table, file, new: is_new, changed, added, kept, never }
+    }
+}
+
+/// Imports.
+///
+/// # Errors
+/// Exit code 3 for a sheet that leaves something open, and for rules that have mistakes with it or without;
+/// 2 for what cannot be read. Nothing is written then.
+pub(super) fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
+    let mut reading = Reading {
+        columns: args.column.clone(),
+        decimal: args.decimal.map(|decimal| match decimal {
+            Decimal::Point => Mark::Point,
+            Decimal::Comma => Mark::Comma,
+        }),
+        rest: args.rest.map(|rest| match rest {
+            Remainder::Nothing => Rest::Nothing,
+            Remainder::Shared => Rest::Shared,
+        }),
+        table: String::new(),
+        is_id: args.table.is_some(),
+    };
+    let stem = args.file.file_stem().unwrap_or_default().to_string_lossy().into_owned();
+    let sheets = read(&args.file, args.encoding, &reading)?;
+    let with_loot = sheets.iter().filter(|(_, sheet)| sheet::score(sheet, &reading) > 0).count();
+    if with_loot == 0 {
+        return Err(nameless(&args.file, &sheets));
+    }
+    let (mut tables, mut left_out, mut asked) = (Vec::new(), Vec::new(), Vec::new());
+    for (title, sheet) in &sheets {
+        let own = if with_loot > 1 { title } else { &stem };
+        reading.table = args.table.as_ref().unwrap_or(own).clone();
+        match sheet::tables(sheet, &reading) {
+            Ok(found) if found.tables.is_empty() => {
+                left_out
+                    .push(format!("{}: no row names an item and its weight or chance", sheet.name));
+            }
+            Ok(found) => {
+                tables.extend(found.tables);
+                left_out.extend(found.left_out);
+            }
+            Err(questions) => asked.extend(questions),
+        }
+    }
+    if !asked.is_empty() {
+        return Err(open(&asked));
+    }
+    if tables.is_empty() {
+        let message = format!("{}: there are no rows below the headings", args.file.display());
+        return Err(Failure::new(Exit::Findings, message).hint("nothing was written"));
+    }
+    let there = match &args.out {
+        Some(out) if out.exists() => there(out)?,
+        _ => Vec::new(),
+    };
+    let context = args.context.clone().unwrap_or_else(|| format!("{}@1", args.ruleset));
+    let target = Target { ruleset: args.ruleset.clone(), context };
+    let file = match &tables[..] {
+        [one] => one.name(),
+        _ => stem.as_str(),
+    };
+    let merged = sheet::merge(&there, &tables, &target, file).map_err(|asked| open(&asked))?;
+    let mut all: BTreeMap<&str, &Source> =
+        there.iter().map(|one| (one.name.as_str(), one)).collect();
+    all.extend(merged.files.iter().map(|one| (one.name.as_str(), one)));
+    let judged = compile::judge_sources(all.into_values().cloned().collect());
+    let place = args.out.as_deref().unwrap_or(&args.file);
+    if judged.program.is_none() {
+        return Err(local::wrong(place, &judged));
+    }
+    if let Some(out) = &args.out {
+        // What is replaced was read, and what is new has a name of its own.
+        write::files(out, &merged.files, !there.is_empty())?;
+    }
+    let name = |file: &str| match &args.out {
+        Some(out) => out.join(file).display().to_string(),
+        None => file.to_owned(),
+    };
+    let files: Vec<String> = merged.files.iter().map(|file| name(&file.name)).collect();
+    let written = args.out.is_some();
+    let tables: Vec<Line> = merged.changes.into_iter().map(Line::from).collect();
+    match format {
+        Format::Json => output::json(&Document { files, written, tables, left_out })?,
+        Format::Table => {
+            left_out.iter().for_each(|what| output::note(&format!("left out: {what}")));
+            tables.iter().for_each(|line| output::note(&show(line)));
+            if written {
+                files.iter().for_each(|file| output::line(file));
+            } else {
+                output::note("  hint: --out FOLDER writes the rules");
+            }
+        }
+    }
+    Ok(Exit::Ok)
+}
+
+/// The rules that a folder has.
+pub(super) fn there(out: &Path) -> Result<Vec<Source>, Failure> {
+    match cairn_sources::read(out) {
+        Ok(sources) => Ok(sources),
+        Err(SourcesError::Empty { .. } | SourcesError::TestsOnly { .. }) => Ok(Vec::new()),
+        Err(error) => Err(local::unreadable(out, &error)),
+    }
+}
+
+/// No sheet has a row of headings.
+fn nameless(file: &Path, sheets: &[Titled]) -> Failure {
+    let rows = sheets.iter().flat_map(|(_, sheet)| &sheet.rows);
+    let texts = |row: &sheet::Row| {
+        let cells = row.cells.iter().map(|cell| cell.text.trim()).filter(|text| !text.is_empty());
+        cells.take(8).map(|text| text.chars().take(20).collect()).collect::<Vec<String>>()
+    };
+    let seen = rows.map(texts).find(|texts| !texts.is_empty());
+    let seen = seen
+        .map_or("it is empty".to_owned(), |texts| format!("it begins with {}", texts.join(", ")));
+    let message = format!(
+        "{}: no row names the columns for an item and its weight or chance; {seen}",
+        file.display()
+    );
+    Failure::new(Exit::Findings, message).hint(
+        "write `Item` and `Weight` above them, or say which they are: --column item=HEADING --column \
+         weight=HEADING",
+    )
+}
+
+fn open(asked: &[Question]) -> Failure {
+    let shown = asked.iter().take(QUESTION_COUNT_MAX);
+    let mut lines: Vec<String> = shown.map(|one| format!("{one}\n  {}", one.choice)).collect();
+    if let Some(more) = asked.len().checked_sub(QUESTION_COUNT_MAX + 1) {
+        lines.push(format!("… and {} more", more + 1));
+    }
+    Failure::new(Exit::Findings, lines.join("\n")).hint("nothing was written")
+}
+
+fn show(line: &Line) -> String {
+    let added = if line.new { &[][..] } else { &line.added };
+    let named = [
+        (&line.changed[..], "changed"),
+        (added, "added"),
+        (&line.kept, "left as they are, for the sheet does not name them:"),
+        (&line.never, "not written, as they never fall:"),
+    ];
+    let mut parts: Vec<String> = (named.iter().filter(|(names, _)| !names.is_empty()))
+        .map(|(names, what)| format!("{what} {}", names.join(", ")))
+        .collect();
+    if line.new {
+        parts.insert(0, format!("new, with {}", plural(line.added.len(), "item")));
+    } else if parts.is_empty() {
+        parts.push("nothing to change".to_owned());
+    }
+    format!("{} ({}): {}", line.table, line.file, parts.join("; "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_questions_are_counted() {
+        let one = Question { place: "a".into(), message: "b".into(), choice: "c".into() };
+        assert_eq!(open(&vec![one.clone(); 20]).message.lines().count(), 40);
+        assert!(open(&vec![one; 23]).message.ends_with("\n… and 3 more"));
+    }
+}

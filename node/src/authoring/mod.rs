@@ -1,0 +1,35 @@
+//! The subcommands that work on rules: check, test, simulate, import, build.
+//!
+//! They need no running agent, and must not depend on `cairn_agent` or `cairn_api`. Some can query an
+//! agent through `cairn_client`.
+
+pub mod breaking;
+pub mod build;
+pub mod calendar;
+pub mod check;
+pub mod codegen;
+pub mod compile;
+pub mod cost;
+pub mod csv;
+pub mod diagnostics;
+pub mod drift;
+pub mod eval;
+pub mod explain;
+pub mod export;
+pub mod fmt;
+pub mod github;
+pub mod given;
+pub mod import;
+pub mod init;
+pub mod local;
+pub mod lsp;
+pub mod place;
+pub mod plan;
+pub mod replace;
+pub mod roll;
+pub mod sarif;
+pub mod sim;
+pub mod test;
+pub mod testing;
+pub mod version;
+pub mod watch;

@@ -1,0 +1,174 @@
+//! Options that say which agent a verb talks to.
+
+use std::ffi::{OsStr, OsString};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use cairn_client::address::Address;
+use cairn_client::{Client, Https, keys};
+use cairn_trust::directory;
+use cairn_trust::tls::{CredentialFiles, Credentials, HttpsClient, SecureError};
+use cairn_types::duration;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use clap::Args;
+
+/// Which agent, and how long to wait for it.
+#[derive(Clone, Debug, Args)]
+pub struct NodeArgs {
+    /// The agent: http://127.0.0.1:PORT, unix:PATH or, on another machine, https://HOST:PORT
+    #[arg(long, env = "CAIRN_ADDR", value_name = "ADDRESS")]
+    addr: Option<Address>,
+    /// The agent's Unix socket, when --addr is not given
+    #[arg(long, env = "CAIRN_SOCKET", value_name = "PATH")]
+    socket: Option<PathBuf>,
+    /// How long to wait for an answer, or for what was asked to happen
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration::parse)]
+    pub timeout: Duration,
+    /// What an agent on another machine wants to see; `cairn token` makes one
+    #[arg(long, env = "CAIRN_TOKEN", value_name = "TOKEN", hide_env_values = true)]
+    token: Option<String>,
+    /// Directory with the cluster.key that an agent on another machine has, too
+    #[arg(long, env = "CAIRN_TRUST", value_name = "DIR")]
+    trust: Option<PathBuf>,
+    /// PEM file with the authority of the agents' certificates, where cluster.key is not used
+    #[arg(long, env = "CAIRN_CA", value_name = "FILE")]
+    ca: Option<PathBuf>,
+}
+
+impl NodeArgs {
+    /// As if these had been given.
+    pub fn of(
+        addr: Address,
+        timeout: Duration,
+        token: Option<String>,
+        trust: Option<PathBuf>,
+    ) -> NodeArgs {
+        NodeArgs { addr: Some(addr), socket: None, timeout, token, trust, ca: None }
+    }
+
+    /// A client of that agent.
+    ///
+    /// # Errors
+    /// Exit code 2 when nothing says which agents to believe on other machines.
+    pub fn client(&self) -> Result<Client, Failure> {
+        let socket = || self.socket.clone().map(Address::Unix);
+        let address = self.addr.clone().or_else(socket).unwrap_or_default();
+        let https = match address {
+            Address::Https(_) => Some(Https { tls: self.tls()?, token: self.token.clone() }),
+            _ => None,
+        };
+        Ok(Client::new(address, self.timeout, https))
+    }
+
+    /// The same as words of a command line.
+    #[must_use]
+    pub fn words(&self) -> Vec<OsString> {
+        let word = |flag: &str, value: &OsStr| {
+            let mut word = OsString::from(format!("--{flag}="));
+            word.push(value);
+            word
+        };
+        let addr = self.addr.as_ref().map(|addr| word("addr", addr.to_string().as_ref()));
+        let socket = self.socket.as_ref().map(|path| word("socket", path.as_ref()));
+        let timeout = word("timeout", duration::exact(self.timeout).as_ref());
+        let token = self.token.as_ref().map(|token| word("token", token.as_ref()));
+        let trust = self.trust.as_ref().map(|path| word("trust", path.as_ref()));
+        let ca = self.ca.as_ref().map(|path| word("ca", path.as_ref()));
+        [addr, socket, Some(timeout), token, trust, ca].into_iter().flatten().collect()
+    }
+
+    fn tls(&self) -> Result<HttpsClient, Failure> {
+        let failed = |error: SecureError| Failure::usage(error.to_string()).hint(error.hint());
+        if let Some(path) = &self.ca {
+            return HttpsClient::of_authority(path).map_err(failed);
+        }
+        let unknown = |message: &str| {
+            Failure::usage(message).hint(
+                "give --trust (CAIRN_TRUST), a directory with the cluster's cluster.key, or --ca \
+                 (CAIRN_CA), the authority of the agent's certificate",
+            )
+        };
+        let dir = self.trust.as_ref();
+        let dir = dir.ok_or_else(|| unknown("nothing says which agents to believe over https"))?;
+        let trusted = directory::open_with(dir, None).map_err(|error| keys::failed(&error))?;
+        let secret = dir.join("cluster.key");
+        let files = CredentialFiles { secret, pki: None, cluster: trusted.cluster() };
+        let credentials = Credentials::open(files).map_err(failed)?;
+        if credentials.is_loopback_only() {
+            return Err(unknown(&format!("there is no cluster.key in {}", dir.display())));
+        }
+        HttpsClient::of_cluster(&credentials).map_err(|error| Failure::internal(error.to_string()))
+    }
+}
+
+/// The same failure, for verbs that do without an agent when they are given rules.
+pub fn or_rules(mut failure: Failure) -> Failure {
+    if let (Exit::Unreachable, Some(hint)) = (failure.exit, &mut failure.hint) {
+        hint.push_str("; rules in a folder, or a bundle, need none: --rules PATH");
+    }
+    failure
+}
+
+/// Which channel.
+#[derive(Clone, Debug, Args)]
+pub struct ChannelArgs {
+    /// The channel, RULESET/NAME; needed when the agent serves several
+    #[arg(long, env = "CAIRN_CHANNEL", value_name = "CHANNEL")]
+    pub channel: Option<String>,
+}
+
+/// Who changes what is live, and why. Both go on record.
+#[derive(Clone, Debug, Args)]
+pub struct RecordArgs {
+    /// Why, for the record
+    #[arg(long, value_name = "TEXT", value_parser = said)]
+    pub reason: String,
+    /// Who, for the record; without it, $USER
+    #[arg(long, env = "CAIRN_ACTOR", value_name = "NAME", value_parser = said)]
+    actor: Option<String>,
+}
+
+impl RecordArgs {
+    /// Who: as given, else the user's name, else the user's number.
+    pub fn actor(&self) -> String {
+        actor(self.actor.as_deref())
+    }
+}
+
+/// Who acts: as given, else the user's name, else the user's number.
+pub fn actor(given: Option<&str>) -> String {
+    let named = |name: &&str| std::env::var(name).ok().filter(|value| !value.trim().is_empty());
+    let user = || ["USER", "LOGNAME"].iter().find_map(named);
+    given.map(str::to_owned).or_else(user).unwrap_or_else(|| {
+        let number = std::fs::metadata("/proc/self").map(|about| about.uid());
+        number.map_or_else(|_| "unknown".to_owned(), |number| format!("uid {number}"))
+    })
+}
+
+/// A text that says something.
+///
+/// # Errors
+/// When it does not.
+pub fn said(text: &str) -> Result<String, String> {
+    match text.trim() {
+        "" => Err("it is empty; the record wants words".to_owned()),
+        text => Ok(text.to_owned()),
+    }
+}
+
+/// Where the keys are.
+#[derive(Clone, Debug, Args)]
+pub struct KeyArgs {
+    /// Directory with the keys to sign with (`cairn dev` prints one; `cairn keys new DIR` makes one)
+    #[arg(long, env = "CAIRN_KEYS", value_name = "DIR")]
+    pub keys: Option<PathBuf>,
+}
+
+impl KeyArgs {
+    /// The key directory, if one was given.
+    pub fn path(&self) -> Option<&Path> {
+        self.keys.as_deref()
+    }
+}

@@ -1,0 +1,105 @@
+//! `cairn console`: the fleet in a browser on the operator's own machine, with forms that do what the
+//! command line does. The key is read here, for each change, and goes nowhere.
+
+mod change;
+mod desk;
+mod forms;
+mod pages;
+mod words;
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Instant;
+
+use cairn_client::escape;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use serde::Serialize;
+use tokio::net::TcpListener;
+use tokio::sync::mpsc;
+
+use crate::flags::{ChannelArgs, KeyArgs, NodeArgs};
+use crate::output::{self, Format};
+use crate::signal::Stop;
+use desk::Desk;
+
+const EXAMPLES: &str = "Examples:
+  cairn console                                       the agent on this machine
+  cairn console --addr https://game-1:7600            one elsewhere, with --trust and --token
+  cairn console --keys keys/                          and change what is live, with your key";
+
+/// The port of a page whose settings name none.
+const PORT: u16 = 7603;
+
+/// Changes that run at once, and as many again that wait. A form that asks for more is refused.
+const CHANGES_MAX: usize = 8;
+
+/// Show the fleet in a browser; release, go back and switch rules off there with your own key
+#[derive(Debug, clap::Args)]
+#[command(before_help = EXAMPLES)]
+pub struct Args {
+    /// The port of the page on this machine; 0 takes one that is free
+    #[arg(long, value_name = "PORT", default_value_t = PORT)]
+    port: u16,
+    #[command(flatten)]
+    channel: ChannelArgs,
+    #[command(flatten)]
+    keys: KeyArgs,
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+#[derive(Serialize)]
+struct Ready<'a> {
+    url: &'a str,
+}
+
+/// Serves the page until a signal asks it to end.
+///
+/// # Errors
+/// Exit code 2 for a port that is taken.
+pub async fn run(args: Args, format: Format) -> Result<Exit, Failure> {
+    let mut stop = Stop::install()?;
+    let client = args.node.client()?;
+    let taken = |error: std::io::Error| {
+        Failure::usage(format!("cannot listen on port {}: {error}", args.port))
+            .hint("another console may run; --port 0 takes a free one")
+    };
+    let listener = TcpListener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, args.port))).await;
+    let listener = listener.map_err(taken)?;
+    let addr = listener.local_addr().map_err(taken)?;
+    let (asked, mut changes) = mpsc::channel(CHANGES_MAX);
+    let desk = Arc::new(Desk::new(args.keys, args.node, addr.port(), asked));
+    let mut url = format!("http://{addr}/open?key={}", desk.session());
+    if let Some(channel) = &args.channel.channel {
+        url.push_str(&format!("&channel={}", escape(channel)));
+    }
+    match format {
+        Format::Json => output::json(&Ready { url: &url })?,
+        Format::Table => {
+            output::line(&url);
+            output::note("open it in a browser; whoever has this address can act with your key");
+        }
+    }
+    let mut serving =
+        pin!(axum::serve(listener, pages::routes(client, desk.clone())).into_future());
+    let mut under_way = FuturesUnordered::new();
+    loop {
+        tokio::select! {
+            served = &mut serving => {
+                let ended = |error| Failure::internal(format!("the page ended: {error}"));
+                return served.map(|()| Exit::Ok).map_err(ended);
+            }
+            Some((id, change)) = changes.recv(), if under_way.len() < CHANGES_MAX => under_way.push(async move {
+                let began = Instant::now();
+                let result = change.run().await;
+                (id, began.elapsed(), result)
+            }),
+            Some((id, took, result)) = under_way.next() => desk.done(id, took, result),
+            () = stop.requested() => return Ok(Exit::Ok),
+        }
+    }
+}

@@ -1,0 +1,236 @@
+//! The console's addresses: the page, a form for each act, and what two versions differ in.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::{DefaultBodyLimit, Form as Sent, Request, State};
+use axum::http::StatusCode;
+use axum::http::header::{COOKIE, LOCATION, SET_COOKIE};
+use axum::middleware::{Next, from_fn, from_fn_with_state, map_response};
+use axum::response::{Html, IntoResponse as _, Response};
+use axum::routing::get;
+use cairn_client::{Client, channel, escape};
+use cairn_console::actions::Act;
+use cairn_console::changes::changes;
+use cairn_console::page::beside;
+use cairn_console::poller::{Lookout, Seen};
+use cairn_console::site::{self, Site, guarded, refused};
+use cairn_types::channels::History;
+use cairn_types::failure::Failure;
+use cairn_types::host;
+use cairn_types::query::{Path, Query};
+use cairn_types::versions::Versions;
+use maud::{Markup, html};
+use serde::Deserialize;
+
+use super::super::history;
+use super::desk::Desk;
+use super::forms::{self, Form};
+use super::words::{Fields, words};
+use crate::authoring::plan;
+use crate::authoring::version::Version;
+
+/// How long a form waits to be able to show what it changes. Who is in a hurry is not kept.
+const COMPARE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The same where somebody asked for nothing else.
+const ASKED_TIMEOUT: Duration = Duration::from_secs(60);
+/// Largest form.
+const FORM_BYTES_MAX: usize = 64 * 1_024;
+
+struct Console {
+    site: Arc<Site<Client>>,
+    client: Client,
+    desk: Arc<Desk>,
+}
+
+/// Everything that the console answers.
+pub(super) fn routes(client: Client, desk: Arc<Desk>) -> Router {
+    let shown = desk.clone();
+    let site = Arc::new(Site {
+        lookout: Lookout::new(client.clone()),
+        base: "",
+        desk: Some(Box::new(move || shown.shown())),
+    });
+    let console = Arc::new(Console { site: site.clone(), client, desk: desk.clone() });
+    Router::new()
+        .route("/open", get(open))
+        .route("/do/{act}", get(ask).post(act))
+        .route("/changes", get(compare))
+        .with_state(console)
+        .merge(site::routes(site))
+        .layer(DefaultBodyLimit::max(FORM_BYTES_MAX))
+        .layer(from_fn_with_state(desk, admit))
+        // No other site reaches the page, by whatever name.
+        .layer(from_fn(host::guard))
+        .layer(map_response(guarded))
+}
+
+/// Other users of this machine reach the port, too: the page is for who has its address.
+async fn admit(State(desk): State<Arc<Desk>>, request: Request, next: Next) -> Response {
+    let wanted = format!("{}={}", desk.cookie(), desk.session());
+    let cookies = request.headers().get_all(COOKIE).iter().filter_map(|value| value.to_str().ok());
+    let has = cookies.flat_map(|value| value.split(';')).any(|cookie| cookie.trim() == wanted);
+    if has || ["/open", "/style.css"].contains(&request.uri().path()) {
+        return next.run(request).await;
+    }
+    let body = html! {
+        h1 { "This page has another address" }
+        p { "Open the one that " code { "cairn console" } " printed when it was started, and keep the cookie that it sets." }
+    };
+    (StatusCode::FORBIDDEN, Html(beside("Cairn", "", false, &body))).into_response()
+}
+
+#[derive(Deserialize)]
+struct Key {
+    key: String,
+    channel: Option<String>,
+}
+
+/// Remembers that this browser may see the page.
+async fn open(State(console): State<Arc<Console>>, Query(given): Query<Key>) -> Response {
+    let desk = &console.desk;
+    let channel = given.channel.map(|channel| format!("?channel={}", escape(&channel)));
+    let to = format!("/{}", channel.unwrap_or_default());
+    // A wrong one is told by the page that it leads to.
+    let cookie =
+        format!("{}={}; HttpOnly; SameSite=Strict; Path=/", desk.cookie(), escape(&given.key));
+    (StatusCode::SEE_OTHER, [(SET_COOKIE, cookie), (LOCATION, to)]).into_response()
+}
+
+/// The form of an act.
+async fn ask(
+    State(console): State<Arc<Console>>,
+    Path(slug): Path<String>,
+    Query(fields): Query<Fields>,
+) -> Response {
+    console.form(&slug, fields, None).await.unwrap_or_else(|failed| refused(&failed, ""))
+}
+
+/// A form that was sent.
+async fn act(
+    State(console): State<Arc<Console>>,
+    Path(slug): Path<String>,
+    Query(query): Query<Fields>,
+    Sent(mut fields): Sent<Fields>,
+) -> Response {
+    let channel = query.get("channel").cloned().unwrap_or_default();
+    let Some(act) = Act::of(&slug) else { return refused(&unknown(&slug), "") };
+    if fields.remove("token") != Some(console.desk.token(act, &channel)) {
+        let failed = Failure::usage(
+            "this form is of another page, or of an earlier start of `cairn console`",
+        )
+        .hint("nothing was changed; open the page again");
+        return (StatusCode::FORBIDDEN, refused(&failed, "")).into_response();
+    }
+    let begun = words(act, &channel, &fields).and_then(|words| console.desk.begin(&words));
+    match begun {
+        Ok(()) => (StatusCode::SEE_OTHER, [(LOCATION, forms::back(&channel, act))]).into_response(),
+        Err(failed) => {
+            fields.insert("channel".to_owned(), channel);
+            let form = console.form(&slug, fields, Some(failed)).await;
+            form.unwrap_or_else(|failed| refused(&failed, ""))
+        }
+    }
+}
+
+fn unknown(slug: &str) -> Failure {
+    Failure::usage(format!("nothing here is called `{slug}`"))
+}
+
+impl Console {
+    async fn form(
+        &self,
+        slug: &str,
+        mut fields: Fields,
+        failed: Option<Failure>,
+    ) -> Result<Response, Failure> {
+        let act = Act::of(slug).ok_or_else(|| unknown(slug))?;
+        let name = fields.remove("channel");
+        let seen: Arc<Seen> = self.site.lookout.look(name.as_deref(), true).await?;
+        let view = &seen.view;
+        let now = channel::read(&self.client, &view.channel).await?;
+        if let (Act::Back, Some(before)) = (act, &view.before) {
+            fields.entry("version".to_owned()).or_insert_with(|| before.clone());
+        }
+        let wanted = fields.get("version").filter(|_| matches!(act, Act::Back | Act::Release));
+        let body = match (act, wanted) {
+            (Act::Release, None) => {
+                let path = format!("/v1/versions?channel={}", escape(&view.channel));
+                let known: Versions = self.client.read(&path).await?;
+                forms::versions(view, &known.versions, &now.quarantined)
+            }
+            _ => {
+                let live = view.version.as_ref().zip(wanted).filter(|(live, new)| live != new);
+                let changes = match live {
+                    Some((live, new)) => {
+                        Some(self.compared(&view.channel, live, new, COMPARE_TIMEOUT).await)
+                    }
+                    None => None,
+                };
+                let left = now.quarantined.iter().find(|left| Some(&left.version) == wanted);
+                let form = Form {
+                    act,
+                    view,
+                    fields: &fields,
+                    token: self.desk.token(act, &view.channel),
+                    quarantined: left,
+                    changes,
+                    refused: failed.clone(),
+                };
+                form.markup()
+            }
+        };
+        let status = if failed.is_some() { StatusCode::BAD_REQUEST } else { StatusCode::OK };
+        Ok((status, Html(beside(&format!("{slug} – Cairn"), "", false, &body))).into_response())
+    }
+
+    /// What `new` changes of `old`, or why that is not shown.
+    async fn compared(&self, channel: &str, old: &str, new: &str, within: Duration) -> Markup {
+        match tokio::time::timeout(within, self.changes(channel, old, new)).await {
+            Ok(Ok(changes)) => changes,
+            Ok(Err(failure)) => html! { p { "Not shown: " (failure.message) } },
+            Err(_) => html! {
+                p {
+                    "It took too long to compare them: "
+                    a href=(format!("/changes?channel={}&old={}&new={}", escape(channel), escape(old), escape(new))) {
+                        "what " (new) " changes of " (old)
+                    }
+                }
+            },
+        }
+    }
+
+    async fn changes(&self, channel: &str, old: &str, new: &str) -> Result<Markup, Failure> {
+        let known: History = self.client.read(&format!("/v1/channels/{channel}/history")).await?;
+        let (old, new) = (
+            history::find(&self.client, &known, old).await?,
+            history::find(&self.client, &known, new).await?,
+        );
+        let old = Version::held(&self.client, &old).await?;
+        let new = Version::held(&self.client, &new).await?;
+        let at_ms = plan::instant(None)?;
+        let compared =
+            tokio::task::spawn_blocking(move || changes(&plan::compare(&old, &new, at_ms)));
+        compared.await.map_err(|error| Failure::internal(error.to_string()))
+    }
+}
+
+#[derive(Deserialize)]
+struct Two {
+    channel: String,
+    old: String,
+    new: String,
+}
+
+/// What two versions differ in.
+async fn compare(State(console): State<Arc<Console>>, Query(two): Query<Two>) -> Response {
+    let Two { channel, old, new } = &two;
+    let changes = console.compared(channel, old, new, ASKED_TIMEOUT).await;
+    let body = html! {
+        p { a class="button" autofocus href=(format!("/?channel={}#history", escape(channel))) { "Back" } }
+        h1 { "What " (new) " changes of " (old) }
+        (changes)
+    };
+    Html(beside("Changes – Cairn", "", false, &body)).into_response()
+}

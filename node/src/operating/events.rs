@@ -1,0 +1,275 @@
+//! `cairn events`: publish a cluster event, follow events.
+
+use cairn_client::escape;
+use cairn_types::aside::{self, Decided, Decision};
+use cairn_types::events::{self, Accepted, Ack, Acked, Delivered, Key, Polled, parse_level};
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::text::words;
+use serde::Serialize;
+use serde_json::value::RawValue;
+
+use crate::flags::NodeArgs;
+use crate::output::{self, Format};
+
+const EXAMPLES: &str = "Examples:
+  cairn events publish dragon.spawn '{\"zone\":\"crypt\"}'
+  cairn events tail --consumer shard-7 --ack
+  cairn events aside                 what an agent took while it was alone for days";
+const PUBLISH_EXAMPLES: &str = "Examples:
+  cairn events publish dragon.spawn '{\"zone\":\"crypt\"}'
+  cairn events publish dragon.spawn '{}' --key night_hunt:1767225600000 --level replicated:2";
+const TAIL_EXAMPLES: &str = "Examples:
+  cairn events tail --consumer shard-7                  from where its cursor is, or from now
+  cairn events tail --consumer shard-7 --ack --count 1";
+
+const ASIDE_EXAMPLES: &str = "Examples:
+  cairn events aside                 shows them
+  cairn events aside --publish       every consumer gets them now, once
+  cairn events aside --drop          nobody gets them any more";
+
+/// Publish and follow cluster events
+#[derive(Debug, clap::Args)]
+#[command(before_help = EXAMPLES)]
+pub struct Args {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Action {
+    Publish(Publish),
+    Tail(Tail),
+    Aside(Aside),
+}
+
+/// Publish one event: every consumer gets it once
+#[derive(Debug, clap::Args)]
+#[command(before_help = PUBLISH_EXAMPLES)]
+struct Publish {
+    /// What consumers filter by
+    topic: String,
+    /// The payload, as JSON
+    payload: String,
+    /// Names one thing that must happen once, however often it is announced: SCOPE:NUMBER
+    #[arg(long, value_name = "SCOPE:N", value_parser = parse_key)]
+    key: Option<(String, u64)>,
+    /// What must be durable before this returns: local or replicated:R
+    #[arg(long, value_name = "LEVEL", default_value = "local")]
+    level: String,
+    /// A retry with the same key returns the first id
+    #[arg(long, value_name = "TEXT")]
+    idempotency_key: Option<String>,
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+/// Follow events, one line each
+#[derive(Debug, clap::Args)]
+#[command(before_help = TAIL_EXAMPLES)]
+struct Tail {
+    /// Name under which the agent keeps the cursor
+    #[arg(long, value_name = "NAME")]
+    consumer: String,
+    /// Where to go on; wins over the stored cursor
+    #[arg(long, value_name = "CURSOR")]
+    cursor: Option<String>,
+    /// Topics, separated by commas; all when left out
+    #[arg(long, value_name = "TOPICS", default_value = "")]
+    topics: String,
+    /// Move the stored cursor after each line
+    #[arg(long)]
+    ack: bool,
+    /// End after so many events
+    #[arg(long, value_name = "N")]
+    count: Option<u64>,
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+/// Show events that an agent took while it was alone for longer than events are kept
+///
+/// All others have forgotten the days that they are from, so they reach nobody by themselves.
+#[derive(Debug, clap::Args)]
+#[command(before_help = ASIDE_EXAMPLES)]
+struct Aside {
+    /// Publish all of them again, under new ids
+    #[arg(long, conflicts_with = "drop")]
+    publish: bool,
+    /// Forget all of them
+    #[arg(long)]
+    drop: bool,
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+/// Publishes or follows.
+///
+/// # Errors
+/// As the agent says.
+pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
+    match &args.action {
+        Action::Publish(publish) => publish_one(publish, format).await,
+        Action::Tail(tail) => follow(tail, format).await,
+        Action::Aside(aside) => decide(aside, format).await,
+    }
+}
+
+async fn publish_one(args: &Publish, format: Format) -> Result<Exit, Failure> {
+    let payload: Box<RawValue> = serde_json::from_str(&args.payload).map_err(|error| {
+        Failure::usage(format!("the payload is not JSON: {error}"))
+            .hint("quote it for the shell: '{\"zone\":\"crypt\"}'")
+    })?;
+    parse_level(&args.level).map_err(Failure::usage)?;
+    let body = encoded(&events::Publish {
+        topic: args.topic.clone(),
+        payload: Some(payload),
+        key: args.key.clone().map(|(scope, n)| Key { scope, n }),
+        level: Some(args.level.clone()),
+        timeout_ms: Some(u64::try_from(args.node.timeout.as_millis()).unwrap_or(u64::MAX)),
+        cursor: None,
+    })?;
+    let mut headers = Vec::new();
+    if let Some(key) = &args.idempotency_key {
+        headers.push(("idempotency-key", key.clone()));
+    }
+    let accepted: Accepted = args.node.client()?.post("/v1/events", &headers, body).await?;
+    match format {
+        Format::Json => output::json(&accepted)?,
+        Format::Table => output::line(&format!(
+            "{}{} ({})",
+            accepted.id,
+            if accepted.repeated { " again: it was published before" } else { "" },
+            accepted.level
+        )),
+    }
+    Ok(Exit::Ok)
+}
+
+async fn decide(args: &Aside, format: Format) -> Result<Exit, Failure> {
+    const PATH: &str = "/v1/events/aside";
+    let client = args.node.client()?;
+    let action = match (args.publish, args.drop) {
+        (true, _) => Decision::Publish,
+        (_, true) => Decision::Drop,
+        _ => {
+            let aside: aside::Aside = client.read(PATH).await?;
+            match format {
+                Format::Json => output::json(&aside)?,
+                Format::Table => output::line(&show_aside(&aside)),
+            }
+            return Ok(Exit::Ok);
+        }
+    };
+    let body = encoded(&Decided { action })?;
+    let done: aside::Done = client.post(PATH, &[], body).await?;
+    match format {
+        Format::Json => output::json(&done)?,
+        Format::Table => output::line(&match action {
+            Decision::Publish => format!("{} events are published again", done.count),
+            Decision::Drop => format!("{} events are forgotten", done.count),
+        }),
+    }
+    Ok(Exit::Ok)
+}
+
+fn show_aside(aside: &aside::Aside) -> String {
+    if aside.events.is_empty() {
+        return "no events are set aside".to_owned();
+    }
+    let mut lines: Vec<String> = aside
+        .events
+        .iter()
+        .map(|event| {
+            let payload = event.payload.as_ref().map(|payload| payload.get());
+            let payload = payload.or(event.payload_base64url.as_deref()).unwrap_or("");
+            words(&format!("{}  {}  {payload}", event.id, event.topic)).into_owned()
+        })
+        .collect();
+    if let more @ 1.. = aside.count - aside.events.len() {
+        lines.push(format!("and {more} more"));
+    }
+    lines.join("\n")
+}
+
+async fn follow(args: &Tail, format: Format) -> Result<Exit, Failure> {
+    let client = args.node.client()?;
+    let mut cursor = args.cursor.clone();
+    let mut seen = 0;
+    let wait_ms = args.node.timeout.as_millis().saturating_sub(1_000).clamp(100, 30_000);
+    loop {
+        let mut path = format!(
+            "/v1/events?consumer={}&wait={wait_ms}ms&topics={}",
+            escape(&args.consumer),
+            escape(&args.topics)
+        );
+        if let Some(cursor) = &cursor {
+            path.push_str("&cursor=");
+            path.push_str(&escape(cursor));
+        }
+        let polled: Polled<Box<RawValue>> = client.read(&path).await?;
+        if let Some(gap) = polled.gap {
+            output::note(&match gap.events {
+                Some(events) => {
+                    format!("{events} events were dropped before this consumer took them")
+                }
+                None => "this consumer was away for so long that events may be missing".to_owned(),
+            });
+        }
+        for raw in &polled.events {
+            let event: Delivered = serde_json::from_str(raw.get()).map_err(|error| {
+                Failure::internal(format!("an event is not what this version expects: {error}"))
+            })?;
+            match format {
+                Format::Json => output::line(raw.get()),
+                Format::Table => {
+                    let payload = event.payload.as_ref().map(|payload| payload.get());
+                    let payload = payload.or(event.payload_base64url.as_deref());
+                    let payload = payload.unwrap_or("");
+                    output::line(&format!("{}  {}  {payload}", event.id, words(&event.topic)));
+                }
+            }
+            if !output::is_read() {
+                // Nobody has seen this one: it is not acknowledged.
+                return Ok(Exit::Ok);
+            }
+            if args.ack {
+                let path = format!("/v1/consumers/{}/ack", escape(&args.consumer));
+                let body = encoded(&Ack { cursor: event.cursor })?;
+                let _: Acked = client.post(&path, &[], body).await?;
+            }
+            seen += 1;
+            if args.count.is_some_and(|count| seen >= count) {
+                return Ok(Exit::Ok);
+            }
+        }
+        cursor = Some(polled.cursor);
+    }
+}
+
+fn encoded(body: &impl Serialize) -> Result<String, Failure> {
+    serde_json::to_string(body)
+        .map_err(|error| Failure::internal(format!("cannot encode the request: {error}")))
+}
+
+fn parse_key(text: &str) -> Result<(String, u64), String> {
+    let (scope, n) = text.rsplit_once(':').ok_or("write SCOPE:NUMBER")?;
+    let n = n.parse().map_err(|_| format!("`{n}` is not a number; write SCOPE:NUMBER"))?;
+    match scope.is_empty() {
+        true => Err("the scope is empty; write SCOPE:NUMBER".to_owned()),
+        false => Ok((scope.to_owned(), n)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys() {
+        assert_eq!(parse_key("a:b:7"), Ok(("a:b".to_owned(), 7)));
+        for wrong in ["", "a", ":1", "a:x"] {
+            assert!(parse_key(wrong).is_err(), "{wrong}");
+        }
+    }
+}

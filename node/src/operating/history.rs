@@ -1,0 +1,107 @@
+//! `cairn history`: what was live on a channel, and what two of its versions differ in.
+
+use cairn_client::{Client, channel};
+use cairn_gossip::BundleRef;
+use cairn_ruleset::value::instant_text;
+use cairn_types::channels::History;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::suggest;
+use cairn_types::versions::Versions;
+
+use crate::authoring::plan;
+use crate::authoring::version::Version;
+use crate::flags::{ChannelArgs, NodeArgs};
+use crate::output::{self, Format};
+
+const EXAMPLES: &str = "Examples:
+  cairn history                    every generation, newest first
+  cairn history 1.4.1 1.4.2        what the second changes of the first
+  cairn history -o json            with digests, for a pipeline";
+
+/// Show what was live: since when, by whom and why; or what two versions differ in
+#[derive(Debug, clap::Args)]
+#[command(
+    before_help = EXAMPLES,
+    after_help = "Exit codes: with two versions 3 when they differ in meaning, else 0"
+)]
+pub struct Args {
+    /// A version
+    #[arg(requires = "new")]
+    old: Option<String>,
+    /// The version to compare it with
+    new: Option<String>,
+    /// How many generations to show
+    #[arg(long, value_name = "COUNT", default_value_t = 20)]
+    limit: usize,
+    /// Show every difference, every detail and every value whole
+    #[arg(long)]
+    full: bool,
+    #[command(flatten)]
+    channel: ChannelArgs,
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+/// Prints the history as the agent remembers it.
+///
+/// # Errors
+/// Exit code 6 when there is no agent, 2 for a version that nobody published.
+pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
+    let client = args.node.client()?;
+    let name = channel::resolve(&client, args.channel.channel.as_deref()).await?;
+    let mut history: History = client.read(&format!("/v1/channels/{name}/history")).await?;
+    if let (Some(old), Some(new)) = (&args.old, &args.new) {
+        let (old, new) = (find(&client, &history, old).await?, find(&client, &history, new).await?);
+        let (old, new) = (Version::held(&client, &old).await?, Version::held(&client, &new).await?);
+        return plan::between(&old, &new, plan::instant(None)?, args.full, format);
+    }
+    let more = history.generations.len().saturating_sub(args.limit);
+    history.generations.truncate(args.limit);
+    match format {
+        Format::Json => output::json(&history)?,
+        Format::Table => {
+            output::line(&show(&history));
+            if more > 0 {
+                output::note(&format!("… and {more} more (--limit shows them)"));
+            }
+        }
+    }
+    Ok(Exit::Ok)
+}
+
+/// A version by its name: from the history, else from what was published.
+pub(super) async fn find(
+    client: &Client,
+    history: &History,
+    name: &str,
+) -> Result<BundleRef, Failure> {
+    if let Some(step) = history.generations.iter().find(|step| step.version == name) {
+        let (digest, version) = (step.digest, step.version.clone());
+        return Ok(BundleRef { digest, version, envelope_bytes: step.envelope_bytes });
+    }
+    let versions: Versions =
+        client.read(&format!("/v1/versions?channel={}", history.channel)).await?;
+    let known = || versions.versions.iter().map(|known| known.version.as_str());
+    let found = versions.versions.iter().find(|known| known.version == name);
+    let found = found.ok_or_else(|| {
+        let message = format!("version `{name}` of {} was never published", versions.ruleset);
+        Failure::usage(message).hint(suggest::hint(name, known()))
+    })?;
+    let (digest, version) = (found.digest, found.version.clone());
+    Ok(BundleRef { digest, version, envelope_bytes: found.envelope_bytes })
+}
+
+fn show(history: &History) -> String {
+    let row = |step: &cairn_types::channels::Step| {
+        let time = instant_text(i64::try_from(step.time_ms).unwrap_or(i64::MAX));
+        let marks = [(step.break_glass, "break-glass"), (step.frozen, "frozen")];
+        let marks = marks.into_iter().filter_map(|(is, mark)| is.then_some(mark));
+        let parts = [step.version.as_str()].into_iter().chain(step.step.as_deref()).chain(marks);
+        let version = parts.collect::<Vec<_>>().join(", ");
+        let (actor, writer) = (step.actor.clone(), step.writer.clone());
+        vec![step.generation.to_string(), time, version, actor, writer, step.reason.clone()]
+    };
+    let rows: Vec<_> = history.generations.iter().map(row).collect();
+    output::table(&["GENERATION", "TIME", "VERSION", "ACTOR", "WRITER", "REASON"], &rows)
+}

@@ -1,0 +1,129 @@
+//! `cairn keys allow`: what a bridge may release.
+
+use std::fs;
+use std::path::PathBuf;
+
+use cairn_client::keys::failed;
+use cairn_gossip::Policy;
+use cairn_gossip::policy::POLICY_FORMAT;
+use cairn_ruleset::trust::{KeyEntry, Role};
+use cairn_trust::{directory, identity};
+use serde::Serialize;
+
+use super::list::resolve;
+use super::{Exit, Failure, Format};
+use crate::operating::step_args::StepArgs;
+use crate::output;
+
+const EXAMPLES: &str = "Examples:
+  cairn keys allow keys/ bridge --channel treasure_hunt/prod --out bridge/bridge.policy
+  cairn keys allow keys/ bridge --channel 'treasure_hunt/*' --publisher ci --steps 1%,10%,100% --bake 10m \\
+               --out bridge/bridge.policy
+
+A policy holds for as long as the keys of the bridge and of the operator are listed. To take something back,
+revoke the bridge's key and make another one.";
+
+/// Sign what a bridge may release: going back is always among it, and nothing else of what operators may
+#[derive(Debug, clap::Args)]
+#[command(before_help = EXAMPLES)]
+pub(super) struct AllowArgs {
+    /// The key directory, with operator.key
+    dir: PathBuf,
+    /// Name or id of the bridge's key, as `cairn keys add` listed it
+    key: String,
+    /// A channel, RULESET/NAME, or RULESET/* for all of a rule set; repeat it for several
+    #[arg(long, value_name = "CHANNEL", required = true, value_parser = channel)]
+    channel: Vec<String>,
+    /// Whose versions, by the name of the key; repeat it for several. Without it, every publisher's
+    #[arg(long, value_name = "NAME")]
+    publisher: Vec<String>,
+    /// File for the policy, beside bridge.key; one that is there is replaced
+    #[arg(long, value_name = "FILE")]
+    out: PathBuf,
+    #[command(flatten)]
+    steps: StepArgs,
+}
+
+#[derive(Serialize)]
+struct Allowed<'a> {
+    key: &'a str,
+    channels: &'a [String],
+    publishers: &'a [String],
+    /// Through which a new version goes; absent: as the bridge is asked.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    steps: Option<String>,
+    file: String,
+}
+
+pub(super) fn run(args: &AllowArgs, format: Format) -> Result<Exit, Failure> {
+    let keyring = directory::open_with(&args.dir, None).map_err(|error| failed(&error))?;
+    let listed = |name: &str, role: Role, what: &str| -> Result<KeyEntry, Failure> {
+        let entry = resolve(&keyring, name)?;
+        let is_listed = keyring.list().entries.contains(&entry);
+        if is_listed && entry.roles.contains(&role) {
+            return Ok(entry);
+        }
+        let message = format!("the key of {} is not listed as a {what}'s", entry.name);
+        Err(Failure::usage(message)
+            .hint(format!("cairn keys add {} NAME --role {what}", args.dir.display())))
+    };
+    let bridge = listed(&args.key, Role::Bridge, "bridge")?;
+    let publishers = args.publisher.iter().map(|name| listed(name, Role::Publisher, "publisher"));
+    let publishers = publishers.collect::<Result<Vec<_>, _>>()?;
+    let pace = args.steps.are_given().then(|| args.steps.pace()).transpose()?;
+    let steps = pace.as_ref().map(cairn_gossip::Pace::shown);
+    let policy = Policy {
+        format: POLICY_FORMAT,
+        key: bridge.key.to_bytes(),
+        channels: args.channel.clone(),
+        publishers: publishers.iter().map(|entry| entry.key.to_bytes()).collect(),
+        pace,
+    };
+    let operator = directory::secret(&args.dir, Role::Operator).map_err(|error| failed(&error))?;
+    let signed = identity::sign_policy(&policy, &operator)
+        .map_err(|fault| Failure::usage(fault.to_string()).hint("name fewer channels"))?;
+    let bytes = postcard::to_stdvec(&signed)
+        .map_err(|error| Failure::internal(format!("cannot encode the policy: {error}")))?;
+    let file = args.out.display().to_string();
+    fs::write(&args.out, bytes).map_err(|error| {
+        Failure::usage(format!("cannot write {file}: {error}"))
+            .hint("choose another file with --out")
+    })?;
+    match format {
+        Format::Json => output::json(&Allowed {
+            key: &bridge.name,
+            channels: &args.channel,
+            publishers: &args.publisher,
+            steps,
+            file,
+        })?,
+        Format::Table => {
+            let by = match args.publisher.len() {
+                0 => "all publishers".to_owned(),
+                _ => args.publisher.join(" and "),
+            };
+            let through =
+                steps.map(|steps| format!(", new ones through {steps}")).unwrap_or_default();
+            let channels = args.channel.join(" and ");
+            output::line(&format!(
+                "{} may release versions of {by} on {channels}{through}",
+                bridge.name
+            ));
+            output::note(&format!(
+                "next: {file} goes beside the key that it is for, as bridge.policy"
+            ));
+        }
+    }
+    Ok(Exit::Ok)
+}
+
+fn channel(text: &str) -> Result<String, String> {
+    match text.split_once('/') {
+        Some((ruleset, name))
+            if !ruleset.is_empty() && !name.is_empty() && !name.contains('/') && ruleset != "*" =>
+        {
+            Ok(text.to_owned())
+        }
+        _ => Err("write RULESET/NAME, or RULESET/* for all channels of a rule set".to_owned()),
+    }
+}

@@ -1,0 +1,240 @@
+//! `cairn keys add` and `cairn keys revoke`: who may sign what from now on.
+
+use std::path::{Path, PathBuf};
+
+use cairn_client::channel;
+use cairn_client::keys::failed;
+use cairn_merkle::Digest;
+use cairn_ruleset::limits::NAME_BYTES_MAX;
+use cairn_ruleset::trust::{KeyEntry, Keyring, Role, TrustError};
+use cairn_trust::directory::{self, Change};
+use cairn_types::kills::Kills;
+use cairn_types::status::Status;
+use cairn_types::suggest;
+use serde::Serialize;
+
+use super::{Exit, Failure, Format, Key, ROLES, RootFiles, new, word};
+use crate::executor::runtime;
+use crate::flags::NodeArgs;
+use crate::output;
+
+const ADD: &str = "Examples:
+  cairn keys add keys/ alice --role publisher --public alice.pub
+  cairn keys add keys/ ci --role publisher --role operator --out ci/publisher.key
+  cairn keys add keys/ bob --role operator --public bob.pub --root /media/stick/root.key";
+
+/// List a key, so that what it signs is believed
+#[derive(Debug, clap::Args)]
+#[command(before_help = ADD)]
+#[group(id = "source", required = true, multiple = false, args = ["public", "out"])]
+pub(super) struct AddArgs {
+    /// The key directory
+    dir: PathBuf,
+    /// Whose key it is
+    #[arg(value_parser = name)]
+    name: String,
+    /// What it may do: publisher, operator, controller or bridge; repeat it for several
+    #[arg(long, value_name = "ROLE", required = true, value_parser = role)]
+    role: Vec<Role>,
+    /// The public half of a key that somebody made with `cairn keys make`
+    #[arg(long, value_name = "FILE")]
+    public: Option<PathBuf>,
+    /// Make the key here, in this new file
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
+    #[command(flatten)]
+    root: RootFiles,
+}
+
+const REVOKE: &str = "Examples:
+  cairn keys revoke keys/ alice --keep-live          what is live stays valid, says the agent here
+  cairn keys revoke keys/ alice --keep 7c1e…         the same for a digest that you name
+  cairn keys revoke keys/ 697d954fb927b78f117d79992f2d011f";
+
+/// Revoke a key: what it signed is refused, but for what you keep
+#[derive(Debug, clap::Args)]
+#[command(before_help = REVOKE)]
+pub(super) struct RevokeArgs {
+    /// The key directory
+    dir: PathBuf,
+    /// The key's name or id; a key that is revoked already keeps more
+    key: String,
+    /// Digest of a bundle or a directive that stays valid; repeat it for several
+    #[arg(long, value_name = "DIGEST")]
+    keep: Vec<Digest>,
+    /// Keep what an agent's channels name: what is live, and the versions to go back to
+    #[arg(long)]
+    keep_live: bool,
+    #[command(flatten)]
+    root: RootFiles,
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+#[derive(Serialize)]
+struct Changed {
+    dir: String,
+    serial: u64,
+    key: Key,
+    /// What stays valid of a revoked key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    valid: Option<Vec<Digest>>,
+}
+
+pub(super) fn add(args: &AddArgs, format: Format) -> Result<Exit, Failure> {
+    let change = Change::begin(&args.dir).map_err(|error| failed(&error))?;
+    // Before a key is made for nothing.
+    let root = change.root(&args.root.files).map_err(|error| failed(&error))?;
+    let listed = &change.keyring().list().entries;
+    if let Some(entry) = listed.iter().find(|entry| entry.name == args.name) {
+        let (name, id) = (&entry.name, entry.key.id());
+        return Err(Failure::new(Exit::Conflict, format!("{name} has a key already, {id}"))
+            .hint("choose another name, or revoke that key first"));
+    }
+    let key = match (&args.public, &args.out) {
+        (Some(path), _) => directory::read_public(path).map_err(|error| failed(&error))?,
+        (None, Some(path)) => new::create(path)?.public(),
+        (None, None) => return Err(Failure::usage("neither --public nor --out was given")),
+    };
+    let id = key.id();
+    if let Some(entry) = listed.iter().find(|entry| entry.key == key) {
+        let message = format!("this key, {id}, is listed already, as {}", entry.name);
+        return Err(Failure::new(Exit::Conflict, message).hint("one person, one key"));
+    }
+    if change.keyring().revoked().iter().any(|revoked| revoked.entry.key == key) {
+        return Err(Failure::new(Exit::Conflict, format!("this key, {id}, was revoked"))
+            .hint("make a new one with `cairn keys make FILE`"));
+    }
+    let mut roles = args.role.clone();
+    roles.sort_unstable();
+    roles.dedup();
+    let entry = KeyEntry { key, name: args.name.clone(), roles };
+    let mut draft = change.keyring().draft();
+    draft.list.entries.push(entry.clone());
+    let keyring = change.commit(&draft, &root).map_err(|error| failed(&error))?;
+    done(&args.dir, &keyring, &entry, None, format)?;
+    if let (Format::Table, Some(path)) = (format, &args.out) {
+        let file = entry.roles.first().map_or("", |role| directory::key_file(*role));
+        output::note(&format!(
+            "{} signs for {}: in a directory of their own, as {file}, --keys finds it",
+            path.display(),
+            entry.name
+        ));
+    }
+    Ok(Exit::Ok)
+}
+
+pub(super) fn revoke(args: &RevokeArgs, format: Format) -> Result<Exit, Failure> {
+    let change = Change::begin(&args.dir).map_err(|error| failed(&error))?;
+    let entry = resolve(change.keyring(), &args.key)?;
+    let (id, mut keep) = (entry.key.id(), args.keep.clone());
+    if args.keep_live {
+        keep.extend(runtime()?.block_on(live(&args.node, &entry.roles))?);
+    }
+    let mut draft = change.keyring().draft();
+    draft.revoke(id, &keep).map_err(|error| refused(&error))?;
+    let root = change.root(&args.root.files).map_err(|error| failed(&error))?;
+    let keyring = change.commit(&draft, &root).map_err(|error| failed(&error))?;
+    let revoked = keyring.revoked().iter().find(|revoked| revoked.entry.key.id() == id);
+    let Some(revoked) = revoked else { return Err(Failure::internal("the key is not revoked")) };
+    done(&args.dir, &keyring, &revoked.entry, Some(&revoked.valid), format)?;
+    if format == Format::Table && revoked.valid.is_empty() {
+        output::note(
+            "nothing that it signed stays valid: if some of that is live, run this again with \
+             --keep-live before you send the list",
+        );
+    }
+    Ok(Exit::Ok)
+}
+
+/// What a key with these roles may have signed of all that an agent's channels name: directives, the
+/// bundles that they make live, and what is switched off.
+async fn live(node: &NodeArgs, roles: &[Role]) -> Result<Vec<Digest>, Failure> {
+    let client = node.client()?;
+    let status: Status = client.read("/v1/status").await?;
+    let mut digests = Vec::new();
+    for served in &status.channels {
+        let channel = channel::read(&client, &served.channel).await?;
+        if roles.iter().any(|role| *role != Role::Publisher) {
+            // Whoever leads carries on what an operator signed, and a bridge does what one allowed.
+            let signed = channel.chain.iter();
+            let signed = signed.flat_map(|step| [Some(step.directive), step.plan, step.policy]);
+            digests.extend(signed.flatten());
+        }
+        if roles.contains(&Role::Publisher) {
+            digests.extend(channel.versions.iter().map(|version| version.digest));
+        }
+    }
+    if roles.iter().any(|role| *role != Role::Publisher) {
+        // What is switched off stays so, also at a node that starts again.
+        let known: Kills = client.read("/v1/kills").await?;
+        digests.extend(known.kills.into_iter().flat_map(|kill| kill.signed));
+    }
+    Ok(digests)
+}
+
+/// A listed or revoked key by its name or its id.
+pub(super) fn resolve(keyring: &Keyring, key: &str) -> Result<KeyEntry, Failure> {
+    let revoked = keyring.revoked().iter().map(|revoked| &revoked.entry);
+    let all: Vec<&KeyEntry> = keyring.list().entries.iter().chain(revoked).collect();
+    let is_it = |entry: &&&KeyEntry| entry.name == key || entry.key.id().to_string() == key;
+    // A listed one comes first: a name may have been somebody's whose key was revoked.
+    let found = all.iter().find(is_it).map(|entry| (*entry).clone());
+    found.ok_or_else(|| {
+        let names = all.iter().map(|entry| entry.name.as_str());
+        Failure::usage(format!("no key is called `{key}`")).hint(suggest::hint(key, names))
+    })
+}
+
+fn done(
+    dir: &Path,
+    keyring: &Keyring,
+    entry: &KeyEntry,
+    valid: Option<&[Digest]>,
+    format: Format,
+) -> Result<(), Failure> {
+    let (serial, key, dir) = (keyring.list().serial, Key::of(entry), dir.display().to_string());
+    match format {
+        Format::Json => {
+            output::json(&Changed { dir, serial, key, valid: valid.map(<[_]>::to_vec) })
+        }
+        Format::Table => {
+            output::line(&match valid {
+                None => format!(
+                    "key list {serial}: {} ({}) is {}",
+                    key.name,
+                    key.id,
+                    key.roles.join(" and ")
+                ),
+                Some(valid) => format!(
+                    "key list {serial}: {} ({}) is revoked; {} of what it signed stays valid",
+                    key.name,
+                    key.id,
+                    valid.len()
+                ),
+            });
+            output::note(&format!("next: cairn keys send {dir}"));
+            Ok(())
+        }
+    }
+}
+
+fn refused(error: &TrustError) -> Failure {
+    Failure::new(Exit::Findings, error.to_string()).hint("keep less, or found a new cluster")
+}
+
+fn name(text: &str) -> Result<String, String> {
+    match text.trim() {
+        "" => Err("it is empty".to_owned()),
+        text if text.len() > NAME_BYTES_MAX => {
+            Err(format!("{} bytes, limit {NAME_BYTES_MAX}", text.len()))
+        }
+        text if text.chars().any(char::is_control) => Err("it has control characters".to_owned()),
+        text => Ok(text.to_owned()),
+    }
+}
+
+fn role(text: &str) -> Result<Role, String> {
+    let found = ROLES.into_iter().find(|role| word(*role) == text);
+    found.ok_or_else(|| suggest::hint(text, ROLES.map(word)))
+}

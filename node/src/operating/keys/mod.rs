@@ -1,0 +1,110 @@
+//! `cairn keys`: who may sign what in a cluster, and what lets a machine join it.
+
+use std::path::PathBuf;
+
+use cairn_ruleset::trust::{KeyEntry, Role};
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use serde::Serialize;
+
+use crate::output::Format;
+
+mod allow;
+mod list;
+mod new;
+mod root;
+mod secret;
+mod send;
+mod show;
+
+pub use show::{Problem, problems};
+
+const EXAMPLES: &str = "Examples:
+  cairn keys new keys/                                          the keys of a new cluster
+  cairn keys show keys/                                         what a directory is good for, what is missing
+  cairn keys make me/publisher.key                              a key of your own; only its .pub leaves you
+  cairn keys add keys/ alice --role publisher --public alice.pub
+  cairn keys allow keys/ bridge --channel hunt/prod --out bridge/bridge.policy
+  cairn keys revoke keys/ alice --keep-live                     alice signs nothing more; what is live stays
+  cairn keys send keys/                                         tell the running agents";
+
+/// Make, list and revoke keys; change the root and the secret that joins machines
+#[derive(Debug, clap::Args)]
+#[command(before_help = EXAMPLES)]
+pub struct Args {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Action {
+    New(new::NewArgs),
+    Show(show::ShowArgs),
+    Make(new::MakeArgs),
+    Add(list::AddArgs),
+    Allow(allow::AllowArgs),
+    Revoke(list::RevokeArgs),
+    Root(root::RootArgs),
+    Secret(secret::SecretArgs),
+    Send(send::SendArgs),
+}
+
+/// Does it.
+///
+/// # Errors
+/// Exit code 2 for a directory or a key that is not there, 3 for one that does not hold, 7 for
+/// what exists already.
+pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
+    match &args.action {
+        Action::New(args) => new::new(args, format),
+        Action::Show(args) => show::run(args, format),
+        Action::Make(args) => new::make(args, format),
+        Action::Add(args) => list::add(args, format),
+        Action::Allow(args) => allow::run(args, format),
+        Action::Revoke(args) => list::revoke(args, format),
+        Action::Root(args) => root::run(args, format),
+        Action::Secret(args) => secret::run(args, format),
+        Action::Send(args) => send::run(args, format),
+    }
+}
+
+/// Root keys that are kept elsewhere.
+#[derive(Clone, Debug, clap::Args)]
+struct RootFiles {
+    /// A secret root key that is not in DIR, for example on a stick; repeat it where two must sign
+    #[arg(long = "root", value_name = "FILE")]
+    files: Vec<PathBuf>,
+}
+
+/// One key of a list, as it is shown.
+#[derive(Clone, Debug, Serialize)]
+struct Key {
+    name: String,
+    id: String,
+    roles: Vec<String>,
+}
+
+impl Key {
+    fn of(entry: &KeyEntry) -> Key {
+        Key {
+            name: entry.name.clone(),
+            id: entry.key.id().to_string(),
+            roles: entry.roles.iter().map(|role| word(*role).to_owned()).collect(),
+        }
+    }
+
+    fn row(&self) -> Vec<String> {
+        vec![self.name.clone(), self.id.clone(), self.roles.join(", ")]
+    }
+}
+
+const ROLES: [Role; 4] = [Role::Publisher, Role::Operator, Role::Controller, Role::Bridge];
+
+fn word(role: Role) -> &'static str {
+    match role {
+        Role::Publisher => "publisher",
+        Role::Operator => "operator",
+        Role::Controller => "controller",
+        Role::Bridge => "bridge",
+    }
+}

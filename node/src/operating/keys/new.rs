@@ -1,0 +1,110 @@
+//! `cairn keys new` and `cairn keys make`: the keys of a cluster, and one of a person.
+
+use std::fs;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+
+use cairn_client::keys::failed;
+use cairn_ruleset::key::SecretKey;
+use cairn_ruleset::trust::Role;
+use cairn_trust::directory::{self, TrustDirError};
+use serde::Serialize;
+
+use super::{Exit, Failure, Format, Key};
+use crate::output;
+
+const NEW: &str = "Example:
+  cairn keys new keys/     root, publisher, operator and controller keys in a new directory";
+
+/// Make the keys of a new cluster: roots, one key per role, the signed list, the joining secret
+#[derive(Debug, clap::Args)]
+#[command(before_help = NEW)]
+pub(super) struct NewArgs {
+    /// A directory that is empty or does not exist yet
+    dir: PathBuf,
+}
+
+#[derive(Serialize)]
+struct Made {
+    dir: String,
+    root: String,
+    keys: Vec<Key>,
+}
+
+pub(super) fn new(args: &NewArgs, format: Format) -> Result<Exit, Failure> {
+    let made = directory::create(&args.dir).map_err(|error| failed(&error))?;
+    let keys: Vec<Key> = made.list().entries.iter().map(Key::of).collect();
+    let (root, dir) = (made.root().id().to_string(), args.dir.display());
+    match format {
+        Format::Json => output::json(&Made { dir: dir.to_string(), root, keys })?,
+        Format::Table => {
+            let mut rows = vec![vec!["root".to_owned(), root, "lists the keys".to_owned()]];
+            rows.extend(keys.iter().map(Key::row));
+            output::line(&output::table(&["KEY", "ID", "MAY"], &rows));
+            output::note(&format!(
+                "agents need root.pub, keys.list and cluster.key of {dir}, and {} where they may \
+                 lead;\nkeep root.key offline, and root-2.key, which can replace it, in another \
+                 place\n`cairn keys show {dir}` tells what a directory is good for",
+                directory::key_file(Role::Controller)
+            ));
+        }
+    }
+    Ok(Exit::Ok)
+}
+
+const MAKE: &str = "Example:
+  cairn keys make me/publisher.key     the secret key, and me/publisher.pub to send away";
+
+/// Make a key of your own; only its public half has to leave you
+#[derive(Debug, clap::Args)]
+#[command(before_help = MAKE)]
+pub(super) struct MakeArgs {
+    /// File for the secret key; the public half goes beside it, ending in .pub
+    file: PathBuf,
+}
+
+#[derive(Serialize)]
+struct Own {
+    id: String,
+    secret: String,
+    public: String,
+}
+
+pub(super) fn make(args: &MakeArgs, format: Format) -> Result<Exit, Failure> {
+    let public = args.file.with_extension("pub");
+    if public == args.file {
+        return Err(Failure::usage(format!("{} ends in .pub", public.display()))
+            .hint("name the file of the secret key: NAME.key"));
+    }
+    if public.exists() {
+        return Err(failed(&TrustDirError::Exists { path: public }));
+    }
+    let key = create(&args.file)?;
+    directory::create_public(&public, &key.public()).map_err(|error| failed(&error))?;
+    let (secret, public) = (args.file.display().to_string(), public.display().to_string());
+    let id = key.public().id().to_string();
+    match format {
+        Format::Json => output::json(&Own { id, secret, public })?,
+        Format::Table => {
+            let row = vec![id, secret, public.clone()];
+            output::line(&output::table(&["ID", "SECRET KEY", "PUBLIC HALF"], &[row]));
+            output::note(&format!(
+                "next: send {public} to who keeps the root key, who runs\n  \
+                 cairn keys add DIR NAME --role publisher --public {public}"
+            ));
+        }
+    }
+    Ok(Exit::Ok)
+}
+
+/// A new secret key in a new file, and the private folder for it.
+pub(super) fn create(path: &Path) -> Result<SecretKey, Failure> {
+    if let Some(folder) = path.parent().filter(|folder| !folder.as_os_str().is_empty()) {
+        let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(folder);
+        made.map_err(|error| {
+            Failure::usage(format!("cannot make {}: {error}", folder.display()))
+                .hint("choose another file")
+        })?;
+    }
+    directory::create_key(path).map_err(|error| failed(&error))
+}

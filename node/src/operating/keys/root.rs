@@ -1,0 +1,104 @@
+//! `cairn keys root`: who lists keys, and who will after that.
+
+use std::path::PathBuf;
+
+use cairn_client::keys::failed;
+use cairn_ruleset::trust::{RootError, digest_of};
+use cairn_trust::directory::{self, Change};
+use serde::Serialize;
+
+use super::{Exit, Failure, Format, RootFiles};
+use crate::output;
+
+const EXAMPLES: &str = "Examples:
+  cairn keys root keys/ --replace --root /media/safe/root-2.key    the announced next root takes over
+  cairn keys root keys/ --announce                                 another next root: both have to sign
+  cairn keys root keys/ --announce --public auditor.pub            the same with somebody else's key
+
+Every list names the only key that can become the next root. So a root key that was stolen or lost is
+replaced by the next one alone, and whoever stole it cannot choose another successor.";
+
+/// Replace the root key, or announce another next one
+#[derive(Debug, clap::Args)]
+#[command(before_help = EXAMPLES)]
+#[group(id = "step", required = true, multiple = false, args = ["replace", "announce"])]
+pub(super) struct RootArgs {
+    /// The key directory
+    dir: PathBuf,
+    /// Make the announced next root the root, and announce the one after it
+    #[arg(long)]
+    replace: bool,
+    /// Announce another next root; takes the root's key and that of the announced one, if any
+    #[arg(long)]
+    announce: bool,
+    /// The public half of the key to announce; without it a new key is made in DIR
+    #[arg(long, value_name = "FILE")]
+    public: Option<PathBuf>,
+    #[command(flatten)]
+    root: RootFiles,
+}
+
+#[derive(Serialize)]
+struct Changed {
+    dir: String,
+    serial: u64,
+    root: String,
+    next_root: String,
+    /// The file with the secret key of the next root, when it was made here.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_root_file: Option<String>,
+}
+
+pub(super) fn run(args: &RootArgs, format: Format) -> Result<Exit, Failure> {
+    let change = Change::begin(&args.dir).map_err(|error| failed(&error))?;
+    // Both before a key is made for nothing.
+    let announced = change.next_root(&args.root.files).map_err(|error| failed(&error))?;
+    let (signer, consent) = match (args.replace, announced) {
+        (true, None) => {
+            return Err(Failure::usage("no next root is announced yet").hint(format!(
+                "announce one with the root's key: cairn keys root {} --announce",
+                args.dir.display()
+            )));
+        }
+        (true, Some(next)) => (next, None),
+        (false, announced) => {
+            (change.root(&args.root.files).map_err(|error| failed(&error))?, announced)
+        }
+    };
+    let (file, next) = match &args.public {
+        Some(path) => (None, directory::read_public(path).map_err(|error| failed(&error))?),
+        None => {
+            let (path, key) = change.create_next_root().map_err(|error| failed(&error))?;
+            (Some(path.display().to_string()), key.public())
+        }
+    };
+    let mut draft = change.keyring().draft();
+    let changed = match args.replace {
+        true => draft.succeed(&signer, digest_of(&next)),
+        false => draft.announce(&signer, consent.as_ref(), digest_of(&next)),
+    };
+    changed.map_err(|error| refused(&error))?;
+    let keyring = change.commit(&draft, &signer).map_err(|error| failed(&error))?;
+    let (dir, serial) = (args.dir.display().to_string(), keyring.list().serial);
+    let (root, next_root) = (keyring.root().id().to_string(), next.id().to_string());
+    match format {
+        Format::Json => {
+            output::json(&Changed { dir, serial, root, next_root, next_root_file: file })?;
+        }
+        Format::Table => {
+            let place = file.as_ref().map_or(String::new(), |file| format!(", {file}"));
+            output::line(&format!(
+                "key list {serial}: the root is {root}, the next one {next_root}{place}"
+            ));
+            if let Some(file) = file {
+                output::note(&format!("keep {file} offline, apart from the root's key"));
+            }
+            output::note(&format!("next: cairn keys send {dir}"));
+        }
+    }
+    Ok(Exit::Ok)
+}
+
+fn refused(error: &RootError) -> Failure {
+    Failure::new(Exit::Usage, error.to_string()).hint(error.hint())
+}

@@ -1,0 +1,104 @@
+//! `cairn keys secret`: what lets machines join, and its rotation without an interruption.
+
+use std::path::PathBuf;
+
+use cairn_client::keys::failed;
+use cairn_trust::directory::ClusterSecrets;
+use cairn_types::suggest;
+use serde::Serialize;
+
+use super::{Exit, Failure, Format};
+use crate::output;
+
+const EXAMPLES: &str = "Examples:
+  cairn keys secret keys/                          which secrets there are
+  cairn keys secret keys/ --add                    1. a new one, accepted beside the old one
+  cairn keys secret keys/ --present 7c1e09b2f4a8   2. it is presented, the old one still accepted
+  cairn keys secret keys/ --remove-old             3. only the presented one is left
+
+After each step copy cluster.key to every machine. Agents read it again by themselves, and none
+loses its peers as long as all have one step before the next.";
+
+/// Show or rotate the secret that lets machines join the cluster
+#[derive(Debug, clap::Args)]
+#[command(before_help = EXAMPLES)]
+pub(super) struct SecretArgs {
+    /// The directory with cluster.key
+    dir: PathBuf,
+    /// Add a new secret, or make the first one
+    #[arg(long, group = "step")]
+    add: bool,
+    /// Present the secret of this name; the others are accepted still
+    #[arg(long, group = "step", value_name = "NAME")]
+    present: Option<String>,
+    /// Remove every secret but the presented one
+    #[arg(long, group = "step")]
+    remove_old: bool,
+}
+
+#[derive(Serialize)]
+struct Shown {
+    dir: String,
+    /// Names that tell nothing about the secrets; the first is presented.
+    secrets: Vec<String>,
+    next: String,
+}
+
+pub(super) fn run(args: &SecretArgs, format: Format) -> Result<Exit, Failure> {
+    let dir = args.dir.display().to_string();
+    let opened = ClusterSecrets::open(&args.dir).map_err(|error| failed(&error))?;
+    let secrets = match opened {
+        None if args.add => ClusterSecrets::create(&args.dir).map_err(|error| failed(&error))?,
+        None => {
+            return Err(Failure::usage(format!("{dir} has no cluster.key"))
+                .hint(format!("`cairn keys secret {dir} --add` makes one")));
+        }
+        Some(mut secrets) => {
+            change(&mut secrets, args)?;
+            secrets
+        }
+    };
+    let secrets = secrets.fingerprints();
+    let copy = "copy cluster.key to every machine";
+    let next = match secrets.as_slice() {
+        [_] if args.add || args.remove_old => format!("{copy}; nothing else is to be done"),
+        [.., added] if args.add => {
+            format!("{copy}; when all have it: cairn keys secret {dir} --present {added}")
+        }
+        [_, _, ..] if args.present.is_some() => {
+            format!("{copy}; when all have it: cairn keys secret {dir} --remove-old")
+        }
+        [_, _, ..] => {
+            "a rotation is under way: go on with --present NAME or --remove-old".to_owned()
+        }
+        _ => "a machine that is to join needs cluster.key; --add begins a rotation".to_owned(),
+    };
+    match format {
+        Format::Json => output::json(&Shown { dir, secrets, next })?,
+        Format::Table => {
+            let state = |at| if at == 0 { "presented and accepted" } else { "accepted" };
+            let rows = secrets.into_iter().enumerate();
+            let rows: Vec<_> = rows.map(|(at, name)| vec![name, state(at).to_owned()]).collect();
+            output::line(&output::table(&["SECRET", "STATE"], &rows));
+            output::note(&format!("next: {next}"));
+        }
+    }
+    Ok(Exit::Ok)
+}
+
+fn change(secrets: &mut ClusterSecrets, args: &SecretArgs) -> Result<(), Failure> {
+    let changed = match &args.present {
+        Some(name) => match secrets.present(name) {
+            Ok(false) => {
+                let names = secrets.fingerprints();
+                return Err(Failure::usage(format!("no secret is called `{name}`"))
+                    .hint(suggest::hint(name, names.iter().map(String::as_str))));
+            }
+            presented => presented.map(|_| ()),
+        },
+        None if args.add => secrets.add(),
+        None if args.remove_old => secrets.remove_old(),
+        None => Ok(()),
+    };
+    changed.map_err(|error| failed(&error))
+}

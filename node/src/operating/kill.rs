@@ -1,0 +1,313 @@
+//! `cairn kill` and `cairn unkill`: one rule or fragment off everywhere, whatever version is live.
+
+use std::time::{Duration, Instant};
+
+use cairn_client::{Answer, Client, channel, directive, escape, keys};
+use cairn_ruleset::trust::Role;
+use cairn_ruleset::value::instant_text;
+use cairn_trust::directory;
+use cairn_trust::kill::Kill;
+use cairn_types::clock::wall_ms;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::kills::{KillStatus, Kills, Switched};
+use cairn_types::text::words;
+use cairn_types::{duration, suggest};
+use hyper::Method;
+use serde::Serialize;
+
+use crate::flags::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs, actor, said};
+use crate::output::{self, Format};
+
+const EXAMPLES: &str = "Examples:
+  cairn kill crypt_drop --reason \"drops twice\"             off everywhere, the rest goes on
+  cairn kill crypt_drop --reason \"drops twice\" --for 2h    on again by itself
+  cairn kill bosses/boss_kill --reason \"crashes raids\"     all rules of a file on a trigger
+  cairn kill                                               what is off, and who is behind";
+
+const UNKILL_EXAMPLES: &str = "Example:
+  cairn unkill crypt_drop --reason \"fixed in 1.4.3\"";
+
+/// How often the agent is asked while nodes follow.
+const POLL_PERIOD: Duration = Duration::from_millis(10);
+/// After how long it is said for whom the command waits.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+/// Switch a rule off on every node, also in versions to come; without a rule, show what is off
+#[derive(Debug, clap::Args)]
+#[command(before_help = EXAMPLES)]
+pub struct Args {
+    /// The rule, or the fragment as `cairn build` lists it
+    #[arg(requires = "reason")]
+    rule: Option<String>,
+    /// Why, for the record; needed with a rule
+    #[arg(long, value_name = "TEXT", value_parser = said, requires = "rule")]
+    reason: Option<String>,
+    /// Who, for the record; without it, $USER
+    #[arg(long, env = "CAIRN_ACTOR", value_name = "NAME", value_parser = said)]
+    actor: Option<String>,
+    /// Switch it on again after this time, as 30m or 2h; the agent that leads does
+    #[arg(long = "for", value_name = "DURATION", value_parser = lasting, requires = "rule")]
+    lasts: Option<Duration>,
+    /// Take a name that the version live at this agent does not have: one in a canary, or to come
+    #[arg(long, requires = "rule")]
+    unchecked: bool,
+    #[command(flatten)]
+    channel: ChannelArgs,
+    #[command(flatten)]
+    keys: KeyArgs,
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+/// Switch a rule on again that `cairn kill` switched off
+#[derive(Debug, clap::Args)]
+#[command(before_help = UNKILL_EXAMPLES)]
+pub struct UnkillArgs {
+    /// The rule or fragment
+    rule: String,
+    #[command(flatten)]
+    record: RecordArgs,
+    #[command(flatten)]
+    channel: ChannelArgs,
+    #[command(flatten)]
+    keys: KeyArgs,
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+/// A time that something may last.
+fn lasting(text: &str) -> Result<Duration, String> {
+    match duration::parse(text)? {
+        Duration::ZERO => {
+            Err("nothing is off for no time; leave --for out to end it by hand".into())
+        }
+        lasts => Ok(lasts),
+    }
+}
+
+/// Switches off and waits until every node that can be seen obeys, or shows what is off.
+///
+/// # Errors
+/// Exit code 2 for a rule that is not there, 5 when it takes too long, 7 when somebody was first.
+pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
+    let client = args.node.client()?;
+    let (Some(rule), Some(reason)) = (&args.rule, &args.reason) else {
+        return list(&client, args.channel.channel.as_deref(), format).await;
+    };
+    let name = channel::resolve(&client, args.channel.channel.as_deref()).await?;
+    let known = read(&client, Some(&name)).await?;
+    let before = known.kills.iter().find(|kill| kill.rule == *rule);
+    if before.is_none() && !args.unchecked && !known.names.contains(rule) {
+        let (message, hint) = match known.names.is_empty() {
+            true => (format!("no version is live on {name} at this agent"), String::new()),
+            false => {
+                let names = known.names.iter().map(String::as_str);
+                let message = format!("no rule `{rule}` in the version live on {name}");
+                (message, format!("{}; ", suggest::hint(rule, names)))
+            }
+        };
+        return Err(Failure::usage(message).hint(format!(
+            "{hint}for a rule that only a canary has, or that is to come, add --unchecked"
+        )));
+    }
+    let lasts_ms = args.lasts.map(|lasts| u64::try_from(lasts.as_millis()).unwrap_or(u64::MAX));
+    let kill = Kill {
+        channel: name,
+        rule: rule.clone(),
+        counter: next(before),
+        off: true,
+        reason: reason.clone(),
+        actor: actor(args.actor.as_deref()),
+        time_ms: wall_ms(),
+        lasts_ms,
+        ends: None,
+    };
+    switch(&client, &args.keys, kill, args.node.timeout, format).await
+}
+
+/// Switches on again and waits until every node that can be seen obeys.
+///
+/// # Errors
+/// As [`run`]; exit code 2 for what is not off.
+pub async fn unkill(args: &UnkillArgs, format: Format) -> Result<Exit, Failure> {
+    let client = args.node.client()?;
+    let name = channel::resolve(&client, args.channel.channel.as_deref()).await?;
+    let known = read(&client, Some(&name)).await?;
+    let off = || known.kills.iter().filter(|kill| kill.off);
+    let Some(before) = off().find(|kill| kill.rule == args.rule) else {
+        let names: Vec<&str> = off().map(|kill| kill.rule.as_str()).collect();
+        return Err(Failure::usage(format!("`{}` is not switched off on {name}", args.rule)).hint(
+            match names.is_empty() {
+                true => "nothing is switched off there".to_owned(),
+                false => suggest::hint(&args.rule, names),
+            },
+        ));
+    };
+    let kill = Kill {
+        channel: name,
+        rule: args.rule.clone(),
+        counter: next(Some(before)),
+        off: false,
+        reason: args.record.reason.clone(),
+        actor: args.record.actor(),
+        time_ms: wall_ms(),
+        lasts_ms: None,
+        ends: None,
+    };
+    switch(&client, &args.keys, kill, args.node.timeout, format).await
+}
+
+fn next(before: Option<&KillStatus>) -> u32 {
+    before.map_or(1, |before| before.counter.saturating_add(1))
+}
+
+async fn read(client: &Client, channel: Option<&str>) -> Result<Kills, Failure> {
+    let mut path = "/v1/kills".to_owned();
+    if let Some(channel) = channel {
+        path.push_str(&format!("?channel={}", escape(channel)));
+    }
+    client.read(&path).await
+}
+
+#[derive(Serialize)]
+struct Report {
+    channel: String,
+    rule: String,
+    off: bool,
+    confirmed: usize,
+    nodes: usize,
+    took_ms: f64,
+}
+
+async fn switch(
+    client: &Client,
+    key_args: &KeyArgs,
+    kill: Kill,
+    timeout: Duration,
+    format: Format,
+) -> Result<Exit, Failure> {
+    let dir = directive::key_dir(key_args.path())?;
+    let key = directory::secret(&dir, Role::Operator).map_err(|error| keys::failed(&error))?;
+    let signed = kill.sign(&key).map_err(|fault| {
+        Failure::usage(format!("the record does not fit: {fault}")).hint("shorten --reason")
+    })?;
+    let started = Instant::now();
+    let headers = [("content-type", "application/octet-stream".to_owned())];
+    let sent = client.send(Method::POST, "/v1/kills", &headers, signed.body).await;
+    let Switched { channel, rule, off, counter } = sent.and_then(Answer::decode)?;
+    let word = if off { "off" } else { "on" };
+    let mut said = format != Format::Table;
+    loop {
+        let known = read(client, Some(&channel)).await?;
+        let now = known.kills.into_iter().find(|one| one.rule == rule && one.counter >= counter);
+        let Some(now) = now else {
+            return Err(Failure::internal(format!("the agent forgot that {rule} is {word}")));
+        };
+        let took = started.elapsed();
+        if now.confirmed >= now.nodes {
+            let (confirmed, nodes) = (now.confirmed, now.nodes);
+            let took_ms = took.as_secs_f64() * 1_000.0;
+            match format {
+                Format::Json => {
+                    output::json(&Report { channel, rule, off, confirmed, nodes, took_ms })?;
+                }
+                Format::Table => output::line(&format!(
+                    "{channel}: {rule} is {word} on {confirmed}/{nodes} nodes in {}{}",
+                    duration::show(took),
+                    match kill.lasts_ms {
+                        Some(lasts_ms) => format!(", for {}", lasting_text(lasts_ms)),
+                        None => String::new(),
+                    }
+                )),
+            }
+            return Ok(Exit::Ok);
+        }
+        if took >= PATIENCE && !std::mem::replace(&mut said, true) {
+            let (confirmed, nodes) = (now.confirmed, now.nodes);
+            let behind = words(&now.behind.join(", ")).into_owned();
+            output::note(&format!("  {word} on {confirmed}/{nodes} nodes, waiting for {behind}"));
+        }
+        if took >= timeout {
+            return Err(Failure::new(
+                Exit::Timeout,
+                format!(
+                    "{rule} is {word} on {} of {} nodes after {}; behind: {}",
+                    now.confirmed,
+                    now.nodes,
+                    duration::show(took),
+                    words(&now.behind.join(", "))
+                ),
+            )
+            .hint("it goes on without you: `cairn kill` shows how far it is"));
+        }
+        tokio::time::sleep(POLL_PERIOD).await;
+    }
+}
+
+fn lasting_text(ms: u64) -> String {
+    duration::exact(Duration::from_millis(ms))
+}
+
+async fn list(client: &Client, channel: Option<&str>, format: Format) -> Result<Exit, Failure> {
+    let known = read(client, channel).await?;
+    match format {
+        Format::Json => output::json(&known)?,
+        Format::Table => output::line(&show(&known.kills)),
+    }
+    Ok(Exit::Ok)
+}
+
+fn show(kills: &[KillStatus]) -> String {
+    let off = kills.iter().filter(|kill| kill.off);
+    let rows: Vec<Vec<String>> = off
+        .map(|kill| {
+            let nodes = format!("{}/{}", kill.confirmed, kill.nodes);
+            let behind = match kill.behind.is_empty() {
+                true => nodes,
+                false => format!("{nodes}, not {}", kill.behind.join(", ")),
+            };
+            vec![
+                kill.channel.clone(),
+                kill.rule.clone(),
+                instant_text(i64::try_from(kill.time_ms).unwrap_or(i64::MAX)),
+                kill.lasts_ms.map_or_else(|| "-".to_owned(), lasting_text),
+                behind,
+                kill.actor.clone(),
+                kill.reason.clone(),
+            ]
+        })
+        .collect();
+    match rows.is_empty() {
+        true => "nothing is switched off".to_owned(),
+        false => output::table(&["CHANNEL", "OFF", "SINCE", "FOR", "NODES", "BY", "REASON"], &rows),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_list_shows_what_is_off_and_who_does_not_know_it() {
+        let kill = |rule: &str, off: bool, behind: &[&str]| KillStatus {
+            channel: "hunt/prod".to_owned(),
+            rule: rule.to_owned(),
+            off,
+            actor: "alice".to_owned(),
+            reason: "drops twice".to_owned(),
+            time_ms: 1_700_000_000_000,
+            lasts_ms: Some(7_200_000),
+            counter: 1,
+            confirmed: 3 - behind.len(),
+            nodes: 3,
+            behind: behind.iter().map(|name| (*name).to_owned()).collect(),
+            signed: Vec::new(),
+        };
+        assert_eq!(show(&[kill("x", false, &[])]), "nothing is switched off");
+        let shown = show(&[kill("crypt_drop", true, &["game-2"]), kill("x", false, &[])]);
+        let row = "hunt/prod  crypt_drop  2023-11-14T22:13:20.000Z  2h   2/3, not game-2  alice  drops twice";
+        assert_eq!(shown.lines().nth(1), Some(row));
+        assert_eq!(shown.lines().count(), 2);
+    }
+}

@@ -1,0 +1,16 @@
+//! The subcommands that operate a fleet through an agent's API: publish, roll out, roll back, inspect.
+
+pub mod chart;
+pub mod console;
+pub mod events;
+pub mod history;
+pub mod keys;
+pub mod kill;
+pub mod publish;
+pub mod rollback;
+pub mod rollout;
+pub mod status;
+pub mod step_args;
+pub mod token;
+pub mod top;
+pub mod wait;

@@ -1,0 +1,207 @@
+//! `cairn publish`: compile, sign, upload. A version is created once and never changes.
+
+use std::collections::BTreeMap;
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use bytes::Bytes;
+use cairn_api::bundles::UPLOAD_BYTES_MAX;
+use cairn_client::{Answer, directive, keys};
+use cairn_merkle::Digest;
+use cairn_ruleset::bundle_error::BundleError;
+use cairn_ruleset::envelope::Envelope;
+use cairn_ruleset::manifest::{FragmentKind, Manifest};
+use cairn_ruleset::meta::{BESIDE_FORMAT, LootTables, Segment as _};
+use cairn_ruleset::trust::Role;
+use cairn_ruleset::upload::Upload;
+use cairn_trust::directory;
+use cairn_trust::identity::{self, Package};
+use cairn_types::clock::wall_ms;
+use cairn_types::duration;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::versions::Stored;
+use hyper::Method;
+
+use crate::authoring::{build, compile, local};
+use crate::flags::{KeyArgs, NodeArgs};
+use crate::output::{self, Format};
+
+const EXAMPLES: &str = "Examples:
+  cairn publish rules/ --version 1.4.2      compile, sign, upload
+  cairn publish hunt-1.4.2.bundle           a file that `cairn build --out` wrote";
+
+/// Compile, sign and upload a version; it is created once and never changes
+#[derive(Debug, clap::Args)]
+#[command(before_help = EXAMPLES)]
+pub struct Args {
+    /// Folder with *.rules.hcl files, one such file, or a bundle file
+    source: PathBuf,
+    /// The version to give it, as in 1.4.2; a bundle file has its own
+    #[arg(long, value_name = "VERSION")]
+    version: Option<String>,
+    /// Revision of the source to record, for example a git commit
+    #[arg(long, env = "CAIRN_REVISION", value_name = "TEXT", default_value = "")]
+    revision: String,
+    #[command(flatten)]
+    keys: KeyArgs,
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+/// Publishes. The same content again is fine.
+///
+/// # Errors
+/// Exit code 7 when the version exists with other content, 6 when the coordinator is unreachable.
+pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
+    let started = Instant::now();
+    let dir = directive::key_dir(args.keys.path())?;
+    let key = directory::secret(&dir, Role::Publisher).map_err(|error| keys::failed(&error))?;
+    let (manifest, blobs) = content(args)?;
+    if let Some(warning) = older_ones(&manifest, &blobs) {
+        output::note(&format!("warning: {warning}"));
+    }
+    let envelope = Envelope::seal(&manifest, &[&key]).map_err(|error| refused(&error))?;
+    let head = identity::seal_head(&envelope, &manifest, wall_ms(), &key);
+    let upload = Upload::new(envelope, blobs).map_err(|error| refused(&error))?;
+    let body = Package { head, upload: Bytes::from(upload.encode()) }.encode();
+    let headers = [("content-type", "application/octet-stream".to_owned())];
+    let client = args.node.client()?;
+    let sent = client.send(Method::PUT, "/v1/bundles", &headers, Bytes::from(body)).await;
+    let stored: Stored = match sent.and_then(Answer::decode) {
+        Ok(stored) => stored,
+        Err(failure) => return Err(directive::undecided(&client, failure).await),
+    };
+    match format {
+        Format::Json => output::json(&stored)?,
+        Format::Table => output::line(&format!(
+            "{} {} is {} on {}{} ({} bytes, {})",
+            if stored.already { "already published:" } else { "published" },
+            format_args!("{} {}", stored.ruleset, stored.version),
+            stored.digest,
+            stored.node,
+            if stored.already { ", nothing changed" } else { "" },
+            manifest.total_bytes(),
+            duration::show(started.elapsed())
+        )),
+    }
+    Ok(Exit::Ok)
+}
+
+type Content = (Manifest, BTreeMap<Digest, Vec<u8>>);
+
+/// Loot tables that agents of the first release take.
+const TABLES_OF_FIRST: usize = 4_096;
+
+/// Why agents and games of earlier releases stay on the version that they have, if they do.
+fn older_ones(manifest: &Manifest, blobs: &BTreeMap<Digest, Vec<u8>>) -> Option<String> {
+    let of_kind = |kind| {
+        let entry = manifest.fragments.iter().find(|entry| entry.kind == kind);
+        entry.and_then(|entry| blobs.get(&entry.digest)).map_or(&[][..], Vec::as_slice)
+    };
+    let loot = of_kind(FragmentKind::Loot);
+    // What neither the first format of these segments nor that of the image has room for.
+    if [loot, of_kind(FragmentKind::Timers)].iter().any(|one| one.first() == Some(&BESIDE_FORMAT)) {
+        return Some(
+            "games that are linked with an older SDK stay on the version that they have, and older agents \
+             refuse this one: it has an `id` of a loot table, an `or_better` or an `until`\n  hint: update \
+             agents and games first"
+                .to_owned(),
+        );
+    }
+    let count = LootTables::decode(loot).map_or(0, |loot| loot.tables.len());
+    (count > TABLES_OF_FIRST).then(|| {
+        format!(
+            "older agents refuse this version and stay on the one that they have: it has {count} loot \
+             tables, they take {TABLES_OF_FIRST}\n  hint: update agents first"
+        )
+    })
+}
+
+fn content(args: &Args) -> Result<Content, Failure> {
+    let is_rules = args.source.is_dir() || cairn_sources::is_source(&args.source);
+    if !is_rules && args.source.exists() {
+        return file(&args.source, args.version.as_deref());
+    }
+    let version = args.version.as_deref().ok_or_else(|| {
+        Failure::usage("--version is missing").hint("a folder has none: add --version 1.4.2")
+    })?;
+    build::check_version(version)?;
+    let program = local::program(&args.source)?;
+    let built = compile::bundle(&program, version, &args.revision)
+        .map_err(|error| local::refused(&args.source, &error.into()))?;
+    Ok((built.manifest, built.blobs))
+}
+
+/// A bundle that was built before. What it says is checked like anything from outside; who signed
+/// it does not matter, because it is signed anew.
+fn file(path: &Path, version: Option<&str>) -> Result<Content, Failure> {
+    let unreadable =
+        |error: std::io::Error| Failure::usage(format!("cannot read {}: {error}", path.display()));
+    let mut bytes = Vec::new();
+    std::fs::File::open(path)
+        .and_then(|file| file.take(UPLOAD_BYTES_MAX as u64 + 1).read_to_end(&mut bytes))
+        .map_err(unreadable)?;
+    if bytes.len() > UPLOAD_BYTES_MAX {
+        return Err(Failure::new(
+            Exit::Findings,
+            format!("{} is more than {UPLOAD_BYTES_MAX} bytes", path.display()),
+        )
+        .hint("this is no bundle that cairn built"));
+    }
+    let damaged = |error: BundleError| {
+        let failure = refused(&error);
+        Failure { message: format!("{}: {}", path.display(), failure.message), ..failure }
+    };
+    let upload = Upload::decode(&bytes).map_err(damaged)?;
+    let manifest = upload.manifest;
+    if let Some(wanted) = version.filter(|wanted| *wanted != manifest.version) {
+        return Err(Failure::usage(format!(
+            "{} is version {}, --version says {wanted}",
+            path.display(),
+            manifest.version
+        ))
+        .hint("leave --version out, or build the folder again"));
+    }
+    Ok((manifest, upload.blobs))
+}
+
+fn refused(error: &BundleError) -> Failure {
+    Failure::new(Exit::Findings, error.to_string()).hint(error.hint())
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_ruleset::lang::Source;
+
+    use super::*;
+
+    /// What is said of so many tables, with `more` in the first.
+    fn warning(more: &str, count: usize) -> Option<String> {
+        let table = |at| {
+            let more = if at == 0 { more } else { "" };
+            format!("loot_table \"chest_{at}\" {{\n{more}  entry \"gold\" {{ weight = 1 }}\n}}\n")
+        };
+        let head = "ruleset \"hunt\" {\n  dialect = 1\n  context = \"hunt@1\"\n}\n".to_owned();
+        let mut sources = vec![Source { name: "hunt.rules.hcl".to_owned(), text: head }];
+        // A file has room for some hundred.
+        for first in (0..count).step_by(500) {
+            let text = (first..count.min(first + 500)).map(table).collect();
+            sources.push(Source { name: format!("loot/{first}.rules.hcl"), text });
+        }
+        let judged = compile::judge_sources(sources);
+        let program = judged.program.unwrap_or_else(|| panic!("{:?}", judged.diagnostics));
+        let built = compile::bundle(&program, "1.0.0", "").unwrap();
+        older_ones(&built.manifest, &built.blobs)
+    }
+
+    #[test]
+    fn a_publisher_hears_what_older_agents_refuse() {
+        assert_eq!(warning("", TABLES_OF_FIRST), None);
+        let many = warning("", TABLES_OF_FIRST + 1).unwrap();
+        assert!(many.contains("it has 4097 loot tables, they take 4096"), "{many}");
+        let id = warning("  id = \"game:chest\"\n", 1).unwrap();
+        assert!(id.contains("games that are linked with an older SDK"), "{id}");
+    }
+}

@@ -1,0 +1,176 @@
+//! `cairn status`: what is live, and who is behind.
+
+use std::time::Duration;
+
+use cairn_types::duration;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::kills::KillStatus;
+use cairn_types::status::{
+    ChannelStatus, MemberState, MemberStatus, Rejection, Status, is_passing,
+};
+use cairn_types::text::{plural, words};
+use serde::Deserialize as _;
+use serde_json::Value;
+
+use crate::flags::NodeArgs;
+use crate::output::{self, Format};
+
+const EXAMPLES: &str = "Examples:
+  cairn status                     what this agent knows
+  cairn status --check             for monitoring: exit code 3 when somebody should look
+  cairn status -o json             for a pipeline";
+/// Most problems that a table begins with.
+const PROBLEMS_SHOWN_MAX: usize = 10;
+
+/// Show what is live, what should be, and who is behind
+#[derive(Debug, clap::Args)]
+#[command(before_help = EXAMPLES)]
+pub struct Args {
+    /// End with exit code 3 when anything is wrong with the fleet, as this agent sees it
+    #[arg(long)]
+    check: bool,
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+/// Prints the agent's status.
+///
+/// # Errors
+/// Exit code 6 when there is no agent; with `--check` what is wrong ends with 3.
+pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
+    // `-o json` passes on the fields of a newer agent too.
+    let json: Value = args.node.client()?.read("/v1/status").await?;
+    match format {
+        Format::Json => output::json(&json)?,
+        Format::Table => output::line(&show(&Status::deserialize(&json).map_err(|error| {
+            Failure::internal(format!("the status is not what this version expects: {error}"))
+        })?)),
+    }
+    match json["problems"].as_array() {
+        _ if !args.check => Ok(Exit::Ok),
+        Some(problems) if problems.is_empty() => Ok(Exit::Ok),
+        Some(_) => Ok(Exit::Findings),
+        None => Err(Failure::usage("the agent is of a release that does not judge itself")
+            .hint("update it, or leave --check out")),
+    }
+}
+
+fn show(status: &Status) -> String {
+    let mut parts = vec![summary(status)];
+    if !status.problems.is_empty() {
+        let shown = status.problems.iter().take(PROBLEMS_SHOWN_MAX);
+        let mut shown: Vec<String> = shown.map(|one| format!("! {}", words(one))).collect();
+        if let more @ 1.. = status.problems.len().saturating_sub(PROBLEMS_SHOWN_MAX) {
+            shown.push(format!("! … and {more} more, which -o json lists"));
+        }
+        parts.push(shown.join("\n"));
+    }
+    let killed = status.kills.iter().map(|kill| {
+        let KillStatus { rule, channel, confirmed, nodes, actor, reason, .. } = kill;
+        let line = format!(
+            "! {rule} is switched off on {channel}, on {confirmed}/{nodes} nodes, by {actor}: {reason}"
+        );
+        words(&line).into_owned()
+    });
+    let killed: Vec<String> = killed.collect();
+    if !killed.is_empty() {
+        parts.push(killed.join("\n"));
+    }
+    for trial in &status.trials {
+        let channel = words(&trial.channel);
+        parts.push(format!(
+            "{channel}: a release in steps is under way, see `cairn rollout status`"
+        ));
+    }
+    for channel in status.channels.iter().filter(|channel| channel.frozen) {
+        parts.push(format!(
+            "{} is frozen: it takes no new version, `cairn history` says since when and by whom",
+            words(&channel.channel)
+        ));
+    }
+    let channels: Vec<Vec<String>> = status.channels.iter().map(channel_row).collect();
+    let head = ["CHANNEL", "GENERATION", "DESIRED", "ACTIVE", "PROGRESS", "STALE", "REASON"];
+    parts.push(output::table(&head, &channels));
+    let members: Vec<Vec<String>> = status.members.iter().map(member_row).collect();
+    if !members.is_empty() {
+        parts.push(output::table(&["MEMBER", "NODE", "GOSSIP", "STATE", "ACTIVE"], &members));
+    }
+    parts.join("\n\n")
+}
+
+fn channel_row(channel: &ChannelStatus) -> Vec<String> {
+    vec![
+        channel.channel.clone(),
+        channel.generation.to_string(),
+        or_dash(channel.desired.as_deref()),
+        or_dash(channel.active.as_deref()),
+        channel.progress.name().to_owned(),
+        format!("{} ms", channel.staleness_ms),
+        match &channel.rejected {
+            Some(Rejection { code, reason }) => {
+                let verdict = if is_passing(code) { "trying on" } else { "rejected" };
+                format!("{verdict}: {reason} ({code})")
+            }
+            None => or_dash(channel.reason.as_deref()),
+        },
+    ]
+}
+
+fn member_row(member: &MemberStatus) -> Vec<String> {
+    let active = member.channels.iter();
+    let active =
+        active.map(|channel| format!("{} @{}", channel.channel, channel.active_generation));
+    let active: Vec<String> = active.collect();
+    let down_for = member.down_ms.map(|ms| duration::show(Duration::from_millis(ms)));
+    vec![
+        or_dash(member.name.as_deref()),
+        short(&member.node),
+        member.addr.clone(),
+        match (down_for, member.state) {
+            (Some(time), MemberState::Stopped) => format!("stopped for {time}"),
+            (Some(time), _) => format!("DOWN for {time}"),
+            (None, state) => state.name().replace('_', " "),
+        },
+        if active.is_empty() { "-".to_owned() } else { active.join(", ") },
+    ]
+}
+
+/// The first line: the node, its peers and the coordinator.
+fn summary(status: &Status) -> String {
+    // Agents that report no state still report how long a member has been down.
+    let states = status.members.iter().map(|member| match member.state {
+        MemberState::Up if member.down_ms.is_some() => MemberState::Down,
+        state => state,
+    });
+    let count = |wanted: MemberState| states.clone().filter(|state| *state == wanted).count();
+    let down = count(MemberState::Down);
+    let alive = status.members.len() - down - count(MemberState::Stopped);
+    let unwell = alive - count(MemberState::Up);
+    let coordinator = match (status.coordinator.reachable, &status.coordinator.leader) {
+        (true, Some(leader)) => format!("coordinator reachable, led by {}", short(leader)),
+        (true, None) => "coordinator reachable, nobody leads".to_owned(),
+        (false, _) => format!(
+            "coordinator UNREACHABLE ({}): what is live stays live",
+            or_dash(status.coordinator.detail.as_deref())
+        ),
+    };
+    format!(
+        "{} ({}): {}{}{}; {coordinator}; root {}",
+        words(&status.name),
+        short(&status.node),
+        plural(alive, "other node"),
+        if unwell == 0 { String::new() } else { format!(", {unwell} of them unwell") },
+        if down == 0 { String::new() } else { format!(", {down} DOWN") },
+        short(&status.root.to_string()),
+    )
+}
+
+/// The first 12 digits of an id or a digest.
+fn short(id: &str) -> String {
+    words(id).chars().take(12).collect()
+}
+
+fn or_dash(text: Option<&str>) -> String {
+    words(text.unwrap_or("-")).into_owned()
+}

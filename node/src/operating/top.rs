@@ -1,0 +1,83 @@
+//! `cairn top`: the console's first screen in a terminal.
+
+use std::io::IsTerminal as _;
+
+use cairn_console::poller::Lookout;
+use cairn_console::terminal::screen;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+
+use crate::authoring::diagnostics::colour_on_stdout;
+use crate::flags::{ChannelArgs, NodeArgs};
+use crate::output::{self, Format};
+use crate::signal::Stop;
+
+const EXAMPLES: &str = "Examples:
+  cairn top                        how the fleet is, kept up to date; Ctrl-C ends it
+  cairn top | cat                  the same once
+  cairn top -o json                once, for a pipeline";
+
+/// Where the terminal does not say how wide it is.
+const COLUMNS: usize = 100;
+/// The screen before is painted over, and what is left of it cleared.
+const HOME: &str = "\u{1b}[H";
+const CLEAR_LINE: &str = "\u{1b}[K\n";
+const CLEAR_REST: &str = "\u{1b}[J";
+/// A screen of its own, which leaves the terminal as it was.
+const ENTER: &str = "\u{1b}[?1049h\u{1b}[?25l";
+const LEAVE: &str = "\u{1b}[?25h\u{1b}[?1049l";
+
+/// Show how the fleet is, in one screen that is kept up to date
+#[derive(Debug, clap::Args)]
+#[command(before_help = EXAMPLES)]
+pub struct Args {
+    #[command(flatten)]
+    channel: ChannelArgs,
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+/// Shows the fleet until a signal asks it to end; once where nobody watches.
+///
+/// # Errors
+/// Exit code 6 when the agent never answered.
+pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
+    let lookout = Lookout::new(args.node.client()?);
+    let channel = args.channel.channel.as_deref();
+    let first = lookout.look(channel, false).await?;
+    if format == Format::Json {
+        output::json(&first.view)?;
+        return Ok(Exit::Ok);
+    }
+    if !std::io::stdout().is_terminal() {
+        output::line(screen(&first.view, None, usize::MAX, false).trim_end());
+        return Ok(Exit::Ok);
+    }
+    let mut stop = Stop::install()?;
+    output::raw(ENTER);
+    let watch = async {
+        while output::is_read() {
+            let seen = lookout.look(channel, true).await?;
+            let (columns, rows) = size();
+            let text = screen(&seen.view, seen.lost.as_ref(), columns, colour_on_stdout());
+            let lines: Vec<&str> = text.lines().take(rows.saturating_sub(1)).collect();
+            output::raw(&format!("{HOME}{}{CLEAR_LINE}{CLEAR_REST}", lines.join(CLEAR_LINE)));
+            tokio::time::sleep(seen.period()).await;
+        }
+        Ok(())
+    };
+    let ended = tokio::select! {
+        ended = watch => ended,
+        () = stop.requested() => Ok(()),
+    };
+    output::raw(LEAVE);
+    ended.map(|()| Exit::Ok)
+}
+
+/// Columns and rows of the terminal.
+fn size() -> (usize, usize) {
+    match rustix::termios::tcgetwinsize(std::io::stdout()) {
+        Ok(size) if size.ws_col > 0 => (size.ws_col.into(), size.ws_row.into()),
+        _ => (COLUMNS, usize::MAX),
+    }
+}

@@ -1,0 +1,514 @@
+//! `cairn agent`: one node.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_agent::agent::{self, AgentConfig, AgentHandle, Defects, Limits};
+use cairn_agent::descriptors;
+use cairn_agent::telemetry::{self, LogFormat, TelemetryError};
+use cairn_api::{ApiConfig, ApiError};
+use cairn_client::address::{API_PORT, GOSSIP_PORT};
+use cairn_client::keys;
+use cairn_gossip::Address;
+use cairn_ruleset::key::SecretKey;
+use cairn_ruleset::scope::{self, Scope};
+use cairn_ruleset::trust::{Keyring, Role};
+use cairn_runtime::stage::Compile;
+use cairn_store::{KEYS_LIST, StoreError};
+use cairn_trust::directory;
+use cairn_trust::tls::{
+    CertificateFiles, CredentialFiles, Credentials, HttpsServer, NamePattern, PkiFiles, SecureError,
+};
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::{duration, size};
+use tokio::signal::unix::Signal;
+
+use super::{config, coordinator};
+use crate::authoring::place;
+use crate::output::{self, Format};
+use crate::serving::node::{self, Node, NodeError};
+use crate::serving::service::Supervisor;
+use crate::serving::settings::Settings;
+use crate::signal::Stop;
+
+const EXAMPLES: &str = "Examples:
+  cairn agent --state /var/lib/cairn --trust /etc/cairn/trust --channel treasure_hunt/prod \\
+              --etcd http://127.0.0.1:2379 --seed 127.0.0.1:7601
+  cairn agent --state state/ --trust keys/ --channel treasure_hunt/prod --embedded
+
+Every setting can also come from the environment, as CAIRN_STATE, CAIRN_TRUST and so on, and from
+/etc/cairn/cairn.toml, as state, trust and so on: `cairn config` shows what counts. SIGHUP reads `log`,
+keys and certificates again; everything else waits for the next start.";
+
+/// The smallest event log: some of the largest batches.
+const LOG_BYTES_MIN: u64 = 1 << 20;
+
+/// Run one node: receive rule sets and events, serve them to this machine
+#[derive(Debug, clap::Args)]
+#[command(before_help = EXAMPLES)]
+pub struct Args {
+    /// File with settings; /etc/cairn/cairn.toml when it exists
+    #[arg(long, env = "CAIRN_CONFIG", value_name = "FILE")]
+    pub(super) config: Option<PathBuf>,
+    /// Directory with this node's identity and data; created with mode 0700
+    #[arg(long, env = "CAIRN_STATE", value_name = "DIR")]
+    pub(super) state: Option<PathBuf>,
+    /// Directory with root.pub and keys.list
+    #[arg(long, env = "CAIRN_TRUST", value_name = "DIR")]
+    pub(super) trust: Option<PathBuf>,
+    /// Channels to serve, RULESET/NAME; repeat it or separate by commas
+    #[arg(long, env = "CAIRN_CHANNELS", value_name = "CHANNEL", value_delimiter = ',')]
+    channel: Vec<String>,
+    #[command(flatten)]
+    pub(super) coordinator: coordinator::Args,
+    /// Where to listen for peers: 0.0.0.0:7601, or the same of IPv6, for other machines, which takes
+    /// cluster.key; port 0 asks the system
+    #[arg(long, env = "CAIRN_GOSSIP", value_name = "ADDR",
+          default_value_t = SocketAddr::from((Ipv4Addr::LOCALHOST, GOSSIP_PORT)))]
+    gossip: SocketAddr,
+    /// What peers are told to dial, when it differs: HOST:PORT, a name or an address
+    #[arg(long, env = "CAIRN_ADVERTISE", value_name = "HOST:PORT")]
+    advertise: Option<Address>,
+    /// Peers to join, HOST:PORT each; repeat it or separate by commas
+    #[arg(long, env = "CAIRN_SEEDS", value_name = "HOST:PORT", value_delimiter = ',')]
+    pub(super) seed: Vec<Address>,
+    /// The cluster's secret, which lets this node in [default: cluster.key in --trust]
+    #[arg(long, env = "CAIRN_CLUSTER_KEY", value_name = "FILE")]
+    cluster_key: Option<PathBuf>,
+    #[command(flatten)]
+    pki: Pki,
+    /// Where to serve the API; port 0 asks the system. Requests from other machines need TLS and a
+    /// token of `cairn token`
+    #[arg(long, env = "CAIRN_API", value_name = "ADDR",
+          default_value_t = SocketAddr::from((Ipv4Addr::LOCALHOST, API_PORT)))]
+    pub(super) api: SocketAddr,
+    /// PEM file with a certificate for the API and its issuers; without it, one that cluster.key in
+    /// the trust directory makes. Read again when it changes
+    #[arg(long, env = "CAIRN_API_CERT", value_name = "FILE")]
+    api_cert: Option<PathBuf>,
+    /// PEM file with the certificate's key
+    #[arg(long, env = "CAIRN_API_KEY", value_name = "FILE")]
+    api_key: Option<PathBuf>,
+    /// A Unix socket to serve the API on, too
+    #[arg(long, env = "CAIRN_SOCKET", value_name = "PATH")]
+    pub(super) socket: Option<PathBuf>,
+    /// A directory for games of other users on this machine, or in other containers: everybody may read the
+    /// rules there, and the SDK opens it like the state directory
+    #[arg(long, env = "CAIRN_GAMES", value_name = "DIR")]
+    games: Option<PathBuf>,
+    /// Where to answer GET /metrics, /livez and /readyz, and nothing else, to everybody who can reach it,
+    /// without TLS and token: 0.0.0.0:7602 for a Prometheus on another machine
+    #[arg(long, env = "CAIRN_METRICS", value_name = "ADDR")]
+    metrics: Option<SocketAddr>,
+    /// A name for people [default: the host's]
+    #[arg(long, env = "CAIRN_NAME", value_name = "NAME")]
+    name: Option<String>,
+    /// The zone of the games it serves: decides parameters with overrides where a request names none
+    #[arg(long, env = "CAIRN_ZONE", value_name = "NAME", value_parser = place::zone)]
+    zone: Option<String>,
+    /// The shard of the games it serves, if it serves one alone
+    #[arg(long, env = "CAIRN_SHARD", value_name = "NAME", value_parser = place::shard)]
+    shard: Option<String>,
+    /// Labels of this node, for releases that begin with some nodes; repeat it or separate by commas
+    #[arg(long, env = "CAIRN_LABELS", value_name = "NAME", value_delimiter = ',', value_parser = label)]
+    label: Vec<String>,
+    /// How long events are kept for consumers that are away, 4d at most
+    #[arg(long, env = "CAIRN_KEEP_EVENTS", value_name = "DURATION", default_value = "3d",
+          value_parser = kept)]
+    keep_events: Duration,
+    /// How many bytes of events are kept at most: the oldest go first
+    #[arg(long, env = "CAIRN_EVENT_LOG", value_name = "SIZE", default_value = "1GiB",
+          value_parser = log_size)]
+    event_log: u64,
+    /// Log lines to write: error, warn, info, debug or trace, for a part also as MODULE=LEVEL
+    #[arg(long, env = "RUST_LOG", value_name = "FILTER", default_value = "info", value_parser = filter)]
+    log: String,
+    /// File to write once the node listens
+    #[arg(long, env = "CAIRN_READY_FILE", value_name = "PATH")]
+    ready_file: Option<PathBuf>,
+}
+
+/// Certificates of a company's own authority, instead of the cluster's secret or beside it
+#[derive(Clone, Debug, clap::Args)]
+#[group(skip)]
+struct Pki {
+    /// This node's certificate for gossip, its issuers after it (PEM)
+    #[arg(long, env = "CAIRN_TLS_CERT", value_name = "FILE")]
+    tls_cert: Option<PathBuf>,
+    /// Its key (PEM)
+    #[arg(long, env = "CAIRN_TLS_KEY", value_name = "FILE")]
+    tls_key: Option<PathBuf>,
+    /// The authorities that sign agents (PEM)
+    #[arg(long, env = "CAIRN_TLS_CA", value_name = "FILE")]
+    tls_ca: Option<PathBuf>,
+    /// Which names in certificates are agents', such as *.cairn.game.example; repeat it or separate
+    /// by commas
+    #[arg(long, env = "CAIRN_TLS_NAMES", value_name = "PATTERN", value_delimiter = ',')]
+    tls_names: Vec<NamePattern>,
+}
+
+impl Pki {
+    fn files(self) -> Result<Option<PkiFiles>, Failure> {
+        together(&[
+            ("--tls-cert (CAIRN_TLS_CERT)", self.tls_cert.is_some()),
+            ("--tls-key (CAIRN_TLS_KEY)", self.tls_key.is_some()),
+            ("--tls-ca (CAIRN_TLS_CA)", self.tls_ca.is_some()),
+            ("--tls-names (CAIRN_TLS_NAMES)", !self.tls_names.is_empty()),
+        ])?;
+        let Pki { tls_cert, tls_key, tls_ca, tls_names: names } = self;
+        let files = tls_cert.zip(tls_key).zip(tls_ca);
+        Ok(files.map(|((certificate, key), authority)| PkiFiles {
+            certificate,
+            key,
+            authority,
+            names,
+        }))
+    }
+}
+
+/// Settings that count only together: each, and whether it was given.
+fn together(settings: &[(&str, bool)]) -> Result<(), Failure> {
+    let given = settings.iter().find(|(_, given)| *given);
+    let lacks = settings.iter().find(|(_, given)| !given);
+    match given.zip(lacks) {
+        Some(((given, _), (lacks, _))) => {
+            let failure = Failure::usage(format!("the setting {lacks} is missing"));
+            Err(failure.hint(format!("{given} counts only with it")))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Runs until SIGINT or SIGTERM.
+///
+/// # Errors
+/// Exit code 2 for a setting, before any socket is bound; 1 when the agent stops by itself.
+pub async fn run(
+    args: Args,
+    settings: &Settings,
+    command: fn() -> clap::Command,
+    format: Format,
+    defects: Defects,
+) -> Result<Exit, Failure> {
+    descriptors::raise_limit();
+    let (ready_file, log) = (args.ready_file.clone(), args.log.clone());
+    if let Some(path) = &ready_file
+        && !args.state.as_deref().is_some_and(cairn_store::is_held)
+    {
+        // It names a run that is over. Never written is as good.
+        let _ = std::fs::remove_file(path);
+    }
+    let (listen, socket, metrics) = (args.api, args.socket.clone(), args.metrics);
+    let files = args.api_cert.clone().zip(args.api_key.clone());
+    let config = agent_config(args, settings, defects)?;
+    let https = https(listen, files, config.credentials.clone())
+        .map_err(|error| Failure::usage(error.to_string()).hint(error.hint()))?;
+    let api = ApiConfig { listen, https, socket, metrics };
+    let logs = match format {
+        Format::Table => LogFormat::Text,
+        Format::Json => LogFormat::Json,
+    };
+    let _guard = telemetry::init(logs, &log).map_err(|error| Failure::usage(error.to_string()))?;
+    let mut stop = Stop::install()?;
+    let hangup = stop.take_hangup();
+    let supervisor = Supervisor::of_process();
+    let mut process = Process { settings, command, format, ready_file, supervisor, stop, hangup };
+    while process.run(config.clone(), api.clone()).await? {}
+    Ok(Exit::Ok)
+}
+
+/// What an agent runs in.
+struct Process<'a> {
+    settings: &'a Settings,
+    /// Defines the command line, which a reload parses again.
+    command: fn() -> clap::Command,
+    format: Format,
+    ready_file: Option<PathBuf>,
+    supervisor: Supervisor,
+    stop: Stop,
+    hangup: Option<Signal>,
+}
+
+impl Process<'_> {
+    /// Runs one agent until it is told to stop. True: it took a new key and begins again.
+    async fn run(&mut self, config: AgentConfig, api: ApiConfig) -> Result<bool, Failure> {
+        let running = Node::start(config, api).await.map_err(|error| refused(&error))?;
+        let place = running.place();
+        if let Some(path) = &self.ready_file
+            && let Err(error) = node::write_ready(path, &place)
+        {
+            running.stop().await;
+            return Err(Failure::internal(format!("cannot write {}: {error}", path.display())));
+        }
+        match self.format {
+            Format::Json => output::offer(&serde_json::to_string(&place).unwrap_or_default()),
+            Format::Table => output::offer(&format!(
+                "ready {} api={} gossip={}",
+                place.name, place.api, place.gossip
+            )),
+        }
+        let agent = running.agent().clone();
+        self.supervisor.ready(&agent).await;
+        let reload = async || reload(&running, self.settings, self.command).await;
+        let stopped = tokio::select! {
+            () = self.stop.requested() => None,
+            ended = agent.wait_stopped() => Some(ended),
+            () = follow(&agent, self.format) => None,
+            () = self.supervisor.attend(&agent) => None,
+            () = self.supervisor.reload_on(&mut self.hangup, &agent, reload) => None,
+        };
+        if stopped.as_ref().is_none_or(|ended| !ended.start_again) {
+            self.supervisor.stopping().await;
+        }
+        running.stop().await;
+        match stopped {
+            None => Ok(false),
+            Some(ended) if ended.start_again => Ok(true),
+            Some(ended) => Err(Failure::internal(format!("the agent stopped: {}", ended.reason))
+                .hint("look at its log; what it had stored is intact, start it again")),
+        }
+    }
+}
+
+/// Settings that a running node takes over.
+const RELOADED: [&str; 1] = ["log"];
+
+/// Reads the settings again, as SIGHUP asks for. A mistake in them changes nothing.
+async fn reload(
+    running: &Node,
+    started_with: &Settings,
+    command: fn() -> clap::Command,
+) -> Result<(), Failure> {
+    let (args, settings) = config::again(command)?;
+    running.reload(&args.log).await.map_err(|error| refused(&error))?;
+    for key in settings.changed(started_with) {
+        if !RELOADED.contains(&key) {
+            tracing::warn!("the setting `{key}` changes at the next start");
+        }
+    }
+    Ok(())
+}
+
+/// A label: a name as those of zones.
+fn label(text: &str) -> Result<String, String> {
+    let wrong = |error: cairn_ruleset::scope::ScopeError| error.to_string();
+    scope::check_name("label", text).map(|()| text.to_owned()).map_err(wrong)
+}
+
+/// How long events are kept: what is older than the epochs is forgotten whatever is said here.
+fn kept(text: &str) -> Result<Duration, String> {
+    let (shortest, longest) = (Duration::from_secs(60), Duration::from_secs(4 * 24 * 3_600));
+    match duration::parse(text)? {
+        kept if kept < shortest => {
+            Err(format!("`{text}` is too short: events are kept for 1m at least"))
+        }
+        kept if kept > longest => {
+            Err(format!("`{text}` is too long: after 4d the fleet forgets which events there were"))
+        }
+        kept => Ok(kept),
+    }
+}
+
+fn log_size(text: &str) -> Result<u64, String> {
+    let bytes = size::parse(text)?;
+    match bytes >= LOG_BYTES_MIN {
+        true => Ok(bytes),
+        false => Err(format!("`{text}` is too small: 1MiB is the least")),
+    }
+}
+
+fn filter(text: &str) -> Result<String, TelemetryError> {
+    telemetry::filter(text).map(|_| text.to_owned())
+}
+
+/// One line per activation, for as long as the agent runs.
+async fn follow(agent: &AgentHandle, format: Format) {
+    let mut changes = agent.live_changes();
+    let mut seen = std::collections::BTreeMap::new();
+    loop {
+        changes.mark_unchanged();
+        for channel in agent.channels() {
+            let Some(live) = agent.live(channel) else { continue };
+            if seen.insert(channel.clone(), live.generation()) == Some(live.generation()) {
+                continue;
+            }
+            match format {
+                Format::Json => output::offer(&format!(
+                    r#"{{"activated":"{channel}","generation":{},"version":"{}","digest":"{}"}}"#,
+                    live.generation(),
+                    live.version(),
+                    live.digest()
+                )),
+                Format::Table => output::offer(&format!(
+                    "activated {channel} generation={} version={} digest={}",
+                    live.generation(),
+                    live.version(),
+                    live.digest()
+                )),
+            }
+        }
+        if changes.changed().await.is_err() {
+            // The agent is gone; whoever waits for that says so.
+            return std::future::pending().await;
+        }
+    }
+}
+
+/// Settings that were checked, with what they name read.
+pub struct Checked {
+    state_dir: PathBuf,
+    trust: Keyring,
+    credentials: CredentialFiles,
+    controller: Option<Arc<SecretKey>>,
+    channels: Vec<String>,
+    coordinator: coordinator::Choice,
+}
+
+/// Looks at everything before anything is opened for writing and before any socket is bound.
+///
+/// # Errors
+/// Exit code 2 with the setting at fault.
+pub fn check(args: &Args, settings: &Settings) -> Result<Checked, Failure> {
+    let state_dir =
+        required(args.state.clone(), "--state (CAIRN_STATE)", "a directory for this node's data")?;
+    let trust_dir = required(
+        args.trust.as_ref(),
+        "--trust (CAIRN_TRUST)",
+        "a directory with root.pub and keys.list, as `cairn keys new DIR` makes one",
+    )?;
+    let channels: Vec<String> =
+        args.channel.iter().filter(|channel| !channel.is_empty()).cloned().collect();
+    if channels.is_empty() {
+        return Err(missing("--channel (CAIRN_CHANNELS)", "RULESET/NAME of what to serve"));
+    }
+    agent::check_channels(&channels).map_err(|error| refused(&NodeError::Agent(error)))?;
+    let secret = args.cluster_key.clone().unwrap_or_else(|| trust_dir.join("cluster.key"));
+    if !args.api.ip().is_loopback() && args.api_cert.is_none() && !secret.exists() {
+        return Err(refused(&ApiError::NoCertificate { addr: args.api }.into()));
+    }
+    // What this node was told while it ran may be later than what was copied here.
+    let heard = directory::read(&state_dir.join(KEYS_LIST)).ok();
+    let trust = directory::open_with(trust_dir, heard.as_deref()).map_err(|error| {
+        let failure = keys::failed(&error);
+        Failure { exit: Exit::Usage, ..failure }
+    })?;
+    let controller = controller(trust_dir);
+    let pki = args.pki.clone().files()?;
+    if !args.gossip.ip().is_loopback() && pki.is_none() && !secret.exists() {
+        let error = agent::StartError::NoSecret { addr: args.gossip, secret };
+        return Err(refused(&NodeError::Agent(error)));
+    }
+    together(&[
+        ("--api-cert (CAIRN_API_CERT)", args.api_cert.is_some()),
+        ("--api-key (CAIRN_API_KEY)", args.api_key.is_some()),
+    ])?;
+    let credentials = CredentialFiles { secret, pki, cluster: trust.cluster() };
+    let coordinator = args.coordinator.choose(settings)?;
+    Ok(Checked { state_dir, trust, credentials, controller, channels, coordinator })
+}
+
+fn agent_config(args: Args, settings: &Settings, defects: Defects) -> Result<AgentConfig, Failure> {
+    let routes = args.coordinator.routes();
+    let Checked { state_dir, trust, credentials, controller, channels, coordinator } =
+        check(&args, settings)?;
+    cairn_store::make_room(&state_dir);
+    let coordinator = coordinator.open(&state_dir)?;
+    Ok(AgentConfig {
+        state_dir,
+        name: args.name.unwrap_or_else(host_name),
+        scope: Scope { zone: args.zone, shard: args.shard },
+        labels: args.label,
+        gossip_listen: args.gossip,
+        gossip_advertise: args.advertise,
+        routes,
+        seeds: args.seed,
+        trust,
+        credentials,
+        controller,
+        coordinator,
+        channels,
+        games: args.games,
+        code_cache: None,
+        compile: Compile::default(),
+        limits: Limits {
+            log_age_max: args.keep_events,
+            log_bytes_max: args.event_log,
+            ..Limits::default()
+        },
+        metrics: None,
+        defects,
+    })
+}
+
+/// What protects the API: the certificate that was given, else the cluster's where others can come.
+fn https(
+    listen: SocketAddr,
+    files: Option<(PathBuf, PathBuf)>,
+    cluster: CredentialFiles,
+) -> Result<Option<HttpsServer>, SecureError> {
+    if let Some((certificate, key)) = files {
+        return Ok(Some(HttpsServer::Files(Arc::new(CertificateFiles::open(certificate, key)?))));
+    }
+    if listen.ip().is_loopback() {
+        return Ok(None);
+    }
+    let credentials = Credentials::open(cluster)?;
+    Ok((!credentials.is_loopback_only()).then(|| HttpsServer::Cluster(credentials)))
+}
+
+/// The key that signs what a leader decides. Agents without it may lead as well; they sign nothing.
+fn controller(trust_dir: &Path) -> Option<Arc<SecretKey>> {
+    if !trust_dir.join(directory::key_file(Role::Controller)).exists() {
+        return None;
+    }
+    // The first release never read this file, so one that cannot be used stops no agent.
+    let key = directory::secret(trust_dir, Role::Controller);
+    key.inspect_err(|error| output::note(&format!("this agent signs no epochs: {error}")))
+        .ok()
+        .map(Arc::new)
+}
+
+fn required<T>(value: Option<T>, setting: &str, what: &str) -> Result<T, Failure> {
+    value.ok_or_else(|| missing(setting, what))
+}
+
+pub(super) fn missing(setting: &str, what: &str) -> Failure {
+    Failure::usage(format!("the setting {setting} is missing")).hint(format!("it names {what}"))
+}
+
+fn host_name() -> String {
+    // Shells know the variable, few of them export it.
+    let exported = std::env::var("HOSTNAME").ok();
+    let host = || std::fs::read_to_string("/proc/sys/kernel/hostname").ok();
+    let mut names = exported.into_iter().chain(host()).map(|name| name.trim().to_owned());
+    names.find(|name| !name.is_empty()).unwrap_or_else(|| "agent".to_owned())
+}
+
+/// A node that did not start.
+pub fn refused(error: &NodeError) -> Failure {
+    use cairn_agent::agent::StartError;
+    let exit = match error {
+        NodeError::Api(_)
+        | NodeError::Log(_)
+        | NodeError::Agent(
+            StartError::Setting { .. }
+            | StartError::NoSecret { .. }
+            | StartError::Credentials(_)
+            | StartError::Advertise { .. }
+            | StartError::Bind { .. },
+        ) => Exit::Usage,
+        // Another agent was there first.
+        NodeError::Agent(StartError::Store(StoreError::Locked { .. })) => Exit::Conflict,
+        // The setting names a directory that is not fit.
+        NodeError::Agent(StartError::Store(
+            StoreError::Mode { .. } | StoreError::Format { .. } | StoreError::OtherKey { .. },
+        )) => Exit::Usage,
+        NodeError::Agent(_) => Exit::Internal,
+    };
+    let mut failure = Failure::new(exit, error.describe());
+    failure.hint = error.hint();
+    failure
+}

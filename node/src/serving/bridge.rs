@@ -1,0 +1,132 @@
+//! `cairn bridge`: its options, and how it starts.
+
+use std::path::{Path, PathBuf};
+
+use cairn_agent::telemetry::{self, LogFormat};
+use cairn_client::address::Address;
+use cairn_client::directive;
+use cairn_client::signer::Signer;
+use cairn_kubernetes::bridge::{Account, Bridge, Server};
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+
+use crate::flags::{KeyArgs, NodeArgs};
+use crate::output::{self, Format};
+use crate::signal::Stop;
+
+const EXAMPLES: &str = "Examples:
+  cairn bridge --keys bridge/     in a pod, with its service account; the chart `cairn` does it
+  cairn bridge --keys bridge/ --kube https://10.0.0.1:6443 --kube-token token --kube-ca ca.crt \\
+               --namespace games
+
+The directory has bridge.key and bridge.policy (`cairn keys allow` makes that), or an operator.key.";
+
+/// Where a pod finds its service account.
+const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+
+/// Release what the RulesetReleases of a Kubernetes namespace ask for, and tell them how far that is
+#[derive(Debug, clap::Args)]
+#[command(before_help = EXAMPLES)]
+pub struct Args {
+    /// The API server, https://HOST:PORT [default: that of the pod]
+    #[arg(long, env = "CAIRN_KUBE", value_name = "URL")]
+    kube: Option<Address>,
+    /// File with the token to show there
+    #[arg(long, env = "CAIRN_KUBE_TOKEN", value_name = "FILE",
+          default_value_os_t = Path::new(ACCOUNT).join("token"))]
+    kube_token: PathBuf,
+    /// PEM file with the authority of its certificate
+    #[arg(long, env = "CAIRN_KUBE_CA", value_name = "FILE",
+          default_value_os_t = Path::new(ACCOUNT).join("ca.crt"))]
+    kube_ca: PathBuf,
+    /// The namespace whose RulesetReleases count [default: that of the pod]
+    #[arg(long, env = "CAIRN_NAMESPACE", value_name = "NAME")]
+    namespace: Option<String>,
+    /// Log lines to write: error, warn, info, debug or trace, for a part also as MODULE=LEVEL
+    #[arg(long, env = "RUST_LOG", value_name = "FILTER", default_value = "info")]
+    log: String,
+    #[command(flatten)]
+    keys: KeyArgs,
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+/// Runs until SIGINT or SIGTERM. What is away, the API server, the agent or etcd, is waited for.
+///
+/// # Errors
+/// Exit code 2 for a setting or a key that cannot be used.
+pub async fn run(args: Args, format: Format) -> Result<Exit, Failure> {
+    let server = Server {
+        host: host(args.kube)?,
+        namespace: namespace(args.namespace)?,
+        account: Account { token: args.kube_token, authority: args.kube_ca },
+    };
+    // Said now, and not by the first release.
+    let keys = directive::key_dir(args.keys.path())?;
+    Signer::open(&keys).map_err(|failure| Failure { exit: Exit::Usage, ..failure })?;
+    let logs = match format {
+        Format::Table => LogFormat::Text,
+        Format::Json => LogFormat::Json,
+    };
+    let _guard =
+        telemetry::init(logs, &args.log).map_err(|error| Failure::usage(error.to_string()))?;
+    let mut stop = Stop::install()?;
+    output::note(&format!(
+        "follows the RulesetReleases of {} at {}",
+        server.namespace, server.host
+    ));
+    let bridge = Bridge { server, agent: args.node.client()?, keys };
+    tokio::select! {
+        () = bridge.run() => {}
+        () = stop.requested() => {}
+    }
+    Ok(Exit::Ok)
+}
+
+fn host(named: Option<Address>) -> Result<String, Failure> {
+    let missing = "the setting --kube (CAIRN_KUBE) is missing";
+    match named {
+        Some(Address::Https(host)) => Ok(host),
+        Some(other) => Err(Failure::usage(format!("--kube {other} is not https"))
+            .hint("write https://HOST:PORT, as `kubectl cluster-info` shows it")),
+        None => {
+            let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
+            let host = variable("KUBERNETES_SERVICE_HOST").zip(variable("KUBERNETES_SERVICE_PORT"));
+            let (host, port) = host.ok_or_else(|| {
+                Failure::usage(missing)
+                    .hint("outside of a pod nothing else says where Kubernetes is")
+            })?;
+            Ok(if host.contains(':') {
+                format!("[{host}]:{port}")
+            } else {
+                format!("{host}:{port}")
+            })
+        }
+    }
+}
+
+fn namespace(named: Option<String>) -> Result<String, Failure> {
+    let of_pod = || std::fs::read_to_string(Path::new(ACCOUNT).join("namespace")).ok();
+    let name = named.or_else(of_pod).map(|name| name.trim().to_owned()).unwrap_or_default();
+    // It becomes a part of a path.
+    let is_name = name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
+    match name.as_str() {
+        "" => Err(Failure::usage("the setting --namespace (CAIRN_NAMESPACE) is missing")
+            .hint("it names where the RulesetReleases are")),
+        _ if !is_name => Err(Failure::usage(format!("`{name}` is no namespace of Kubernetes"))),
+        _ => Ok(name),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_namespace_is_one_part_of_a_path() {
+        assert_eq!(namespace(Some("games-1\n".to_owned())).unwrap(), "games-1");
+        for wrong in ["", " ", "a/b", "Games", "a?b"] {
+            assert!(namespace(Some(wrong.to_owned())).is_err(), "{wrong:?}");
+        }
+    }
+}

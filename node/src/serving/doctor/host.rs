@@ -1,0 +1,127 @@
+//! What this machine shows by itself: settings, keys, state directory, disk, and whether etcd answers
+//! from here.
+
+use std::path::Path;
+use std::time::Duration;
+
+use cairn_coordinator::Coordinator as _;
+use cairn_ruleset::trust::Role;
+use cairn_trust::directory;
+use cairn_types::text::with_sources;
+
+use super::Check;
+use crate::operating::keys;
+use crate::serving::agent::{self, Args};
+use crate::serving::config;
+use crate::serving::coordinator::Choice;
+use crate::serving::settings::{FILE, Settings};
+
+/// Free space below which an agent is near its end: one large version and its image, a few times.
+const FREE_BYTES_MIN: u64 = 256 << 20;
+
+pub(super) fn look(args: &Args, settings: &Settings) -> Vec<Check> {
+    let mut checks = vec![said(args, settings)];
+    checks.extend(match &args.trust {
+        Some(dir) => trusted(dir),
+        None => vec![Check::skipped("keys", "the settings name no trust directory")],
+    });
+    match args.state.as_deref().filter(|dir| dir.exists()) {
+        Some(dir) => checks.extend([state(dir), disk(dir)]),
+        None => checks.push(Check::skipped("state", "no agent was started with these settings")),
+    }
+    checks
+}
+
+fn said(args: &Args, settings: &Settings) -> Check {
+    const CHECK: &str = "settings";
+    if let Some(error) = config::mistake(args.config.as_deref()) {
+        return Check::finding(CHECK, error.to_string(), error.hint);
+    }
+    match agent::check(args, settings) {
+        Err(failure) => Check::failed(CHECK, failure),
+        Ok(_) => {
+            let file = settings.file.as_deref();
+            let file = file.map_or_else(|| format!("no {FILE}"), |file| file.display().to_string());
+            Check::ok(CHECK, format!("an agent starts with them ({file})"))
+        }
+    }
+}
+
+fn trusted(dir: &Path) -> Vec<Check> {
+    const CHECK: &str = "keys";
+    let problems = match keys::problems(dir) {
+        Ok(problems) => problems,
+        Err(failure) => return vec![Check::failed(CHECK, failure)],
+    };
+    let mut checks: Vec<Check> =
+        problems.into_iter().map(|one| Check::finding(CHECK, one.cause, one.fix)).collect();
+    let controller = directory::key_file(Role::Controller);
+    if !dir.join(controller).exists() {
+        checks.push(Check::finding(
+            CHECK,
+            format!(
+                "{controller} is missing: this agent leads only while no other can, and then moves no \
+                 release in steps and forgets no old events"
+            ),
+            format!("copy it to {} from where the cluster's keys were made", dir.display()),
+        ));
+    }
+    if checks.is_empty() {
+        checks.push(Check::ok(CHECK, dir.display().to_string()));
+    }
+    checks
+}
+
+fn state(dir: &Path) -> Check {
+    const CHECK: &str = "state";
+    match cairn_store::check_modes(dir) {
+        Ok(()) => Check::ok(CHECK, dir.display().to_string()),
+        Err(error) => {
+            let fix = error.hint().unwrap_or_else(|| "run this as the agent's user".to_owned());
+            Check::finding(CHECK, with_sources(&error), fix)
+        }
+    }
+}
+
+fn disk(dir: &Path) -> Check {
+    const CHECK: &str = "disk";
+    let space = match rustix::fs::statvfs(dir) {
+        Ok(space) => space,
+        Err(error) => return Check::skipped(CHECK, format!("{}: {error}", dir.display())),
+    };
+    let free = space.f_bavail.saturating_mul(space.f_frsize);
+    let found = format!("{} MiB free for {}", free >> 20, dir.display());
+    if free >= FREE_BYTES_MIN {
+        return Check::ok(CHECK, found);
+    }
+    let cause =
+        format!("{found}: on a full disk an agent takes no events and versions, reads go on");
+    Check::finding(CHECK, cause, "free some, or move the directory to a larger disk (--state)")
+}
+
+/// Reads the registry, which every agent may read.
+pub(super) async fn ask_coordinator(
+    args: &Args,
+    settings: &Settings,
+    timeout: Duration,
+) -> Option<Check> {
+    const CHECK: &str = "etcd";
+    // Without etcd in the settings there is nothing to ask; what is wrong with them was told.
+    let Ok(Choice::Etcd(etcd)) = args.coordinator.choose(settings) else { return None };
+    Some(match tokio::time::timeout(timeout, etcd.nodes()).await {
+        Ok(Ok(nodes)) => {
+            let names: Vec<_> = nodes.iter().map(|node| node.name.as_str()).collect();
+            let names = if names.is_empty() { "nobody".to_owned() } else { names.join(", ") };
+            Check::ok(CHECK, format!("answers this host; watched by {names}"))
+        }
+        Ok(Err(error)) => Check::finding(CHECK, error.to_string(), error.hint()),
+        Err(_) => {
+            let at: Vec<_> = args.coordinator.routes().iter().map(ToString::to_string).collect();
+            Check::finding(
+                CHECK,
+                format!("no answer from {} within {timeout:?}", at.join(", ")),
+                "check etcd_endpoints and the way there; what is live stays live meanwhile",
+            )
+        }
+    })
+}

@@ -1,0 +1,195 @@
+//! `cairn doctor`: what is wrong on a host that runs an agent, why, and what to do about it.
+//!
+//! It asks nobody but the agent and the coordinator of the settings, and changes nothing.
+
+mod fleet;
+mod host;
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::time::Duration;
+
+use cairn_client::address::Address;
+use cairn_types::duration;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use serde::Serialize;
+
+use super::agent;
+use crate::flags::NodeArgs;
+use crate::output::{self, Format};
+use crate::serving::settings::Settings;
+
+const EXAMPLES: &str = "Examples:
+  cairn doctor                           this host: settings, keys, disk, agent, clock, members, etcd
+  cairn doctor -o json                   the same for programs: cause and fix of each finding
+  cairn doctor --config new.toml         before an agent starts with these settings";
+
+/// Look for what is wrong on this host, and say why and what to do
+#[derive(Debug, clap::Args)]
+#[command(before_help = EXAMPLES)]
+#[group(skip)]
+pub struct Args {
+    #[command(flatten)]
+    agent: agent::Args,
+    /// The agent to ask [default: where its settings say that it listens]
+    #[arg(long, env = "CAIRN_ADDR", value_name = "ADDRESS")]
+    addr: Option<Address>,
+    /// What an agent at an https address wants to see; `cairn token` makes one
+    #[arg(long, env = "CAIRN_TOKEN", value_name = "TOKEN", hide_env_values = true)]
+    token: Option<String>,
+    /// How long to wait for the agent, and for etcd, which has 6 s to say what is wrong
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration::parse)]
+    timeout: Duration,
+}
+
+/// What was looked at, and what came of it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+struct Check {
+    check: &'static str,
+    #[serde(flatten)]
+    outcome: Outcome,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(tag = "result", rename_all = "lowercase")]
+enum Outcome {
+    /// Nothing is wrong with it.
+    Ok { found: String },
+    /// Something is.
+    Finding { cause: String, fix: String },
+    /// It could not be looked at, or does not matter here.
+    Skipped { why: String },
+}
+
+impl Check {
+    fn ok(check: &'static str, found: impl Into<String>) -> Check {
+        Check { check, outcome: Outcome::Ok { found: found.into() } }
+    }
+
+    fn finding(check: &'static str, cause: impl Into<String>, fix: impl Into<String>) -> Check {
+        Check { check, outcome: Outcome::Finding { cause: cause.into(), fix: fix.into() } }
+    }
+
+    /// The finding that an error of ours already describes.
+    fn failed(check: &'static str, failure: Failure) -> Check {
+        let fix = match failure.hint {
+            _ if failure.message.contains("Permission denied") => {
+                "run this as root or as the agent's user".to_owned()
+            }
+            hint => hint.unwrap_or_else(|| "look at the agent's log".to_owned()),
+        };
+        Check::finding(check, failure.message, fix)
+    }
+
+    fn skipped(check: &'static str, why: impl Into<String>) -> Check {
+        Check { check, outcome: Outcome::Skipped { why: why.into() } }
+    }
+
+    fn is_finding(&self) -> bool {
+        matches!(self.outcome, Outcome::Finding { .. })
+    }
+}
+
+#[derive(Serialize)]
+struct Document<'a> {
+    findings: usize,
+    checks: &'a [Check],
+}
+
+/// Looks at everything, then tells all of it.
+///
+/// # Errors
+/// Only when the answer cannot be printed; what is wrong ends with exit code 3.
+pub async fn run(args: &Args, settings: &Settings, format: Format) -> Result<Exit, Failure> {
+    let mut checks = host::look(&args.agent, settings);
+    checks.extend(ask_agent(args).await);
+    checks.extend(host::ask_coordinator(&args.agent, settings, args.timeout).await);
+    let checks = without_echoes(checks);
+    let findings = checks.iter().filter(|check| check.is_finding()).count();
+    match format {
+        Format::Json => output::json(&Document { findings, checks: &checks })?,
+        Format::Table => output::line(&text(findings, &checks)),
+    }
+    Ok(if findings == 0 { Exit::Ok } else { Exit::Findings })
+}
+
+async fn ask_agent(args: &Args) -> Vec<Check> {
+    let addr = args.addr.clone().unwrap_or_else(|| address(&args.agent));
+    let node = NodeArgs::of(addr, args.timeout, args.token.clone(), args.agent.trust.clone());
+    let asked = async { node.client()?.read("/v1/status").await };
+    match asked.await {
+        Ok(status) => fleet::look(&status, args.agent.seed.len()),
+        Err(failure) => {
+            let why = "the agent does not answer";
+            let rest = ["channels", "members", "clock", "log"];
+            let rest = rest.into_iter().map(|check| Check::skipped(check, why));
+            std::iter::once(Check::failed("agent", failure)).chain(rest).collect()
+        }
+    }
+}
+
+/// Where this machine reaches an agent with these settings.
+fn address(agent: &agent::Args) -> Address {
+    if let Some(socket) = agent.socket.as_ref().filter(|socket| socket.exists()) {
+        return Address::Unix(socket.clone());
+    }
+    let local = match agent.api.ip() {
+        IpAddr::V4(ip) if ip.is_unspecified() => IpAddr::from(Ipv4Addr::LOCALHOST),
+        IpAddr::V6(ip) if ip.is_unspecified() => IpAddr::from(Ipv6Addr::LOCALHOST),
+        ip => ip,
+    };
+    let at = SocketAddr::new(local, agent.api.port()).to_string();
+    if local.is_loopback() { Address::Http(at) } else { Address::Https(at) }
+}
+
+/// One cause that two checks ran into is told once.
+fn without_echoes(checks: Vec<Check>) -> Vec<Check> {
+    let mut told: Vec<Check> = Vec::with_capacity(checks.len());
+    for check in checks {
+        let echo = |before: &Check| before.is_finding() && before.outcome == check.outcome;
+        if !told.iter().any(echo) {
+            told.push(check);
+        }
+    }
+    told
+}
+
+fn text(findings: usize, checks: &[Check]) -> String {
+    let mut lines = vec![match findings {
+        0 => "Nothing is wrong here.".to_owned(),
+        1 => "1 finding".to_owned(),
+        count => format!("{count} findings"),
+    }];
+    lines.push(String::new());
+    for Check { check, outcome } in checks {
+        match outcome {
+            Outcome::Ok { found } => lines.push(format!("ok  {check:<9} {found}")),
+            Outcome::Skipped { why } => lines.push(format!("-   {check:<9} not looked at: {why}")),
+            Outcome::Finding { cause, fix } => {
+                lines.push(format!("!   {check:<9} {cause}"));
+                lines.push(format!("    {:<9} fix: {fix}", ""));
+            }
+        }
+    }
+    lines.join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn findings_name_cause_and_fix_in_both_formats_and_once() {
+        let same = |check| Check::finding(check, "no route", "call the network");
+        let checks = vec![Check::ok("agent", "answers"), same("etcd"), same("coordinator")];
+        let checks = without_echoes(checks);
+        assert_eq!(
+            text(1, &checks),
+            "1 finding\n\nok  agent     answers\n!   etcd      no route\n              fix: call the network"
+        );
+        assert_eq!(
+            serde_json::to_string(&Document { findings: 1, checks: &checks }).unwrap(),
+            r#"{"findings":1,"checks":[{"check":"agent","result":"ok","found":"answers"},{"check":"etcd","result":"finding","cause":"no route","fix":"call the network"}]}"#
+        );
+    }
+}
