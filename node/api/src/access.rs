@@ -21,43 +21,10 @@ use cairn_types::problem::Problem;
 use http_body_util::BodyExt as _;
 
 use crate::Api;
+use crate::routes::ROUTES;
 
 /// How long a refused client may go on sending its request.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Which token a route wants, none where nobody is asked. What is not here is denied.
-pub const ROUTES: [(&str, &str, Option<TokenRole>); 30] = [
-    ("GET", "/livez", None),
-    ("GET", "/readyz", None),
-    ("GET", "/metrics", Some(TokenRole::Reader)),
-    ("GET", "/v1/ruleset", Some(TokenRole::Reader)),
-    ("GET", "/v1/params", Some(TokenRole::Reader)),
-    ("GET", "/v1/params/{name}", Some(TokenRole::Reader)),
-    ("POST", "/v1/evaluate", Some(TokenRole::Reader)),
-    ("POST", "/v1/roll", Some(TokenRole::Reader)),
-    ("GET", "/v1/socket", Some(TokenRole::Reader)),
-    ("POST", "/ofrep/v1/evaluate/flags", Some(TokenRole::Reader)),
-    ("POST", "/ofrep/v1/evaluate/flags/{*key}", Some(TokenRole::Reader)),
-    ("GET", "/openapi.json", Some(TokenRole::Reader)),
-    ("GET", "/v1/events", Some(TokenRole::Reader)),
-    ("POST", "/v1/events", Some(TokenRole::Publisher)),
-    ("GET", "/v1/events/aside", Some(TokenRole::Reader)),
-    ("POST", "/v1/events/aside", Some(TokenRole::Publisher)),
-    ("POST", "/v1/consumers/{name}/ack", Some(TokenRole::Reader)),
-    ("GET", "/v1/bundle", Some(TokenRole::Reader)),
-    ("PUT", "/v1/bundles", Some(TokenRole::Publisher)),
-    ("GET", "/v1/channels/{ruleset}/{name}", Some(TokenRole::Reader)),
-    ("POST", "/v1/channels/{ruleset}/{name}", Some(TokenRole::Reader)),
-    ("GET", "/v1/channels/{ruleset}/{name}/history", Some(TokenRole::Reader)),
-    ("GET", "/v1/channels/{ruleset}/{name}/rollout", Some(TokenRole::Reader)),
-    ("POST", "/v1/signals", Some(TokenRole::Publisher)),
-    ("GET", "/v1/kills", Some(TokenRole::Reader)),
-    ("POST", "/v1/kills", Some(TokenRole::Reader)),
-    ("POST", "/v1/keys", Some(TokenRole::Reader)),
-    ("GET", "/v1/versions", Some(TokenRole::Reader)),
-    ("GET", "/v1/heads/{digest}", Some(TokenRole::Reader)),
-    ("GET", "/v1/status", Some(TokenRole::Reader)),
-];
 
 /// Lets a request through if its token may do what it asks for.
 pub async fn guard(State(api): State<Api>, request: Request, next: Next) -> Response {
@@ -82,9 +49,9 @@ fn permit(api: &Api, request: &Request) -> Result<(), Problem> {
         method => method,
     };
     let path = request.extensions().get::<MatchedPath>().map_or("", MatchedPath::as_str);
-    let route = ROUTES.iter().find(|(verb, route, _)| *verb == method && *route == path);
+    let route = ROUTES.iter().find(|route| route.method.as_str() == method && route.path == path);
     // Whether it lives and is ready: yes or no. Details are for readers.
-    if matches!(route, Some((.., None))) && request.uri().query().is_none() {
+    if route.is_some_and(|route| route.role.is_none()) && request.uri().query().is_none() {
         return Ok(());
     }
     let unauthorized = |code, detail: &str| {
@@ -98,7 +65,7 @@ fn permit(api: &Api, request: &Request) -> Result<(), Problem> {
     let token = parts.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer")).map(|(_, t)| t);
     let role = token::check(token.unwrap_or_default(), api.agent.verifier(), SystemTime::now())
         .map_err(|error| unauthorized(error.code(), &error.to_string()))?;
-    let Some((.., needed)) = route else {
+    let Some(route) = route else {
         return match path {
             // Nothing is there: the answer of every agent.
             "" => Ok(()),
@@ -106,8 +73,8 @@ fn permit(api: &Api, request: &Request) -> Result<(), Problem> {
                 .detail(format!("{method} {path}"))),
         };
     };
-    match needed {
-        Some(needed) if role < *needed => {
+    match route.role {
+        Some(needed) if role < needed => {
             let title = "the token's role may not do this";
             Err(Problem::of(StatusCode::FORBIDDEN, "role-missing", title)
                 .detail(format!("{method} {path} wants a {needed}'s token, this is a {role}'s"))

@@ -1,9 +1,9 @@
 //! The API: HTTP/1.1 over TCP and over a Unix socket, for game services, people and the command
-//! line. One file per noun.
+//! line. [`routes`] lists every route; each resource has one module.
 //!
 //! On this machine nobody is asked who they are, but a request over TCP must name a loopback host,
 //! so that a web page cannot reach it by DNS tricks. From elsewhere it takes TLS and a token, see
-//! [`access`]. Errors are problem documents, see [`problem`]. Every answer about a channel carries
+//! [`access`]. Errors are problem documents, see [`Problem`]. Every answer about a channel carries
 //! version, generation, digest and staleness.
 //!
 //! This crate is internal to Cairn: its API can change in any release.
@@ -36,6 +36,7 @@ pub mod openapi;
 pub mod params;
 mod remote;
 pub mod roll;
+pub mod routes;
 pub mod ruleset;
 pub mod served;
 pub mod server;
@@ -47,17 +48,14 @@ pub mod wait;
 
 use std::sync::Arc;
 
-use axum::Router;
-use axum::extract::DefaultBodyLimit;
 use axum::http::StatusCode;
-use axum::routing::{get, post, put};
 use cairn_agent::agent::AgentHandle;
 use cairn_runtime::live::Live;
-use cairn_types::body::BODY_BYTES_MAX;
 use cairn_types::problem::Problem;
 use cairn_types::suggest;
 use tokio::sync::watch;
 
+pub use routes::{probes, router};
 pub use server::{ApiConfig, ApiError, ApiServer};
 
 /// What every handler sees.
@@ -114,90 +112,4 @@ impl Api {
         // An error means that the server is gone already.
         let _ = stopping.wait_for(|stopping| *stopping).await;
     }
-}
-
-/// All routes, open to everybody: [`server`] puts a guard before them.
-pub fn router(api: Api) -> Router {
-    Router::new()
-        .route("/v1/ruleset", get(ruleset::read))
-        .route("/v1/params", get(params::list))
-        .route("/v1/params/{name}", get(params::read))
-        .route("/v1/evaluate", post(evaluate::evaluate))
-        .route("/v1/socket", get(socket::open))
-        .route("/v1/roll", post(roll::roll))
-        .route("/v1/events", get(events::consume).post(events::publish))
-        .route("/v1/events/aside", get(aside::list).post(aside::decide))
-        .route("/v1/consumers/{name}/ack", post(consumers::ack))
-        .route("/v1/bundle", get(bundle::read))
-        .route("/v1/bundles", put(bundles::upload))
-        .route("/v1/channels/{ruleset}/{name}", get(channels::read).post(channels::propose))
-        .route("/v1/channels/{ruleset}/{name}/history", get(channels::history))
-        .route("/v1/channels/{ruleset}/{name}/rollout", get(channels::rollout))
-        .route("/v1/signals", post(signals::tell))
-        .route("/v1/versions", get(versions::list))
-        .route("/v1/heads/{digest}", get(heads::read))
-        .route("/v1/kills", get(kills::list).post(kills::switch))
-        .route("/v1/keys", post(keys::renew))
-        .route("/v1/status", get(status::read))
-        .route("/ofrep/v1/evaluate/flags", post(ofrep::all))
-        .route("/ofrep/v1/evaluate/flags/{*key}", post(ofrep::one))
-        .route("/openapi.json", get(openapi::read))
-        .route("/livez", get(health::live))
-        .route("/readyz", get(health::ready))
-        .route("/metrics", get(metrics::read))
-        .fallback(unknown_path)
-        .method_not_allowed_fallback(unknown_method)
-        .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
-        .with_state(api)
-}
-
-/// What a supervisor and a collector of figures need, for a listener that asks nobody who they are. It
-/// changes nothing and tells no content of rules.
-pub fn probes(api: Api) -> Router {
-    Router::new()
-        .route("/livez", get(health::live))
-        .route("/readyz", get(health::ready_briefly))
-        .route("/metrics", get(metrics::read))
-        .fallback(async || {
-            Problem::missing("unknown-path", "only probes and metrics are answered here", "")
-                .hint("GET /metrics, /livez or /readyz; the API has an address of its own")
-        })
-        .with_state(api)
-}
-
-const PATHS: [&str; 24] = [
-    "/v1/ruleset",
-    "/v1/params",
-    "/v1/evaluate",
-    "/v1/socket",
-    "/v1/roll",
-    "/v1/events",
-    "/v1/events/aside",
-    "/v1/consumers/NAME/ack",
-    "/v1/bundle",
-    "/v1/bundles",
-    "/v1/channels/RULESET/NAME",
-    "/v1/channels/RULESET/NAME/history",
-    "/v1/channels/RULESET/NAME/rollout",
-    "/v1/signals",
-    "/v1/versions",
-    "/v1/kills",
-    "/v1/keys",
-    "/v1/status",
-    "/ofrep/v1/evaluate/flags/KEY",
-    "/openapi.json",
-    "/livez",
-    "/readyz",
-    "/metrics",
-    "/v1/params/NAME",
-];
-
-async fn unknown_path(uri: axum::http::Uri) -> Problem {
-    Problem::missing("unknown-path", "there is nothing at this path", uri.path())
-        .hint(suggest::hint(uri.path(), PATHS))
-}
-
-async fn unknown_method(method: axum::http::Method, uri: axum::http::Uri) -> Problem {
-    Problem::of(StatusCode::METHOD_NOT_ALLOWED, "unknown-method", "the path has no such method")
-        .detail(format!("{method} {}", uri.path()))
 }

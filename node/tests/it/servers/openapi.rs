@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use cairn::api::{access, openapi};
+use cairn_api::{openapi, routes};
 use serde_json::{Map, Value, json};
 
 /// Answers are looked at as clients of today see them, so that nothing comes without a word about it.
@@ -60,9 +60,10 @@ fn every_route_and_every_answer_is_in_the_document() {
     });
     let mut operations: Vec<(String, String)> = operations.collect();
     operations.sort();
-    let routes = access::ROUTES.iter();
-    let mut routes: Vec<(String, String)> =
-        routes.map(|(verb, path, _)| ((*verb).to_owned(), path.replace("{*", "{"))).collect();
+    let routes = routes::ROUTES.iter();
+    let mut routes: Vec<(String, String)> = routes
+        .map(|route| (route.method.as_str().to_owned(), route.path.replace("{*", "{")))
+        .collect();
     routes.sort();
     assert_eq!(operations, routes);
 

@@ -1,0 +1,175 @@
+//! The route table. Routing, the role that a remote client needs, and the hint for an unknown path all
+//! follow from it; a test compares `openapi.json` with it.
+
+use axum::Router;
+use axum::extract::DefaultBodyLimit;
+use axum::http::StatusCode;
+use axum::routing::{MethodFilter, MethodRouter, get, on};
+use cairn_trust::token::TokenRole;
+use cairn_types::body::BODY_BYTES_MAX;
+use cairn_types::problem::Problem;
+use cairn_types::suggest;
+
+use self::Method::{Get, Post, Put};
+use crate::{
+    Api, aside, bundle, bundles, channels, consumers, evaluate, events, heads, health, keys, kills,
+    metrics, ofrep, openapi, params, roll, ruleset, signals, socket, status, versions,
+};
+
+/// One method on one path.
+pub struct Route {
+    /// Its method. `GET` also answers `HEAD`.
+    pub method: Method,
+    /// Its path, with parameters in braces.
+    pub path: &'static str,
+    /// The lowest role that a remote client's token must have; `None` if it needs no token.
+    pub role: Option<TokenRole>,
+    handler: fn(MethodFilter) -> MethodRouter<Api>,
+}
+
+/// The HTTP methods that routes use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Method {
+    /// `GET`.
+    Get,
+    /// `POST`.
+    Post,
+    /// `PUT`.
+    Put,
+}
+
+const ANYONE: Option<TokenRole> = None;
+const READER: Option<TokenRole> = Some(TokenRole::Reader);
+const PUBLISHER: Option<TokenRole> = Some(TokenRole::Publisher);
+
+/// Every route of the API. The routes that change channels, kill switches and keys need only a reader's
+/// token, because their bodies must be signed.
+#[rustfmt::skip]
+pub static ROUTES: &[Route] = &[
+    route(Get, "/v1/ruleset", READER, |method| on(method, ruleset::read)),
+    route(Get, "/v1/params", READER, |method| on(method, params::list)),
+    route(Get, "/v1/params/{name}", READER, |method| on(method, params::read)),
+    route(Post, "/v1/evaluate", READER, |method| on(method, evaluate::evaluate)),
+    route(Get, "/v1/socket", READER, |method| on(method, socket::open)),
+    route(Post, "/v1/roll", READER, |method| on(method, roll::roll)),
+    route(Get, "/v1/events", READER, |method| on(method, events::consume)),
+    route(Post, "/v1/events", PUBLISHER, |method| on(method, events::publish)),
+    route(Get, "/v1/events/aside", READER, |method| on(method, aside::list)),
+    route(Post, "/v1/events/aside", PUBLISHER, |method| on(method, aside::decide)),
+    route(Post, "/v1/consumers/{name}/ack", READER, |method| on(method, consumers::ack)),
+    route(Get, "/v1/bundle", READER, |method| on(method, bundle::read)),
+    route(Put, "/v1/bundles", PUBLISHER, |method| on(method, bundles::upload)),
+    route(Get, "/v1/channels/{ruleset}/{name}", READER, |method| on(method, channels::read)),
+    route(Post, "/v1/channels/{ruleset}/{name}", READER, |method| on(method, channels::propose)),
+    route(Get, "/v1/channels/{ruleset}/{name}/history", READER, |method| on(method, channels::history)),
+    route(Get, "/v1/channels/{ruleset}/{name}/rollout", READER, |method| on(method, channels::rollout)),
+    route(Post, "/v1/signals", PUBLISHER, |method| on(method, signals::tell)),
+    route(Get, "/v1/versions", READER, |method| on(method, versions::list)),
+    route(Get, "/v1/heads/{digest}", READER, |method| on(method, heads::read)),
+    route(Get, "/v1/kills", READER, |method| on(method, kills::list)),
+    route(Post, "/v1/kills", READER, |method| on(method, kills::switch)),
+    route(Post, "/v1/keys", READER, |method| on(method, keys::renew)),
+    route(Get, "/v1/status", READER, |method| on(method, status::read)),
+    route(Post, "/ofrep/v1/evaluate/flags", READER, |method| on(method, ofrep::all)),
+    route(Post, "/ofrep/v1/evaluate/flags/{*key}", READER, |method| on(method, ofrep::one)),
+    route(Get, "/openapi.json", READER, |method| on(method, openapi::read)),
+    route(Get, "/livez", ANYONE, |method| on(method, health::live)),
+    route(Get, "/readyz", ANYONE, |method| on(method, health::ready)),
+    route(Get, "/metrics", READER, |method| on(method, metrics::read)),
+];
+
+const fn route(
+    method: Method,
+    path: &'static str,
+    role: Option<TokenRole>,
+    handler: fn(MethodFilter) -> MethodRouter<Api>,
+) -> Route {
+    Route { method, path, role, handler }
+}
+
+impl Route {
+    /// The path as hints show it: `/v1/params/NAME`.
+    fn usage(&self) -> String {
+        let parts = self.path.split('/').map(|part| match part.strip_prefix('{') {
+            Some(parameter) => parameter.trim_matches(['*', '}']).to_uppercase(),
+            None => part.to_owned(),
+        });
+        parts.collect::<Vec<_>>().join("/")
+    }
+}
+
+impl Method {
+    /// Its name in a request.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Get => "GET",
+            Post => "POST",
+            Put => "PUT",
+        }
+    }
+
+    fn filter(self) -> MethodFilter {
+        match self {
+            Get => MethodFilter::GET,
+            Post => MethodFilter::POST,
+            Put => MethodFilter::PUT,
+        }
+    }
+}
+
+/// All routes, without authorization: [`crate::server`] adds a guard for each listener.
+pub fn router(api: Api) -> Router {
+    let add = |router: Router<Api>, route: &Route| {
+        router.route(route.path, (route.handler)(route.method.filter()))
+    };
+    ROUTES
+        .iter()
+        .fold(Router::new(), add)
+        .fallback(unknown_path)
+        .method_not_allowed_fallback(unknown_method)
+        .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
+        .with_state(api)
+}
+
+/// What a supervisor and a collector of figures need, for a listener that asks nobody who they are. It
+/// changes nothing and tells no content of rules.
+pub fn probes(api: Api) -> Router {
+    Router::new()
+        .route("/livez", get(health::live))
+        .route("/readyz", get(health::ready_briefly))
+        .route("/metrics", get(metrics::read))
+        .fallback(async || {
+            Problem::missing("unknown-path", "only probes and metrics are answered here", "")
+                .hint("GET /metrics, /livez or /readyz; the API has an address of its own")
+        })
+        .with_state(api)
+}
+
+async fn unknown_path(uri: axum::http::Uri) -> Problem {
+    let mut paths: Vec<String> = ROUTES.iter().map(Route::usage).collect();
+    paths.dedup();
+    Problem::missing("unknown-path", "there is nothing at this path", uri.path())
+        .hint(suggest::hint(uri.path(), paths.iter().map(String::as_str)))
+}
+
+async fn unknown_method(method: axum::http::Method, uri: axum::http::Uri) -> Problem {
+    Problem::of(StatusCode::METHOD_NOT_ALLOWED, "unknown-method", "the path has no such method")
+        .detail(format!("{method} {}", uri.path()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_mistyped_path_gets_the_nearest_route_as_a_hint() {
+        for (path, expected) in [
+            ("/v1/statsu", "/v1/status"),
+            ("/v1/head/DIGEST", "/v1/heads/DIGEST"),
+            ("/ofrep/v1/evaluate/flag/KEY", "/ofrep/v1/evaluate/flags/KEY"),
+        ] {
+            let problem = unknown_path(path.parse().unwrap()).await;
+            assert_eq!(problem.hint, Some(format!("did you mean `{expected}`?")));
+        }
+    }
+}
