@@ -82,8 +82,36 @@ static FILTER: OnceLock<reload::Handle<EnvFilter, Registry>> = OnceLock::new();
 pub fn filter(text: &str) -> Result<EnvFilter, TelemetryError> {
     EnvFilter::builder()
         .with_default_directive(LevelFilter::INFO.into())
-        .parse(text)
+        .parse(with_current_targets(text))
         .map_err(|error| TelemetryError::Filter { reason: error.to_string() })
+}
+
+/// Log targets of 0.1.0, which was one crate, and the targets that replaced them.
+const MOVED_TARGETS: [(&str, &str); 13] = [
+    ("cairn::agent", "cairn_agent::agent"),
+    ("cairn::api", "cairn_api"),
+    ("cairn::cli::bridge", "cairn_kubernetes::bridge"),
+    ("cairn::console", "cairn_console"),
+    ("cairn::controller", "cairn_agent::controller"),
+    ("cairn::coordinator", "cairn_coordinator"),
+    ("cairn::identity", "cairn_trust::identity"),
+    ("cairn::link", "cairn_agent::link"),
+    ("cairn::live", "cairn_runtime::live"),
+    ("cairn::secure", "cairn_trust::tls"),
+    ("cairn::stage", "cairn_runtime::stage"),
+    ("cairn::store", "cairn_store"),
+    ("cairn::telemetry", "cairn_agent::telemetry"),
+];
+
+/// Rewrites the directives of a filter that name a moved target, so that existing settings keep working.
+fn with_current_targets(filter: &str) -> String {
+    let current = |directive: &str| {
+        let mut moved = MOVED_TARGETS.iter();
+        let moved =
+            moved.find_map(|(old, new)| Some(format!("{new}{}", directive.strip_prefix(old)?)));
+        moved.unwrap_or_else(|| directive.to_owned())
+    };
+    filter.split(',').map(current).collect::<Vec<_>>().join(",")
 }
 
 /// Which log lines are written from here on. Nothing happens before [`init`].
@@ -132,4 +160,19 @@ pub fn init(format: LogFormat, lines_wanted: &str) -> Result<Guard, TelemetryErr
 /// HTTP/2 would bring about the next ones, for ever.
 fn ours() -> Targets {
     Targets::new().with_target("cairn", Level::DEBUG)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_filter_with_the_targets_of_0_1_0_selects_the_same_modules() {
+        let filter = filter("warn,cairn::telemetry=debug,cairn::coordinator::etcd=trace").unwrap();
+        tracing::subscriber::with_default(Registry::default().with(filter), || {
+            assert!(tracing::enabled!(Level::DEBUG) && !tracing::enabled!(Level::TRACE));
+            assert!(tracing::enabled!(target: "cairn_coordinator::etcd::watch", Level::TRACE));
+            assert!(!tracing::enabled!(target: "cairn_coordinator::embedded", Level::INFO));
+        });
+    }
 }
