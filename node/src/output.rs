@@ -1,6 +1,5 @@
 //! What a verb prints: data on stdout, as a table for people or as JSON for programs.
 
-use std::fmt::Write as _;
 use std::io::{self, Write as _};
 use std::sync::atomic::AtomicU8;
 use std::sync::atomic::Ordering::Relaxed;
@@ -157,10 +156,10 @@ pub fn failure(format: Format, failure: &Failure) {
 pub fn table(head: &[&str], rows: &[Vec<String>]) -> String {
     let shown = |row: &Vec<String>| row.iter().map(|cell| text::words(cell).into_owned()).collect();
     let rows: Vec<Vec<String>> = rows.iter().map(shown).collect();
-    let mut widths: Vec<usize> = head.iter().map(|cell| cell.chars().count()).collect();
+    let mut widths: Vec<usize> = head.iter().map(|cell| text::width(cell)).collect();
     for row in &rows {
         for (width, cell) in widths.iter_mut().zip(row) {
-            *width = (*width).max(cell.chars().count());
+            *width = (*width).max(text::width(cell));
         }
     }
     let mut text = String::new();
@@ -168,7 +167,7 @@ pub fn table(head: &[&str], rows: &[Vec<String>]) -> String {
     for row in std::iter::once(&first).chain(&rows) {
         let mut shown = String::new();
         for (width, cell) in widths.iter().zip(row) {
-            let _ = write!(shown, "{cell:<width$}  ");
+            shown += &text::padded(cell, width + 2);
         }
         if !text.is_empty() {
             text.push('\n');
@@ -189,5 +188,12 @@ mod tests {
             vec!["x".to_owned(), "22".to_owned()],
         ];
         assert_eq!(table(&["RULE", "N"], &rows), "RULE        N\ncrypt_drop  1\nx           22");
+    }
+
+    #[test]
+    fn columns_align_with_wide_and_combining_characters() {
+        let rows =
+            [["金币", "1"], ["e\u{301}pe\u{301}e", "2"]].map(|row| row.map(str::to_owned).to_vec());
+        assert_eq!(table(&["ITEMS", "N"], &rows), "ITEMS  N\n金币   1\ne\u{301}pe\u{301}e   2");
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use cairn_types::text::words;
+use cairn_types::text::{padded, width, words};
 
 use crate::page::{Lost, spread_words};
 use crate::view::{Mood, View, Zone, ago, grouped};
@@ -44,11 +44,12 @@ pub fn screen(view: &View, lost: Option<&Lost>, columns: usize, colour: bool) ->
         text.line(&format!("  {steps}: {}", release.detail));
     }
     text.head("FLEET");
-    let widest = view.fleet.zones.iter().map(|zone| zone.name.chars().count()).max().unwrap_or(0);
+    let widest = view.fleet.zones.iter().map(|zone| width(&zone.name)).max().unwrap_or(0);
     for zone in &view.fleet.zones {
         let name = if zone.name.is_empty() { "all nodes" } else { &zone.name };
         text.line(&format!(
-            "  {name:<widest$}  {}  {}",
+            "  {}  {}  {}",
+            padded(name, widest),
             bar(zone),
             figures(zone, &view.fleet.versions)
         ));

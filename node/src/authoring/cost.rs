@@ -1,7 +1,7 @@
 //! What rules cost, for people and for programs.
 
 use cairn_ruleset::cost::{Cost, FragmentCost};
-use cairn_types::text::plural;
+use cairn_types::text::{self, plural};
 use serde::Serialize;
 
 /// Rules listed for each fragment, the most costly first; JSON has them all.
@@ -77,11 +77,11 @@ pub fn table(cost: &Cost) -> String {
         ]);
         rows.extend(contributors(fragment));
     }
-    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
+    let width = |column: usize| rows.iter().map(|row| text::width(&row[column])).max();
     let widths: [usize; 4] = std::array::from_fn(|column| width(column).unwrap_or(0));
     let lines = rows.iter().map(|[name, operations, instructions, bytes]| {
         let [a, b, c, d] = widths;
-        format!("{name:<a$}  {operations:>b$}  {instructions:>c$}  {bytes:>d$}")
+        format!("{}  {operations:>b$}  {instructions:>c$}  {bytes:>d$}", text::padded(name, a))
             .trim_end()
             .to_owned()
     });

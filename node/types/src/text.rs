@@ -5,6 +5,8 @@ use std::borrow::Cow;
 use std::fmt::Write as _;
 use std::io;
 
+use unicode_width::UnicodeWidthStr as _;
+
 /// Somebody's words for the middle of a line of ours: a reason, a name, a topic.
 #[must_use]
 pub fn words(text: &str) -> Cow<'_, str> {
@@ -84,6 +86,16 @@ impl<W: io::Write> io::Write for Log<W> {
     fn flush(&mut self) -> io::Result<()> {
         self.0.flush()
     }
+}
+
+/// The terminal columns that `text` takes: two for `金`, none for a combining accent.
+pub fn width(text: &str) -> usize {
+    text.width()
+}
+
+/// `text`, followed by spaces up to `columns` terminal columns.
+pub fn padded(text: &str, columns: usize) -> String {
+    format!("{text}{}", " ".repeat(columns.saturating_sub(text.width())))
 }
 
 /// `1 rule`, `2 rules`.

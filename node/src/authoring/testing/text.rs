@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use cairn_types::duration;
-use cairn_types::text::plural;
+use cairn_types::text::{padded, plural, width};
 
 use super::{CaseResult, Report};
 
@@ -43,16 +43,19 @@ fn case<'r>(result: &'r CaseResult, text: &mut String) {
         return;
     }
     let _ = writeln!(text, "FAIL  {}  ({})", result.name, result.place);
-    let width = |of: fn(&super::Differs) -> &str| {
-        result.differences.iter().map(|d| of(d).chars().count()).max().unwrap_or(0)
+    let widest = |of: fn(&super::Differs) -> &str| {
+        result.differences.iter().map(|d| width(of(d))).max().unwrap_or(0)
     };
-    let (what, expected) = (width(|d| &d.what), width(|d| &d.expected));
-    let actual = width(|d| &d.actual);
+    let (what, expected) = (widest(|d| &d.what), widest(|d| &d.expected));
+    let actual = widest(|d| &d.actual);
     for d in &result.differences {
         let _ = writeln!(
             text,
-            "        {:what$}  expected {:expected$}  actual {:actual$}  {}",
-            d.what, d.expected, d.actual, d.place
+            "        {}  expected {}  actual {}  {}",
+            padded(&d.what, what),
+            padded(&d.expected, expected),
+            padded(&d.actual, actual),
+            d.place
         );
     }
     let count = result.unsaid.len() + result.left_out.len();
