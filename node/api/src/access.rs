@@ -16,7 +16,7 @@ use axum::http::header::{AUTHORIZATION, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
-use cairn_trust::token::{self, TokenRole};
+use cairn_trust::token;
 use cairn_types::problem::Problem;
 use http_body_util::BodyExt as _;
 
