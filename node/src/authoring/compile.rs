@@ -10,6 +10,10 @@ use cairn_ruleset::lang::{self, Diagnostic, Outline, Source, Trace};
 use cairn_ruleset::manifest::Provenance;
 use cairn_sources::SourcesError;
 
+/// The builder that manifests name. It is part of a bundle's digest, so it changes only when the compiler
+/// emits different bytes for the same source, not with each release.
+const BUILDER: &str = "cairn 0.1.0";
+
 /// A folder that was read and judged.
 #[derive(Debug)]
 pub struct Judged {
@@ -114,6 +118,22 @@ pub fn bundle(program: &Program, version: &str, revision: &str) -> Result<Built,
 
 /// Where a bundle of this program comes from.
 pub fn provenance(revision: &str) -> Provenance {
-    let builder = concat!("cairn ", env!("CARGO_PKG_VERSION")).to_owned();
-    Provenance { revision: revision.to_owned(), builder }
+    Provenance { revision: revision.to_owned(), builder: BUILDER.to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_ruleset::envelope::Envelope;
+
+    use super::*;
+
+    /// `cairn build` of release `712008a` (0.1.0) printed this digest for these sources, which never change.
+    #[test]
+    fn unchanged_source_keeps_its_digest() {
+        let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/digest");
+        let program = judge(&rules).unwrap().program().unwrap();
+        let manifest = bundle(&program, "1.4.2", "abc123").unwrap().manifest;
+        let expected = "f3ec8a86d7a8e302a9eeaa5cc47475b4718bf02f1fc497f19ceac9f32782db0d";
+        assert_eq!(Envelope::seal(&manifest, &[]).unwrap().digest().to_string(), expected);
+    }
 }
