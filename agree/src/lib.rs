@@ -12,6 +12,8 @@
 //! Every bit of every output must be equal. A difference is made smaller and printed with its seed
 //! and the command that repeats it. `cargo xtask agree` is the long run; the tests are the short
 //! one, and prove that a planted miscompilation is found.
+//!
+//! This crate is internal to Cairn: its API can change in any release.
 
 mod backend;
 mod case;

@@ -4,6 +4,8 @@
 //!   a file. Both serve the simulation and tests over real processes.
 //! - [`sim`] runs the shipping cores in virtual time under seeded faults.
 //! - [`proxy`] stands between real processes and breaks their connections.
+//!
+//! This crate is internal to Cairn: its API can change in any release.
 
 pub mod history;
 pub mod invariant;

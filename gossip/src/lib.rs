@@ -34,6 +34,8 @@
 //! Nothing here learns what a rule is, reads a clock, draws from the system's randomness, or
 //! forgets by age what it has seen: payloads go, that they were seen stays known. No queue or map grows without a limit of [`Config`] or a
 //! constant beside it that says what happens when it is full.
+//!
+//! This crate is internal to Cairn: its API can change in any release.
 
 mod absent;
 pub mod address;

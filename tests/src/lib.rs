@@ -2,6 +2,8 @@
 //!
 //! Each piece starts what it needs on free loopback ports in temporary directories, and ends it
 //! when it is dropped, also on failure.
+//!
+//! This crate is internal to Cairn: its API can change in any release.
 #![allow(
     clippy::disallowed_methods,
     clippy::disallowed_types,

@@ -11,12 +11,10 @@ use cairn_agent::agent::AddBundleError;
 use cairn_bundle::upload::Upload;
 use cairn_trust::identity::Package;
 use cairn_types::problem::Problem;
+use cairn_types::versions::UPLOAD_BYTES_MAX;
 use tokio::sync::Semaphore;
 
 use crate::{Api, body};
-
-/// Largest upload: a bundle of 64 MiB, its manifest and signatures.
-pub const UPLOAD_BYTES_MAX: usize = (64 << 20) + (2 << 20);
 
 /// Uploads read at once; others wait. Each holds its bytes about three times until it is on disk.
 const UPLOADS_MAX: usize = 2;

@@ -11,6 +11,8 @@
 //!
 //! What is not here: payloads (a [`Delivery`] names a place in the node's log), bundle contents
 //! (the shell stages them and says whether that worked), sockets, files, clocks.
+//!
+//! This crate is internal to Cairn: its API can change in any release.
 
 mod activation;
 mod agent;

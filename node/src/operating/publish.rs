@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use bytes::Bytes;
-use cairn_api::bundles::UPLOAD_BYTES_MAX;
 use cairn_client::{Answer, directive, keys};
 use cairn_merkle::Digest;
 use cairn_ruleset::bundle_error::BundleError;
@@ -21,7 +20,7 @@ use cairn_types::clock::wall_ms;
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-use cairn_types::versions::Stored;
+use cairn_types::versions::{Stored, UPLOAD_BYTES_MAX};
 use hyper::Method;
 
 use crate::authoring::{build, compile, local};

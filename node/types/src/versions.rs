@@ -3,6 +3,9 @@
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
+/// Largest upload: a bundle of 64 MiB, its manifest and signatures.
+pub const UPLOAD_BYTES_MAX: usize = (64 << 20) + (2 << 20);
+
 /// All versions of one rule set.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Versions {

@@ -22,7 +22,6 @@ use cairn_gossip::{
     Signature, SignedDirective, notice,
 };
 use cairn_merkle::Digest;
-use cairn_types::keys::Renewed;
 
 pub use package::{PACKAGE_FORMAT, Package};
 pub(crate) use verifier::Signed;
@@ -201,6 +200,7 @@ mod tests {
         Batch, Event, Gates, Life, Mandate, Rollout, SignedBatch, Step, Stream, Verify,
         VersionVector,
     };
+    use cairn_types::keys::Renewed;
 
     use super::*;
 

@@ -1,0 +1,105 @@
+//! The layering that `ARCHITECTURE.md` describes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::Value;
+
+/// The most lines that a crate under `node/` may have, unit tests included.
+const CRATE_LINES_MAX: usize = 20_000;
+
+/// A replacement for a third-party crate, not a part of Cairn.
+const STAND_IN: &str = "tonic-prost-build";
+
+struct Member {
+    directory: PathBuf,
+    /// Without those that only tests and build scripts use.
+    dependencies: Vec<String>,
+}
+
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
+}
+
+fn members() -> BTreeMap<String, Member> {
+    let mut cargo = Command::new(env!("CARGO"));
+    let output = cargo.args(["metadata", "--no-deps", "--format-version", "1"]).output().unwrap();
+    let metadata: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let name = |package: &Value| package["name"].as_str().unwrap().to_owned();
+    let packages = metadata["packages"].as_array().unwrap().iter().map(|package| {
+        let manifest = Path::new(package["manifest_path"].as_str().unwrap());
+        let dependencies = package["dependencies"].as_array().unwrap().iter();
+        let dependencies = dependencies.filter(|one| one["kind"].is_null()).map(name).collect();
+        (name(package), Member { directory: manifest.parent().unwrap().to_owned(), dependencies })
+    });
+    packages.collect()
+}
+
+/// Everything that a member depends on, directly or through other members.
+fn closure(members: &BTreeMap<String, Member>, name: &str) -> BTreeSet<String> {
+    let direct = members.get(name).into_iter().flat_map(|member| &member.dependencies);
+    direct.flat_map(|one| closure(members, one).into_iter().chain([one.clone()])).collect()
+}
+
+/// The path and text of each Rust file at or below `path`.
+fn sources(path: &Path) -> Vec<(PathBuf, String)> {
+    if path.is_dir() {
+        fs::read_dir(path).unwrap().flat_map(|entry| sources(&entry.unwrap().path())).collect()
+    } else if path.extension().is_some_and(|extension| extension == "rs") {
+        vec![(path.to_owned(), fs::read_to_string(path).unwrap())]
+    } else {
+        Vec::new()
+    }
+}
+
+#[test]
+fn the_agent_does_not_depend_on_the_compiler() {
+    let server = closure(&members(), "cairn-api");
+    assert!(server.contains("cairn-agent") && server.contains("cairn-bundle"), "{server:?}");
+    assert!(!server.contains("cairn-ruleset"), "{server:?}");
+}
+
+#[test]
+fn clients_do_not_depend_on_the_agent() {
+    let members = members();
+    for name in ["cairn-client", "cairn-console", "cairn-kubernetes", "cairn-lsp", "cairn-runtime"]
+    {
+        let used = closure(&members, name);
+        assert!(!used.is_empty() && !used.contains("cairn-agent"), "{name}: {used:?}");
+    }
+}
+
+/// `circles.rs` keeps the other modules from reaching the agent through `serving`, which imports them.
+#[test]
+fn only_the_serving_commands_use_the_agent() {
+    let source = root().join("node/src");
+    let uses_agent = |line: &str| {
+        !line.trim_start().starts_with("//")
+            && ["cairn_agent", "cairn_api", "crate::agent", "crate::api"]
+                .iter()
+                .any(|name| line.contains(name))
+    };
+    let users = sources(&source).into_iter().filter(|(_, text)| text.lines().any(uses_agent));
+    let modules: BTreeSet<String> = users
+        .map(|(path, _)| {
+            path.strip_prefix(&source).unwrap().iter().next().unwrap().display().to_string()
+        })
+        .collect();
+    assert_eq!(Vec::from_iter(modules), ["cli", "moved.rs", "serving"]);
+}
+
+#[test]
+fn crates_under_node_are_small_and_marked_as_internal() {
+    let mut members = members();
+    members.retain(|name, one| name != STAND_IN && one.directory.starts_with(root().join("node")));
+    assert!(members.len() > 10, "{:?}", members.keys());
+    for (name, Member { directory, .. }) in members {
+        let files = sources(&directory.join("src"));
+        let lines: usize = files.iter().map(|(_, text)| text.lines().count()).sum();
+        assert!(lines <= CRATE_LINES_MAX, "{name} has {lines} lines, limit {CRATE_LINES_MAX}");
+        let docs = fs::read_to_string(directory.join("src/lib.rs")).unwrap();
+        assert!(docs.contains("This crate is internal to Cairn"), "{name}");
+    }
+}
