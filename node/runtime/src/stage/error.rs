@@ -129,7 +129,7 @@ pub enum StageError {
 }
 
 impl StageError {
-    /// Stable and short, for machines: see [`is_of_host`].
+    /// Stable and short, for machines: see [`cairn_types::status::is_of_host`].
     pub fn code(&self) -> &'static str {
         match self {
             StageError::Envelope { .. } => "stage.envelope",
