@@ -6,6 +6,7 @@ use std::process::{ExitStatus, Stdio};
 
 use anyhow::{Context, Result, bail};
 use cairn_chaos::proxy::Proxy;
+use cairn_harness::signal::{self, Signal};
 use tokio::process::{Child, Command};
 use tokio::sync::watch;
 
@@ -176,10 +177,7 @@ impl Agent {
             self.child.take().with_context(|| format!("{} is not running", self.spec.name))?;
         self.api.send_replace(None);
         let id = child.id().context("the agent has ended by itself")?;
-        let status = Command::new("kill").args(["-TERM", &id.to_string()]).status().await?;
-        if !status.success() {
-            bail!("kill -TERM {id}: {status}");
-        }
+        signal::send(id, Signal::TERM).with_context(|| format!("send SIGTERM to {id}"))?;
         Ok(child.wait().await?)
     }
 

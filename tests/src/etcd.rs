@@ -10,6 +10,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
+use cairn_harness::signal::{self, Signal};
 use etcd_client::{Client, CompactionOptions, ConnectOptions};
 use futures::future::try_join_all;
 use tempfile::TempDir;
@@ -281,16 +282,16 @@ impl EtcdServer {
     ///
     /// # Errors
     /// It does not run, or cannot be signalled.
-    pub async fn freeze(&self) -> Result<()> {
-        self.signal("STOP").await
+    pub fn freeze(&self) -> Result<()> {
+        self.signal(Signal::STOP)
     }
 
     /// Undo [`Self::freeze`].
     ///
     /// # Errors
     /// As there.
-    pub async fn thaw(&self) -> Result<()> {
-        self.signal("CONT").await
+    pub fn thaw(&self) -> Result<()> {
+        self.signal(Signal::CONT)
     }
 
     /// A plain client, for what tests do beside the product.
@@ -305,15 +306,9 @@ impl EtcdServer {
         Ok(Client::connect([self.endpoint()], Some(options)).await?)
     }
 
-    async fn signal(&self, signal: &str) -> Result<()> {
+    fn signal(&self, signal: Signal) -> Result<()> {
         let pid = self.pid().context("etcd does not run")?;
-        let status = Command::new("sh")
-            .args(["-c", &format!("kill -{signal} {pid}")])
-            .status()
-            .await
-            .context("run kill")?;
-        ensure!(status.success(), "kill -{signal} {pid} failed: {status}");
-        Ok(())
+        signal::send(pid, signal).with_context(|| format!("send {signal:?} to etcd"))
     }
 
     fn log(&self) -> PathBuf {

@@ -1,10 +1,11 @@
-//! A fleet of agent processes on one real etcd, in one temporary directory.
+//! A fleet of agent processes on one real etcd or without any, in one temporary directory.
 
 use std::path::{Path, PathBuf};
 use std::process::Output;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use cairn_chaos::proxy::Proxy;
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::process::Command;
@@ -21,11 +22,11 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const ASK_AGAIN: Duration = Duration::from_millis(100);
 
 /// A fleet. Dropping it ends every process and removes every file.
-pub struct Fleet {
+pub struct Fleet<E = EtcdServer> {
     /// The agents.
     pub agents: Vec<Agent>,
     /// Their coordinator.
-    pub etcd: EtcdServer,
+    pub etcd: E,
     /// The binary under test.
     pub binary: PathBuf,
     directory: TempDir,
@@ -60,6 +61,49 @@ impl Fleet {
         etcd: EtcdServer,
         endpoints: &str,
     ) -> Result<Fleet> {
+        let coordinator = |_| vec!["--etcd".to_owned(), endpoints.to_owned()];
+        Fleet::start_agents(binary, count, seed, environment, etcd, coordinator).await
+    }
+}
+
+/// A loopback port at which etcd never answers, held so that no other test's server takes it.
+pub struct NoEtcd {
+    _port: Proxy,
+}
+
+impl Fleet<NoEtcd> {
+    /// Like [`Fleet::start`], without an etcd server. The first agent runs the embedded coordinator.
+    /// There may be only one of those, so the others run as during an etcd outage and follow by gossip.
+    ///
+    /// # Errors
+    /// The first thing that did not start, with its log.
+    pub async fn start_embedded(
+        binary: &Path,
+        count: usize,
+        seed: u64,
+        environment: &[(&str, &str)],
+    ) -> Result<Fleet<NoEtcd>> {
+        let port = Proxy::start(None, seed).await?;
+        let endpoint = format!("http://{}", port.address());
+        let coordinator = |index| match index {
+            0 => vec!["--embedded".to_owned()],
+            _ => vec!["--etcd".to_owned(), endpoint.clone()],
+        };
+        let etcd = NoEtcd { _port: port };
+        Fleet::start_agents(binary, count, seed, environment, etcd, coordinator).await
+    }
+}
+
+impl<E> Fleet<E> {
+    /// `coordinator` returns the arguments that select the coordinator of the agent with an index.
+    async fn start_agents(
+        binary: &Path,
+        count: usize,
+        seed: u64,
+        environment: &[(&str, &str)],
+        etcd: E,
+        coordinator: impl Fn(usize) -> Vec<String>,
+    ) -> Result<Fleet<E>> {
         let directory = tempfile::Builder::new().prefix("cairn-fleet").tempdir()?;
         let trust = directory.path().join("trust");
         let made = Command::new(binary).args(["keys", "new"]).arg(&trust).output().await?;
@@ -78,7 +122,7 @@ impl Fleet {
                 name,
                 trust: trust.clone(),
                 seeds: Vec::new(),
-                coordinator: vec!["--etcd".to_owned(), endpoints.to_owned()],
+                coordinator: coordinator(index),
                 channels: vec![CHANNEL.to_owned()],
                 environment,
             };

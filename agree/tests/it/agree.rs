@@ -32,6 +32,7 @@ fn two_hundred_programs_agree() {
 }
 
 #[test]
+#[ignore = "needs node"]
 fn node_agrees_on_two_hundred() {
     agree(Backend::Node, &cases(0..200));
 }
@@ -42,8 +43,7 @@ fn the_opcode_interpreter_agrees_on_two_hundred() {
 }
 
 /// 130 rules of one fragment are three words of the bit set; rules of each of them fire.
-#[test]
-fn every_word_of_the_bit_set_agrees() {
+fn wide_cases() -> Vec<Case> {
     let wide = (0..60).filter_map(|seed| Case::wide(seed, 50, 130));
     let cases: Vec<Case> = wide.take(8).collect();
     assert_eq!(cases.len(), 8);
@@ -53,7 +53,19 @@ fn every_word_of_the_bit_set_agrees() {
         fired.iter_mut().zip(words).for_each(|(all, word)| *all |= word);
     }
     assert_eq!(fired, [-1, -1, 3], "every rule fires at some time");
-    for backend in Backend::ALL {
+    cases
+}
+
+#[test]
+fn every_word_of_the_bit_set_agrees() {
+    let cases = wide_cases();
+    for backend in Backend::ALL.into_iter().filter(|backend| *backend != Backend::Node) {
         agree(backend, &cases);
     }
+}
+
+#[test]
+#[ignore = "needs node"]
+fn every_word_of_the_bit_set_agrees_in_node() {
+    agree(Backend::Node, &wide_cases());
 }

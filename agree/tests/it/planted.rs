@@ -170,6 +170,7 @@ fn every_planted_mistake_is_found() {
 
 /// The first programs in which a mistake exists, in each of the back ends.
 #[test]
+#[ignore = "needs node"]
 fn a_mistake_is_found_in_every_back_end() {
     let plant = instead(B::Le, B::Lt);
     let cases: Vec<_> = (0..60).map(|seed| Case::planted(seed, 50, &plant)).collect();

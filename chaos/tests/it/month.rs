@@ -67,7 +67,7 @@ fn a_month_of_restarts_and_replaced_hosts_stays_small() {
 }
 
 #[test]
-#[ignore = "takes minutes: `cargo xtask sim --seeds 1..2 --days 30` is the same, optimised"]
+#[ignore = "long: simulates a month with the agent's own epochs"]
 fn a_month_with_the_agents_own_epochs_stays_small() {
     a_month(DAY);
 }

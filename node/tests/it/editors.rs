@@ -90,6 +90,7 @@ fn rule_files(folder: &Path, found: &mut Vec<PathBuf>) {
 }
 
 #[test]
+#[ignore = "needs node and npm"]
 fn the_client_of_an_editor_is_served() {
     let folder = tempfile::tempdir().unwrap();
     let rules = folder.path().join("rüles with a blank");
@@ -108,6 +109,7 @@ fn colour(files: &[PathBuf]) -> Vec<(String, u64, String, String)> {
 }
 
 #[test]
+#[ignore = "needs node and npm"]
 fn the_grammar_leaves_nothing_of_the_examples_without_a_colour() {
     let mut files = Vec::new();
     rule_files(&Path::new(ROOT).join("examples"), &mut files);
@@ -178,6 +180,7 @@ fn rows_scopes() -> [&'static str; 6] {
 }
 
 #[test]
+#[ignore = "needs node and npm"]
 fn the_colours_of_a_rule() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("a.rules.hcl");

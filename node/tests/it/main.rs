@@ -5,7 +5,6 @@ mod cases;
 mod cli;
 mod codegen;
 mod config;
-mod coordinator;
 mod doors;
 mod editors;
 mod fmt;

@@ -40,6 +40,7 @@ fn built_from() -> BTreeSet<PathBuf> {
 }
 
 #[test]
+#[ignore = "needs tar"]
 fn archives_hold_all_that_the_binary_is_built_from() {
     let target = tempfile::tempdir().unwrap();
     let mut package = Command::new(env!("CARGO"));

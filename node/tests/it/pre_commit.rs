@@ -101,6 +101,7 @@ impl Repository {
 }
 
 #[test]
+#[ignore = "needs git and pre-commit"]
 fn a_bad_file_blocks_a_commit_and_a_good_one_passes() {
     let folder = tempfile::tempdir().unwrap();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");

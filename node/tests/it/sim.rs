@@ -351,6 +351,7 @@ fn a_bundle_file_is_simulated_as_its_folder_is() {
 
 /// On a terminal the bar moves, and Ctrl-C ends the rolls with what was counted until then.
 #[test]
+#[ignore = "needs script"]
 fn a_terminal_has_a_bar_and_ctrl_c_keeps_what_was_rolled() {
     let dir = rules();
     // More rolls than anybody waits for; should the bar never come, they end by themselves. `exec`,

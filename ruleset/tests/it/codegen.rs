@@ -177,6 +177,7 @@ fn rust_agrees_on_the_layout() {
 }
 
 #[test]
+#[ignore = "needs c++"]
 fn cpp_agrees_on_the_layout() {
     let (dir, contents) = (tempfile::tempdir().unwrap(), hunt());
     write(dir.path(), "hunt.hpp", &generate(&contents, Language::Cpp));
@@ -186,6 +187,7 @@ fn cpp_agrees_on_the_layout() {
 }
 
 #[test]
+#[ignore = "needs node and npm"]
 fn typescript_agrees_on_the_layout() {
     let (dir, contents) = (tempfile::tempdir().unwrap(), hunt());
     write(dir.path(), "hunt.ts", &generate(&contents, Language::TypeScript));
@@ -196,6 +198,7 @@ fn typescript_agrees_on_the_layout() {
 }
 
 #[test]
+#[ignore = "needs go"]
 fn go_agrees_on_the_layout() {
     let (dir, contents) = (tempfile::tempdir().unwrap(), hunt());
     write(dir.path(), "time/hunt.go", &generate(&contents, Language::Go));
@@ -206,6 +209,7 @@ fn go_agrees_on_the_layout() {
 }
 
 #[test]
+#[ignore = "needs mono"]
 fn csharp_agrees_on_the_layout() {
     let (dir, contents) = (tempfile::tempdir().unwrap(), hunt());
     write(dir.path(), "Hunt.cs", &generate(&contents, Language::CSharp));
@@ -300,6 +304,7 @@ fn names_that_a_language_has_already_compile_in_rust() {
 }
 
 #[test]
+#[ignore = "needs c++"]
 fn names_that_a_language_has_already_compile_in_cpp() {
     let dir = tempfile::tempdir().unwrap();
     write(dir.path(), "hunt.hpp", &generate(&hostile(), Language::Cpp));
@@ -314,6 +319,7 @@ fn names_that_a_language_has_already_compile_in_cpp() {
 }
 
 #[test]
+#[ignore = "needs node and npm"]
 fn names_that_a_language_has_already_compile_in_typescript() {
     let dir = tempfile::tempdir().unwrap();
     write(dir.path(), "hunt.ts", &generate(&hostile(), Language::TypeScript));
@@ -323,6 +329,7 @@ fn names_that_a_language_has_already_compile_in_typescript() {
 }
 
 #[test]
+#[ignore = "needs go"]
 fn names_that_a_language_has_already_compile_in_go() {
     let dir = tempfile::tempdir().unwrap();
     write(dir.path(), "class/hunt.go", &generate(&hostile(), Language::Go));
@@ -331,6 +338,7 @@ fn names_that_a_language_has_already_compile_in_go() {
 }
 
 #[test]
+#[ignore = "needs mono"]
 fn names_that_a_language_has_already_compile_in_csharp() {
     let dir = tempfile::tempdir().unwrap();
     write(dir.path(), "Hunt.cs", &generate(&hostile(), Language::CSharp));

@@ -8,6 +8,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use cairn_harness::signal::{self, Signal};
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
@@ -233,10 +234,8 @@ impl Fleet {
         let agent = self.hosts[usize::from(number)].agent.as_ref();
         // Killed in the meantime.
         let Some(process) = agent.and_then(Child::id) else { return Ok(()) };
-        let signal = if is_frozen { "-STOP" } else { "-CONT" };
-        let status = Command::new("kill").args([signal, &process.to_string()]).status().await?;
-        ensure!(status.success(), "kill {signal} of host {number}: {status}");
-        Ok(())
+        let signal = if is_frozen { Signal::STOP } else { Signal::CONT };
+        signal::send(process, signal).with_context(|| format!("send {signal:?} to host {number}"))
     }
 
     /// Fills the disk of a host, or makes room again.

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::process::Output;
 
 use anyhow::{Context, Result, ensure};
+use cairn_harness::deadline;
 use cairn_tests::chaos::scenario::Scenario;
 use cairn_tests::etcd;
 use tempfile::TempDir;
@@ -63,8 +64,9 @@ fn said(output: &Output) -> String {
 }
 
 #[tokio::test]
-#[ignore = "needs root; part of `cargo xtask verify`"]
+#[ignore = "needs root, etcd and ip"]
 async fn a_small_scenario_holds_and_its_report_says_so() -> Result<()> {
+    let _serial = deadline::lock();
     let dir = TempDir::with_prefix("cairn-chaos-")?;
     let (output, report) = run(dir.path(), None).await?;
     let said = said(&output);
@@ -79,8 +81,9 @@ async fn a_small_scenario_holds_and_its_report_says_so() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "needs root; part of `cargo xtask verify`"]
+#[ignore = "needs root, etcd and ip"]
 async fn a_planted_bug_is_found_by_a_scenario() -> Result<()> {
+    let _serial = deadline::lock();
     let dir = TempDir::with_prefix("cairn-chaos-")?;
     let (output, report) = run(dir.path(), Some("dedupe-per-connection")).await?;
     let said = said(&output);

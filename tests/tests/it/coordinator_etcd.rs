@@ -13,6 +13,7 @@ use cairn::coordinator::{
 };
 use cairn_chaos::proxy::Proxy;
 use cairn_gossip::NodeId;
+use cairn_harness::deadline;
 use cairn_tests::etcd::EtcdServer;
 use etcd_client::Permission;
 use futures::StreamExt;
@@ -59,14 +60,18 @@ fn led(event: Leadership) -> Option<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn passes_the_suite() -> Result<()> {
+    let _serial = deadline::lock();
     let server = EtcdServer::start().await?;
     suite(&|space| at(server.endpoint(), &format!("/suite/{space}"))).await;
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_watch_survives_a_restart_of_etcd() -> Result<()> {
+    let _serial = deadline::lock();
     let mut server = EtcdServer::start().await?;
     let store = at(server.endpoint(), "/cairn");
     let first = store.propose(CHANNEL, None, record(1, "x")).await?;
@@ -93,7 +98,9 @@ async fn a_watch_survives_a_restart_of_etcd() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_watch_survives_a_compaction_that_it_slept_through() -> Result<()> {
+    let _serial = deadline::lock();
     let server = EtcdServer::start().await?;
     let proxy = Proxy::start(server.address(), 7).await?;
     let store = at(server.endpoint(), "/cairn");
@@ -122,7 +129,9 @@ async fn a_watch_survives_a_compaction_that_it_slept_through() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn an_etcd_that_forgot_is_noticed_and_written_back_to() -> Result<()> {
+    let _serial = deadline::lock();
     let mut server = EtcdServer::start().await?;
     let store = at(server.endpoint(), "/cairn");
     let mut revision = None;
@@ -143,7 +152,9 @@ async fn an_etcd_that_forgot_is_noticed_and_written_back_to() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_frozen_etcd_is_unreachable_in_bounded_time() -> Result<()> {
+    let _serial = deadline::lock();
     let server = EtcdServer::start().await?;
     let store = at(server.endpoint(), "/cairn");
     let first = store.propose(CHANNEL, None, record(1, "x")).await?;
@@ -152,7 +163,7 @@ async fn a_frozen_etcd_is_unreachable_in_bounded_time() -> Result<()> {
     let mut campaign = store.campaign("one".to_owned());
     until(&mut campaign, "leads", led).await;
 
-    server.freeze().await?;
+    server.freeze()?;
     let started = Instant::now();
     let frozen = store.propose(CHANNEL, Some(first), record(2, "x")).await;
     assert!(matches!(frozen, Err(CoordinatorError::Unreachable { .. })), "{frozen:?}");
@@ -165,7 +176,7 @@ async fn a_frozen_etcd_is_unreachable_in_bounded_time() -> Result<()> {
     // Six seconds to the next ping, and two for its answer and for the next attempt.
     assert!(started.elapsed() < Duration::from_secs(20), "{:?}", started.elapsed());
 
-    server.thaw().await?;
+    server.thaw()?;
     until_event(&mut watch, "reachable", WatchEvent::Reachable).await;
     until(&mut campaign, "leads again", led).await;
     // The frozen proposal may have been carried out after all; asking again settles it.
@@ -175,7 +186,9 @@ async fn a_frozen_etcd_is_unreachable_in_bounded_time() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn garbage_under_our_prefix_is_named_and_skipped() -> Result<()> {
+    let _serial = deadline::lock();
     let server = EtcdServer::start().await?;
     let store = at(server.endpoint(), "/cairn");
     let mut raw = server.client().await?;
@@ -231,7 +244,9 @@ async fn garbage_under_our_prefix_is_named_and_skipped() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_leader_that_is_cut_off_stops_before_the_next_one_begins() -> Result<()> {
+    let _serial = deadline::lock();
     let server = EtcdServer::start().await?;
     let proxy = Proxy::start(server.address(), 11).await?;
     let behind = at(format!("http://{}", proxy.address()), "/cairn");
@@ -280,7 +295,9 @@ async fn a_leader_that_is_cut_off_stops_before_the_next_one_begins() -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_dead_endpoint_beside_a_good_one_costs_no_request() -> Result<()> {
+    let _serial = deadline::lock();
     let server = EtcdServer::start().await?;
     let dead = {
         let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
@@ -296,7 +313,9 @@ async fn a_dead_endpoint_beside_a_good_one_costs_no_request() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn an_agent_needs_no_more_rights_than_those_below_its_prefix() -> Result<()> {
+    let _serial = deadline::lock();
     let server = EtcdServer::start().await?;
     let mut raw = server.client().await?;
     // As docs/operating.md says.
@@ -337,7 +356,9 @@ async fn an_agent_needs_no_more_rights_than_those_below_its_prefix() -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn users_are_checked_and_a_wrong_password_is_a_refusal() -> Result<()> {
+    let _serial = deadline::lock();
     let server = EtcdServer::start().await?;
     let mut raw = server.client().await?;
     raw.user_add("root", "secret", None).await?;

@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
+use cairn_harness::deadline;
 use cairn_tests::agent::{Agent, Spec};
 use cairn_tests::http;
 use serde_json::{Value, json};
@@ -19,7 +20,9 @@ async fn ask(agent: &Agent, path: &str, key: &str, body: &Value) -> Result<Value
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs tar"]
 async fn what_was_dropped_stays_known() -> Result<()> {
+    let _serial = deadline::lock();
     let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("samples/3");
     let expected: Value = serde_json::from_slice(&std::fs::read(sample.join("expected.json"))?)?;
     let directory = tempfile::tempdir()?;

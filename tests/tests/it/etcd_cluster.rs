@@ -12,6 +12,7 @@ use cairn::coordinator::etcd::{Etcd, EtcdConfig};
 use cairn::coordinator::{Coordinator, CoordinatorError, Leadership, NodeRecord, WatchEvent};
 use cairn_chaos::proxy::Proxy;
 use cairn_gossip::NodeId;
+use cairn_harness::deadline;
 use cairn_tests::etcd::EtcdServer;
 use cairn_tests::fleet::{CHANNEL, Fleet};
 use cairn_tests::http;
@@ -94,7 +95,9 @@ async fn refused(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_fleet_outlives_the_leader_the_quorum_and_the_data_of_its_etcd() -> Result<()> {
+    let _serial = deadline::lock();
     let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
     let [first, second, third] = EtcdServer::start_three(&[]).await?;
     let endpoints = [&first, &second, &third].map(EtcdServer::endpoint).join(",");
@@ -144,7 +147,9 @@ async fn a_fleet_outlives_the_leader_the_quorum_and_the_data_of_its_etcd() -> Re
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_fleet_tells_an_etcd_from_last_week_what_happened_since() -> Result<()> {
+    let _serial = deadline::lock();
     let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
     let mut fleet = Fleet::start(&binary, 2, 72, &[]).await?;
     fleet.release(&rules(&fleet, 1)?, "1.0.0").await?;
@@ -163,7 +168,9 @@ async fn a_fleet_tells_an_etcd_from_last_week_what_happened_since() -> Result<()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_watch_on_a_member_without_a_leader_says_so_and_goes_on_later() -> Result<()> {
+    let _serial = deadline::lock();
     let [mut first, mut second, third] = EtcdServer::start_three(&[]).await?;
     let store = Etcd::new(EtcdConfig::new(vec![third.endpoint()]))?;
     let at = store.propose(CHANNEL, None, record(1, "x")).await?;
@@ -208,7 +215,9 @@ fn used(proxies: &[Proxy; 2]) -> Result<&Proxy> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_silent_endpoint_costs_one_request_its_patience_and_no_other() -> Result<()> {
+    let _serial = deadline::lock();
     let server = EtcdServer::start().await?;
     let (proxies, endpoints) = two_ways(&server).await?;
     let store = Etcd::new(EtcdConfig {
@@ -229,7 +238,9 @@ async fn a_silent_endpoint_costs_one_request_its_patience_and_no_other() -> Resu
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_quiet_watch_is_left_alone_by_etcd_and_moves_on_without_alarm() -> Result<()> {
+    let _serial = deadline::lock();
     let server = EtcdServer::start().await?;
     let (proxies, endpoints) = two_ways(&server).await?;
     let mut watch = Etcd::new(EtcdConfig::new(endpoints))?.watch();
@@ -262,7 +273,9 @@ async fn add_users(raw: &mut Client, password: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn logins_renew_themselves() -> Result<()> {
+    let _serial = deadline::lock();
     let files = tempfile::tempdir()?;
     let path = |name: &str| files.path().join(name);
     std::fs::write(path("token.key"), "only this etcd knows it")?;
@@ -312,7 +325,9 @@ async fn logins_renew_themselves() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_registration_that_was_refused_is_tried_again() -> Result<()> {
+    let _serial = deadline::lock();
     let server = EtcdServer::start_with(&["--bcrypt-cost", "4"]).await?;
     let mut raw = server.client().await?;
     add_users(&mut raw, "secret").await?;
@@ -364,7 +379,9 @@ impl Authority {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn certificates_for_etcd_are_read_again() -> Result<()> {
+    let _serial = deadline::lock();
     let files = tempfile::tempdir()?;
     let path = |name: &str| files.path().join(name);
     let text = |name: &str| path(name).display().to_string();

@@ -10,6 +10,7 @@ use cairn::coordinator::conformance::until;
 use cairn::coordinator::etcd::{Etcd, EtcdConfig};
 use cairn::coordinator::{Coordinator, WatchEvent};
 use cairn_gossip::Directive;
+use cairn_harness::deadline;
 use cairn_tests::consumer::Consumer;
 use cairn_tests::fleet::{CHANNEL, Fleet, example};
 use cairn_tests::http;
@@ -17,7 +18,9 @@ use cairn_tests::recorder::Recorder;
 use tokio::time::timeout;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn an_agent_that_restarts_without_etcd_serves_and_gossips() -> Result<()> {
+    let _serial = deadline::lock();
     let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
     let mut fleet = Fleet::start(&binary, 3, 6, &[]).await?;
     // Something to go back to.
@@ -90,7 +93,9 @@ async fn an_agent_that_restarts_without_etcd_serves_and_gossips() -> Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn an_agent_that_never_watched_etcd_breaks_the_glass_and_etcd_is_told_later() -> Result<()> {
+    let _serial = deadline::lock();
     let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
     let mut fleet = Fleet::start(&binary, WATCHERS + 2, 60, &[]).await?;
     fleet.release(&example(), "0.9.0").await?;

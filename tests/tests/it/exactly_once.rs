@@ -6,9 +6,11 @@
 //! restarts. Every consumer must receive every event exactly once, causes first, and every node
 //! must end on the same content root and vector. What was seen is judged by the checkers that
 //! judge the simulation.
+//!
+//! A smaller run needs no etcd: its leader has the embedded coordinator and no successor.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -17,19 +19,26 @@ use anyhow::{Context, Result, bail, ensure};
 use cairn_chaos::history::{Happened, History};
 use cairn_chaos::invariant;
 use cairn_gossip::{Dot, VersionVector};
+use cairn_harness::deadline;
 use cairn_tests::consumer::{Consumer, Seen};
-use cairn_tests::fleet::{CHANNEL, Fleet, example};
+use cairn_tests::etcd::EtcdServer;
+use cairn_tests::fleet::{CHANNEL, Fleet, NoEtcd, example};
 use cairn_tests::http;
 use cairn_tests::publisher::{Plan, publish};
 use cairn_tests::recorder::{Recorder, vector};
 use cairn_tests::seed::seed;
 use tokio::task::JoinSet;
 
+const BINARY: &str = env!("CARGO_BIN_EXE_cairn-under-test");
 const NODE_COUNT: u32 = 5;
 const ORIGIN_COUNT: u32 = 3;
 const EVENT_COUNT: usize = 5_000;
+/// Events of a run without etcd.
+const SMALL_EVENT_COUNT: usize = 600;
 /// Cuts a second at each of the five proxies.
 const CUTS_PER_SECOND: u32 = 2;
+/// Connections that a run must cut, however fast the machine publishes.
+const CUT_COUNT_MIN: u64 = 20;
 /// Ticks within which the nodes must agree once the faults end (I10 allows 30 s).
 const SETTLE_TICKS_MAX: usize = 30;
 
@@ -43,20 +52,74 @@ struct Ordeal {
     cut_count: u64,
 }
 
+/// The faults that depend on the coordinator of a fleet.
+trait Coordinator: Sized {
+    /// Kills the leader while its timer fires, and restarts it.
+    async fn lose_leader(fleet: &mut Fleet<Self>, consumers: &mut [Consumer]) -> Result<()>;
+
+    /// Restarts the coordinator with its data.
+    async fn restart(fleet: &mut Fleet<Self>) -> Result<()>;
+}
+
+impl Coordinator for EtcdServer {
+    /// Another agent must take over before the leader returns.
+    async fn lose_leader(fleet: &mut Fleet, consumers: &mut [Consumer]) -> Result<()> {
+        let leader = leader(fleet).await?;
+        fleet.agents[leader].kill().await?;
+        let witness = &mut consumers[(leader + 1) % NODE_COUNT as usize];
+        let before = last_tick(&witness.effects.all());
+        tick_beyond(witness, before).await?;
+        fleet.agents[leader].start().await
+    }
+
+    async fn restart(fleet: &mut Fleet) -> Result<()> {
+        fleet.etcd.restart().await
+    }
+}
+
+impl Coordinator for NoEtcd {
+    /// The timer must continue when the leader returns.
+    async fn lose_leader(fleet: &mut Fleet<NoEtcd>, consumers: &mut [Consumer]) -> Result<()> {
+        Self::restart(fleet).await?;
+        let before = last_tick(&consumers[1].effects.all());
+        tick_beyond(&mut consumers[1], before).await
+    }
+
+    async fn restart(fleet: &mut Fleet<NoEtcd>) -> Result<()> {
+        fleet.agents[0].kill().await?;
+        fleet.agents[0].start().await
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn every_event_exactly_once_through_kills_cuts_and_restarts() -> Result<()> {
+    let _serial = deadline::lock();
     let seed = seed()?;
-    let ordeal = run(seed, EVENT_COUNT, &[]).await?;
+    let fleet = Fleet::start(Path::new(BINARY), NODE_COUNT as usize, seed, &[]).await?;
+    exactly_once(fleet, seed, EVENT_COUNT).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_event_exactly_once_with_the_embedded_coordinator() -> Result<()> {
+    let _serial = deadline::lock();
+    let seed = seed()?;
+    let fleet = Fleet::start_embedded(Path::new(BINARY), NODE_COUNT as usize, seed, &[]).await?;
+    exactly_once(fleet, seed, SMALL_EVENT_COUNT).await
+}
+
+async fn exactly_once(fleet: Fleet<impl Coordinator>, seed: u64, event_count: usize) -> Result<()> {
+    let ordeal = run(fleet, event_count).await?;
     ensure!(
-        ordeal.cut_count >= 20,
+        ordeal.cut_count >= CUT_COUNT_MIN,
         "only {} connections were cut: nothing was survived",
         ordeal.cut_count
     );
     let (published, delivered) = count(&ordeal.history);
-    ensure!(published == EVENT_COUNT, "{published} of {EVENT_COUNT} events acked");
+    ensure!(published == event_count, "{published} of {event_count} events acked");
     ensure!(
-        delivered >= EVENT_COUNT * NODE_COUNT as usize,
-        "{delivered} deliveries of {EVENT_COUNT} events to {NODE_COUNT} consumers"
+        delivered >= event_count * NODE_COUNT as usize,
+        "{delivered} deliveries of {event_count} events to {NODE_COUNT} consumers"
     );
     let faults = judge(&ordeal);
     ensure!(faults.is_empty(), "seed {seed}:\n{}", faults.join("\n"));
@@ -67,8 +130,12 @@ async fn every_event_exactly_once_through_kills_cuts_and_restarts() -> Result<()
 /// only. A test that stays green here could not fail.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deduplication_per_connection_is_caught() -> Result<()> {
+    let _serial = deadline::lock();
     let seed = seed()?;
-    let ordeal = run(seed, 600, &[("CAIRN_TEST_DEFECT", "dedupe-per-connection")]).await?;
+    let defect = [("CAIRN_TEST_DEFECT", "dedupe-per-connection")];
+    let fleet =
+        Fleet::start_embedded(Path::new(BINARY), NODE_COUNT as usize, seed, &defect).await?;
+    let ordeal = run(fleet, SMALL_EVENT_COUNT).await?;
     let faults = judge(&ordeal);
     ensure!(
         faults.iter().any(|fault| fault.starts_with("I1 ")),
@@ -77,9 +144,7 @@ async fn deduplication_per_connection_is_caught() -> Result<()> {
     Ok(())
 }
 
-async fn run(seed: u64, event_count: usize, environment: &[(&str, &str)]) -> Result<Ordeal> {
-    let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
-    let mut fleet = Fleet::start(&binary, NODE_COUNT as usize, seed, environment).await?;
+async fn run(mut fleet: Fleet<impl Coordinator>, event_count: usize) -> Result<Ordeal> {
     let outcome = ordeal(&mut fleet, event_count).await;
     if outcome.is_err() {
         for agent in &fleet.agents {
@@ -89,7 +154,7 @@ async fn run(seed: u64, event_count: usize, environment: &[(&str, &str)]) -> Res
     outcome
 }
 
-async fn ordeal(fleet: &mut Fleet, event_count: usize) -> Result<Ordeal> {
+async fn ordeal<C: Coordinator>(fleet: &mut Fleet<C>, event_count: usize) -> Result<Ordeal> {
     fleet.release(&example(), "1.0.0").await?;
     let recorder = Recorder::default();
     let mut consumers: Vec<_> = (0..)
@@ -124,28 +189,27 @@ async fn ordeal(fleet: &mut Fleet, event_count: usize) -> Result<Ordeal> {
     at_progress(&done, event_count / 4, &mut consumers[0]).await?;
     fleet.agents[1].kill().await?;
     fleet.agents[1].start().await?;
-    // The leader dies while its timer fires; another one must take over before it comes back.
     at_progress(&done, event_count / 2, &mut consumers[0]).await?;
-    let leader = leader(fleet).await?;
-    fleet.agents[leader].kill().await?;
-    let witness = (leader + 1) % NODE_COUNT as usize;
-    let before = last_tick(&consumers[witness].effects.all());
-    tick_beyond(&mut consumers[witness], before).await?;
-    fleet.agents[leader].start().await?;
-    // etcd goes away and comes back with its data.
+    C::lose_leader(fleet, &mut consumers).await?;
     at_progress(&done, event_count * 3 / 4, &mut consumers[0]).await?;
-    fleet.etcd.restart().await?;
+    C::restart(fleet).await?;
 
     while let Some(publisher) = publishers.join_next().await {
         publisher.context("a publisher")??;
     }
-    // A tick after the last restart proves that somebody leads again.
-    let before = last_tick(&consumers[0].effects.all());
-    tick_beyond(&mut consumers[0], before).await?;
+    // A tick after the last restart proves that somebody leads again. The storm lasts for further
+    // ticks until it has cut enough connections.
     let mut cut_count = 0;
+    for _ in 0..SETTLE_TICKS_MAX {
+        let before = last_tick(&consumers[0].effects.all());
+        tick_beyond(&mut consumers[0], before).await?;
+        cut_count = fleet.agents.iter().map(|agent| agent.proxy().cut_count()).sum();
+        if cut_count >= CUT_COUNT_MIN {
+            break;
+        }
+    }
     for agent in &fleet.agents {
         agent.proxy().storm(0);
-        cut_count += agent.proxy().cut_count();
     }
     recorder.record(Happened::FaultsEnded);
 
@@ -211,7 +275,7 @@ async fn leader(fleet: &Fleet) -> Result<usize> {
 /// Waits until every node reports one root and one vector, records those states and returns the
 /// vector. The timer goes on, so the next event is the occasion to look again.
 async fn settle(
-    fleet: &Fleet,
+    fleet: &Fleet<impl Coordinator>,
     consumer: &mut Consumer,
     recorder: &Recorder,
 ) -> Result<VersionVector> {

@@ -5,6 +5,7 @@ use std::process::{Output, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use cairn_harness::deadline;
 use cairn_tests::etcd;
 use cairn_tests::fleet::{CHANNEL, example};
 use cairn_tests::network::Network;
@@ -218,8 +219,9 @@ fn changed_weight(hosts: &Hosts) -> Result<PathBuf> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs root; part of `cargo xtask verify`"]
+#[ignore = "needs root, etcd and ip"]
 async fn five_hosts_join_with_one_secret_and_a_sixth_hears_nothing() -> Result<()> {
+    let _serial = deadline::lock();
     let dir = TempDir::with_prefix("cairn-hosts-")?;
     let binary = packaged(dir.path())?;
     let mut hosts = Hosts { network: Network::new(STRANGER)?, binary, dir, running: Vec::new() };

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use cairn_harness::deadline;
 use cairn_tests::fleet::{CHANNEL, Fleet};
 use cairn_tests::http;
 use serde_json::Value;
@@ -49,7 +50,9 @@ async fn obeyed(fleet: &Fleet, agent: usize, kills: usize) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn an_agent_that_was_away_obeys_before_it_follows() -> Result<()> {
+    let _serial = deadline::lock();
     let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
     let mut fleet = Fleet::start(&binary, 3, 18, &[("RUST_LOG", "info")]).await?;
     let folder = fleet.directory().join("rules");

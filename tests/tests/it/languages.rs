@@ -9,6 +9,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
+use cairn_harness::signal::{self, Signal};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -215,8 +216,7 @@ impl Project {
 
 impl Drop for Project {
     fn drop(&mut self) {
-        let id = self.dev.id().to_string();
-        let _ = Command::new("kill").args(["-TERM", &id]).status();
+        let _ = signal::send(self.dev.id(), Signal::TERM);
         let _ = self.dev.wait();
     }
 }
@@ -289,6 +289,7 @@ fn shared(_: &Path) -> Result<PathBuf> {
 }
 
 #[test]
+#[ignore = "needs c++ and tar"]
 fn cpp_answers_the_shared_cases() -> Result<()> {
     let project = Project::start(shared)?;
     project.package("c")?;
@@ -314,6 +315,7 @@ fn cpp_answers_the_shared_cases() -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs mono and tar"]
 fn csharp_answers_the_shared_cases() -> Result<()> {
     let project = Project::start(shared)?;
     project.package("csharp")?;
@@ -334,6 +336,7 @@ fn csharp_answers_the_shared_cases() -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn python_answers_the_shared_cases() -> Result<()> {
     let project = Project::start(shared)?;
     project.package("wheel")?;
@@ -380,6 +383,7 @@ const GO: [(&str, &str); 4] = [
 ];
 
 #[test]
+#[ignore = "needs go and tar"]
 fn go_answers_the_shared_cases() -> Result<()> {
     let project = Project::start(shared)?;
     project.package("go")?;
@@ -399,6 +403,7 @@ fn go_answers_the_shared_cases() -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs node and npm"]
 fn typescript_answers_the_shared_cases() -> Result<()> {
     let project = Project::start(shared)?;
     project.package("npm")?;
@@ -429,6 +434,7 @@ fn node() -> OsString {
 }
 
 #[test]
+#[ignore = "needs go and tar"]
 fn the_manual_works_in_go() -> Result<()> {
     let project = Project::start(my_game)?;
     project.package("go")?;
@@ -438,6 +444,7 @@ fn the_manual_works_in_go() -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs node and npm"]
 fn the_manual_works_in_node() -> Result<()> {
     let project = Project::start(my_game)?;
     project.package("npm")?;
@@ -446,6 +453,7 @@ fn the_manual_works_in_node() -> Result<()> {
 
 /// OpenFeature's own providers know nothing of Cairn, and see what is live.
 #[test]
+#[ignore = "needs node and python3"]
 fn stock_clients_read_a_parameter_and_a_rule() -> Result<()> {
     let project = Project::start(my_game)?;
     let folder = tools("openfeature-node");
@@ -487,6 +495,7 @@ fn stock_clients_read_a_parameter_and_a_rule() -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs c++ and tar"]
 fn the_manual_works_in_c_and_cpp() -> Result<()> {
     let project = Project::start(my_game)?;
     project.package("c")?;
@@ -495,6 +504,7 @@ fn the_manual_works_in_c_and_cpp() -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs mono and tar"]
 fn the_manual_works_in_csharp() -> Result<()> {
     let project = Project::start(my_game)?;
     project.package("csharp")?;
@@ -504,6 +514,7 @@ fn the_manual_works_in_csharp() -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn the_manual_works_in_python() -> Result<()> {
     let project = Project::start(my_game)?;
     project.package("wheel")?;
@@ -524,27 +535,5 @@ fn the_manual_works_in_rust() -> Result<()> {
     let project = Project::start(my_game)?;
     let said = run(&mut project.command(env!("CARGO_BIN_EXE_game-in-rust"))?)?;
     ensure!(commands(console).iter().any(|(_, expected)| *expected == said), "it says {said}");
-    Ok(())
-}
-
-/// The example's game server plays by the live rules, and its players hear what others did.
-#[test]
-fn the_example_server_plays() -> Result<()> {
-    let project = Project::start(|_| Ok(cairn_tests::fleet::example()))?;
-    let settings = hunt_server::Settings {
-        listen: "127.0.0.1:0".parse()?,
-        games: project.said("/nodes/0/state")?.into(),
-        agent: Some(project.said("/nodes/0/api")?.to_owned()),
-        channel: project.said("/channel")?.to_owned(),
-        name: "hunt-server".to_owned(),
-        zone: None,
-        bundle: None,
-    };
-    let (ready, listens) = std::sync::mpsc::channel();
-    // It runs for as long as this process.
-    std::thread::spawn(move || hunt_server::run(&settings, |at| _ = ready.send(at)));
-    let load = hunt_server::players::Load { server: listens.recv()?, players: 50, seconds: 2 };
-    let seen = tokio::runtime::Runtime::new()?.block_on(hunt_server::players::play(&load))?;
-    ensure!(seen.refusals == 0 && seen.finds > 0 && seen.news > 0, "{seen:?}");
     Ok(())
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use cairn_chaos::proxy::Proxy;
+use cairn_harness::deadline;
 use cairn_tests::agent::{Agent, Spec};
 use cairn_tests::etcd::EtcdServer;
 use cairn_tests::http;
@@ -94,12 +95,16 @@ struct Opened {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd and tar"]
 async fn what_1947fc9_stored_opens_whole() -> Result<()> {
+    let _serial = deadline::lock();
     opens_whole("1947fc9").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd and tar"]
 async fn what_has_format_2_opens_whole() -> Result<()> {
+    let _serial = deadline::lock();
     opens_whole("2").await
 }
 

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use cairn_harness::deadline;
 use cairn_tests::fleet::{CHANNEL, Fleet};
 use cairn_tests::http::{self, Connection};
 use serde_json::Value;
@@ -134,7 +135,9 @@ async fn history(fleet: &Fleet) -> Result<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_version_that_running_games_do_not_fit_goes_back_from_its_first_step() -> Result<()> {
+    let _serial = deadline::lock();
     let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
     let fleet = Fleet::start(&binary, AGENTS, 18, &[]).await?;
     fleet.release(&rules(&fleet, "first", ("", ""))?, "1.0.0").await?;
@@ -200,7 +203,9 @@ async fn a_version_that_running_games_do_not_fit_goes_back_from_its_first_step()
 
 /// At the worst moment: the canary is the one that tells of all others, and it has not told anything yet.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_canary_that_dies_takes_the_release_back() -> Result<()> {
+    let _serial = deadline::lock();
     let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
     let mut fleet = Fleet::start(&binary, 3, 20, &[]).await?;
     fleet.release(&rules(&fleet, "first", ("", ""))?, "1.0.0").await?;
@@ -227,8 +232,10 @@ async fn a_canary_that_dies_takes_the_release_back() -> Result<()> {
 
 /// An operator went back past etcd, alone; the others heard nothing of it and went on.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_broken_glass_that_others_overlooked_is_written_again_and_freezes_the_channel()
 -> Result<()> {
+    let _serial = deadline::lock();
     let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
     let mut fleet = Fleet::start(&binary, 2, 21, &[]).await?;
     for (amount, version) in [("+ 2", "1.0.0"), ("+ 3", "1.1.0")] {
@@ -258,7 +265,9 @@ async fn a_broken_glass_that_others_overlooked_is_written_again_and_freezes_the_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_release_goes_on_when_its_leader_dies() -> Result<()> {
+    let _serial = deadline::lock();
     let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
     let mut fleet = Fleet::start(&binary, 4, 19, &[]).await?;
     fleet.release(&rules(&fleet, "first", ("", ""))?, "1.0.0").await?;

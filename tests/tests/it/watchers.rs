@@ -8,6 +8,7 @@ use cairn::coordinator::Coordinator;
 use cairn::coordinator::etcd::{Etcd, EtcdConfig};
 use cairn::{identity, trust};
 use cairn_gossip::{ChannelRecord, Directive};
+use cairn_harness::deadline;
 use cairn_ruleset::trust::Role;
 use cairn_tests::fleet::{CHANNEL, Fleet, example};
 use cairn_tests::http;
@@ -96,7 +97,9 @@ fn back(fleet: &Fleet, record: &ChannelRecord) -> Result<(ChannelRecord, String)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn of_twelve_agents_five_watch_etcd_and_their_loss_stops_no_release() -> Result<()> {
+    let _serial = deadline::lock();
     let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
     let mut fleet = Fleet::start(&binary, AGENTS, 18, &[]).await?;
     let watchers = five_watch(&fleet).await?;

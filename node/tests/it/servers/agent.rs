@@ -5,6 +5,8 @@ use std::io::{BufRead as _, BufReader};
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Output, Stdio};
 
+use cairn_harness::deadline;
+use cairn_harness::signal::{self, Signal};
 use serde_json::Value;
 
 struct Agent {
@@ -86,6 +88,7 @@ fn exits(output: &Output, exit: i32) -> String {
 
 #[test]
 fn a_release_survives_kill_9_and_only_listed_keys_may_sign() {
+    let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let home = home.path();
     let keys = home.join("keys").display().to_string();
@@ -129,7 +132,6 @@ fn a_release_survives_kill_9_and_only_listed_keys_may_sign() {
     let again: Value = serde_json::from_slice(&agent.run(home, &eval).stdout).unwrap();
     assert_eq!((&again["results"], &again["digest"]), (&live["results"], &live["digest"]));
 
-    let id = agent.child.id().to_string();
-    assert!(Command::new("kill").args(["-TERM", &id]).status().unwrap().success());
+    signal::send(agent.child.id(), Signal::TERM).unwrap();
     assert_eq!(agent.child.wait().unwrap().code(), Some(0));
 }

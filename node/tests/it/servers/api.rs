@@ -12,6 +12,7 @@ use cairn::node::Node;
 use cairn::secure::{CredentialFiles, Credentials, HttpsServer};
 use cairn::trust;
 use cairn_gossip::Address;
+use cairn_harness::deadline;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite};
 use tokio::io::{AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream, UnixStream};
@@ -67,6 +68,7 @@ async fn cairn(arguments: &[&str]) -> (i32, String) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_socket_answers_those_that_it_is_for() {
+    let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let agent = config(home.path(), "solo", Vec::new());
     let secret = home.path().join("keys/cluster.key");
@@ -119,6 +121,7 @@ async fn each_socket_answers_those_that_it_is_for() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_event_is_not_taken_for_a_retry_of_another() {
+    let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let node = Node::start(config(home.path(), "solo", Vec::new()), local()).await.unwrap();
     let api = node.place().api;
@@ -146,6 +149,7 @@ async fn an_event_is_not_taken_for_a_retry_of_another() {
 /// Two tabs of a browser with one consumer name: each reconnects when its stream ends.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stream_that_another_one_replaced_does_not_come_back() {
+    let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let node = Node::start(config(home.path(), "solo", Vec::new()), local()).await.unwrap();
     let api = node.place().api;
@@ -189,6 +193,7 @@ async fn a_stream_that_another_one_replaced_does_not_come_back() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn status_says_what_is_wrong_with_the_fleet_until_it_is_not() {
+    let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let nobody = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
     let seeds = vec![Address::from(nobody)];
@@ -235,6 +240,7 @@ async fn status_says_what_is_wrong_with_the_fleet_until_it_is_not() {
 /// Its peers begin with what newer keys signed, before it knows those.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_host_with_an_old_key_list_raises_no_alarm() {
+    let _serial = deadline::lock();
     let [home, later] = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
     let _ = config(home.path(), "one", Vec::new());
     let keys = home.path().join("keys");

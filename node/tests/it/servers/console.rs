@@ -4,6 +4,8 @@ use std::io::{BufRead as _, BufReader, Read as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
+use cairn_harness::deadline;
+use cairn_harness::signal::{self, Signal};
 use serde_json::{Value, json};
 
 const WORKSPACE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
@@ -36,8 +38,8 @@ struct Server(Child);
 
 impl Drop for Server {
     fn drop(&mut self) {
-        for signal in ["-CONT", "-INT"] {
-            let _ = Command::new("kill").args([signal, &self.0.id().to_string()]).status();
+        for signal in [Signal::CONT, Signal::INT] {
+            let _ = signal::send(self.0.id(), signal);
         }
         let _ = self.0.wait();
     }
@@ -91,7 +93,9 @@ fn script(home: &Path) -> PathBuf {
 }
 
 #[test]
+#[ignore = "needs chromium and node"]
 fn an_operator_releases_goes_back_and_kills_with_the_keyboard_alone() {
+    let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let ready = home.path().join("ready.json");
     let mut dev = cairn();
@@ -151,6 +155,7 @@ fn an_operator_releases_goes_back_and_kills_with_the_keyboard_alone() {
 }
 
 #[test]
+#[ignore = "needs node and tsc"]
 fn the_scripts_of_the_page_and_of_its_test_have_types() {
     let home = tempfile::tempdir().unwrap();
     let script = script(home.path());

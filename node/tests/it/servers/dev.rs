@@ -7,6 +7,8 @@ use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Output, Stdio};
 
+use cairn_harness::deadline;
+use cairn_harness::signal::{self, Signal};
 use serde_json::Value;
 
 /// `cairn dev` in a directory of its own, which is its `TMPDIR` too, so that leftovers show.
@@ -71,9 +73,8 @@ impl Dev {
     }
 
     /// Asks for an end and requires that nothing is left.
-    fn stop(mut self, signal: &str) {
-        let id = self.child.id().to_string();
-        assert!(Command::new("kill").args([signal, &id]).status().unwrap().success());
+    fn stop(mut self, signal: Signal) {
+        signal::send(self.child.id(), signal).unwrap();
         self.until(&["stopped"]);
         let status = self.child.wait().unwrap();
         assert_eq!(status.code(), Some(0), "{}", self.said.join(""));
@@ -154,6 +155,7 @@ fn run(api: &str, keys: &str, arguments: &[&str]) -> Output {
 
 #[test]
 fn edits_go_live_broken_ones_do_not_and_a_rollback_needs_no_download() {
+    let _serial = deadline::lock();
     let mut dev = Dev::start(&[]);
     dev.until(&["activated", "0.0.1", "5/5"]);
     dev.until(&["ready", "CAIRN_ADDR=", "CAIRN_KEYS="]);
@@ -235,11 +237,12 @@ fn edits_go_live_broken_ones_do_not_and_a_rollback_needs_no_download() {
     assert_eq!(history["chain"][0]["reason"], "drops too high");
     assert_eq!(history["chain"].as_array().unwrap().len(), 3);
 
-    dev.stop("-INT");
+    dev.stop(Signal::INT);
 }
 
 #[test]
 fn warnings_of_an_edit_that_goes_live_are_shown() {
+    let _serial = deadline::lock();
     let mut dev = Dev::start(&[]);
     dev.until(&["ready"]);
     assert!(!dev.said.join("").contains("warned"), "{}", dev.said.join(""));
@@ -251,11 +254,12 @@ fn warnings_of_an_edit_that_goes_live_are_shown() {
     let said = dev.said.join("");
     assert!(said.contains("warning[C1101]") && said.contains("idle"), "{said}");
     dev.until(&["activated", "0.0.2", "5/5"]);
-    dev.stop("-INT");
+    dev.stop(Signal::INT);
 }
 
 #[test]
 fn verbs_and_api_answer_like_their_contract() {
+    let _serial = deadline::lock();
     let mut dev = Dev::start(&[]);
     dev.until(&["ready"]);
     let ready = dev.ready();
@@ -427,11 +431,12 @@ fn verbs_and_api_answer_like_their_contract() {
     let output = run(&format!("unix:{socket}"), &keys, &["status", "-o", "json"]);
     assert_eq!(output.status.code(), Some(0), "{output:?}");
 
-    dev.stop("-TERM");
+    dev.stop(Signal::TERM);
 }
 
 #[test]
 fn exit_after_ready_leaves_the_ready_file_and_nothing_else() {
+    let _serial = deadline::lock();
     let mut dev = Dev::start(&["--exit-after-ready", "-o", "json"]);
     dev.until(&["\"step\":\"stopped\""]);
     assert_eq!(dev.child.wait().unwrap().code(), Some(0));

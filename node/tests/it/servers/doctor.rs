@@ -5,6 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 
+use cairn_harness::deadline;
 use serde_json::Value;
 
 fn cairn() -> Command {
@@ -63,6 +64,7 @@ fn findings(settings: &Path, more: &[&str]) -> Vec<(String, String, String)> {
 
 #[test]
 fn a_healthy_host_has_no_findings_and_what_is_wrong_is_named_with_its_fix() {
+    let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let [keys, state, socket, settings] =
         ["keys", "state", "socket", "cairn.toml"].map(|name| home.path().join(name));

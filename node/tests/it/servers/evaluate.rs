@@ -8,6 +8,8 @@ use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
+use cairn_harness::deadline;
+use cairn_harness::signal::{self, Signal};
 use cairn_ruleset::context::{self, ContextView};
 use cairn_ruleset::ir::{Audience, INSTANT_MAX, On, Program, Slot, Type};
 use cairn_ruleset::layout::OutShape;
@@ -101,10 +103,8 @@ impl Node {
 
 impl Drop for Node {
     fn drop(&mut self) {
-        let id = self.child.id().to_string();
         // It ends by itself and removes what it made.
-        let asked = Command::new("kill").args(["-INT", &id]).status();
-        if !asked.is_ok_and(|status| status.success()) {
+        if signal::send(self.child.id(), Signal::INT).is_err() {
             let _ = self.child.kill();
         }
         let _ = self.child.wait();
@@ -336,6 +336,7 @@ fn lines(arguments: &[&str], requests: &[String], exit: i32) -> Vec<String> {
 
 #[test]
 fn http_and_command_line_answer_like_the_interpreter() {
+    let _serial = deadline::lock();
     let judged = cairn::compile::judge(&example()).unwrap();
     let program = judged.program.expect("the example compiles");
     let metas: Vec<_> =

@@ -6,6 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 
+use cairn_harness::deadline;
 use cairn_sdk::{Agent as Heard, Context, Outcome, Reader};
 
 use super::host::{Agent, CAIRN, clean, exits, flags};
@@ -31,6 +32,7 @@ fn until(mut holds: impl FnMut() -> bool) {
 
 #[test]
 fn games_of_any_user_follow_an_agent() {
+    let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let (state, games) = (home.path().join("state"), home.path().join("games"));
     let start = || {
@@ -89,6 +91,7 @@ fn games_of_any_user_follow_an_agent() {
 
 #[test]
 fn copies_for_games_do_not_go_where_an_agent_keeps_its_state() {
+    let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let state = home.path().join("state");
     let _agent = Agent::start(home.path(), &state, clean(CAIRN));
@@ -177,8 +180,9 @@ impl Drop for Game {
 const FIRST: &str = "1947fc9";
 
 #[test]
-#[ignore = "compiles two games with wasmtime's runtime, some minutes"]
+#[ignore = "long: builds two games, one against the SDK of the first release; needs git"]
 fn games_linked_with_other_releases_go_on_over_new_versions() {
+    let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let here = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").canonicalize().unwrap();
     let first = home.path().join("first");

@@ -7,6 +7,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Output, Stdio};
 
+use cairn_harness::deadline;
 use serde_json::Value;
 
 pub(super) const CAIRN: &str = env!("CARGO_BIN_EXE_cairn");
@@ -20,6 +21,12 @@ pub(super) fn clean(program: impl AsRef<std::ffi::OsStr>) -> Command {
     }
     command.stdin(Stdio::null());
     command
+}
+
+/// Copies the binary in a child process. A file that this process wrote could not be executed while
+/// a process that another test is spawning still holds the descriptor (`ETXTBSY`).
+pub(super) fn copy_program(to: &Path) {
+    assert!(Command::new("cp").arg(CAIRN).arg(to).status().unwrap().success());
 }
 
 /// The flags of an agent whose keys, state and ready file are in `home`.
@@ -119,9 +126,10 @@ pub(super) fn exits(output: &Output, exit: i32) -> String {
 
 #[test]
 fn a_program_file_may_be_locked_and_replaced_under_its_agent() {
+    let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let program = home.path().join("cairn");
-    fs::copy(CAIRN, &program).unwrap();
+    copy_program(&program);
     let mode = |mode| fs::set_permissions(&program, fs::Permissions::from_mode(mode)).unwrap();
     mode(0o755);
     let state = home.path().join("state");
@@ -151,6 +159,7 @@ fn a_program_file_may_be_locked_and_replaced_under_its_agent() {
 
 #[test]
 fn nohup_is_obeyed() {
+    let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let mut nohup = clean("nohup");
     nohup.arg(CAIRN).stderr(Stdio::null());
@@ -165,6 +174,7 @@ fn nohup_is_obeyed() {
 
 #[test]
 fn a_ready_file_is_gone_with_the_run_that_it_names() {
+    let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let (state, ready) = (home.path().join("state"), home.path().join("ready.json"));
     let agent = Agent::start(home.path(), &state, clean(CAIRN));
@@ -183,6 +193,7 @@ fn a_ready_file_is_gone_with_the_run_that_it_names() {
 
 #[test]
 fn connections_that_nobody_uses_do_not_use_up_an_agent() {
+    let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let mut limited = clean("sh");
     limited.args(["-c", "ulimit -n 200 && exec \"$0\" \"$@\"", CAIRN]);
@@ -217,8 +228,9 @@ fn fill(disk: &Path, agent: &Agent) -> PathBuf {
 }
 
 #[test]
-#[ignore = "needs root; part of `cargo xtask verify`"]
+#[ignore = "needs root and unshare"]
 fn a_kill_and_a_rollback_reach_a_host_with_a_full_disk() {
+    let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let mut first = Agent::start(home.path(), &home.path().join("state"), clean(CAIRN));
     let other = home.path().join("other");
@@ -267,8 +279,9 @@ impl Drop for Keeper {
 }
 
 #[test]
-#[ignore = "needs root; part of `cargo xtask verify`"]
+#[ignore = "needs root, unshare and nsenter"]
 fn reads_go_on_with_a_full_disk_and_after_a_start_on_it() {
+    let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let disk = home.path().join("disk");
     let mut agent = Agent::start(home.path(), &disk.join("state"), on_small_disk(&disk));

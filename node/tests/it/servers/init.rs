@@ -5,14 +5,20 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use cairn_harness::deadline;
+
+use super::host::{CAIRN, copy_program};
+
 /// A home with the binary alone in `bin`, and an empty folder `work`.
 fn home() -> tempfile::TempDir {
     let home = tempfile::tempdir().unwrap();
     for folder in ["bin", "work", "tmp"] {
         fs::create_dir(home.path().join(folder)).unwrap();
     }
-    let (built, installed) = (env!("CARGO_BIN_EXE_cairn"), home.path().join("bin/cairn"));
-    fs::hard_link(built, &installed).or_else(|_| fs::copy(built, &installed).map(|_| ())).unwrap();
+    let installed = home.path().join("bin/cairn");
+    if fs::hard_link(CAIRN, &installed).is_err() {
+        copy_program(&installed);
+    }
     home
 }
 
@@ -40,6 +46,7 @@ fn good(home: &Path, line: &str) -> String {
 
 #[test]
 fn what_the_readme_does_with_a_new_rule_set_works() {
+    let _serial = deadline::lock();
     let home = home();
     let readme = fs::read_to_string("../README.md").unwrap();
     let lines: Vec<&str> = readme

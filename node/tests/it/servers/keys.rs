@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 
 use cairn::trust;
+use cairn_harness::deadline;
 use cairn_ruleset::trust::{Keyring, Role, SignedKeyList, digest_of};
 use serde_json::Value;
 
@@ -294,6 +295,7 @@ impl Drop for Agent {
 
 #[test]
 fn a_running_agent_takes_new_keys_and_keeps_them_and_what_is_live() {
+    let _serial = deadline::lock();
     let keys = Keys::new();
     keys.copy_for_agent("agent");
     let agent = Agent::start(&keys, "agent");
@@ -345,6 +347,7 @@ fn a_running_agent_takes_new_keys_and_keeps_them_and_what_is_live() {
 
 #[test]
 fn a_bridge_releases_what_its_policy_allows_and_goes_back() {
+    let _serial = deadline::lock();
     let keys = Keys::new();
     keys.ok(&["add", "keys", "bridge", "--role", "bridge", "--out", "bridge/bridge.key"]);
     let out = ["--out", "bridge/bridge.policy"];
@@ -393,6 +396,7 @@ fn a_bridge_releases_what_its_policy_allows_and_goes_back() {
 
 #[test]
 fn a_bridge_releases_again_and_again_since_whoever_leads_confirms_it() {
+    let _serial = deadline::lock();
     let keys = Keys::new();
     keys.ok(&["add", "keys", "bridge", "--role", "bridge", "--out", "bridge/bridge.key"]);
     let allow = ["allow", "keys", "bridge", "--channel", "hunt/prod"];
@@ -427,6 +431,7 @@ fn a_bridge_releases_again_and_again_since_whoever_leads_confirms_it() {
 
 #[test]
 fn every_command_of_the_manual_works() {
+    let _serial = deadline::lock();
     let keys = Keys { home: tempfile::tempdir().unwrap() };
     let program = Path::new(env!("CARGO_BIN_EXE_cairn")).parent().unwrap();
     let path = format!("{}:{}", program.display(), std::env::var("PATH").unwrap());

@@ -7,6 +7,7 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 
+use cairn_harness::deadline;
 use cairn_sdk::live::{GENERATION_BITS, generation_path, record_path};
 use cairn_sdk::{Code, Context, Engine, Evaluator, Pity, Reader};
 use serde_json::Value;
@@ -274,6 +275,7 @@ fn until_told(reader: &mut Reader) {
 
 #[test]
 fn a_rule_that_is_off_is_off_through_every_door_until_it_is_on_again() {
+    let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let agent = released(home.path());
     agent.expect(&["drop", "cheer"], &[]);
@@ -337,6 +339,7 @@ fn a_rule_that_is_off_is_off_through_every_door_until_it_is_on_again() {
 
 #[test]
 fn the_agent_that_leads_ends_what_was_to_last_for_some_time() {
+    let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let agent = released(home.path());
     let host = agent.api.strip_prefix("http://").unwrap();
@@ -356,6 +359,7 @@ fn the_agent_that_leads_ends_what_was_to_last_for_some_time() {
 
 #[test]
 fn what_is_wrong_switches_nothing_and_says_what_to_do() {
+    let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let agent = released(home.path());
     let kill = |arguments: &[&str], parts: &[&str]| {
@@ -388,6 +392,7 @@ fn what_is_wrong_switches_nothing_and_says_what_to_do() {
 
 #[test]
 fn a_timer_broadcasts_nothing_of_what_is_off() {
+    let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let agent = released(home.path());
     let beat = "timer \"beat\" { every = \"1s\" }\n\

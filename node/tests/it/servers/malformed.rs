@@ -11,6 +11,7 @@ use cairn::coordinator::embedded::Embedded;
 use cairn::identity::{Package, seal_head};
 use cairn::node::Node;
 use cairn::{compile, trust};
+use cairn_harness::deadline;
 use cairn_ruleset::envelope::Envelope;
 use cairn_ruleset::trust::Role;
 use cairn_ruleset::upload::Upload;
@@ -34,6 +35,7 @@ async fn put(api: &str, body: &[u8]) -> (u16, String) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_bundle_that_is_cut_or_changed_anywhere_is_refused() {
+    let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let keys = home.path().join("keys");
     let trusted = trust::create(&keys).unwrap();

@@ -1,4 +1,4 @@
-//! Tests that start agents or other servers. `.config/nextest.toml` runs them one at a time.
+//! Tests that start agents or other servers. Each takes `cairn_harness::deadline::lock` first.
 
 mod agent;
 mod api;

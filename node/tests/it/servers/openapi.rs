@@ -6,6 +6,8 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use cairn_api::{openapi, routes};
+use cairn_harness::deadline;
+use cairn_harness::signal::{self, Signal};
 use serde_json::{Map, Value, json};
 
 /// Answers are looked at as clients of today see them, so that nothing comes without a word about it.
@@ -27,7 +29,7 @@ struct Dev(Child);
 impl Drop for Dev {
     fn drop(&mut self) {
         // It ends by itself and removes what it made.
-        let _ = Command::new("kill").args(["-INT", &self.0.id().to_string()]).status();
+        let _ = signal::send(self.0.id(), Signal::INT);
         let _ = self.0.wait();
     }
 }
@@ -53,6 +55,7 @@ fn ask(host: &str, method: &str, path: &str, body: &str) -> (String, String, Str
 
 #[test]
 fn every_route_and_every_answer_is_in_the_document() {
+    let _serial = deadline::lock();
     let document: Value = serde_json::from_str(openapi::DOCUMENT).unwrap();
     let operations = document["paths"].as_object().unwrap().iter().flat_map(|(path, item)| {
         let verbs = item.as_object().unwrap().keys();

@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_harness::deadline;
 use hyper::{HeaderMap, Response};
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
@@ -123,6 +124,7 @@ async fn collect(stream: impl AsyncRead + AsyncWrite + Unpin, seen: Spans) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_trace_runs_from_publish_to_activation_on_every_node() {
+    let _serial = deadline::lock();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let endpoint = format!("http://{}", listener.local_addr().unwrap());
     let seen = Spans::default();
@@ -197,6 +199,7 @@ async fn publish_until(api: &str, what: &str, wanted: impl AsyncFn() -> bool) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_a_collector_does_not_take_is_said_once_and_counted() {
+    let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let path = |name: &str| home.path().join(name);
     let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();

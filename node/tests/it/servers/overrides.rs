@@ -7,6 +7,8 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Output, Stdio};
 
+use cairn_harness::deadline;
+use cairn_harness::signal::{self, Signal};
 use serde_json::{Value, json};
 
 const RULES: &str = r#"ruleset "places" {
@@ -185,6 +187,7 @@ fn bonus(api: &str, query: &str) -> (f64, String) {
 
 #[test]
 fn an_agent_answers_for_its_zone_and_for_any_other() {
+    let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let home = home.path();
     let (rules, keys) = (home.join("rules"), home.join("keys").display().to_string());
@@ -422,6 +425,7 @@ fn every_verb_knows_them() {
 /// broadcast is the fleet's: whoever leads, it has the default.
 #[test]
 fn a_fleet_of_two_zones_follows_an_edit() {
+    let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let (rules, tmp) = (home.path().join("rules"), home.path().join("tmp"));
     std::fs::create_dir(&rules).unwrap();
@@ -454,7 +458,6 @@ fn a_fleet_of_two_zones_follows_an_edit() {
     std::fs::write(&file, often.replace("value = 1.5", "value = 2.5")).unwrap();
     dev.until(&["activated", "0.0.2", "2/2"]);
     assert_eq!(values(), [(2.5, "zone".to_owned()), (1.25, "default".to_owned())]);
-    let id = dev.child.id().to_string();
-    assert!(Command::new("kill").args(["-INT", &id]).status().unwrap().success());
+    signal::send(dev.child.id(), Signal::INT).unwrap();
     assert_eq!(dev.child.wait().unwrap().code(), Some(0));
 }

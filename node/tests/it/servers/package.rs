@@ -1,10 +1,11 @@
 //! What `cargo xtask package` makes, as people use it: installed in a small Debian that boots, and run
-//! as a container. Only root can start either, so `cargo xtask verify` runs these and plain
-//! `cargo test` says that it did not.
+//! as a container. Only root can start either.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
+
+use cairn_harness::deadline;
 
 const WORKSPACE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 /// Every command in its `sh` blocks stands in one of the scripts here.
@@ -170,8 +171,9 @@ fn packages(kinds: &[&str]) -> tempfile::TempDir {
 }
 
 #[test]
-#[ignore = "needs root and `cargo xtask tools`; part of `cargo xtask verify`"]
+#[ignore = "needs root, unshare and mmdebstrap"]
 fn packages_install_run_and_leave() {
+    let _serial = deadline::lock();
     let made = packages(&["deb", "tar"]);
     let made = made.path();
     std::fs::write(made.join("steps"), STEPS).unwrap();
@@ -191,8 +193,9 @@ fn packages_install_run_and_leave() {
 }
 
 #[test]
-#[ignore = "needs root and `cargo xtask tools`; part of `cargo xtask verify`"]
+#[ignore = "needs root, podman and ip"]
 fn packages_run_as_a_container() {
+    let _serial = deadline::lock();
     let made = packages(&["image"]);
     works(
         Command::new(env!("CARGO_BIN_EXE_cairn"))

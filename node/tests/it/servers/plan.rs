@@ -3,6 +3,7 @@
 
 use std::process::{Command, Stdio};
 
+use cairn_harness::deadline;
 use serde_json::Value;
 
 use crate::plan::{EDITS, Two, cairn, says};
@@ -62,6 +63,7 @@ impl Drop for Dev {
 
 #[test]
 fn a_folder_is_compared_with_what_is_live() {
+    let _serial = deadline::lock();
     let two = Two::new(&EDITS);
     let (old, new) = (two.arg("old"), two.arg("new"));
     let dev = Dev::start(&two, &old);

@@ -15,6 +15,7 @@ use cairn::node::Node;
 use cairn::secure::{CredentialFiles, Credentials, HttpsClient, HttpsServer};
 use cairn::token::{self, TokenRole};
 use cairn::trust;
+use cairn_harness::deadline;
 use cairn_ruleset::trust::Role;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -57,6 +58,7 @@ fn command() -> Command {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_role_reaches_its_routes_and_no_other() {
+    let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let dir = home.path().join("keys");
     keys(&dir, "1f");
@@ -177,6 +179,7 @@ fn certify(dir: &Path) {
 
 #[test]
 fn a_release_over_https_with_a_certificate_of_its_own() {
+    let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let home = home.path();
     let path = |name: &str| home.join(name).display().to_string();

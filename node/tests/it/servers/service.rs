@@ -6,6 +6,9 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use cairn_harness::deadline;
+use cairn_harness::signal::{self, Signal};
+
 fn cairn() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_cairn"));
     for (name, _) in std::env::vars_os() {
@@ -68,9 +71,8 @@ impl Agent {
         }
     }
 
-    fn signal(&self, name: &str) {
-        let id = self.child.id().to_string();
-        assert!(Command::new("kill").args([name, &id]).status().unwrap().success());
+    fn signal(&self, signal: Signal) {
+        signal::send(self.child.id(), signal).unwrap();
     }
 }
 
@@ -84,6 +86,7 @@ impl Drop for Agent {
 
 #[test]
 fn a_supervisor_hears_what_the_agent_does() {
+    let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let home = home.path();
     let path = home.join("notify");
@@ -113,7 +116,7 @@ fn a_supervisor_hears_what_the_agent_does() {
 
     // A reload takes over the filter of the log and names what waits for the next start.
     write_settings(home, "log = \"warn\"\nzone = \"eu\"");
-    agent.signal("-HUP");
+    agent.signal(Signal::HUP);
     agent.until("RELOADING=1");
     assert!(agent.until("READY=1").pop().unwrap().ends_with("STATUS=Serving hunt/prod 1.0.0"));
     let log = || std::fs::read_to_string(home.join("log")).unwrap();
@@ -121,19 +124,20 @@ fn a_supervisor_hears_what_the_agent_does() {
 
     // A mistake changes nothing, and is said.
     write_settings(home, "zonne = \"eu\"");
-    agent.signal("-HUP");
+    agent.signal(Signal::HUP);
     agent.until("RELOADING=1");
     let refused = agent.until("READY=1").pop().unwrap();
     assert!(refused.contains("STATUS=Nothing was reloaded: ") && refused.contains("zonne"));
     agent.until("WATCHDOG=1");
 
-    agent.signal("-TERM");
+    agent.signal(Signal::TERM);
     agent.until("STOPPING=1");
     assert_eq!(agent.child.wait().unwrap().code(), Some(0));
 }
 
 #[test]
 fn a_socket_may_be_a_name_without_a_file() {
+    let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let name = home.path().display().to_string();
     let address = SocketAddr::from_abstract_name(&name).unwrap();

@@ -5,6 +5,8 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
+use cairn_harness::deadline;
+use cairn_harness::signal::{self, Signal};
 use cairn_ruleset::context;
 use serde_json::{Value, json};
 
@@ -204,13 +206,14 @@ impl Dev {
 impl Drop for Dev {
     fn drop(&mut self) {
         // It ends by itself and removes what it made.
-        let _ = Command::new("kill").args(["-INT", &self.child.id().to_string()]).status();
+        let _ = signal::send(self.child.id(), Signal::INT);
         let _ = self.child.wait();
     }
 }
 
 #[test]
 fn a_connection_answers_batches_and_tells_what_is_live() {
+    let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let file = home.path().join("rules/hunt.rules.hcl");
     std::fs::create_dir(file.parent().unwrap()).unwrap();

@@ -72,12 +72,13 @@ fn typescript() -> PathBuf {
     let tools = Path::new(env!("CARGO_TARGET_TMPDIR")).join("..").join("tools");
     let place = tools.join(format!("typescript-{}", &digest.to_string()[..16]));
     if !place.is_dir() {
-        let aside = place.with_extension(std::process::id().to_string());
-        std::fs::create_dir_all(&aside).expect("target/tools");
+        std::fs::create_dir_all(&tools).expect("target/tools");
+        let draft = tempfile::tempdir_in(&tools).expect("a folder in target/tools");
+        let aside = draft.path();
         std::fs::write(aside.join("package.json"), PACKAGE).unwrap();
         std::fs::write(aside.join("package-lock.json"), LOCK).unwrap();
         let install = ["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"];
-        let output = Command::new("npm").args(install).current_dir(&aside).output();
+        let output = Command::new("npm").args(install).current_dir(aside).output();
         let output = output.unwrap_or_else(|error| {
             panic!(
                 "npm: {error}; this test needs Node.js 18 or later with npm on PATH (Debian: \
@@ -85,9 +86,8 @@ fn typescript() -> PathBuf {
             )
         });
         assert!(output.status.success(), "npm: {}", String::from_utf8_lossy(&output.stderr));
-        if std::fs::rename(&aside, &place).is_err() {
+        if std::fs::rename(aside, &place).is_err() {
             assert!(place.is_dir(), "cannot move the compiler to {}", place.display());
-            std::fs::remove_dir_all(&aside).unwrap();
         }
     }
     place.join("node_modules/typescript/bin/tsc")

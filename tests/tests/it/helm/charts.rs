@@ -37,7 +37,7 @@ fn rendered(with: Helm, chart: &str, settings: &[&str]) -> String {
 }
 
 #[test]
-#[ignore = "needs `cargo xtask kube`; part of `cargo xtask verify`"]
+#[ignore = "needs helm"]
 fn charts_have_nothing_to_complain_about() {
     for with in HELMS {
         for (chart, settings) in [("cairn", &CAIRN[..]), ("ruleset", &RULESET)] {
@@ -48,7 +48,7 @@ fn charts_have_nothing_to_complain_about() {
 }
 
 #[test]
-#[ignore = "needs `cargo xtask kube`; part of `cargo xtask verify`"]
+#[ignore = "needs helm"]
 fn both_helms_render_the_same_and_no_container_may_anything() {
     for (chart, settings) in [("cairn", &CAIRN[..]), ("ruleset", &RULESET)] {
         let [three, four] = HELMS.map(|with| rendered(with, chart, settings));
@@ -75,7 +75,7 @@ fn both_helms_render_the_same_and_no_container_may_anything() {
 }
 
 #[test]
-#[ignore = "needs `cargo xtask kube`; part of `cargo xtask verify`"]
+#[ignore = "needs helm"]
 fn every_variable_of_a_container_is_a_setting() {
     let everything = [
         "etcd.endpoints={https://etcd.cairn:2379}",
@@ -104,7 +104,7 @@ fn every_variable_of_a_container_is_a_setting() {
 }
 
 #[test]
-#[ignore = "needs `cargo xtask kube`; part of `cargo xtask verify`"]
+#[ignore = "needs helm"]
 fn a_rule_set_is_one_object_whose_version_is_that_of_the_chart() {
     let all = rendered(Helm::Three, "ruleset", &RULESET);
     assert_eq!(all.matches("kind: ").count(), 1, "{all}");
@@ -114,7 +114,7 @@ fn a_rule_set_is_one_object_whose_version_is_that_of_the_chart() {
 }
 
 #[test]
-#[ignore = "needs `cargo xtask kube`; part of `cargo xtask verify`"]
+#[ignore = "needs helm"]
 fn values_that_are_wrong_or_missing_are_refused_by_name() {
     let cairn: [(&str, &str); 10] = [
         ("channels=null", "channels"),
@@ -143,7 +143,7 @@ fn values_that_are_wrong_or_missing_are_refused_by_name() {
 }
 
 #[test]
-#[ignore = "needs `cargo xtask kube`; part of `cargo xtask verify`"]
+#[ignore = "needs helm"]
 fn a_game_starts_after_its_own_agent() {
     let settings = [
         "image=game:1",

@@ -1,6 +1,6 @@
 //! The charts with both Helms, and releases by them through a real API server.
 //!
-//! `cargo xtask kube` has the programs; `cargo xtask verify` runs these tests with them.
+//! `cargo xtask tools` fetches the programs; `cargo xtask verify` runs these tests with them.
 
 mod charts;
 mod cluster;
@@ -28,7 +28,7 @@ impl Helm {
 
 fn program(variable: &str) -> PathBuf {
     let named = std::env::var_os(variable).map(PathBuf::from);
-    named.unwrap_or_else(|| panic!("{variable} names no program: `cargo xtask kube` prints one"))
+    named.unwrap_or_else(|| panic!("{variable} names no program: `cargo xtask tools` prints one"))
 }
 
 fn charts() -> PathBuf {

@@ -5,6 +5,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use cairn_harness::deadline;
 use cairn_tests::fleet::{CHANNEL, Fleet, example};
 use cairn_tests::http;
 use serde_json::Value;
@@ -260,7 +261,7 @@ async fn whatever_is_broken(with: Helm) -> Result<()> {
     scene.brings("helm upgrade after a killed one", scene.release(old), old).await?;
 
     // The API server hangs, then it is gone: the command line works, and is not overruled afterwards.
-    scene.cluster.etcd.freeze().await?;
+    scene.cluster.etcd.freeze()?;
     let to = async |version: &str| {
         scene
             .fleet
@@ -269,7 +270,7 @@ async fn whatever_is_broken(with: Helm) -> Result<()> {
     };
     to(new).await?;
     scene.serves(new).await?;
-    scene.cluster.etcd.thaw().await?;
+    scene.cluster.etcd.thaw()?;
     scene.brings("helm upgrade after its etcd hung", scene.release(new), new).await?;
     scene.cluster.kill_server().await?;
     scene.fleet.cairn_ok(0, &["rollback", "--to", old, "--reason", "Kubernetes is gone"]).await?;
@@ -301,25 +302,29 @@ impl Scene {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs `cargo xtask kube`; part of `cargo xtask verify`"]
+#[ignore = "needs helm, kubectl, kube-apiserver and etcd"]
 async fn every_way_back_works_with_helm_3() -> Result<()> {
+    let _serial = deadline::lock();
     every_way_back(Helm::Three).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs `cargo xtask kube`; part of `cargo xtask verify`"]
+#[ignore = "needs helm, kubectl, kube-apiserver and etcd"]
 async fn every_way_back_works_with_helm_4() -> Result<()> {
+    let _serial = deadline::lock();
     every_way_back(Helm::Four).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs `cargo xtask kube`; part of `cargo xtask verify`"]
+#[ignore = "needs helm, kubectl, kube-apiserver and etcd"]
 async fn helm_3_works_again_whatever_was_broken() -> Result<()> {
+    let _serial = deadline::lock();
     whatever_is_broken(Helm::Three).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs `cargo xtask kube`; part of `cargo xtask verify`"]
+#[ignore = "needs helm, kubectl, kube-apiserver and etcd"]
 async fn helm_4_works_again_whatever_was_broken() -> Result<()> {
+    let _serial = deadline::lock();
     whatever_is_broken(Helm::Four).await
 }

@@ -1,4 +1,7 @@
 //! The embedded coordinator passes the suite, and its directory survives what it should.
+//!
+//! This is a test binary of its own because it releases a file lock and takes it again. A process
+//! that another test is spawning holds a copy of every descriptor, and so the lock, until it execs.
 #![allow(clippy::disallowed_types, reason = "shell code runs on the real clock")]
 
 use std::collections::BTreeMap;
