@@ -6,26 +6,40 @@
 #![expect(clippy::disallowed_methods, reason = "a shell: it times what it runs")]
 
 mod bench;
+mod changes;
+mod check;
 mod fetch;
 mod figures;
 mod fuzz;
+mod ignored;
 mod kube;
+mod lint;
 mod npm;
 mod package;
+mod programs;
+mod shortcuts;
 mod step;
 mod tools;
 mod verify;
+mod workspace;
 
 use std::process::ExitCode;
+
+use verify::Mode;
 
 const USAGE: &str = "\
 Usage: cargo xtask <command>
 
-  verify          format, lints, every test, documentation; writes only below target/
+  check [--since REVISION]
+                  format, lints and tests of the crates that changed: in the uncommitted work,
+                  else on this branch, else in the last commit
+  verify          format, lints, documentation and all tests but the long ones; writes only
+                  below target/
+  verify --long   the same with the long tests
+  verify --ci     the part of verify that `cargo test --workspace` does not cover; needs root
   fix             format and apply the lints' own suggestions
-  tools           fetch what the tests need and this machine lacks (etcd, Node, Go, Mono, Chromium)
-  kube            fetch what the charts are tried with: both Helms, kubectl, and an API server, which
-                  is built in five minutes unless CAIRN_KUBE_APISERVER names one
+  tools           fetch what the tests need and this machine lacks (etcd, Node, Go, Mono, Chromium,
+                  Helm, a Kubernetes API server)
   sim [args]      run the simulation: --seed N replays one, --seeds A..B a range, --help lists more
   agree [args]    hold the back ends against each other on random rule sets: --programs N,
                   --inputs N, --seed N repeats one, --help lists more
@@ -47,14 +61,17 @@ fn main() -> ExitCode {
     let command = args.next();
     let rest: Vec<String> = args.collect();
     let outcome = match command.as_deref() {
-        Some("verify") if rest.is_empty() => verify::verify(),
-        Some("tools") if rest.is_empty() => verify::tools(),
-        Some("kube") if rest.is_empty() => kube::kube(),
-        Some("fix") if rest.is_empty() => verify::fix(),
-        Some("sim") => verify::sim(&rest),
-        Some("agree") => verify::agree(&rest),
+        Some("check") if rest.is_empty() => check::check(None),
+        Some("check") if rest.len() == 2 && rest[0] == "--since" => check::check(Some(&rest[1])),
+        Some("verify") if rest.is_empty() => verify::verify(Mode::Default),
+        Some("verify") if rest == ["--long"] => verify::verify(Mode::Long),
+        Some("verify") if rest == ["--ci"] => verify::verify(Mode::Ci),
+        Some("tools") if rest.is_empty() => programs::print(),
+        Some("fix") if rest.is_empty() => lint::fix(),
+        Some("sim") => shortcuts::sim(&rest),
+        Some("agree") => shortcuts::agree(&rest),
         Some("bench") => bench::bench(&rest),
-        Some("golden") if rest.is_empty() => verify::golden(),
+        Some("golden") if rest.is_empty() => shortcuts::golden(),
         Some("fuzz") => fuzz::fuzz(&rest),
         Some("package") if rest == ["--help"] => {
             print!("{}", package::USAGE);

@@ -19,9 +19,13 @@ pub(crate) fn cargo() -> Command {
     let mut command =
         Command::new(std::env::var_os("CARGO").unwrap_or_else(|| OsStr::new("cargo").to_owned()));
     command.current_dir(root());
-    // CI builds once, and what makes a second build quicker makes the first one slower.
-    if std::env::var_os("CI").is_some() {
-        command.env("CARGO_INCREMENTAL", "0");
+    // `cargo run` sets these for xtask. Build scripts such as ring's watch them, so inheriting them
+    // would rebuild much of the tree whenever plain cargo and xtask take turns.
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+            command.env_remove(name);
+        }
     }
     command
 }
@@ -53,6 +57,28 @@ pub(crate) fn tee(title: &str, command: &mut Command) -> Result<String, String> 
     Ok(output)
 }
 
+/// Runs `command` silently and returns its standard output.
+///
+/// # Errors
+/// If it cannot be started or fails, with its standard error.
+pub(crate) fn output(command: &mut Command) -> Result<Vec<u8>, String> {
+    let line = line_of(command);
+    let output = command.output().map_err(|error| format!("cannot start `{line}`: {error}"))?;
+    if !output.status.success() {
+        let errors = String::from_utf8_lossy(&output.stderr);
+        return Err(format!("`{line}` failed ({}): {}", output.status, errors.trim()));
+    }
+    Ok(output.stdout)
+}
+
+/// Like [`output`], as text.
+///
+/// # Errors
+/// Those of [`output`].
+pub(crate) fn text(command: &mut Command) -> Result<String, String> {
+    Ok(String::from_utf8_lossy(&output(command)?).into_owned())
+}
+
 fn step(
     title: &str,
     command: &mut Command,
@@ -63,10 +89,11 @@ fn step(
     let started = Instant::now();
     let status =
         execute(command).map_err(|error| format!("{title}: cannot start `{line}`: {error}"))?;
+    let seconds = started.elapsed().as_secs_f64();
     if !status.success() {
-        return Err(format!("{title} failed ({status}): {line}"));
+        return Err(format!("{title} failed after {seconds:.1} s ({status}): {line}"));
     }
-    eprintln!("== {title}: done in {:.1} s", started.elapsed().as_secs_f64());
+    eprintln!("== {title}: done in {seconds:.1} s");
     Ok(())
 }
 

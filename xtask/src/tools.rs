@@ -24,7 +24,7 @@ pub(crate) fn etcd() -> Result<PathBuf, String> {
     }
     let unpacked = tools_dir().join("etcd").join("usr").join("bin").join("etcd");
     if !unpacked.is_file() {
-        unpack_debian("etcd-server", &tools_dir().join("etcd"))?;
+        unpack_debian("etcd-server", &[], &tools_dir().join("etcd"))?;
     }
     if unpacked.is_file() {
         Ok(unpacked)
@@ -50,7 +50,7 @@ pub(crate) fn serf() -> Result<PathBuf, String> {
     }
     let unpacked = tools_dir().join("serf/usr/bin/serf");
     if !unpacked.is_file() {
-        unpack_debian("serf", &tools_dir().join("serf"))?;
+        unpack_debian("serf", &[], &tools_dir().join("serf"))?;
     }
     Ok(unpacked)
 }
@@ -127,7 +127,7 @@ pub(crate) fn openfeature() -> Result<PathBuf, String> {
 /// # Errors
 /// What was tried, when none of them gives one.
 pub(crate) fn go() -> Result<PathBuf, String> {
-    let [go] = compilers("golang", "golang-go", [("CAIRN_GO", "go")], |into| {
+    let [go] = compilers("golang", "golang-go", &["golang"], [("CAIRN_GO", "go")], |into| {
         let lib = into.join("usr").join("lib");
         let entries = std::fs::read_dir(&lib)
             .map_err(|error| format!("cannot read {}: {error}", lib.display()))?;
@@ -149,7 +149,7 @@ pub(crate) fn go() -> Result<PathBuf, String> {
 /// What was tried, when none of them gives both.
 pub(crate) fn mono() -> Result<[PathBuf; 2], String> {
     let names = [("CAIRN_MCS", "mcs"), ("CAIRN_MONO", "mono")];
-    compilers("mono", "mono-mcs", names, |into| {
+    compilers("mono", "mono-mcs", &["mono"], names, |into| {
         let at = into.display();
         let mono = format!(
             "MONO_CFG_DIR='{at}/etc' MONO_CONFIG='{at}/etc/mono/config' \
@@ -166,7 +166,7 @@ pub(crate) fn mono() -> Result<[PathBuf; 2], String> {
 /// What was tried, when none of them gives one.
 pub(crate) fn chromium() -> Result<PathBuf, String> {
     let (names, packages) = ([("CAIRN_CHROMIUM", "chromium")], "chromium fonts-dejavu-core");
-    let [chromium] = compilers("chromium", packages, names, |into| {
+    let [chromium] = compilers("chromium", packages, &["chromium"], names, |into| {
         let at = into.display();
         let fonts = format!(
             "<fontconfig><dir>{at}/usr/share/fonts</dir><dir>/usr/share/fonts</dir>\
@@ -189,7 +189,10 @@ pub(crate) fn chromium() -> Result<PathBuf, String> {
 /// # Errors
 /// What was tried, when none of them gives one.
 pub(crate) fn podman() -> Result<PathBuf, String> {
-    let [podman] = compilers("podman", "runc podman", [("CAIRN_PODMAN", "podman")], |into| {
+    let (names, packages) =
+        ([("CAIRN_PODMAN", "podman")], "runc containernetworking-plugins podman");
+    let parts = ["conmon", "golang-github-containers"];
+    let [podman] = compilers("podman", packages, &parts, names, |into| {
         let at = into.display();
         // Where it looks for the policy of signatures: HOME/.config/containers.
         let config = into.join("etc").join(".config");
@@ -230,7 +233,7 @@ pub(crate) fn debian() -> Result<PathBuf, String> {
     if !made.is_dir() {
         let maker = tools_dir().join("mmdebstrap");
         if !maker.is_dir() {
-            unpack_debian("mmdebstrap", &maker)?;
+            unpack_debian("mmdebstrap", &[], &maker)?;
         }
         // Moved there whole: an interrupted one is begun anew.
         let draft = tools_dir().join("debian.draft");
@@ -249,10 +252,11 @@ pub(crate) fn debian() -> Result<PathBuf, String> {
 }
 
 /// Executables by variable and name, or the launchers of an unpacked Debian package that knows
-/// another place than ours. `launch` writes their one line each.
+/// another place than ours. `launch` writes their one line each. [`unpack_debian`] explains `parts`.
 fn compilers<const N: usize>(
     folder: &str,
     package: &str,
+    parts: &[&str],
     names: [(&str, &str); N],
     launch: impl Fn(&Path) -> Result<[String; N], String>,
 ) -> Result<[PathBuf; N], String> {
@@ -270,7 +274,7 @@ fn compilers<const N: usize>(
         return Ok(found);
     }
     let into = tools_dir().join(folder);
-    unpack_debian(package, &into)?;
+    unpack_debian(package, parts, &into)?;
     let lines = names.iter().map(|(_, name)| *name).zip(launch(&into)?);
     launchers(&bin, &lines.collect::<Vec<_>>())?;
     of(&|_, name| here(name)).ok_or_else(|| format!("{package} gave nothing in {}", bin.display()))
@@ -288,11 +292,23 @@ fn launchers(bin: &Path, lines: &[(&str, String)]) -> Result<(), String> {
     Ok(())
 }
 
+/// `cargo nextest run` on the build that `cargo test --workspace --locked` makes, with `first` in front
+/// of `PATH`.
+///
+/// # Errors
+/// If nextest is missing and cannot be built.
+pub(crate) fn nextest(first: Option<PathBuf>) -> Result<Command, String> {
+    let mut command = cargo();
+    command.args(["nextest", "run", "--workspace", "--locked"]);
+    command.env("PATH", path_with(nextest_folder()?.into_iter().chain(first))?);
+    Ok(command)
+}
+
 /// The directory that holds `cargo-nextest`, to be put in front of `PATH`; `None` when it is there already.
 ///
 /// # Errors
 /// What cargo said, when it is missing and could not be built.
-pub(crate) fn nextest() -> Result<Option<PathBuf>, String> {
+fn nextest_folder() -> Result<Option<PathBuf>, String> {
     let works = |mut command: Command| {
         command.args(["nextest", "--version"]).stdout(Stdio::null()).stderr(Stdio::null());
         command.status().is_ok_and(|status| status.success())

@@ -4,8 +4,8 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::{Package, VERSION, arch, epoch, fresh, make, output, put, read};
-use crate::step::{root, run};
+use super::{Package, VERSION, arch, epoch, fresh, make, put, read};
+use crate::step::{output, root, run};
 use crate::tools;
 
 const TAG: &str = "localhost/cairn";

@@ -12,7 +12,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::step::{cargo, root, run};
+use crate::step::{cargo, output, root, run};
 
 pub(crate) const USAGE: &str = "\
 Usage: cargo xtask package [deb|tar|image]... [--binary FILE] [--into DIR]
@@ -172,14 +172,6 @@ fn said(program: &Path, args: &[&str]) -> Result<Vec<u8>, String> {
         }
     }
     output(command.args(args))
-}
-
-fn output(command: &mut Command) -> Result<Vec<u8>, String> {
-    let done = command.output().map_err(|error| format!("cannot start {command:?}: {error}"))?;
-    if done.status.success() {
-        return Ok(done.stdout);
-    }
-    Err(format!("{command:?} failed: {}", String::from_utf8_lossy(&done.stderr).trim()))
 }
 
 fn read(file: &Path) -> Result<Vec<u8>, String> {

@@ -1,0 +1,92 @@
+//! Everything that the ignored tests need besides Rust.
+
+use std::path::PathBuf;
+
+use crate::fetch::on_path;
+use crate::npm::npm_packages;
+use crate::{kube, tools};
+
+/// Programs by the environment variable that the tests read.
+pub(crate) type Programs = Vec<(&'static str, PathBuf)>;
+
+/// Programs that are not fetched, each with the Debian package that has it.
+const SYSTEM: [(&str, &str); 7] = [
+    ("c++", "g++"),
+    ("git", "git"),
+    ("gzip", "gzip"),
+    ("python3", "python3-pip python3-venv"),
+    ("script", "bsdutils"),
+    ("strip", "binutils"),
+    ("tar", "tar"),
+];
+
+/// The same for the tests that need root.
+const SYSTEM_FOR_ROOT: [(&str, &str); 4] =
+    [("ip", "iproute2"), ("mount", "mount"), ("nsenter", "util-linux"), ("unshare", "util-linux")];
+
+/// Folders with what npm installs for tests: the stock clients that ask agents, what drives a browser, and what
+/// makes our own package.
+const NPM: [(&str, &str); 3] = [
+    ("openfeature-node", "tests/tests/it/languages/openfeature"),
+    ("playwright", "node/tests/it/servers/console"),
+    ("node-package", "sdk/node"),
+];
+
+/// What the tests need, fetched where this machine lacks it: programs by the variables that name them, and packages
+/// of Python and npm where the tests look for them.
+///
+/// # Errors
+/// If a program is missing and cannot be fetched.
+pub(crate) fn fetch() -> Result<Programs, String> {
+    require(SYSTEM.iter().chain(SYSTEM_FOR_ROOT.iter().filter(|_| is_root())))?;
+    let [mcs, mono] = tools::mono()?;
+    let mut programs = vec![
+        ("CAIRN_ETCD", tools::etcd()?),
+        ("CAIRN_NODE", tools::node()?),
+        ("CAIRN_GO", tools::go()?),
+        ("CAIRN_MCS", mcs),
+        ("CAIRN_MONO", mono),
+        ("CAIRN_CHROMIUM", tools::chromium()?),
+    ];
+    tools::python()?;
+    tools::openfeature()?;
+    for (name, from) in NPM {
+        npm_packages(name, from)?;
+    }
+    programs.extend(kube::programs()?);
+    if is_root() {
+        programs.extend([("CAIRN_PODMAN", tools::podman()?), ("CAIRN_DEBIAN", tools::debian()?)]);
+    }
+    Ok(programs)
+}
+
+/// Fetches what the tests need and this machine lacks, and prints the variables that name it.
+///
+/// # Errors
+/// What could not be had.
+pub(crate) fn print() -> Result<(), String> {
+    for (variable, program) in fetch()? {
+        println!("{variable}={}", program.display());
+    }
+    if let Some(folder) = tools::node_folder()? {
+        println!("PATH={}:$PATH", folder.display());
+    }
+    Ok(())
+}
+
+fn require<'a>(programs: impl Iterator<Item = &'a (&'a str, &'a str)>) -> Result<(), String> {
+    let missing: Vec<String> = programs
+        .filter(|(program, _)| on_path(program).is_none())
+        .map(|(program, package)| format!("{program} (Debian: {package})"))
+        .collect();
+    if missing.is_empty() {
+        return Ok(());
+    }
+    Err(format!("the tests need these programs on PATH: {}", missing.join(", ")))
+}
+
+/// Whether this process runs as root.
+pub(crate) fn is_root() -> bool {
+    use std::os::unix::fs::MetadataExt as _;
+    std::fs::metadata("/proc/self").is_ok_and(|about| about.uid() == 0)
+}
