@@ -1,9 +1,11 @@
 //! Fetches from registries below `target/tools`, and says plainly what it does.
 //!
 //! Nothing is installed into the system: a Debian package is unpacked, never configured, so that no service
-//! starts and no file lands outside the clone.
+//! starts and no file lands outside the clone. Progress goes to standard error, because `cargo xtask tools`
+//! prints variables for a shell.
 
 use std::collections::BTreeSet;
+use std::io::stderr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
@@ -61,7 +63,7 @@ pub(crate) fn unpack_debian(package: &str, parts: &[&str], into: &Path) -> Resul
     };
     static LISTS: OnceLock<()> = OnceLock::new();
     if LISTS.get().is_none() {
-        run("package lists", &mut apt_get("update", &[]))?;
+        run("package lists", apt_get("update", &[]).stdout(stderr()))?;
         let _ = LISTS.set(());
     }
     let names: Vec<&str> = package.split(' ').collect();
@@ -71,7 +73,7 @@ pub(crate) fn unpack_debian(package: &str, parts: &[&str], into: &Path) -> Resul
     };
     let (here, on_empty_machine) = (plan(&[])?, plan(&["-o", "Dir::State::status=/dev/null"])?);
     let wanted = Vec::from_iter(to_unpack(&here, &on_empty_machine, &names, parts));
-    run(package, &mut apt_get("download", &wanted))?;
+    run(package, apt_get("download", &wanted).stdout(stderr()))?;
     let entries = std::fs::read_dir(&archives)
         .map_err(|error| format!("cannot read {}: {error}", archives.display()))?;
     for archive in entries.filter_map(Result::ok).map(|entry| entry.path()) {

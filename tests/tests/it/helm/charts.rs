@@ -52,6 +52,9 @@ fn charts_have_nothing_to_complain_about() {
 fn both_helms_render_the_same_and_no_container_may_anything() {
     for (chart, settings) in [("cairn", &CAIRN[..]), ("ruleset", &RULESET)] {
         let [three, four] = HELMS.map(|with| rendered(with, chart, settings));
+        // Helm 4.2 keeps the blank line at the end of a document, and Helm 3 drops it.
+        let [three, four] =
+            [&three, &four].map(|all| all.split("\n---\n").map(str::trim_end).collect::<Vec<_>>());
         assert_eq!(three, four);
     }
     let all = rendered(Helm::Four, "cairn", &CAIRN);

@@ -96,6 +96,8 @@ impl Cluster {
         command
             .arg(format!("--etcd-servers={}", self.etcd.endpoint()))
             .args(["--bind-address=127.0.0.1", "--advertise-address=127.0.0.1"])
+            // The Endpoints of the `kubernetes` Service cannot hold a loopback address.
+            .arg("--endpoint-reconciler-type=none")
             .arg(format!("--secure-port={port}"))
             .arg(format!("--cert-dir={}", of("certs")))
             .arg(format!("--token-auth-file={}", of("tokens.csv")))
