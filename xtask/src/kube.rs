@@ -1,7 +1,7 @@
 //! The programs that test the charts: Helm 3, Helm 4, `kubectl` and a real API server, from conda-forge.
 
 use crate::fetch::conda;
-use crate::programs::Programs;
+use crate::tools::Programs;
 
 const KUBERNETES: &[&str] = &["kubernetes-server=1.34", "kubernetes-client=1.34"];
 

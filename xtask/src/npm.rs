@@ -39,7 +39,10 @@ pub(crate) fn npm_packages(name: &str, from: &str) -> Result<PathBuf, String> {
     }
     let mut install = npm_command()?;
     install.args(["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"]);
-    run("fetch what is missing below target/tools", install.current_dir(&draft).stdout(std::io::stderr()))?;
+    run(
+        "fetch what is missing below target/tools",
+        install.current_dir(&draft).stdout(std::io::stderr()),
+    )?;
     if lock(&into).is_ok_and(|known| known == wanted) {
         std::fs::remove_dir_all(&draft).map_err(failed)?;
         return Ok(into);

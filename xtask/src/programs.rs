@@ -1,13 +1,9 @@
 //! Everything that the ignored tests need besides Rust.
 
-use std::path::PathBuf;
-
 use crate::fetch::on_path;
+use crate::kube;
 use crate::npm::npm_packages;
-use crate::{kube, tools};
-
-/// Programs by the environment variable that the tests read.
-pub(crate) type Programs = Vec<(&'static str, PathBuf)>;
+use crate::tools::{self, Programs};
 
 /// Programs that are not fetched, each with the Debian package that has it.
 const SYSTEM: [(&str, &str); 7] = [

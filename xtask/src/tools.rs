@@ -6,6 +6,9 @@ use std::process::{Command, Stdio};
 use crate::fetch::{make_executable, on_path, pip, tools_dir, unpack_debian, unpack_wheel};
 use crate::step::{cargo, run};
 
+/// Programs by the environment variable that the tests read.
+pub(crate) type Programs = Vec<(&'static str, PathBuf)>;
+
 /// An etcd server: `CAIRN_ETCD`, then `PATH`, then Debian's `etcd-server` unpacked below `target/tools`.
 ///
 /// # Errors

@@ -4,9 +4,10 @@ use std::path::PathBuf;
 use std::time::Instant;
 
 use crate::ignored::{self, Class};
-use crate::programs::{self, Programs, is_root};
+use crate::programs::{self, is_root};
 use crate::step::{cargo, root, run};
-use crate::{lint, tools, workspace};
+use crate::tools::{self, Programs};
+use crate::{lint, workspace};
 
 /// Which tests `verify` runs.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -123,6 +123,7 @@ fn the_grammar_leaves_nothing_of_the_examples_without_a_colour() {
 }
 
 #[test]
+#[ignore = "needs node and npm"]
 fn the_grammar_knows_every_word_of_the_language() {
     let words = vocabulary();
     // Each word where it belongs, and the scope it must have there.
