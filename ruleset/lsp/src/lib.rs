@@ -11,13 +11,13 @@
 //! |---|---|
 //! | `frame`, `budget` | messages on a byte stream, bounded; the bytes that may wait |
 //! | `server` | the life of a session: what is known, what an event does |
-//! | `answer` | requests to answers |
+//! | `server::answer` | requests to answers |
 //! | `documents`, `rulesets` | open texts; the rule sets that they belong to |
 //! | `root`, `set`, `search` | one rule set: where it lies, its files; where there is one |
-//! | `navigate`, `rename` | a name found, or changed, in every rule set that shares it |
+//! | `server::navigate`, `server::rename` | a name found, or changed, in every rule set that shares it |
 //! | `client`, `convert`, `uri` | what the editor can do, and its terms |
 //! | `pages` | pages about codes, as files |
-//! | `runs`, `failures` | tests that were asked to run, from a lens; what they found |
+//! | `server::runs`, `failures` | tests that were asked to run, from a lens; what they found |
 //! | `job`, `worker` | one test, run; the thread that does it |
 //!
 //! This crate is internal to Cairn: its API can change in any release.
@@ -31,7 +31,6 @@
     reason = "a `Uri` keeps a parsed form in a cell; it is ordered by its text alone"
 )]
 
-mod answer;
 mod budget;
 mod client;
 mod convert;
@@ -39,12 +38,9 @@ mod documents;
 mod failures;
 mod frame;
 mod job;
-mod navigate;
 mod pages;
-mod rename;
 mod root;
 mod rulesets;
-mod runs;
 mod search;
 mod server;
 mod set;

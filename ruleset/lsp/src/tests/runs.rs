@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::editor::{Editor, main};
 use crate::job::DIFFERENCE_COUNT_MAX;
-use crate::runs::RUN_COUNT_MAX;
+use crate::server::runs::RUN_COUNT_MAX;
 use crate::worker::{End, Ran};
 
 /// Two tests of the hunt that fail, the second one in two of its four cases.

@@ -15,17 +15,17 @@ use lsp_types::{
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::answer::{failed, to};
 use crate::client::Client;
 use crate::job::{Job, Report};
 use crate::root::Root;
+use crate::server::answer::{failed, to};
 use crate::server::{Fault, Server, Step, params, refuse, tell};
 use crate::worker::{End, Ran};
 
 /// The command of the lens.
-pub(super) const COMMAND: &str = "cairn.runTest";
+pub(crate) const COMMAND: &str = "cairn.runTest";
 /// Runs that have not ended, the one with the worker included; one more is refused.
-pub(super) const RUN_COUNT_MAX: usize = 16;
+pub(crate) const RUN_COUNT_MAX: usize = 16;
 
 /// What the lens hands over.
 #[derive(Deserialize)]
@@ -36,7 +36,7 @@ struct Argument {
 
 /// Runs that have not ended, in order; the first is with the worker.
 #[derive(Default)]
-pub(super) struct Runs(VecDeque<Run>);
+pub(crate) struct Runs(VecDeque<Run>);
 
 struct Run {
     /// The request; `None` when it was answered because it was cancelled.
@@ -50,7 +50,7 @@ struct Run {
 
 impl Runs {
     /// Forgets where to show what is found in rule sets that nobody has open any more.
-    pub(super) fn retain(&mut self, open: &[Root]) {
+    pub(crate) fn retain(&mut self, open: &[Root]) {
         for run in &mut self.0 {
             run.root = run.root.take().filter(|root| open.contains(root));
         }
@@ -96,7 +96,7 @@ impl Run {
 
 impl Server {
     /// Carries out a command. There is no answer yet when it is a run.
-    pub(super) fn command(&mut self, client: Client, id: RequestId, value: Value) -> Step {
+    pub(crate) fn command(&mut self, client: Client, id: RequestId, value: Value) -> Step {
         let mut step = Step::default();
         match self.run(client, value) {
             Ok(run) => {
@@ -136,7 +136,7 @@ impl Server {
     }
 
     /// What the worker says of the first run.
-    pub(super) fn ran(&mut self, ran: Ran) -> Step {
+    pub(crate) fn ran(&mut self, ran: Ran) -> Step {
         let mut step = Step::default();
         match ran {
             Ran::Percent(percent) => {
@@ -206,12 +206,12 @@ impl Server {
     }
 
     /// Cancels the run of a request; none has it that was answered already.
-    pub(super) fn cancel(&mut self, id: &RequestId) -> Step {
+    pub(crate) fn cancel(&mut self, id: &RequestId) -> Step {
         self.cancel_where(|run| run.id.as_ref() == Some(id))
     }
 
     /// Cancels the run whose progress is shown under a token.
-    pub(super) fn cancel_progress(&mut self, token: &ProgressToken) -> Step {
+    pub(crate) fn cancel_progress(&mut self, token: &ProgressToken) -> Step {
         self.cancel_where(|run| run.token.as_ref() == Some(token))
     }
 
@@ -224,7 +224,7 @@ impl Server {
     }
 
     /// Cancels all runs: the session ends.
-    pub(super) fn cancel_all(&mut self, step: &mut Step) {
+    pub(crate) fn cancel_all(&mut self, step: &mut Step) {
         for at in (0..self.runs.0.len()).rev() {
             self.runs.cancel(at, "the session ends", step);
         }

@@ -17,10 +17,10 @@ use lsp_types::{
 };
 use serde_json::Value;
 
-use crate::answer::{failed, to};
 use crate::client::Client;
 use crate::convert::{Convert, workspace_edit};
 use crate::root::Root;
+use crate::server::answer::{failed, to};
 use crate::server::{Fault, Server, params};
 use crate::uri;
 

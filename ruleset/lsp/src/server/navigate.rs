@@ -11,9 +11,9 @@ use lsp_types::{
 };
 use serde_json::Value;
 
-use crate::answer::{Here, to};
 use crate::client::Client;
 use crate::convert::Convert;
+use crate::server::answer::{Here, to};
 use crate::server::{Fault, Server, params};
 use crate::uri;
 

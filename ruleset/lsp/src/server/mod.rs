@@ -1,5 +1,10 @@
 //! One session with an editor: what is known, and what each message does to it.
 
+mod answer;
+mod navigate;
+mod rename;
+pub(crate) mod runs;
+
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
@@ -28,33 +33,33 @@ use crate::job::Job;
 use crate::pages::Pages;
 use crate::root::{self, Root};
 use crate::rulesets::Rulesets;
-use crate::runs::{self, Runs};
 use crate::uri;
+use runs::Runs;
 
 /// What an event led to.
 #[derive(Default)]
-pub(super) struct Step {
+pub(crate) struct Step {
     /// For the editor, in order.
-    pub(super) send: Vec<Message>,
+    pub(crate) send: Vec<Message>,
     /// Some text changed: diagnostics are due soon.
-    pub(super) changed: bool,
+    pub(crate) changed: bool,
     /// The next test for the worker, which has none.
-    pub(super) start: Option<Job>,
+    pub(crate) start: Option<Job>,
     /// The test that the worker has is not wanted any more.
-    pub(super) stop: bool,
+    pub(crate) stop: bool,
     /// The session is over.
-    pub(super) exit: bool,
+    pub(crate) exit: bool,
 }
 
 /// Everything the server knows.
 #[derive(Default)]
-pub(super) struct Server {
-    pub(super) client: Option<Client>,
-    pub(super) documents: Documents,
-    pub(super) rulesets: Rulesets,
-    pub(super) runs: Runs,
-    pub(super) failures: Failures,
-    pub(super) pages: RefCell<Pages>,
+pub(crate) struct Server {
+    pub(crate) client: Option<Client>,
+    pub(crate) documents: Documents,
+    pub(crate) rulesets: Rulesets,
+    pub(crate) runs: Runs,
+    pub(crate) failures: Failures,
+    pub(crate) pages: RefCell<Pages>,
     /// What the editor was told about each file, so that it is told once. By file and not by rule
     /// set: a file may belong to several, and the editor knows nothing of them.
     published: BTreeMap<Uri, Told>,
@@ -73,24 +78,24 @@ struct Told {
 }
 
 /// An error for the editor.
-pub(super) struct Fault {
-    pub(super) code: ErrorCode,
-    pub(super) message: String,
+pub(crate) struct Fault {
+    pub(crate) code: ErrorCode,
+    pub(crate) message: String,
 }
 
 impl Fault {
-    pub(super) fn invalid(message: impl Into<String>) -> Fault {
+    pub(crate) fn invalid(message: impl Into<String>) -> Fault {
         Fault { code: ErrorCode::InvalidParams, message: message.into() }
     }
 }
 
 /// The parameters of a message.
-pub(super) fn params<T: DeserializeOwned>(value: Value) -> Result<T, Fault> {
+pub(crate) fn params<T: DeserializeOwned>(value: Value) -> Result<T, Fault> {
     serde_json::from_value(value).map_err(|error| Fault::invalid(error.to_string()))
 }
 
 /// The request that a notification cancels.
-pub(super) fn cancelled(message: &Notification) -> Option<RequestId> {
+pub(crate) fn cancelled(message: &Notification) -> Option<RequestId> {
     if message.method != told::Cancel::METHOD {
         return None;
     }
@@ -98,21 +103,21 @@ pub(super) fn cancelled(message: &Notification) -> Option<RequestId> {
 }
 
 /// An error as the answer to a request.
-pub(super) fn refuse(id: RequestId, code: ErrorCode, message: impl Into<String>) -> Message {
+pub(crate) fn refuse(id: RequestId, code: ErrorCode, message: impl Into<String>) -> Message {
     Response::new_err(id, code as i32, message.into()).into()
 }
 
-pub(super) fn tell<N: told::Notification>(params: impl Serialize) -> Message {
+pub(crate) fn tell<N: told::Notification>(params: impl Serialize) -> Message {
     Notification::new(N::METHOD.to_owned(), params).into()
 }
 
 impl Server {
-    pub(super) fn is_shut_down(&self) -> bool {
+    pub(crate) fn is_shut_down(&self) -> bool {
         self.shut_down
     }
 
     /// Does what a message asks for.
-    pub(super) fn handle(&mut self, message: Message) -> Step {
+    pub(crate) fn handle(&mut self, message: Message) -> Step {
         match message {
             Message::Request(request) => self.request(request),
             Message::Notification(message) => self.notification(message),
@@ -283,7 +288,7 @@ impl Server {
 
     /// Diagnostics of every rule set that has an open document, as far as they are news. A file
     /// has the findings of all rule sets that it belongs to, and none when no rule set has any.
-    pub(super) fn publish(&mut self) -> Step {
+    pub(crate) fn publish(&mut self) -> Step {
         let mut step = Step::default();
         let Some(client) = self.client else { return step };
         let roots = self.rulesets.settle(&self.documents);

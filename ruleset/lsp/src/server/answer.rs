@@ -21,33 +21,33 @@ use crate::client::Client;
 use crate::convert::Convert;
 use crate::pages::Pages;
 use crate::root::Root;
-use crate::server::{Fault, Server, params};
-use crate::{runs, uri};
+use crate::server::{Fault, Server, params, runs};
+use crate::uri;
 
 /// A document in its rule set.
-pub(super) struct Here {
-    pub(super) root: Root,
-    pub(super) analysis: Arc<Analysis>,
-    pub(super) file: u32,
+pub(crate) struct Here {
+    pub(crate) root: Root,
+    pub(crate) analysis: Arc<Analysis>,
+    pub(crate) file: u32,
 }
 
 impl Server {
     /// A document in the first of its rule sets; `None` for documents that are none of ours.
-    pub(super) fn here(&mut self, uri: &Uri) -> Option<Here> {
+    pub(crate) fn here(&mut self, uri: &Uri) -> Option<Here> {
         let uri = uri::canonical(uri);
         let root = self.rulesets.root(&uri, &self.documents)?;
         self.within(root, &uri)
     }
 
     /// A document, known by its canonical name, in a rule set; `None` when that does not hold it.
-    pub(super) fn within(&mut self, root: Root, uri: &Uri) -> Option<Here> {
+    pub(crate) fn within(&mut self, root: Root, uri: &Uri) -> Option<Here> {
         let analysis = self.rulesets.analysis(&root, &self.documents);
         let file = analysis.file(&root.name(uri)?)?;
         Some(Here { root, analysis, file })
     }
 
     /// Answers a request; `null` about documents that are none of ours.
-    pub(super) fn answer(
+    pub(crate) fn answer(
         &mut self,
         client: Client,
         method: &str,
@@ -162,13 +162,13 @@ struct Ask<'a> {
     pages: &'a RefCell<Pages>,
 }
 
-pub(super) fn to(value: impl Serialize) -> Result<Value, Fault> {
+pub(crate) fn to(value: impl Serialize) -> Result<Value, Fault> {
     serde_json::to_value(value)
         .map_err(|error| Fault { code: ErrorCode::InternalError, message: error.to_string() })
 }
 
 /// What was asked cannot be done, for a reason that is the user's to read.
-pub(super) fn failed(error: impl ToString) -> Fault {
+pub(crate) fn failed(error: impl ToString) -> Fault {
     Fault { code: ErrorCode::RequestFailed, message: error.to_string() }
 }
 
