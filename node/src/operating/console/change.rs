@@ -13,8 +13,8 @@ use crate::output::Format;
 #[derive(Parser)]
 #[command(name = "cairn")]
 pub(super) enum Change {
-    Rollout(rollout::Args),
-    Rollback(rollback::Args),
+    Rollout(Box<rollout::Args>),
+    Rollback(Box<rollback::Args>),
     Kill(kill::Args),
     Unkill(kill::UnkillArgs),
 }
