@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use cairn_bundle::value::instant_text;
 use cairn_client::channel;
 use cairn_client::directive::{self, Change, Intent};
 use cairn_client::progress::{self, State};
@@ -11,7 +12,6 @@ use cairn_client::steps::steps_from;
 use cairn_gossip::rollout::CONTROLLER;
 use cairn_gossip::{BundleRef, Pace, Step};
 use cairn_merkle::Digest;
-use cairn_ruleset::value::instant_text;
 use cairn_types::channels::Channel;
 use cairn_types::clock::wall_ms;
 use cairn_types::duration;
