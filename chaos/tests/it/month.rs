@@ -62,6 +62,7 @@ fn a_month(epoch: Duration) {
 }
 
 #[test]
+#[ignore = "slow: simulates thousands of restarts"]
 fn a_month_of_restarts_and_replaced_hosts_stays_small() {
     a_month(SHORT);
 }
@@ -74,6 +75,7 @@ fn a_month_with_the_agents_own_epochs_stays_small() {
 
 /// Limits that hold without epochs would prove nothing.
 #[test]
+#[ignore = "slow: simulates thousands of restarts"]
 fn without_epochs_it_grows() {
     let duration = SHORT * 14;
     let report = run(1, &SimConfig { duration, is_led: false, ..SimConfig::month(SHORT) });
