@@ -21,6 +21,7 @@ mod shortcuts;
 mod step;
 mod tools;
 mod verify;
+mod version;
 mod workspace;
 
 use std::process::ExitCode;
@@ -52,6 +53,7 @@ Usage: cargo xtask <command>
                   ours beside other engines, and the compiler's figures: decide, compile, sim
   package [deb|tar|image]
                   what ships, below target/package; --help lists more
+  version X.Y.Z   set the release number of the crates, packages, charts and docs
   golden          write the golden corpus of the current bundle format; see sdk/tests/golden
   fuzz TARGET     run a fuzz target: lexer, parser, compiler, loader, decoder; see docs/fuzz.md
 ";
@@ -72,6 +74,7 @@ fn main() -> ExitCode {
         Some("agree") => shortcuts::agree(&rest),
         Some("bench") => bench::bench(&rest),
         Some("golden") if rest.is_empty() => shortcuts::golden(),
+        Some("version") if rest.len() == 1 => version::set(&rest[0]),
         Some("fuzz") => fuzz::fuzz(&rest),
         Some("package") if rest == ["--help"] => {
             print!("{}", package::USAGE);

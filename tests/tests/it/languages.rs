@@ -395,7 +395,14 @@ fn go_answers_the_shared_cases() -> Result<()> {
     go(&project, &["mod", "init", "cairn.test/driver"])?;
     go(
         &project,
-        &["mod", "edit", "-require", "cairn.example/cairn@v0.1.0", "-replace", &replaced],
+        &[
+            "mod",
+            "edit",
+            "-require",
+            concat!("cairn.example/cairn@v", env!("CARGO_PKG_VERSION")),
+            "-replace",
+            &replaced,
+        ],
     )?;
     go(&project, &["vet", ".", "cairn.example/cairn"])?;
     go(&project, &["build", "-o", "driver", "."])?;

@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::step::{cargo, output, root, run};
+use crate::version::VERSION;
 
 pub(crate) const USAGE: &str = "\
 Usage: cargo xtask package [deb|tar|image]... [--binary FILE] [--into DIR]
@@ -26,7 +27,6 @@ Usage: cargo xtask package [deb|tar|image]... [--binary FILE] [--into DIR]
   games          what game servers link or import, below target/package/games; see `package games --help`
 ";
 
-const VERSION: &str = env!("CARGO_PKG_VERSION");
 const KINDS: [&str; 3] = ["deb", "tar", "image"];
 
 /// The tree that ships and where packages of it go.

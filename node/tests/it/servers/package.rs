@@ -129,12 +129,12 @@ const CONTAINER: &str = r#"
 set -eux
 ip link set lo up
 podman() { "$PODMAN" "$@"; }
-trap 'podman logs cairn; podman rm --force cairn; podman volume rm cairn; podman rmi localhost/cairn:0.1.0' EXIT
+trap 'podman logs cairn; podman rm --force cairn; podman volume rm cairn; podman rmi localhost/cairn:@VERSION@' EXIT
 podman load --input cairn-*.oci.tar
 install -D -o 65532 -m 600 -t trust keys/root.pub keys/keys.list keys/controller.key
 podman run --detach --name cairn --network host \
     --volume ./trust:/etc/cairn/trust:ro --volume cairn:/var/lib/cairn \
-    --env CAIRN_CHANNELS=treasure_hunt/prod --env CAIRN_EMBEDDED=yes localhost/cairn:0.1.0
+    --env CAIRN_CHANNELS=treasure_hunt/prod --env CAIRN_EMBEDDED=yes localhost/cairn:@VERSION@
 until podman logs cairn | grep '^ready'; do
     test "$(podman inspect --format '{{.State.Running}}' cairn)" = true
 done
@@ -143,6 +143,10 @@ podman kill --signal HUP cairn
 podman stop cairn
 test "$(podman inspect --format '{{.State.ExitCode}}' cairn)" = 0
 "#;
+
+fn container() -> String {
+    CONTAINER.replace("@VERSION@", env!("CARGO_PKG_VERSION"))
+}
 
 /// What `cargo xtask tools` fetched, or what a variable names.
 fn tool(variable: &str, fetched: &str) -> PathBuf {
@@ -205,14 +209,14 @@ fn packages_run_as_a_container() {
     works(
         Command::new("unshare")
             .current_dir(made.path())
-            .args(["--net", "sh", "-c", CONTAINER])
+            .args(["--net", "sh", "-c", &container()])
             .env("PODMAN", tool("CAIRN_PODMAN", "podman/bin/podman")),
     );
 }
 
 #[test]
 fn the_manual_says_what_was_tried() {
-    let tried = [STEPS, CONTAINER].concat();
+    let tried = [STEPS, &container()].concat();
     let blocks = MANUAL.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
     for line in blocks.flat_map(str::lines) {
         assert!(tried.lines().any(|tried| tried.trim() == line.trim()), "{line}");
