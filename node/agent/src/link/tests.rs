@@ -303,6 +303,7 @@ async fn who_breaks_a_rule_loses_its_own_connection() {
 
 #[tokio::test]
 async fn a_quiet_link_stands_for_as_long_as_one_side_wants_it() {
+    let _serial = cairn_harness::deadline::lock();
     let idle = LinkLimits { idle_timeout: Duration::from_secs(2), ..limits() };
     let (mut one, mut two) = (end(1, idle.clone()).await, end(2, idle).await);
     one.join(&mut two).await;
@@ -332,6 +333,9 @@ async fn who_sends_a_byte_now_and_then_is_closed() {
 
 #[tokio::test]
 async fn strangers_that_say_nothing_keep_nobody_out() {
+    let _serial = cairn_harness::deadline::lock();
+    // Both ends of 400 connections share the descriptors of this process with other tests.
+    crate::descriptors::raise_limit();
     let mut one = end(1, limits()).await;
     let addr = one.addr.literal().unwrap();
     let mut silent = Vec::new();
