@@ -13,11 +13,6 @@
 //! | [`duration`], [`size`], [`text`], [`suggest`], [`clock`] | text forms of values; the wall clock |
 //!
 //! This crate is internal to Cairn: its API can change in any release.
-#![allow(
-    clippy::disallowed_methods,
-    clippy::disallowed_types,
-    reason = "an I/O crate: it uses the real clock and the system's random source"
-)]
 
 pub mod aside;
 pub mod body;

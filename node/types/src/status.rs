@@ -402,7 +402,6 @@ pub fn is_passing(code: &str) -> bool {
     code == FETCH_CODE || is_of_host(code)
 }
 
-/// What the codes of faults begin with that this machine has, not the content.
 /// The prefix of the codes of faults that are local to a host.
 pub const HOST: &str = "host.";
 

@@ -87,9 +87,10 @@ pub fn filter(text: &str) -> Result<EnvFilter, TelemetryError> {
 }
 
 /// Log targets of 0.1.0, which was one crate, and the targets that replaced them.
-const MOVED_TARGETS: [(&str, &str); 13] = [
+const MOVED_TARGETS: [(&str, &str); 16] = [
     ("cairn::agent", "cairn_agent::agent"),
     ("cairn::api", "cairn_api"),
+    ("cairn::cli::agent", "cairn::serving::agent"),
     ("cairn::cli::bridge", "cairn_kubernetes::bridge"),
     ("cairn::console", "cairn_console"),
     ("cairn::controller", "cairn_agent::controller"),
@@ -98,9 +99,11 @@ const MOVED_TARGETS: [(&str, &str); 13] = [
     ("cairn::link", "cairn_agent::link"),
     ("cairn::live", "cairn_runtime::live"),
     ("cairn::secure", "cairn_trust::tls"),
+    ("cairn::service", "cairn::serving::service"),
     ("cairn::stage", "cairn_runtime::stage"),
     ("cairn::store", "cairn_store"),
     ("cairn::telemetry", "cairn_agent::telemetry"),
+    ("cairn::trust", "cairn_trust::directory"),
 ];
 
 /// Rewrites the directives of a filter that name a moved target, so that existing settings keep working.

@@ -41,8 +41,8 @@ pub(super) fn tar(files: &[(String, String)]) -> Vec<u8> {
     archive
 }
 
-/// `bytes` in gzip framing, without a timestamp. The blocks are stored, not compressed: the output of a
-/// compressor may change with its version, and the digest of a chart must not.
+/// `bytes` in gzip framing, without a timestamp. The blocks are stored: a few kilobytes are not worth
+/// compressing, and a compressor's output could differ between processors.
 pub(super) fn gzip(bytes: &[u8]) -> io::Result<Vec<u8>> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::none());
     encoder.write_all(bytes)?;
