@@ -9,6 +9,9 @@ use std::time::Duration;
 use cairn_harness::deadline;
 use cairn_harness::signal::{self, Signal};
 
+/// About a minute of watchdog messages.
+const MESSAGES_COUNT_MAX: usize = 300;
+
 fn cairn() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_cairn"));
     for (name, _) in std::env::vars_os() {
@@ -61,6 +64,11 @@ impl Agent {
         let mut heard = Vec::new();
         let mut buffer = [0; 4_096];
         loop {
+            // Watchdog messages keep the read timeout from ever expiring.
+            assert!(
+                heard.len() < MESSAGES_COUNT_MAX,
+                "no {wanted:?} in {MESSAGES_COUNT_MAX} messages; under nohup the agent ignores SIGHUP"
+            );
             let length = self.socket.recv(&mut buffer).unwrap_or_else(|error| {
                 panic!("{wanted:?} was not said: {error}; heard {heard:?}");
             });
