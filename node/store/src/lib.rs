@@ -21,14 +21,11 @@ mod dir;
 mod error;
 mod free_space;
 mod journal;
-mod meta;
 pub mod node_key;
 mod record;
-mod retained;
 mod swap;
 #[cfg(test)]
 mod tests;
-mod versions;
 mod write;
 mod writer;
 
@@ -45,12 +42,12 @@ use content::remove_if_there;
 use journal::Journal;
 use swap::SwapFile;
 
+pub use crate::journal::retained::AsideKey;
 pub use content::OpenEnvelope;
 pub use dir::{KEYS_LIST, StateDir};
 pub use dir::{check_modes, create_dir, is_held, sync_dir, write_file};
 pub use error::StoreError;
 pub use free_space::make_room;
-pub use retained::AsideKey;
 pub use write::{Persist, TicketId};
 pub use writer::{Done, Writer};
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use crate::number::{Whole, Wholes};
+use crate::number::{Whole, Wholes, by_name};
 use crate::problem::Problem;
 use crate::served::Served;
 use crate::value::Shown;
@@ -157,3 +157,8 @@ pub struct Unknown {
 
 /// Loot table → entry → misses: what a host keeps with each player.
 pub type PityMap = BTreeMap<String, BTreeMap<String, u64>>;
+
+/// A player's misses, as they are meant.
+pub fn misses(given: BTreeMap<String, Wholes>) -> PityMap {
+    given.into_iter().map(|(table, entries)| (table, by_name(entries))).collect()
+}

@@ -7,8 +7,6 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
-use crate::evaluate::PityMap;
-
 /// A whole number as clients write it: `5`, `5.0` where a program has floats alone, and `"5"`, since 64
 /// bits fit into no float.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -34,11 +32,6 @@ pub type Wholes = BTreeMap<String, Whole<u64>>;
 /// Numbers by name, as they are meant.
 pub fn by_name(given: Wholes) -> BTreeMap<String, u64> {
     given.into_iter().map(|(name, Whole(number))| (name, number)).collect()
-}
-
-/// A player's misses, as they are meant.
-pub fn misses(given: BTreeMap<String, Wholes>) -> PityMap {
-    given.into_iter().map(|(table, entries)| (table, by_name(entries))).collect()
 }
 
 /// Largest exponent that is written out. Beyond it a number is out of every range anyway.

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use cairn_bundle::ir::Audience;
-use cairn_types::evaluate::{self, Dropped, Emitted, Outcome, Unknown};
+use cairn_types::evaluate::{self, Dropped, Emitted, Outcome, Unknown, misses};
 use cairn_types::number;
 use cairn_types::problem::Problem;
 use cairn_types::roll::{self, Absent, Fallen};
@@ -51,7 +51,7 @@ impl TryFrom<evaluate::Request> for EvalRequest {
             now_ms: body.now_ms.map(|now_ms| now_ms.0),
             counters: number::by_name(body.counters),
             active: body.active,
-            pity: number::misses(body.pity),
+            pity: misses(body.pity),
         })
     }
 }
@@ -140,7 +140,7 @@ impl TryFrom<roll::Request> for RollRequest {
             now_ms: body.now_ms.map(|now_ms| now_ms.0),
             counters: number::by_name(body.counters),
             active: body.active,
-            pity: number::misses(body.pity),
+            pity: misses(body.pity),
             place: Place { zone: body.zone, shard: body.shard },
         })
     }

@@ -20,31 +20,31 @@ use crate::journal::{decoded, encoded};
 ///
 /// 1 is migrated at the first start. 2 becomes 3 when the first events are dropped: until then the
 /// release before reads it, too. A newer one is refused.
-pub(super) const FORMAT: u16 = 2;
+pub(crate) const FORMAT: u16 = 2;
 const FORMAT_DROPPED: u16 = 3;
 
-pub(super) const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
+pub(crate) const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
 
 type Rows<'tx> = Table<'tx, &'static str, &'static [u8]>;
 
 /// The rows of the table.
-pub(super) struct Meta {
-    pub(super) starts: u32,
+pub(crate) struct Meta {
+    pub(crate) starts: u32,
     /// What the node was called before it took a new key.
-    pub(super) former: Vec<NodeId>,
-    pub(super) epoch_age: Duration,
+    pub(crate) former: Vec<NodeId>,
+    pub(crate) epoch_age: Duration,
     /// Place of the first batch that the log keeps.
-    pub(super) log_first: u64,
+    pub(crate) log_first: u64,
     /// The highest Lamport time of batches that were dropped.
-    pub(super) lamport: u64,
+    pub(crate) lamport: u64,
     /// How old places of the log were.
-    pub(super) log_ages: Vec<(u64, Duration)>,
+    pub(crate) log_ages: Vec<(u64, Duration)>,
     /// Before which place all own events are held by others.
-    pub(super) held: Option<u64>,
+    pub(crate) held: Option<u64>,
 }
 
 /// Checks format and owner and counts this start, as part of `tx`.
-pub(super) fn begin(tx: &WriteTransaction, dir: &Path, node: NodeId) -> Result<Meta, StoreError> {
+pub(crate) fn begin(tx: &WriteTransaction, dir: &Path, node: NodeId) -> Result<Meta, StoreError> {
     let mut rows = tx.open_table(META).map_err(StoreError::database("open meta"))?;
     // A fresh directory has no format; one of ours is checked before anything else.
     let format = row(&rows, "format")?;
@@ -109,7 +109,7 @@ fn migrate(tx: &WriteTransaction, rows: &mut Rows<'_>) -> Result<(), StoreError>
 
 /// The key beside this database is no longer this node's: no start takes it. `lost` is whose it is, where the
 /// database cannot say.
-pub(super) fn forget_node(tx: &WriteTransaction, lost: Option<NodeId>) -> Result<(), StoreError> {
+pub(crate) fn forget_node(tx: &WriteTransaction, lost: Option<NodeId>) -> Result<(), StoreError> {
     let mut rows = tx.open_table(META).map_err(StoreError::database("open meta"))?;
     let Some(node) = row::<NodeId>(&rows, "node")?.or(lost) else { return Ok(()) };
     let mut former: Vec<NodeId> = row(&rows, "former")?.unwrap_or_default();
@@ -121,11 +121,11 @@ pub(super) fn forget_node(tx: &WriteTransaction, lost: Option<NodeId>) -> Result
     Ok(())
 }
 
-pub(super) fn set_epoch_age(tx: &WriteTransaction, age: Duration) -> Result<(), StoreError> {
+pub(crate) fn set_epoch_age(tx: &WriteTransaction, age: Duration) -> Result<(), StoreError> {
     set(tx, "epoch_age_s", &age.as_secs())
 }
 
-pub(super) fn set_log_ages(
+pub(crate) fn set_log_ages(
     tx: &WriteTransaction,
     ages: &[(u64, Duration)],
 ) -> Result<(), StoreError> {
@@ -133,12 +133,12 @@ pub(super) fn set_log_ages(
     set(tx, "log_ages_s", &ages)
 }
 
-pub(super) fn set_held(tx: &WriteTransaction, before: u64) -> Result<(), StoreError> {
+pub(crate) fn set_held(tx: &WriteTransaction, before: u64) -> Result<(), StoreError> {
     set(tx, "held", &before)
 }
 
 /// The log begins at `first`, and what stood before it is not forgotten.
-pub(super) fn set_dropped(
+pub(crate) fn set_dropped(
     tx: &WriteTransaction,
     first: u64,
     lamport: u64,
@@ -148,7 +148,7 @@ pub(super) fn set_dropped(
     set_log_first(tx, first)
 }
 
-pub(super) fn set_log_first(tx: &WriteTransaction, first: u64) -> Result<(), StoreError> {
+pub(crate) fn set_log_first(tx: &WriteTransaction, first: u64) -> Result<(), StoreError> {
     set(tx, "log_first", &first)
 }
 

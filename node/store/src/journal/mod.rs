@@ -1,5 +1,9 @@
 //! The database: tables, one transaction for many writes, and reads that never wait for a writer.
 
+pub(crate) mod meta;
+pub(crate) mod retained;
+pub(crate) mod versions;
+
 use std::collections::BTreeMap;
 use std::fs::OpenOptions;
 use std::os::unix::fs::OpenOptionsExt;
@@ -16,18 +20,17 @@ use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition, WriteTran
 use serde::de::DeserializeOwned;
 
 use crate::error::StoreError;
-use crate::meta::{self, Meta};
+use crate::journal::meta::Meta;
 use crate::record::{self, Unread};
-use crate::{retained, versions};
 
 /// Cache of the database. The log is read from its end, so a small one serves.
 const CACHE_BYTES: usize = 4 << 20;
 
-pub(super) const LOG: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("log");
+pub(crate) const LOG: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("log");
 const CHANNELS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("channels");
 /// Kind and name.
 const NOTICES: TableDefinition<'_, (u8, &str), &[u8]> = TableDefinition::new("notices");
-pub(super) const HEADS: TableDefinition<'_, &[u8; 32], &[u8]> = TableDefinition::new("heads");
+pub(crate) const HEADS: TableDefinition<'_, &[u8; 32], &[u8]> = TableDefinition::new("heads");
 const CURSORS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("cursors");
 const ACTIVATIONS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("activations");
 
@@ -35,33 +38,33 @@ const ACTIVATIONS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("acti
 const HISTORY: TableDefinition<'_, (&str, u64), &[u8]> = TableDefinition::new("history");
 
 /// Most generations of a channel's history that are kept; the oldest ones go. About 1 MB.
-pub(super) const HISTORY_MAX: u64 = 1_000;
+pub(crate) const HISTORY_MAX: u64 = 1_000;
 
 /// What the tables held when they were opened.
-pub(super) struct Recorded {
-    pub(super) meta: Meta,
-    pub(super) log: Paged<BatchHeader>,
-    pub(super) dropped: Vec<Dropped>,
-    pub(super) dropped_keys: Vec<(u64, DroppedKeys)>,
-    pub(super) channels: BTreeMap<String, ChannelRecord>,
-    pub(super) notices: Vec<Notice>,
-    pub(super) heads: Vec<BundleHead>,
-    pub(super) cursors: BTreeMap<String, Cursor>,
-    pub(super) activations: BTreeMap<String, Vec<ActivationRecord>>,
+pub(crate) struct Recorded {
+    pub(crate) meta: Meta,
+    pub(crate) log: Paged<BatchHeader>,
+    pub(crate) dropped: Vec<Dropped>,
+    pub(crate) dropped_keys: Vec<(u64, DroppedKeys)>,
+    pub(crate) channels: BTreeMap<String, ChannelRecord>,
+    pub(crate) notices: Vec<Notice>,
+    pub(crate) heads: Vec<BundleHead>,
+    pub(crate) cursors: BTreeMap<String, Cursor>,
+    pub(crate) activations: BTreeMap<String, Vec<ActivationRecord>>,
 }
 
 /// A consumer's place, as the first release wrote it.
 #[derive(serde::Deserialize)]
 struct OldCursor(OldVector);
 
-pub(super) struct Journal {
-    pub(super) db: Database,
+pub(crate) struct Journal {
+    pub(crate) db: Database,
 }
 
 impl Journal {
     /// Open or create, check the format and the owner, and make the count of starts durable:
     /// nothing is read or given out before that.
-    pub(super) fn open(
+    pub(crate) fn open(
         dir: &Path,
         node: NodeId,
         paging: Paging,
@@ -73,7 +76,7 @@ impl Journal {
     }
 
     /// The file alone, whoever it belongs to.
-    pub(super) fn of(dir: &Path) -> Result<Journal, StoreError> {
+    pub(crate) fn of(dir: &Path) -> Result<Journal, StoreError> {
         let path = dir.join("cairn.redb");
         let file = OpenOptions::new()
             .read(true)
@@ -198,7 +201,7 @@ impl Journal {
     }
 
     /// One durable transaction.
-    pub(super) fn commit(
+    pub(crate) fn commit(
         &self,
         write: impl FnOnce(&mut Writing<'_>) -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
@@ -208,7 +211,7 @@ impl Journal {
     }
 
     /// The directives of a channel that were heard here, newest first.
-    pub(super) fn history(&self, channel: &str) -> Result<Vec<SignedDirective>, StoreError> {
+    pub(crate) fn history(&self, channel: &str) -> Result<Vec<SignedDirective>, StoreError> {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
         let table = tx.open_table(HISTORY).map_err(StoreError::database("open history"))?;
         let rows = table.range((channel, 0)..=(channel, u64::MAX));
@@ -224,13 +227,13 @@ impl Journal {
     }
 
     /// The heads of the bundles that are kept.
-    pub(super) fn heads(&self) -> Result<Vec<BundleHead>, StoreError> {
+    pub(crate) fn heads(&self) -> Result<Vec<BundleHead>, StoreError> {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
         heads(&tx.open_table(HEADS).map_err(StoreError::database("open heads"))?)
     }
 
     /// A batch by its place in the local order.
-    pub(super) fn batch(&self, local: u64) -> Result<Option<SignedBatch>, StoreError> {
+    pub(crate) fn batch(&self, local: u64) -> Result<Option<SignedBatch>, StoreError> {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
         let log = tx.open_table(LOG).map_err(StoreError::database("open log"))?;
         let value = log.get(local).map_err(StoreError::database("read log"))?;
@@ -239,12 +242,12 @@ impl Journal {
 }
 
 /// An open transaction.
-pub(super) struct Writing<'a> {
-    pub(super) tx: &'a WriteTransaction,
+pub(crate) struct Writing<'a> {
+    pub(crate) tx: &'a WriteTransaction,
 }
 
 impl Writing<'_> {
-    pub(super) fn batch(&mut self, local: u64, batch: &SignedBatch) -> Result<(), StoreError> {
+    pub(crate) fn batch(&mut self, local: u64, batch: &SignedBatch) -> Result<(), StoreError> {
         let value = record::encode(2, batch).map_err(|reason| damaged("log", local, reason))?;
         let mut log = self.tx.open_table(LOG).map_err(StoreError::database("open log"))?;
         log.insert(local, value.as_slice()).map_err(StoreError::database("write log"))?;
@@ -252,28 +255,28 @@ impl Writing<'_> {
     }
 
     /// Drops the log before place `first`, and what is remembered of epochs below `floor`.
-    pub(super) fn forget(&mut self, first: u64, floor: u32) -> Result<(), StoreError> {
+    pub(crate) fn forget(&mut self, first: u64, floor: u32) -> Result<(), StoreError> {
         let mut log = self.tx.open_table(LOG).map_err(StoreError::database("open log"))?;
         log.retain_in(..first, |_, _| false).map_err(StoreError::database("write log"))?;
         self.forget_dropped(floor)?;
         meta::set_log_first(self.tx, first)
     }
 
-    pub(super) fn epoch_age(&mut self, age: Duration) -> Result<(), StoreError> {
+    pub(crate) fn epoch_age(&mut self, age: Duration) -> Result<(), StoreError> {
         meta::set_epoch_age(self.tx, age)
     }
 
     /// How old places of the log are at least.
-    pub(super) fn log_ages(&mut self, ages: &[(u64, Duration)]) -> Result<(), StoreError> {
+    pub(crate) fn log_ages(&mut self, ages: &[(u64, Duration)]) -> Result<(), StoreError> {
         meta::set_log_ages(self.tx, ages)
     }
 
     /// Before which place all own events are held by others, too.
-    pub(super) fn held(&mut self, before: u64) -> Result<(), StoreError> {
+    pub(crate) fn held(&mut self, before: u64) -> Result<(), StoreError> {
         meta::set_held(self.tx, before)
     }
 
-    pub(super) fn notice(
+    pub(crate) fn notice(
         &mut self,
         kind: u8,
         name: &str,
@@ -287,7 +290,7 @@ impl Writing<'_> {
         Ok(())
     }
 
-    pub(super) fn channel(&mut self, name: &str, row: &ChannelRecord) -> Result<(), StoreError> {
+    pub(crate) fn channel(&mut self, name: &str, row: &ChannelRecord) -> Result<(), StoreError> {
         self.text(CHANNELS, "channels", name, row)?;
         self.heard(name, row)
     }
@@ -315,7 +318,7 @@ impl Writing<'_> {
         Ok(())
     }
 
-    pub(super) fn cursor(&mut self, name: &str, row: &Cursor) -> Result<(), StoreError> {
+    pub(crate) fn cursor(&mut self, name: &str, row: &Cursor) -> Result<(), StoreError> {
         let value = record::encode(2, row).map_err(|reason| damaged("cursors", name, reason))?;
         let mut table =
             self.tx.open_table(CURSORS).map_err(StoreError::database("open cursors"))?;
@@ -323,7 +326,7 @@ impl Writing<'_> {
         Ok(())
     }
 
-    pub(super) fn activations(
+    pub(crate) fn activations(
         &mut self,
         channel: &str,
         rows: &[ActivationRecord],
@@ -331,7 +334,7 @@ impl Writing<'_> {
         self.text(ACTIVATIONS, "activations", channel, &rows)
     }
 
-    pub(super) fn head(&mut self, head: &BundleHead) -> Result<(), StoreError> {
+    pub(crate) fn head(&mut self, head: &BundleHead) -> Result<(), StoreError> {
         let digest = &head.bundle.digest;
         let value = encoded("heads", &digest.to_string(), head)?;
         let mut heads = self.tx.open_table(HEADS).map_err(StoreError::database("open heads"))?;
@@ -339,13 +342,13 @@ impl Writing<'_> {
         versions::keep(self.tx, head)
     }
 
-    pub(super) fn remove_head(&mut self, digest: &cairn_merkle::Digest) -> Result<(), StoreError> {
+    pub(crate) fn remove_head(&mut self, digest: &cairn_merkle::Digest) -> Result<(), StoreError> {
         let mut heads = self.tx.open_table(HEADS).map_err(StoreError::database("open heads"))?;
         heads.remove(&digest.0).map_err(StoreError::database("write heads"))?;
         Ok(())
     }
 
-    pub(super) fn forget_node(&mut self, lost: Option<NodeId>) -> Result<(), StoreError> {
+    pub(crate) fn forget_node(&mut self, lost: Option<NodeId>) -> Result<(), StoreError> {
         meta::forget_node(self.tx, lost)
     }
 
@@ -384,18 +387,18 @@ fn heads(
 }
 
 /// A row of the log.
-pub(super) fn batch(local: u64, value: &[u8]) -> Result<SignedBatch, StoreError> {
+pub(crate) fn batch(local: u64, value: &[u8]) -> Result<SignedBatch, StoreError> {
     let batch = record::decode_grown::<OldSignedBatch, SignedBatch>(value);
     batch.map_err(|fault| unread("log", local, fault))
 }
 
-pub(super) fn header(local: u64, value: &[u8]) -> Result<BatchHeader, StoreError> {
+pub(crate) fn header(local: u64, value: &[u8]) -> Result<BatchHeader, StoreError> {
     BatchHeader::read(&batch(local, value)?).map_err(|fault| damaged("log", local, fault))
 }
 
 /// A record, or `None` for one that the disk damaged: it is reported and left out, and whoever else has
 /// it tells it again.
-pub(super) fn sound<T>(record: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
+pub(crate) fn sound<T>(record: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
     match record {
         Err(error @ StoreError::Damaged { .. }) => {
             tracing::error!(%error, "left out");
@@ -418,7 +421,7 @@ fn all<T: DeserializeOwned>(
     Ok(rows)
 }
 
-pub(super) fn encoded<T: serde::Serialize>(
+pub(crate) fn encoded<T: serde::Serialize>(
     table: &'static str,
     key: &str,
     row: &T,
@@ -426,7 +429,7 @@ pub(super) fn encoded<T: serde::Serialize>(
     record::encode(record::FIRST, row).map_err(|reason| damaged(table, key, reason))
 }
 
-pub(super) fn decoded<T: DeserializeOwned>(
+pub(crate) fn decoded<T: DeserializeOwned>(
     table: &'static str,
     key: &str,
     value: &[u8],

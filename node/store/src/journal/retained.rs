@@ -5,8 +5,7 @@ use cairn_gossip::{BatchHeader, Dropped, DroppedKeys, NodeId, SignedBatch};
 use redb::{ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction};
 
 use crate::error::StoreError;
-use crate::journal::{Journal, LOG, Writing, batch, decoded, encoded, header, sound};
-use crate::meta;
+use crate::journal::{Journal, LOG, Writing, batch, decoded, encoded, header, meta, sound};
 
 /// By the text of the stream.
 const DROPPED: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("dropped");
@@ -22,7 +21,7 @@ pub type AsideKey = (u32, u64, u64);
 type KeysAt = (u64, DroppedKeys);
 
 /// So that readers find every table.
-pub(super) fn begin(tx: &WriteTransaction) -> Result<(), StoreError> {
+pub(crate) fn begin(tx: &WriteTransaction) -> Result<(), StoreError> {
     tx.open_table(DROPPED).map_err(StoreError::database("open dropped"))?;
     tx.open_table(DROPPED_KEYS).map_err(StoreError::database("open dropped_keys"))?;
     tx.open_table(ASIDE).map_err(StoreError::database("open aside"))?;
@@ -32,7 +31,7 @@ pub(super) fn begin(tx: &WriteTransaction) -> Result<(), StoreError> {
 impl Journal {
     /// How far lives are known whose first events are not in the log, and the keys of those events in
     /// its order.
-    pub(super) fn dropped(&self) -> Result<(Vec<Dropped>, Vec<KeysAt>), StoreError> {
+    pub(crate) fn dropped(&self) -> Result<(Vec<Dropped>, Vec<KeysAt>), StoreError> {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
         let (mut lives, mut keys) = (Vec::<Dropped>::new(), Vec::new());
         let table = tx.open_table(DROPPED).map_err(StoreError::database("open dropped"))?;
@@ -50,7 +49,7 @@ impl Journal {
     }
 
     /// Batches of the log by their places; those that are not there are left out.
-    pub(super) fn batches(&self, places: &[u64]) -> Result<Vec<SignedBatch>, StoreError> {
+    pub(crate) fn batches(&self, places: &[u64]) -> Result<Vec<SignedBatch>, StoreError> {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
         let log = tx.open_table(LOG).map_err(StoreError::database("open log"))?;
         let mut found = Vec::with_capacity(places.len());
@@ -62,7 +61,7 @@ impl Journal {
     }
 
     /// The batches that were put aside, the oldest first.
-    pub(super) fn aside(&self) -> Result<Vec<(AsideKey, SignedBatch)>, StoreError> {
+    pub(crate) fn aside(&self) -> Result<Vec<(AsideKey, SignedBatch)>, StoreError> {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
         let table = tx.open_table(ASIDE).map_err(StoreError::database("open aside"))?;
         let mut found = Vec::new();
@@ -75,7 +74,7 @@ impl Journal {
     }
 
     /// Forgets a batch that was put aside.
-    pub(super) fn remove_aside(&self, key: AsideKey) -> Result<(), StoreError> {
+    pub(crate) fn remove_aside(&self, key: AsideKey) -> Result<(), StoreError> {
         self.commit(|tx| {
             let mut table = tx.tx.open_table(ASIDE).map_err(StoreError::database("open aside"))?;
             table.remove(key).map_err(StoreError::database("write aside"))?;
@@ -86,7 +85,7 @@ impl Journal {
 
 impl Writing<'_> {
     /// Drops the log before place `first` and keeps its keys, but those from before place `keys_first`.
-    pub(super) fn drop_events(
+    pub(crate) fn drop_events(
         &mut self,
         first: u64,
         own: &[NodeId],
@@ -116,7 +115,7 @@ impl Writing<'_> {
 
     /// The log begins at place `first`: remembers how far lives are known of which it lacks the
     /// beginning.
-    pub(super) fn skip(
+    pub(crate) fn skip(
         &mut self,
         first: u64,
         lives: &[Dropped],
@@ -134,7 +133,7 @@ impl Writing<'_> {
     }
 
     /// Forgets what stayed known of lives in epochs below `floor`.
-    pub(super) fn forget_dropped(&mut self, floor: u32) -> Result<(), StoreError> {
+    pub(crate) fn forget_dropped(&mut self, floor: u32) -> Result<(), StoreError> {
         let mut lives =
             self.tx.open_table(DROPPED).map_err(StoreError::database("open dropped"))?;
         let stays = |key: &str, value: &[u8]| {
@@ -162,7 +161,7 @@ impl Writing<'_> {
     }
 
     /// Puts batches of the log aside.
-    pub(super) fn set_aside(&mut self, places: &[u64]) -> Result<(), StoreError> {
+    pub(crate) fn set_aside(&mut self, places: &[u64]) -> Result<(), StoreError> {
         let log = self.tx.open_table(LOG).map_err(StoreError::database("open log"))?;
         let mut aside = self.tx.open_table(ASIDE).map_err(StoreError::database("open aside"))?;
         for place in places {

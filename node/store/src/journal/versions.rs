@@ -16,7 +16,7 @@ const VERSIONS: TableDefinition<'_, (&str, &str), &[u8]> = TableDefinition::new(
 const VERSIONS_MAX: u64 = 65_536;
 
 /// Makes the table, and fills it with the versions whose bundles are here.
-pub(super) fn begin(tx: &WriteTransaction) -> Result<(), StoreError> {
+pub(crate) fn begin(tx: &WriteTransaction) -> Result<(), StoreError> {
     tx.open_table(VERSIONS).map_err(StoreError::database("open versions"))?;
     let heads = tx.open_table(HEADS).map_err(StoreError::database("open heads"))?;
     for row in heads.iter().map_err(StoreError::database("read heads"))? {
@@ -30,7 +30,7 @@ pub(super) fn begin(tx: &WriteTransaction) -> Result<(), StoreError> {
 }
 
 /// Keeps what a version stands for. The first content stays.
-pub(super) fn keep(tx: &WriteTransaction, head: &BundleHead) -> Result<(), StoreError> {
+pub(crate) fn keep(tx: &WriteTransaction, head: &BundleHead) -> Result<(), StoreError> {
     let key = (head.ruleset.as_str(), head.bundle.version.as_str());
     let mut table = tx.open_table(VERSIONS).map_err(StoreError::database("open versions"))?;
     let known = table.get(key).map_err(StoreError::database("read versions"))?.is_some();
@@ -45,7 +45,7 @@ pub(super) fn keep(tx: &WriteTransaction, head: &BundleHead) -> Result<(), Store
 
 impl Journal {
     /// What a version stands for.
-    pub(super) fn version(
+    pub(crate) fn version(
         &self,
         ruleset: &str,
         version: &str,
@@ -58,7 +58,7 @@ impl Journal {
     }
 
     /// All versions that are known here. What the disk changed is left out.
-    pub(super) fn versions(&self) -> Result<Vec<BundleHead>, StoreError> {
+    pub(crate) fn versions(&self) -> Result<Vec<BundleHead>, StoreError> {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
         let table = tx.open_table(VERSIONS).map_err(StoreError::database("open versions"))?;
         let mut found = Vec::new();
@@ -70,7 +70,7 @@ impl Journal {
     }
 
     /// Keeps versions that somebody else told.
-    pub(super) fn keep_versions(&self, heads: &[BundleHead]) -> Result<(), StoreError> {
+    pub(crate) fn keep_versions(&self, heads: &[BundleHead]) -> Result<(), StoreError> {
         let tx = self.db.begin_write().map_err(StoreError::database("begin a transaction"))?;
         heads.iter().try_for_each(|head| keep(&tx, head))?;
         tx.commit().map_err(StoreError::database("commit versions"))
