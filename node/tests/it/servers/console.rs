@@ -159,7 +159,7 @@ fn an_operator_releases_goes_back_and_kills_with_the_keyboard_alone() {
 fn the_scripts_of_the_page_and_of_its_test_have_types() {
     let home = tempfile::tempdir().unwrap();
     let script = script(home.path());
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/console/live.js");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("console/src/live.js");
     let compiler = tools("node-package/node_modules");
     for file in [page, script] {
         let mut check = node();
