@@ -2,12 +2,17 @@
 //!
 //! The order is (generation, break-glass, digest): total, so that every node that saw the same
 //! directives has the same one in force, in whatever order they came.
+//!
+//! A record that the current key list no longer authorises is *revoked*. The node keeps it, so that an
+//! operator can still read the history and generations never decrease, but does not gossip it. A new chain
+//! with a higher generation replaces it.
 
 use std::collections::BTreeMap;
 
 use cairn_merkle::Digest;
 
 use crate::bundles::check_named;
+use crate::content::{Content, ContentKey};
 use crate::directive::policy::is_vouched;
 use crate::directive::{CHAIN_MAX, ChannelRecord, Directive, SignedDirective, versions};
 use crate::fault::Fault;
@@ -15,6 +20,9 @@ use crate::fx::{Done, Fx};
 use crate::head::BundleRef;
 use crate::output::{Output, ProposeError, Write};
 use crate::verify::Verify;
+
+/// Registers, tombstones included, as a multiple of `channels_max`. One more channel is refused.
+const REGISTERS_PER_CHANNEL: usize = 4;
 
 /// A record whose chain was checked.
 #[derive(Clone, Debug)]
@@ -26,6 +34,8 @@ pub(crate) struct Checked {
     chained: Vec<Digest>,
     /// Those and the versions that were live before, each once.
     targets: Vec<BundleRef>,
+    /// Why it no longer verifies.
+    revoked: Option<Fault>,
 }
 
 impl ChannelRecord {
@@ -35,23 +45,28 @@ impl ChannelRecord {
     /// # Errors
     /// The first [`Fault`].
     pub fn check(&self, verify: &dyn Verify) -> Result<Directive, Fault> {
-        Checked::new(self.clone(), verify).map(|checked| checked.directive)
+        Checked::verified(self.clone(), verify).map(|checked| checked.directive)
     }
 }
 
 type Order = (u64, bool, Digest);
 
 impl Checked {
-    /// Checks every signature and that the chain hangs together. At most [`CHAIN_MAX`] signature
-    /// checks.
-    fn new(record: ChannelRecord, verify: &dyn Verify) -> Result<Checked, Fault> {
+    /// Checks every signature and the chain. At most [`CHAIN_MAX`] signature checks.
+    fn verified(record: ChannelRecord, verify: &dyn Verify) -> Result<Checked, Fault> {
+        Checked::new(record, |signed| verify.directive(signed))
+    }
+
+    fn new(
+        record: ChannelRecord,
+        read: impl Fn(&SignedDirective) -> Result<Directive, Fault>,
+    ) -> Result<Checked, Fault> {
         let length = record.chain.len();
         if length > CHAIN_MAX {
             let (actual, max) = (length as u64, CHAIN_MAX as u64);
             return Err(Fault::OverLimit { what: "directives in a channel record", actual, max });
         }
-        let directives =
-            record.chain.iter().map(|d| verify.directive(d)).collect::<Result<Vec<_>, _>>()?;
+        let directives = record.chain.iter().map(read).collect::<Result<Vec<_>, _>>()?;
         let (Some(newest), Some(oldest)) = (directives.first(), directives.last()) else {
             let reason = "it is empty".to_owned();
             return Err(Fault::BrokenChain {
@@ -88,7 +103,8 @@ impl Checked {
         }
         is_vouched(&directives).map_err(denied)?;
         let mut targets: Vec<BundleRef> = Vec::with_capacity(length);
-        let named = directives.iter().map(|directive| directive.target.clone());
+        let current = || directives.iter().take_while(|directive| !directive.deleted);
+        let named = current().map(|directive| directive.target.clone());
         for target in named.chain(versions(&directives)) {
             check_named(&target, "")?;
             if targets.iter().all(|known| known.digest != target.digest) {
@@ -96,8 +112,18 @@ impl Checked {
             }
         }
         let digest = record.newest().map(|signed| signed.digest()).unwrap_or_default();
-        let chained = directives.iter().map(|directive| directive.target.digest).collect();
-        Ok(Checked { directive: newest.clone(), digest, chained, targets, record })
+        let chained = current().map(|directive| directive.target.digest).collect();
+        Ok(Checked { directive: newest.clone(), digest, chained, targets, record, revoked: None })
+    }
+
+    /// Verifies the signatures against the current key list.
+    fn recheck(&mut self, verify: &dyn Verify) {
+        self.revoked = self.record.chain.iter().find_map(|signed| verify.directive(signed).err());
+    }
+
+    /// The record, unless it is revoked.
+    fn valid(&self) -> Option<&ChannelRecord> {
+        self.revoked.is_none().then_some(&self.record)
     }
 
     fn order(&self) -> Order {
@@ -138,7 +164,6 @@ pub(crate) enum Offered {
 #[derive(Debug)]
 pub(crate) struct Installed {
     pub(crate) channel: String,
-    pub(crate) digest: Digest,
     pub(crate) trace: Option<String>,
 }
 
@@ -149,25 +174,55 @@ pub(crate) struct Channels {
 }
 
 impl Channels {
-    /// Takes over what the store found. Damage is a fault of the store; the record is left out
-    /// and comes again from peers.
-    pub(crate) fn recover(
-        &mut self,
-        name: String,
-        record: ChannelRecord,
-        verify: &dyn Verify,
-    ) -> Option<Digest> {
-        let checked = match Checked::new(record, verify) {
-            Ok(checked) if checked.directive.channel == name => checked,
-            Ok(_) => return None,
-            Err(error) => {
-                tracing::warn!(channel = name, %error, "stored channel record is refused");
-                return None;
+    /// Takes over a stored record. A damaged one is left out, and comes again from peers.
+    pub(crate) fn recover(&mut self, name: &str, record: ChannelRecord, verify: &dyn Verify) {
+        let checked = Checked::new(record, |signed| Directive::decode(&signed.body));
+        let checked = checked.and_then(|mut checked| {
+            checked.recheck(verify);
+            match checked.revoked {
+                None | Some(Fault::KeyNotAllowed { .. }) => Ok(checked),
+                Some(damage) => Err(damage),
             }
-        };
-        let digest = checked.digest;
-        self.registers.insert(name, Register { durable: Some(checked), ..Register::default() });
-        Some(digest)
+        });
+        match checked {
+            Ok(checked) if checked.directive.channel == name => {
+                let register = Register { durable: Some(checked), ..Register::default() };
+                self.registers.insert(name.to_owned(), register);
+            }
+            Ok(_) => {}
+            Err(error) => {
+                tracing::warn!(channel = name, %error, "stored channel record is refused")
+            }
+        }
+    }
+
+    /// Verifies every record against a new key list.
+    pub(crate) fn recheck(&mut self, verify: &dyn Verify) {
+        for register in self.registers.values_mut() {
+            let pending = register.writing.iter_mut().chain(&mut register.next);
+            let all = pending.map(|(checked, _)| checked).chain(&mut register.durable);
+            all.for_each(|checked| checked.recheck(verify));
+            register.overlooked.take_if(|glass| verify.directive(glass).is_err());
+        }
+    }
+
+    /// Updates a channel's entry in the content root. A revoked record has none.
+    pub(crate) fn advertise(&self, name: &str, content: &mut Content) {
+        let key = ContentKey::Channel(name.to_owned());
+        match self.durable(name).filter(|checked| checked.revoked.is_none()) {
+            Some(checked) => content.set(key, checked.digest),
+            None => content.remove(&key),
+        }
+    }
+
+    fn durable(&self, name: &str) -> Option<&Checked> {
+        self.registers.get(name)?.durable.as_ref()
+    }
+
+    fn is_full(&self, channels_max: usize) -> bool {
+        let highest = self.registers.values().filter_map(Register::highest);
+        highest.filter(|checked| !checked.directive.deleted).count() >= channels_max
+            || self.registers.len() >= channels_max.saturating_mul(REGISTERS_PER_CHANNEL)
     }
 
     /// Offers a record to its register. A higher one is written; it is in force after that.
@@ -197,23 +252,24 @@ impl Channels {
         let name = read.channel;
         let highest = self.registers.get(&name).and_then(Register::highest);
         if let Some(highest) = highest {
-            if highest.digest == digest {
+            // A valid signature over the same directive replaces a revoked one.
+            if highest.digest == digest && highest.revoked.is_none() {
                 return Ok((name, Offered::Same));
             }
             let offered: Order = (read.generation, read.break_glass, digest);
-            if offered <= highest.order() && !fx.config.defects.accept_lower_generation {
+            if offered < highest.order() && !fx.config.defects.accept_lower_generation {
                 if read.break_glass && highest.record.overlooks(newest) {
                     let glass = newest.clone();
-                    Checked::new(record, verify)?;
+                    Checked::verified(record, verify)?;
                     self.registers.entry(name.clone()).or_default().overlooked = Some(glass);
                 }
                 return Ok((name, Offered::Lower));
             }
-        } else if self.registers.len() >= fx.config.channels_max {
+        } else if self.is_full(fx.config.channels_max) {
             let channels_max = fx.config.channels_max;
             return Err(ProposeError::ChannelLimit { channel: name, channels_max });
         }
-        let checked = Checked::new(record, verify)?;
+        let checked = Checked::verified(record, verify)?;
         let register = self.registers.entry(name.clone()).or_default();
         if register.writing.is_some() {
             register.next = Some((checked, trace));
@@ -234,9 +290,10 @@ impl Channels {
             record: checked.record.clone(),
             trace: trace.clone(),
         });
-        let (digest, record) = (checked.digest, checked.record.clone());
+        let record = checked.record.clone();
         let former = register.durable.replace(checked);
-        let former = former.filter(|former| former.directive.break_glass);
+        let former =
+            former.filter(|former| former.directive.break_glass && former.revoked.is_none());
         let glass = former.and_then(|former| former.record.newest().cloned());
         register.overlooked =
             glass.or(register.overlooked.take()).filter(|glass| record.overlooks(glass));
@@ -244,7 +301,7 @@ impl Channels {
             write(name, &next, fx);
             register.writing = Some((next, trace));
         }
-        Some(Installed { channel: name.to_owned(), digest, trace })
+        Some(Installed { channel: name.to_owned(), trace })
     }
 
     /// The durable record of a channel.
@@ -252,9 +309,19 @@ impl Channels {
         Some(&self.registers.get(name)?.durable.as_ref()?.record)
     }
 
-    /// The highest record, durable or not: what a peer with a lower one should hear.
+    /// The durable record of a channel, unless it is revoked.
+    pub(crate) fn valid(&self, name: &str) -> Option<&ChannelRecord> {
+        self.durable(name)?.valid()
+    }
+
+    /// Why the durable record of a channel is revoked, if it is.
+    pub(crate) fn revoked(&self, name: &str) -> Option<&Fault> {
+        self.durable(name)?.revoked.as_ref()
+    }
+
+    /// The highest record, durable or not, unless it is revoked: what to send to a peer with a lower one.
     pub(crate) fn highest(&self, name: &str) -> Option<&ChannelRecord> {
-        self.registers.get(name)?.highest().map(|checked| &checked.record)
+        self.registers.get(name)?.highest()?.valid()
     }
 
     /// The targets of the directives in the highest record.

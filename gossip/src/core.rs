@@ -20,7 +20,7 @@ use crate::bundles::Bundles;
 use crate::changes::Sayings;
 use crate::channel::Channels;
 use crate::config::Config;
-use crate::content::{Content, ContentKey};
+use crate::content::Content;
 use crate::diff::{self, Sessions};
 use crate::event::{BATCH_FORMAT, SignedBatch};
 use crate::fault::Fault;
@@ -120,9 +120,8 @@ impl Core {
         let mut content = Content::new();
         let mut channels = Channels::default();
         for (name, record) in records {
-            if let Some(digest) = channels.recover(name.clone(), record, verify.as_ref()) {
-                content.set(ContentKey::Channel(name), digest);
-            }
+            channels.recover(&name, record, verify.as_ref());
+            channels.advertise(&name, &mut content);
         }
         let (mut notices, mut epoch) = (Notices::default(), Epoch::default());
         for notice in recovered.notices {
@@ -234,6 +233,7 @@ impl Core {
             Input::SetStatus(bytes) => self.statuses.set(bytes, fx),
             Input::Leaving => self.tell_statuses(true, fx),
             Input::FlushStatuses => self.tell_statuses(false, fx),
+            Input::KeysChanged => self.keys_changed(fx),
             Input::Seeds(seeds) => self.membership.learn(seeds, fx),
             Input::Notice(notice) => self.noticed(None, notice, Some(self.own.node), fx),
             Input::EnvelopeOpened { digest, result } => {

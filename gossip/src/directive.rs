@@ -1,5 +1,6 @@
 //! Directives: the signed, whole desired state of a channel, and the chain of the last of them.
 
+mod extension;
 mod glass;
 pub mod policy;
 pub mod rollout;
@@ -10,8 +11,9 @@ use bytes::Bytes;
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
-use self::policy::Mandate;
-use self::rollout::Rollout;
+use self::extension::{Extensions, Fields};
+use self::policy::{Mandate, POLICY_FORMAT};
+use self::rollout::{Limits, Rollout};
 use crate::element::Element;
 use crate::fault::Fault;
 use crate::head::BundleRef;
@@ -23,6 +25,9 @@ pub const DIRECTIVE_FORMAT: u16 = 2;
 /// The format of a directive with a [`Mandate`]: all others are written in the one before, which every
 /// agent reads.
 pub const MANDATED_FORMAT: u16 = 3;
+/// The format with extension fields. Agents before 0.2 cannot read it, so it is written only for what the
+/// older formats cannot express.
+pub const EXTENDED_FORMAT: u16 = 4;
 /// Most bytes of an encoded directive. A larger one is refused, and so is an operator's own above
 /// [`PLAN_BYTES_MAX`]: a leader's directive carries it.
 pub const DIRECTIVE_BYTES_MAX: usize = 10 * 1024;
@@ -81,7 +86,7 @@ pub fn released(mut quarantined: Vec<Quarantined>, target: &Digest) -> Vec<Quara
 /// The whole desired state of a channel at one generation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Directive {
-    /// [`DIRECTIVE_FORMAT`], or 1.
+    /// From 1 to [`EXTENDED_FORMAT`].
     pub format: u16,
     /// `<ruleset>/<name>`, at most [`CHANNEL_BYTES_MAX`] bytes.
     pub channel: String,
@@ -93,7 +98,8 @@ pub struct Directive {
     pub rollout: Option<Rollout>,
     /// No further change is accepted from the controller while set.
     pub freeze: bool,
-    /// Digest of the directive this one follows; absent for the first.
+    /// Digest of the directive this one follows. Absent for the first of a chain, also of one that replaces
+    /// a revoked or deleted record.
     pub previous: Option<Digest>,
     /// Signed straight into gossip while the coordinator was away.
     pub break_glass: bool,
@@ -117,10 +123,13 @@ pub struct Directive {
     /// What an operator signed and whoever leads carries on, see [`Directive::carries_on`]. Absent
     /// when an operator signed this very directive.
     pub plan: Option<Box<SignedDirective>>,
-    /// What lets a key sign this that is no operator's. Follows everything else, in
-    /// [`MANDATED_FORMAT`] alone.
+    /// The delegation proof of a bridge's key. From [`MANDATED_FORMAT`] on.
     #[serde(skip)]
     pub mandate: Option<Box<Mandate>>,
+    /// This is a tombstone: the channel is deleted, and nodes retain no versions for it. Needs
+    /// [`EXTENDED_FORMAT`].
+    #[serde(skip)]
+    pub deleted: bool,
 }
 
 /// A directive of format 1. No program ever wrote one with a rollout.
@@ -163,6 +172,7 @@ impl From<OldDirective> for Directive {
             quarantined: Vec::new(),
             plan: None,
             mandate: None,
+            deleted: false,
         }
     }
 }
@@ -183,6 +193,9 @@ impl Directive {
     /// wrong with a rollout.
     pub fn encode(&self) -> Result<Bytes, Fault> {
         let encoded = match &self.mandate {
+            _ if self.format == EXTENDED_FORMAT => {
+                postcard::to_stdvec(&(self, self.extensions().encode()))
+            }
             None => postcard::to_stdvec(self),
             Some(mandate) => postcard::to_stdvec(&(self, mandate)),
         };
@@ -209,8 +222,12 @@ impl Directive {
                     (Directive { mandate: Some(Box::new(mandate)), ..directive }, rest)
                 },
             ),
+            EXTENDED_FORMAT => match postcard::take_from_bytes::<(Directive, Fields)>(bytes) {
+                Ok(((directive, fields), rest)) => Ok((directive.extended(&fields)?, rest)),
+                Err(error) => Err(error),
+            },
             actual => {
-                let (what, supported) = ("directive", MANDATED_FORMAT);
+                let (what, supported) = ("directive", EXTENDED_FORMAT);
                 return Err(Fault::UnknownFormat { what, actual, supported });
             }
         };
@@ -231,6 +248,34 @@ impl Directive {
         Some((channel, generation))
     }
 
+    /// The lowest format that has all of this directive's fields.
+    pub fn format_min(&self) -> u16 {
+        let is_extended =
+            |rollout: &Rollout| rollout.limits != Limits::default() || rollout.widened > 0;
+        match &self.mandate {
+            _ if self.deleted || self.rollout.as_ref().is_some_and(is_extended) => EXTENDED_FORMAT,
+            Some(mandate) if mandate.policy.body.first() > Some(&POLICY_FORMAT) => EXTENDED_FORMAT,
+            Some(_) => MANDATED_FORMAT,
+            None => DIRECTIVE_FORMAT,
+        }
+    }
+
+    fn extensions(&self) -> Extensions {
+        let (limits, widened) = self
+            .rollout
+            .as_ref()
+            .map(|rollout| (rollout.limits, rollout.widened))
+            .unwrap_or_default();
+        Extensions { mandate: self.mandate.clone(), limits, widened, deleted: self.deleted }
+    }
+
+    fn extended(self, fields: &Fields) -> Result<Directive, Fault> {
+        let Extensions { mandate, limits, widened, deleted } =
+            Extensions::decode("directive", fields)?;
+        let rollout = self.rollout.map(|rollout| Rollout { limits, widened, ..rollout });
+        Ok(Directive { rollout, mandate, deleted, ..self })
+    }
+
     fn check(&self, encoded_bytes: usize) -> Result<(), Fault> {
         let is_mandated = self.mandate.is_some();
         let bytes_max = match self.plan {
@@ -239,7 +284,13 @@ impl Directive {
             None => PLAN_BYTES_MAX,
         };
         over("directive bytes", encoded_bytes, bytes_max)?;
-        if is_mandated != (self.format == MANDATED_FORMAT) || (is_mandated && self.plan.is_some()) {
+        let fits = self.format == EXTENDED_FORMAT
+            || self.format.max(DIRECTIVE_FORMAT) == self.format_min();
+        let is_delegated = is_mandated || self.plan.is_some();
+        if !fits
+            || (is_mandated && self.plan.is_some())
+            || (self.deleted && (is_delegated || self.rollout.is_some()))
+        {
             let reason = format!("format {} with what another one has", self.format);
             return Err(Fault::Malformed { what: "directive", reason });
         }
@@ -349,6 +400,9 @@ pub(crate) fn versions(chain: impl IntoIterator<Item = impl Borrow<Directive>>) 
     let mut versions: Vec<BundleRef> = Vec::new();
     for directive in chain {
         let directive = directive.borrow();
+        if directive.deleted {
+            break;
+        }
         let newest = versions.is_empty().then_some(&directive.target);
         for version in newest.into_iter().chain(directive.standing()) {
             if versions.iter().all(|known| known.digest != version.digest) {

@@ -142,6 +142,8 @@ pub enum Input {
     Seeds(Vec<Address>),
     /// This node's own shell has a notice: a new epoch, new keys.
     Notice(Notice),
+    /// The verifier has a new key list: channel records and kill switches are verified again.
+    KeysChanged,
     /// The answer to [`crate::Output::OpenEnvelope`].
     EnvelopeOpened {
         /// Which bundle.

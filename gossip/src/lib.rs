@@ -100,7 +100,7 @@ pub use config::Config;
 pub use config::Defects;
 pub use cursor::Cursor;
 pub use directive::policy::{self, Mandate, Pace, Policy};
-pub use directive::rollout::{self, Gates, Rollout, Step, Who};
+pub use directive::rollout::{self, Gates, Limits, Rollout, Step, Who};
 pub use directive::{ChannelRecord, Directive, Quarantined, SignedDirective};
 pub use dropped::{Dropped, DroppedKeys};
 pub use event::{Batch, Event, EventKey, SignedBatch};

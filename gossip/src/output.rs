@@ -477,6 +477,8 @@ pub enum Output {
     },
     /// A notice is durable and in force.
     Noticed(Notice),
+    /// A notice is no longer in effect, because the key that signed it was revoked.
+    NoticeRevoked(Notice),
     /// A notice given to [`crate::Input::Notice`] was not taken.
     NoticeRefused {
         /// Its kind.

@@ -11,6 +11,7 @@ use crate::config::Config;
 use crate::core::Core;
 use crate::directive::{ChannelRecord, Directive, SignedDirective};
 use crate::event::EventKey;
+use crate::fault::Fault;
 use crate::fx::{Fx, Pending};
 use crate::head::BundleHead;
 use crate::id::{Dot, NodeId, Peer, Stream};
@@ -153,6 +154,16 @@ impl Replica {
     /// from who had not heard of it: see [`ChannelRecord::overlooks`].
     pub fn overlooked(&self, channel: &str) -> Option<&SignedDirective> {
         self.core.channels.overlooked(channel)
+    }
+
+    /// Why the current key list does not authorise a channel's record, if it does not.
+    pub fn revoked(&self, channel: &str) -> Option<&Fault> {
+        self.core.channels.revoked(channel)
+    }
+
+    /// The highest generation of a channel that this node has accepted, durable or not.
+    pub fn generation(&self, channel: &str) -> u64 {
+        self.core.channels.generation(channel)
     }
 
     /// The notice in force of a kind and name.

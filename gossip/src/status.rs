@@ -11,8 +11,10 @@ use crate::time::Time;
 
 /// Most bytes that a node says about itself. More is cut off by whoever sets it, refused from a
 /// peer.
-pub const STATUS_BYTES_MAX: usize = 1024;
-/// Most records in one [`Body::Status`](crate::Body::Status): they fit a frame with room to spare.
+pub const STATUS_BYTES_MAX: usize = 48 * 1024;
+/// The same limit in agents before 0.2, which drop a frame with a longer status.
+pub const LEGACY_STATUS_BYTES_MAX: usize = 1024;
+/// Most records in one [`Body::Status`](crate::Body::Status).
 pub const STATUSES_MAX: usize = 32;
 
 /// How long the record of a node that is no member any more is kept, so that people are told who is

@@ -20,7 +20,9 @@ use crate::fx::{Due, Fx};
 use crate::id::{NodeId, Peer};
 use crate::membership::Member;
 use crate::output::Class;
-use crate::status::{DOWN_KEPT, Down, Missing, NodeStatus, STATUS_BYTES_MAX, STATUSES_MAX};
+use crate::status::{
+    DOWN_KEPT, Down, LEGACY_STATUS_BYTES_MAX, Missing, NodeStatus, STATUS_BYTES_MAX, STATUSES_MAX,
+};
 use crate::time::Time;
 use crate::tree::Kind;
 use crate::trees::Trees;
@@ -144,8 +146,8 @@ impl Statuses {
             Missing { down_ms, status: status.clone() }
         });
         let missing: Vec<Missing> = missing.collect();
-        for part in missing.chunks(STATUSES_MAX) {
-            fx.send(to, Body::Missing(part.to_vec()), Class::Member);
+        for part in frames(missing, |missing| &missing.status) {
+            fx.send(to, Body::Missing(part), Class::Member);
         }
     }
 
@@ -302,6 +304,24 @@ impl Statuses {
         }
         self.known.get(node).map(|known| &known.status)
     }
+}
+
+/// Splits records into lists that fit a frame. A long status travels alone, so that an older agent that
+/// drops it loses nothing else.
+fn frames<T>(records: Vec<T>, status: impl Fn(&T) -> &NodeStatus) -> Vec<Vec<T>> {
+    let is_long = |record: &T| status(record).bytes.len() > LEGACY_STATUS_BYTES_MAX;
+    let mut frames: Vec<Vec<T>> = Vec::new();
+    for record in records {
+        match frames.last_mut() {
+            Some(last)
+                if last.len() < STATUSES_MAX && !is_long(&record) && !last.iter().any(is_long) =>
+            {
+                last.push(record)
+            }
+            _ => frames.push(vec![record]),
+        }
+    }
+    frames
 }
 
 /// Why these are not taken from a peer, if they are too many or too long.

@@ -40,4 +40,11 @@ pub trait Verify {
     /// # Errors
     /// The fault of whoever sent it; nothing is kept of it.
     fn notice(&self, notice: &Notice) -> Result<Noted, Fault>;
+
+    /// Merges two verified notices of one register. `None` if the higher one replaces the lower one whole.
+    ///
+    /// It must be commutative and idempotent, and repeated merging must converge.
+    fn merge(&self, _known: &Notice, _offered: &Notice) -> Option<Notice> {
+        None
+    }
 }

@@ -156,6 +156,7 @@ impl Agents {
             quarantined: Vec::new(),
             plan: None,
             mandate: None,
+            deleted: false,
         };
         let signed = identity::sign_directive(&directive, &self.operator)?;
         let waits: Vec<_> = self

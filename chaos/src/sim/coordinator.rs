@@ -86,6 +86,7 @@ impl Coordinator {
             quarantined: Vec::new(),
             plan: None,
             mandate: None,
+            deleted: false,
         };
         let body = directive.encode().ok()?;
         let signed = SignedDirective { signature: sign(&OPERATOR, &body), key: OPERATOR, body };

@@ -210,6 +210,7 @@ impl World {
                 self.after(Duration::ZERO, Happening::NewKey { node: index, life });
             }
             Output::Gap { .. }
+            | Output::NoticeRevoked(_)
             | Output::SetAside { .. }
             | Output::ProposalRefused { .. }
             | Output::BundleStored { .. }

@@ -29,6 +29,8 @@ struct Register {
 enum Offered {
     /// And the epoch that it begins, if it does.
     Taken(Option<Epoch>),
+    /// Merged with the known one into a third notice.
+    Merged,
     Same,
     Lower,
 }
@@ -76,22 +78,31 @@ impl Notices {
             return Ok((name.clone(), Offered::Same));
         }
         let noted = verify.notice(notice)?;
-        let (name, order) = ((notice.kind, noted.name), (noted.order, digest));
+        let (name, mut order) = ((notice.kind, noted.name), (noted.order, digest));
+        let (mut notice, mut offered) = (notice.clone(), Offered::Taken(noted.epoch));
         match self.registers.get(&name) {
-            Some(known) if known.order > order => return Ok((name, Offered::Lower)),
+            Some(known) => match verify.merge(&known.notice, &notice) {
+                Some(merged) if merged == known.notice => return Ok((name, Offered::Lower)),
+                Some(merged) if merged != notice => {
+                    order = (order.0.max(known.order.0), merged.digest());
+                    (notice, offered) = (merged, Offered::Merged);
+                }
+                None if known.order > order => return Ok((name, Offered::Lower)),
+                _ => {}
+            },
             None if self.count(notice.kind) >= NOTICES_MAX => {
                 return over("notices of a kind", self.count(notice.kind) + 1, NOTICES_MAX);
             }
-            _ => {}
+            None => {}
         }
         let register = Register { order, notice: notice.clone(), durable: false };
         self.registers.insert(name.clone(), register);
         let (kind, of) = name.clone();
-        let mut writes = vec![Write::Notice { kind, name: of, notice: notice.clone() }];
+        let mut writes = vec![Write::Notice { kind, name: of, notice }];
         // With it: the age of the one before must not count for this one after a crash.
         writes.extend(noted.epoch.map(|_| Write::EpochAge(Duration::ZERO)));
-        fx.persist(writes, Done::Notice(name.clone(), digest));
-        Ok((name, Offered::Taken(noted.epoch)))
+        fx.persist(writes, Done::Notice(name.clone(), order.1));
+        Ok((name, offered))
     }
 
     fn count(&self, kind: u8) -> usize {
@@ -159,6 +170,11 @@ impl Core {
                     None => {}
                 }
             }
+            (Ok((name, Offered::Merged)), _) => {
+                if let Some(merged) = self.notices.registers.get(&name) {
+                    self.tell_all(&Body::Notice(merged.notice.clone()), None, None, fx);
+                }
+            }
             (Ok((_, Offered::Same)), Some(peer)) => {
                 along.iter().for_each(|origin| self.heard_again(*origin, &notice.digest(), peer));
             }
@@ -171,6 +187,17 @@ impl Core {
             (Ok(_), _) => {}
             (Err(fault), Some(peer)) => self.refuse(peer, fault, fx),
             (Err(fault), None) => fx.out.push(Output::NoticeRefused { kind: notice.kind, fault }),
+        }
+    }
+
+    /// Removes the kill switches that no longer verify, as a restart would.
+    pub(crate) fn drop_revoked_kills(&mut self, fx: &mut Fx<'_>) {
+        let revoked = self.notices.registers.extract_if(.., |(kind, _), register| {
+            *kind == Notice::KILL && self.verify.notice(&register.notice).is_err()
+        });
+        for (name, register) in revoked {
+            self.content.remove(&ContentKey::Notice(name));
+            fx.out.push(Output::NoticeRevoked(register.notice));
         }
     }
 

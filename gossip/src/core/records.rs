@@ -146,9 +146,19 @@ impl Core {
     /// A channel's register is durable: it is in force.
     pub(crate) fn channel_written(&mut self, name: &str, fx: &mut Fx<'_>) {
         let Some(installed) = self.channels.written(name, fx) else { return };
-        self.content.set(ContentKey::Channel(installed.channel.clone()), installed.digest);
+        self.channels.advertise(&installed.channel, &mut self.content);
         self.spread_proposed(name, installed.trace.as_deref(), fx);
         self.retain(fx);
+        self.changed(fx);
+    }
+
+    /// The key list changed: records that it no longer authorises leave the content root.
+    pub(crate) fn keys_changed(&mut self, fx: &mut Fx<'_>) {
+        self.channels.recheck(self.verify.as_ref());
+        for name in self.channels.names() {
+            self.channels.advertise(name, &mut self.content);
+        }
+        self.drop_revoked_kills(fx);
         self.changed(fx);
     }
 
@@ -280,7 +290,7 @@ impl Core {
         for key in keys {
             let record = match self.content.find(key) {
                 Some(ContentKey::Channel(name)) => {
-                    self.channels.record(name).cloned().map(Record::Channel)
+                    self.channels.valid(name).cloned().map(Record::Channel)
                 }
                 Some(ContentKey::Bundle(digest)) => self.bundles.record(digest),
                 Some(ContentKey::Notice(name)) => {

@@ -32,7 +32,7 @@ impl ChannelRecord {
                 if knows || (is_later && one.break_glass) {
                     return false;
                 }
-                reaches_back |= one.generation <= broken.generation || one.previous.is_none();
+                reaches_back |= one.generation <= broken.generation;
             }
         }
         reaches_back
@@ -126,6 +126,7 @@ mod tests {
             quarantined: Vec::new(),
             plan: None,
             mandate: None,
+            deleted: false,
         };
         ChannelRecord::following(record, signed(&directive))
     }

@@ -3,26 +3,29 @@
 //! A directive that such a key signed carries its [`Mandate`]: the policy, and the publisher's own
 //! announcement of the version. So a node judges it by the key list alone, whenever it meets it.
 //!
-//! What was live before is told by the record: a bridge may write [`BRIDGED_MAX`] generations in a row, each
-//! right above the one before, and below them stands what somebody else signed. So every claim is checked, a
-//! stolen key gets no further than these few generations above anything that was ever true, and an operator
-//! writes above them all. All of this is asked of the record alone and of nothing that a node remembers:
-//! whoever meets the same records has the same one in force, in whatever order they came.
+//! Every node enforces the policy's channels and publishers. Steps, freezes and the quarantine are checked
+//! against the preceding directive of the chain.
+//!
+//! Format 3 allows [`BRIDGED_MAX`] directives of bridges in a row, which is why the leader confirms them.
+//! Format 4 has no such limit: it would block rollbacks. A bridge uses it when format 3 would be rejected.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::directive::rollout::{CONTROLLER, Gates, Rollout, STEPS_MAX, Step, WHOLE};
+use crate::directive::extension::{Extensions, Fields};
+use crate::directive::rollout::{CONTROLLER, Gates, Limits, Rollout, STEPS_MAX, Step, WHOLE};
 use crate::directive::{
-    CHAIN_MAX, ChannelRecord, DIRECTIVE_FORMAT, Directive, Quarantined, SignedDirective,
+    CHAIN_MAX, ChannelRecord, DIRECTIVE_FORMAT, Directive, EXTENDED_FORMAT, MANDATED_FORMAT,
+    Quarantined, SignedDirective,
 };
 use crate::fault::Fault;
 use crate::head::{BundleHead, BundleRef};
 use crate::notice::Signed;
 
-/// The policy format that this release writes, and the only one it reads: what a later one adds may
-/// forbid something.
+/// The format of a policy without [`Limits`].
 pub const POLICY_FORMAT: u8 = 1;
+/// The format of a policy with extension fields.
+const EXTENDED_POLICY_FORMAT: u8 = 2;
 /// Most bytes of an encoded policy, so that a directive has room for it. A larger one is refused.
 pub const POLICY_BYTES_MAX: usize = 1_536;
 
@@ -35,7 +38,7 @@ const CONFIRMED_ABOVE: u64 = CHAIN_MAX as u64;
 /// What a key may release.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Policy {
-    /// [`POLICY_FORMAT`].
+    /// Its format; [`Policy::encode`] writes the lowest that fits.
     pub format: u8,
     /// The only key that may sign under it.
     pub key: [u8; 32],
@@ -58,6 +61,9 @@ pub struct Pace {
     pub gates: Gates,
     /// Whether an operator takes the further steps.
     pub paused: bool,
+    /// Further limits.
+    #[serde(skip)]
+    pub limits: Limits,
 }
 
 /// What lets a key that is no operator's sign a directive.
@@ -77,6 +83,8 @@ impl Pace {
             && self.bake_ms == rollout.bake_ms
             && self.gates == rollout.gates
             && self.paused == rollout.paused
+            && self.limits == rollout.limits
+            && rollout.widened == 0
     }
 
     /// Its steps, for people.
@@ -92,7 +100,16 @@ impl Policy {
     /// # Errors
     /// [`Fault::OverLimit`] above [`POLICY_BYTES_MAX`], and steps that no release can have.
     pub fn encode(&self) -> Result<Bytes, Fault> {
-        let bytes = postcard::to_stdvec(self).map_err(|e| Fault::malformed("policy", &e))?;
+        let limits = self.pace.as_ref().map(|pace| pace.limits).unwrap_or_default();
+        let fields = Extensions { limits, ..Extensions::default() }.encode();
+        let encoded = match fields.is_empty() {
+            true => postcard::to_stdvec(&Policy { format: POLICY_FORMAT, ..self.clone() }),
+            false => postcard::to_stdvec(&(
+                Policy { format: EXTENDED_POLICY_FORMAT, ..self.clone() },
+                fields,
+            )),
+        };
+        let bytes = encoded.map_err(|e| Fault::malformed("policy", &e))?;
         self.check(bytes.len())?;
         Ok(Bytes::from(bytes))
     }
@@ -103,12 +120,18 @@ impl Policy {
     /// A [`Fault`] that names what was wrong. Never panics.
     pub fn decode(bytes: &[u8]) -> Result<Policy, Fault> {
         let what = "policy";
-        if let Some(&format) = bytes.first().filter(|format| **format != POLICY_FORMAT) {
-            let (actual, supported) = (u16::from(format), u16::from(POLICY_FORMAT));
-            return Err(Fault::UnknownFormat { what, actual, supported });
-        }
-        let (policy, rest) = postcard::take_from_bytes::<Policy>(bytes)
-            .map_err(|error| Fault::malformed(what, &error))?;
+        let read = match bytes.first() {
+            None | Some(&POLICY_FORMAT) => postcard::take_from_bytes(bytes)
+                .map(|(policy, rest)| ((policy, Fields::new()), rest)),
+            Some(&EXTENDED_POLICY_FORMAT) => postcard::take_from_bytes::<(Policy, Fields)>(bytes),
+            Some(&format) => {
+                let (actual, supported) = (u16::from(format), u16::from(EXTENDED_POLICY_FORMAT));
+                return Err(Fault::UnknownFormat { what, actual, supported });
+            }
+        };
+        let ((mut policy, fields), rest) = read.map_err(|error| Fault::malformed(what, &error))?;
+        let Extensions { limits, .. } = Extensions::decode(what, &fields)?;
+        policy.pace.iter_mut().for_each(|pace| pace.limits = limits);
         if !rest.is_empty() {
             return Err(Fault::Trailing { what, extra_bytes: rest.len() });
         }
@@ -142,16 +165,14 @@ impl Policy {
     ) -> Result<(), String> {
         let channel = &directive.channel;
         let (ruleset, _) = channel.split_once('/').unwrap_or((channel, ""));
-        let covers = |allowed: &String| {
-            allowed == channel || allowed.strip_suffix("/*").is_some_and(|all| all == ruleset)
-        };
+
         if self.key != *key {
             return Err("the policy is another key's".to_owned());
         }
-        if !self.channels.iter().any(covers) {
+        if !covers(&self.channels, channel) {
             return Err(format!("the policy is for {}", self.channels.join(", ")));
         }
-        if directive.break_glass {
+        if directive.break_glass && directive.format != EXTENDED_FORMAT {
             return Err("to break the glass takes an operator's key".to_owned());
         }
         if head.bundle != directive.target || head.ruleset != ruleset {
@@ -166,12 +187,18 @@ impl Policy {
     }
 }
 
+/// Whether one of `patterns`, each `<ruleset>/<name>` or `<ruleset>/*`, matches a channel.
+pub fn covers(patterns: &[String], channel: &str) -> bool {
+    let ruleset = channel.split_once('/').map_or(channel, |(ruleset, _)| ruleset);
+    patterns.iter().any(|pattern| pattern == channel || pattern.strip_suffix("/*") == Some(ruleset))
+}
+
 impl Directive {
     /// Whether this may come after `older`. An operator's own may come after anything.
     ///
     /// # Errors
     /// What its signer may not do there.
-    pub(crate) fn follows(&self, older: &Directive) -> Result<(), String> {
+    pub fn follows(&self, older: &Directive) -> Result<(), String> {
         let is_glass = self.freeze && self.plan.is_some();
         if self.mandate.is_none() && !is_glass {
             return Ok(());
@@ -184,12 +211,17 @@ impl Directive {
         }
         let Some(mandate) = &self.mandate else { return Ok(()) };
         let policy = Policy::decode(&mandate.policy.body).map_err(|fault| fault.to_string())?;
-        if older.generation.checked_add(1) != Some(self.generation) {
+        if self.format == MANDATED_FORMAT
+            && older.generation.checked_add(1) != Some(self.generation)
+        {
             let (own, before) = (self.generation, older.generation);
             return Err(format!("generation {own} of a bridge does not come right after {before}"));
         }
         self.keeps_quarantine(older)?;
-        if self.freeze != older.freeze {
+        if self.break_glass && !was_live(&self.target) {
+            return Err("a bridge may use break-glass only to roll back".to_owned());
+        }
+        if self.freeze != older.freeze && !(self.break_glass && self.freeze) {
             return Err("to freeze a channel, or to end that, takes an operator's key".to_owned());
         }
         if !self.rollout.as_ref().is_none_or(|rollout| was_live(&rollout.from)) {
@@ -242,7 +274,7 @@ impl Directive {
     /// What whoever leads puts on record above this directive of a bridge, whose signed form is `signed`:
     /// the same. None when it goes through steps, which the leader signs anyway, or is no bridge's.
     pub fn confirmed(&self, signed: &SignedDirective, time_ms: u64) -> Option<Directive> {
-        (self.mandate.is_some() && self.rollout.is_none()).then(|| Directive {
+        (self.format == MANDATED_FORMAT && self.rollout.is_none()).then(|| Directive {
             format: DIRECTIVE_FORMAT,
             generation: self.generation.saturating_add(CONFIRMED_ABOVE),
             previous: Some(signed.digest()),
@@ -275,7 +307,7 @@ impl ChannelRecord {
     /// ones of bridges would soon stand on nothing but their own.
     pub fn unconfirmed(&self) -> Option<&SignedDirective> {
         let chain = self.chain.iter().map_while(|signed| Directive::decode(&signed.body).ok());
-        let bridged: Vec<_> = chain.take_while(|one| one.mandate.is_some()).collect();
+        let bridged: Vec<_> = chain.take_while(|one| one.format == MANDATED_FORMAT).collect();
         let is_due = bridged.len() > 1 || bridged.len() == self.chain.len();
         self.newest().filter(|_| is_due && bridged.first().is_some_and(|one| one.rollout.is_none()))
     }
@@ -283,13 +315,13 @@ impl ChannelRecord {
 
 /// Whether somebody else vouches for what bridges signed in a chain, newest first.
 pub(crate) fn is_vouched(chain: &[Directive]) -> Result<(), String> {
-    if chain.len() > BRIDGED_MAX && chain.iter().all(|one| one.mandate.is_some()) {
+    if chain.len() > BRIDGED_MAX && chain.iter().all(|one| one.format == MANDATED_FORMAT) {
         return Err(format!(
             "{BRIDGED_MAX} generations in a row are a bridge's: whoever leads confirms them with \
              controller.key, or an operator releases next"
         ));
     }
-    let first = chain.last().filter(|one| one.mandate.is_some() && one.previous.is_none());
+    let first = chain.last().filter(|one| one.format == MANDATED_FORMAT && one.previous.is_none());
     first.map_or(Ok(()), Directive::begins)
 }
 
@@ -307,12 +339,28 @@ mod tests {
 
     fn pace() -> Pace {
         let gates = Gates { failing_max: 0, refused_max: 100, p99_us_max: None };
-        Pace { steps: vec![Step::Part(100), Step::Part(WHOLE)], bake_ms: 9, gates, paused: false }
+        Pace {
+            steps: vec![Step::Part(100), Step::Part(WHOLE)],
+            bake_ms: 9,
+            gates,
+            paused: false,
+            limits: Limits::default(),
+        }
     }
 
     fn through(from: u8, pace: Pace) -> Option<Rollout> {
-        let Pace { steps, bake_ms, gates, paused } = pace;
-        Some(Rollout { from: version(from), steps, step: 0, salt: 1, bake_ms, gates, paused })
+        let Pace { steps, bake_ms, gates, paused, limits } = pace;
+        Some(Rollout {
+            from: version(from),
+            steps,
+            step: 0,
+            salt: 1,
+            bake_ms,
+            gates,
+            paused,
+            limits,
+            widened: 0,
+        })
     }
 
     /// Version 3 is live, 2 and 1 were before it.
@@ -334,6 +382,7 @@ mod tests {
             quarantined: Vec::new(),
             plan: None,
             mandate: None,
+            deleted: false,
         }
     }
 

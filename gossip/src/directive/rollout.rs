@@ -10,7 +10,9 @@ use std::str::FromStr;
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
-use crate::directive::{DIRECTIVE_FORMAT, Directive, Quarantined, SignedDirective, before};
+use crate::directive::{
+    DIRECTIVE_FORMAT, Directive, EXTENDED_FORMAT, Quarantined, SignedDirective, before,
+};
 use crate::head::BundleRef;
 use crate::id::NodeId;
 
@@ -101,6 +103,15 @@ pub struct Gates {
     pub p99_us_max: Option<u32>,
 }
 
+/// Optional limits of a rollout. They are stored as extension fields.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Limits {
+    /// The share of a step's nodes that may fail, of [`WHOLE`], if that is more than [`Gates::failing_max`].
+    pub failing_share: Option<u16>,
+    /// How long a step may spend not baking before it is reported as stalled, in milliseconds.
+    pub progress_deadline_ms: Option<u32>,
+}
+
 /// How a change reaches the nodes: a directive without one moves the whole channel.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rollout {
@@ -118,6 +129,12 @@ pub struct Rollout {
     pub gates: Gates,
     /// The leader takes no further step; it still goes back.
     pub paused: bool,
+    /// Further limits.
+    #[serde(skip)]
+    pub limits: Limits,
+    /// Nodes with a [`rank`] below this take part in every step. The leader raises it to replace canaries.
+    #[serde(skip)]
+    pub widened: u16,
 }
 
 /// What decides whether the step of a node has come.
@@ -129,17 +146,26 @@ pub struct Who<'a> {
     pub zone: Option<&'a str>,
     /// Its labels.
     pub labels: &'a [String],
+    /// Whether games read from it. A node without games is never a canary.
+    pub has_games: bool,
 }
 
 impl Rollout {
-    /// Whether the step of a node has come. A step never takes a node out that an earlier one had.
+    /// Whether a node takes part in the current step. A later step never removes a node.
     pub fn includes(&self, who: &Who<'_>) -> bool {
-        let mut begun = self.steps.iter().take(usize::from(self.step) + 1);
-        begun.any(|step| match step {
-            Step::Part(part) => rank(self.salt, who.node) < *part,
+        self.added_by(who).is_some()
+    }
+
+    /// The step that added a node, if it takes part. A replacement canary belongs to the current step.
+    pub fn added_by(&self, who: &Who<'_>) -> Option<u8> {
+        let rank = who.has_games.then(|| rank(self.salt, who.node))?;
+        let mut begun = (0..=self.step).zip(&self.steps);
+        let found = begun.find(|(_, step)| match step {
+            Step::Part(part) => rank < *part,
             Step::Zone(zone) => who.zone == Some(zone.as_str()),
             Step::Label(label) => who.labels.contains(label),
-        })
+        });
+        found.map(|(index, _)| index).or((rank < self.widened).then_some(self.step))
     }
 
     /// Steps that are still to come.
@@ -181,6 +207,8 @@ pub enum Move {
     On,
     /// Everybody to the version that the others stayed on.
     Back,
+    /// The same step with more canaries: the new [`Rollout::widened`].
+    Widen(u16),
 }
 
 impl Directive {
@@ -192,8 +220,8 @@ impl Directive {
         }
     }
 
-    /// What whoever leads puts on record after this directive, whose signed form is `signed`. None
-    /// when there is no release to move.
+    /// The leader's directive after this one, whose signed form is `signed`. `None` without a rollout, and
+    /// for a [`Move::Widen`] that would leave too few of the plan's generations for the remaining steps.
     pub fn moved(
         &self,
         signed: &SignedDirective,
@@ -202,38 +230,39 @@ impl Directive {
         time_ms: u64,
     ) -> Option<Directive> {
         let rollout = self.rollout.as_ref()?;
-        let on = (way == Move::On && rollout.left() > 0)
-            .then(|| Rollout { step: rollout.step + 1, ..rollout.clone() });
-        let (target, before, quarantined) = match way {
-            Move::On => (self.target.clone(), self.before.clone(), self.quarantined.clone()),
-            Move::Back => {
-                let left = Quarantined::new(&self.target, &reason);
-                let target = rollout.from.clone();
-                let before = before(self.before.clone(), &target.digest);
-                let quarantined = left.onto(self.quarantined.clone(), &target.digest);
-                (target, before, quarantined)
-            }
-        };
-        // The way back stands above every other end of the plan.
-        let moves = if way == Move::Back { rollout.left() + 2 } else { 1 };
-        Some(Directive {
-            format: DIRECTIVE_FORMAT,
-            channel: self.channel.clone(),
-            generation: self.generation + moves,
-            target,
-            rollout: on,
+        let plan = self.plan.clone().unwrap_or_else(|| Box::new(signed.clone()));
+        let top = Directive::peek(&plan.body)?.1.saturating_add(PLAN_REACH);
+        let is_extended = self.format == EXTENDED_FORMAT || matches!(way, Move::Widen(_));
+        let mut next = Directive {
+            format: if is_extended { EXTENDED_FORMAT } else { DIRECTIVE_FORMAT },
+            generation: self.generation + 1,
+            rollout: None,
             freeze: false,
             previous: Some(signed.digest()),
             break_glass: false,
-            actor: self.actor.clone(),
             writer: CONTROLLER.to_owned(),
             reason,
             time_ms,
-            before,
-            quarantined,
-            plan: Some(self.plan.clone().unwrap_or_else(|| Box::new(signed.clone()))),
+            plan: Some(plan),
             mandate: None,
-        })
+            ..self.clone()
+        };
+        match way {
+            Move::On if rollout.left() == 0 => {}
+            Move::On => next.rollout = Some(Rollout { step: rollout.step + 1, ..rollout.clone() }),
+            Move::Widen(_) if next.generation + rollout.left() + 2 > top => return None,
+            Move::Widen(widened) => next.rollout = Some(Rollout { widened, ..rollout.clone() }),
+            Move::Back => {
+                // A rollback ranks above every other outcome of the plan.
+                next.generation =
+                    if is_extended { top } else { self.generation + rollout.left() + 2 };
+                next.target = rollout.from.clone();
+                next.before = before(next.before, &rollout.from.digest);
+                let left = Quarantined::new(&self.target, &next.reason);
+                next.quarantined = left.onto(next.quarantined, &rollout.from.digest);
+            }
+        }
+        Some(next)
     }
 
     /// Whether this is what whoever leads may make of an operator's `plan`.
@@ -266,16 +295,22 @@ impl Directive {
         let same = self.target == plan.target
             && self.before == plan.before
             && digests(&self.quarantined) == digests(&plan.quarantined);
+        // Each canary replacement takes a generation, so the extended format only bounds their number.
+        let is_extended = self.format == EXTENDED_FORMAT;
+        let takes = |count: u64| {
+            if is_extended { (count..PLAN_REACH).contains(&moves) } else { moves == count }
+        };
         let holds = match &self.rollout {
             _ if moves == 0 => false,
             Some(now) => {
-                let step = u64::from(planned.step) + moves;
-                let expected = Rollout { step: now.step, ..planned.clone() };
-                let comes = moves <= planned.left() && u64::from(now.step) == step;
-                same && !planned.paused && *now == expected && comes
+                let expected = Rollout { step: now.step, widened: now.widened, ..planned.clone() };
+                let steps = now.step.checked_sub(planned.step);
+                let is_reached = steps.is_some_and(|steps| takes(steps.into()))
+                    && now.widened >= planned.widened;
+                same && !planned.paused && *now == expected && is_reached
             }
-            None if same => !planned.paused && moves == planned.left() + 1,
-            None if moves != planned.left() + 2 => false,
+            None if same => !planned.paused && takes(planned.left() + 1),
+            None if moves != if is_extended { PLAN_REACH } else { planned.left() + 2 } => false,
             None => {
                 let left = Quarantined::new(&plan.target, "");
                 let quarantined = left.onto(plan.quarantined.clone(), &planned.from.digest);
@@ -316,6 +351,8 @@ mod tests {
                 bake_ms: 1,
                 gates: Gates { failing_max: 0, refused_max: 100, p99_us_max: None },
                 paused: false,
+                limits: Default::default(),
+                widened: 0,
             }),
             freeze: false,
             previous: None,
@@ -328,6 +365,7 @@ mod tests {
             quarantined: Vec::new(),
             plan: None,
             mandate: None,
+            deleted: false,
         }
     }
 
@@ -340,6 +378,36 @@ mod tests {
         let next = directive.moved(&signed(directive), way, "because".to_owned(), 2).unwrap();
         assert_eq!(Directive::decode(&next.encode().unwrap()), Ok(next.clone()));
         next
+    }
+
+    #[test]
+    fn replacing_canaries_leaves_room_to_complete_or_roll_back_below_the_operators_next_generation()
+    {
+        let plan = plan();
+        let (mut now, mut widened) = (plan.clone(), 1);
+        while let Some(next) = now.moved(&signed(&now), Move::Widen(widened), String::new(), 2) {
+            assert_eq!((next.format, next.carries_on(&plan)), (EXTENDED_FORMAT, Ok(())));
+            (now, widened) = (next, widened + 1);
+        }
+        assert_eq!(now.rollout.as_ref().unwrap().widened, 13);
+        let back = moved(&now, Move::Back);
+        assert_eq!(
+            (back.generation, back.carries_on(&plan)),
+            (plan.generation + PLAN_REACH, Ok(()))
+        );
+        while now.rollout.is_some() {
+            now = moved(&now, Move::On);
+            assert_eq!(now.carries_on(&plan), Ok(()));
+        }
+        assert!(now.generation < back.generation);
+        assert!(Directive { generation: back.generation, ..now }.carries_on(&plan).is_err());
+    }
+
+    #[test]
+    fn a_node_without_games_is_in_no_step() {
+        let last = Rollout { step: 2, widened: WHOLE, ..plan().rollout.unwrap() };
+        let who = Who { node: &NodeId([1; 16]), zone: Some("test"), labels: &[], has_games: true };
+        assert!(last.includes(&who) && !last.includes(&Who { has_games: false, ..who }));
     }
 
     #[test]
@@ -422,7 +490,7 @@ mod tests {
             })
             .collect();
         let included = |rollout: &Rollout, zone| {
-            let who = |node| Who { node, zone, labels: &[] };
+            let who = |node| Who { has_games: true, node, zone, labels: &[] };
             nodes.iter().filter(|node| rollout.includes(&who(node))).count()
         };
         assert_eq!(included(&rollout, None), 0);
@@ -434,7 +502,7 @@ mod tests {
         rollout.steps = vec![Step::Label("early".to_owned()), Step::Part(WHOLE)];
         rollout.step = 0;
         let early = [String::from("big"), String::from("early")];
-        let who = |labels| Who { node: &nodes[0], zone: None, labels };
+        let who = |labels| Who { has_games: true, node: &nodes[0], zone: None, labels };
         assert!(rollout.includes(&who(&early)) && !rollout.includes(&who(&early[..1])));
     }
 }

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::Statuses;
+use super::{Statuses, frames};
 use crate::changes::run;
 use crate::frame::Body;
 use crate::fx::Fx;
 use crate::id::{NodeId, Peer};
 use crate::membership::Member;
 use crate::output::Class;
-use crate::status::{NodeStatus, STATUSES_MAX};
+use crate::status::NodeStatus;
 use crate::time::Time;
 
 /// How long a peer may take to tell what it was asked for, before another one is.
@@ -101,8 +101,8 @@ impl Statuses {
         let runs = self.runs();
         let nodes = asked.iter().take(RUNS_MAX).filter_map(|run| runs.get(run));
         let statuses: Vec<NodeStatus> = nodes.filter_map(|node| self.of(node)).cloned().collect();
-        for part in statuses.chunks(STATUSES_MAX) {
-            fx.send(peer, Body::Status(part.to_vec()), Class::Bulk);
+        for part in frames(statuses, |status| status) {
+            fx.send(peer, Body::Status(part), Class::Bulk);
         }
     }
 

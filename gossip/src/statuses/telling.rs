@@ -16,7 +16,7 @@ use crate::membership::Member;
 use crate::output::Class;
 use crate::status::{NodeStatus, STATUS_BYTES_MAX};
 
-/// Bytes of records and changes after which a message is full.
+/// Most bytes of records and changes in a message, unless it has only one.
 const SAYINGS_BYTES_MAX: usize = 40 * 1024;
 /// Tellers whose last bulletin is remembered: one, but for the moment in which another one joins.
 const TELLERS_MAX: usize = 16;
@@ -59,7 +59,7 @@ impl Statuses {
         let nodes = news.iter().filter(|(_, from)| to.is_none() || **from != to);
         let nodes = nodes.map(|(node, _)| node);
         for status in nodes.filter_map(|node| self.of(node)) {
-            if all.is_empty() || bytes > SAYINGS_BYTES_MAX {
+            if all.is_empty() || bytes + status.bytes.len() > SAYINGS_BYTES_MAX {
                 all.push(Sayings::default());
                 (bytes, shared) = (0, Shared::default());
             }

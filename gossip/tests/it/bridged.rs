@@ -43,6 +43,7 @@ fn operators(before: Option<&ChannelRecord>, above: u64, target: u8) -> Directiv
         quarantined: before.map_or(Vec::new(), ChannelRecord::quarantined),
         plan: None,
         mandate: None,
+        deleted: false,
         target,
     }
 }

@@ -15,9 +15,9 @@ use cairn_gossip::status::Missing;
 use cairn_gossip::tree::Kind;
 use cairn_gossip::{
     Batch, Body, BundleHead, BundleRef, ChannelRecord, Cursor, Directive, Dot, Dropped,
-    DroppedKeys, Epoch, Event, EventKey, Frame, Hello, Life, Mandate, NodeId, NodeStatus, Notice,
-    Pace, Peer, Policy, Rollout, Signature, SignedBatch, SignedDirective, Stream, VersionVector,
-    id,
+    DroppedKeys, Epoch, Event, EventKey, Frame, Hello, Life, Limits, Mandate, NodeId, NodeStatus,
+    Notice, Pace, Peer, Policy, Rollout, Signature, SignedBatch, SignedDirective, Stream,
+    VersionVector, id,
 };
 use cairn_merkle::{Digest, Prefix};
 use serde::Serialize;
@@ -134,6 +134,8 @@ fn directives() {
             bake_ms: 300_000,
             gates: Gates { failing_max: 1, refused_max: 50, p99_us_max: Some(4_000) },
             paused: true,
+            limits: Default::default(),
+            widened: 0,
         }),
         freeze: true,
         previous: Some(Digest([3; 32])),
@@ -150,6 +152,7 @@ fn directives() {
             signature: Signature([0x22; 64]),
         })),
         mandate: None,
+        deleted: false,
     };
     is_frozen(include_str!("frozen/directive-2.hex"), &directive);
     let first = Directive {
@@ -177,6 +180,7 @@ fn a_directive_with_a_mandate() {
             bake_ms: 300_000,
             gates: Gates { failing_max: 0, refused_max: 100, p99_us_max: None },
             paused: false,
+            limits: Default::default(),
         }),
     };
     is_frozen(include_str!("frozen/policy-1.hex"), &policy);
@@ -199,6 +203,7 @@ fn a_directive_with_a_mandate() {
         before: Vec::new(),
         quarantined: Vec::new(),
         plan: None,
+        deleted: false,
         mandate: Some(Box::new(Mandate {
             policy: Signed { body, key: [0x44; 32], signature: Signature([0x55; 64]) },
             head: BundleHead {
@@ -212,7 +217,32 @@ fn a_directive_with_a_mandate() {
     };
     let sample = bytes(include_str!("frozen/directive-3.hex"));
     assert_eq!(hex(&directive.encode().unwrap()), hex(&sample));
-    assert_eq!(Directive::decode(&sample), Ok(directive));
+    assert_eq!(Directive::decode(&sample).as_ref(), Ok(&directive));
+    extension_fields(policy, directive);
+}
+
+/// Policy format 2 and directive format 4, with every extension field.
+fn extension_fields(mut policy: Policy, mandated: Directive) {
+    let limits = Limits { failing_share: Some(500), progress_deadline_ms: Some(90_000) };
+    let Pace { steps, bake_ms, gates, paused, .. } = policy.pace.take().unwrap();
+    (policy.format, policy.pace) =
+        (2, Some(Pace { steps: steps.clone(), bake_ms, gates, paused, limits }));
+    let sample = bytes(include_str!("frozen/policy-2.hex"));
+    assert_eq!(hex(&policy.encode().unwrap()), hex(&sample));
+    assert_eq!(Policy::decode(&sample), Ok(policy));
+
+    let from =
+        BundleRef { digest: Digest([2; 32]), version: "1.3.9".into(), envelope_bytes: 6_000 };
+    let rollout =
+        Rollout { from, steps, step: 0, salt: 7, bake_ms, gates, paused, limits, widened: 250 };
+    let staged = Directive { format: 4, rollout: Some(rollout), ..mandated.clone() };
+    let tombstone = Directive { format: 4, mandate: None, deleted: true, ..mandated };
+    let written = [&staged, &tombstone].map(|directive| hex(&directive.encode().unwrap()));
+    let samples: Vec<&str> = include_str!("frozen/directive-4.hex").lines().collect();
+    assert_eq!(written[..], samples, "\n{}", written.join("\n"));
+    for (sample, directive) in samples.into_iter().zip([staged, tombstone]) {
+        assert_eq!(Directive::decode(&bytes(sample)), Ok(directive));
+    }
 }
 
 /// One frame of each kind: agents of this release and of every later one exchange them.

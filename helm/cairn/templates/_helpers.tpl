@@ -81,6 +81,7 @@ seccompProfile: {type: RuntimeDefault}
 {{/*
 The agent's container. Takes the chart's context, where its API listens, the field that names it, and what tells
 that it is ready: /readyz as soon as every channel has a version. No probe asks for etcd or the API server.
+A further argument "no-games" marks an agent that no game reads from.
 */}}
 {{- define "cairn.agent" -}}
 {{- $root := index . 0 }}{{ $api := index . 1 }}{{ $name := index . 2 }}{{ $ready := index . 3 }}
@@ -103,6 +104,9 @@ env:
   - {name: CAIRN_GOSSIP, value: {{ "0.0.0.0:7601" | quote }}}
   - {name: CAIRN_API, value: {{ printf "%s:7600" $api | quote }}}
   - {name: CAIRN_SOCKET, value: /run/cairn/cairn.sock}
+  {{- if has "no-games" . }}
+  - {name: CAIRN_NO_GAMES, value: "true"}
+  {{- end }}
   {{- with $seeds }}
   - {name: CAIRN_SEEDS, value: {{ join "," . | quote }}}
   {{- end }}

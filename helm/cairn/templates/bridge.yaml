@@ -49,7 +49,7 @@ spec:
             - {name: bridge-keys, mountPath: /etc/cairn/keys, readOnly: true}
             - {name: bridge-account, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
         # One of the fleet, for the bridge alone. It is there to bring the first version, too.
-        - {{ include "cairn.agent" (list . "0.0.0.0" "metadata.name" "/livez") | nindent 10 | trim }}
+        - {{ include "cairn.agent" (list . "0.0.0.0" "metadata.name" "/livez" "no-games") | nindent 10 | trim }}
       volumes:
         {{- include "cairn.volumes" (list . "") | nindent 8 }}
         - {name: bridge-keys, secret: {secretName: {{ .Values.bridge.secret }}, defaultMode: 0440}}

@@ -1,6 +1,6 @@
 //! `/v1/channels/RULESET/NAME`: what should be live, and the signed step to something else.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use axum::Json;
 use axum::body::Body;
@@ -8,13 +8,13 @@ use axum::extract::State;
 use axum::http::header::{ETAG, IF_MATCH};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
-use cairn_agent::agent::{ProposeError, Stage, Tried};
-use cairn_agent::controller::rollout::{Judged, judge};
+use cairn_agent::agent::ProposeError;
 use cairn_bundle::trust::Role;
+use cairn_control::admission::Known;
 use cairn_gossip::directive::DIRECTIVE_BYTES_MAX;
 use cairn_gossip::{Directive, SignedDirective};
 use cairn_merkle::Digest;
-use cairn_types::channels::{Channel, History, Node, Progress, Proposed, Rollout, Step};
+use cairn_types::channels::{Channel, Channels, History, Proposed, Step};
 use cairn_types::problem::Problem;
 use cairn_types::query::Path;
 
@@ -59,18 +59,8 @@ pub async fn history(
     let at_once: BTreeSet<Digest> =
         generations.iter().filter(at_once).map(|step| step.directive).collect();
     generations.retain(|step| step.plan.is_none_or(|plan| !at_once.contains(&plan)));
+    name_signers(&api, &mut generations);
     Ok(Json(History { channel, generations }).into_response())
-}
-
-fn node(tried: Tried) -> Node {
-    let (stage, reason) = match tried.stage {
-        Stage::Outside => ("outside", None),
-        Stage::Silent => ("silent", None),
-        Stage::Coming => ("coming", None),
-        Stage::Active => ("active", None),
-        Stage::Failed(reason) => ("failed", Some(reason)),
-    };
-    Node { name: tried.name, stage: stage.to_owned(), reason }
 }
 
 /// `GET …/rollout`: how the release in steps does that is under way.
@@ -83,31 +73,50 @@ pub async fn rollout(
 ) -> Result<Response, Problem> {
     let named = format!("{ruleset}/{name}");
     let channel = api.channel(Some(&named))?.to_owned();
-    let releases = api.agent.releases().await.map_err(Problem::stopped)?.under_way;
-    let Some(release) = releases.into_iter().find(|one| one.directive.channel == channel) else {
-        let record = api.agent.channel_record(&channel).await.map_err(Problem::stopped)?;
-        let now = Channel::of(&channel, record.as_ref())?;
-        let (state, detail) = ("none".to_owned(), "no release in steps is under way".to_owned());
-        let Channel { generation, version, .. } = now;
-        let (rollout, nodes) = (None, Vec::new());
-        let none = Progress { channel, generation, version, rollout, state, detail, nodes };
-        return Ok(Json(none).into_response());
-    };
-    let (state, detail) = match judge(&release.directive, &release.nodes) {
-        Judged::Holds(detail) => ("holds", detail),
-        Judged::Waits(detail) => ("waits", detail),
-        Judged::Fails(detail) => ("fails", detail),
-    };
-    let shown = Progress {
-        channel,
-        generation: release.directive.generation,
-        version: Some(release.directive.target.version),
-        rollout: release.directive.rollout.as_ref().map(Rollout::from),
-        state: state.to_owned(),
-        detail,
-        nodes: release.nodes.into_iter().map(node).collect(),
-    };
-    Ok(Json(shown).into_response())
+    Ok(Json(api.agent.progress(&channel).await.map_err(Problem::stopped)?).into_response())
+}
+
+/// What this agent knows about a channel that it serves, or that has a record.
+async fn known(api: &Api, channel: &str) -> Result<Known, Problem> {
+    let known = api.agent.known(channel).await.map_err(Problem::stopped)?;
+    if known.record.is_none() {
+        api.channel(Some(channel))?;
+    }
+    Ok(known)
+}
+
+fn view(api: &Api, known: &Known) -> Result<Channel, Problem> {
+    let keyring = api.agent.verifier().keyring();
+    let has_bridge = keyring.list().entries.iter().any(|key| key.roles.contains(&Role::Bridge));
+    let mut channel = Channel { has_bridge, ..known.view()? };
+    name_signers(api, &mut channel.chain);
+    Ok(channel)
+}
+
+/// Fills in the names that the key list has for the signers, revoked ones included.
+fn name_signers(api: &Api, steps: &mut [Step]) {
+    let keyring = api.agent.verifier().keyring();
+    let entries =
+        keyring.list().entries.iter().chain(keyring.revoked().iter().map(|one| &one.entry));
+    let names: BTreeMap<String, &String> =
+        entries.map(|entry| (entry.key.id().to_string(), &entry.name)).collect();
+    for signer in
+        steps.iter_mut().flat_map(|step| step.signer.iter_mut().chain(&mut step.plan_signer))
+    {
+        signer.name = names.get(&signer.id).map(|name| (*name).clone());
+    }
+}
+
+/// `GET /v1/channels`: every channel of the cluster that has a version, served here or not.
+///
+/// # Errors
+/// 503 while the agent stops.
+pub async fn list(State(api): State<Api>) -> Result<Response, Problem> {
+    let known = api.agent.all_known().await.map_err(Problem::stopped)?;
+    let mut channels =
+        known.iter().map(|known| view(&api, known)).collect::<Result<Vec<_>, _>>()?;
+    channels.retain(|channel| !channel.deleted);
+    Ok(Json(Channels { channels }).into_response())
 }
 
 /// `GET`: the channel's history as this node knows it. The `ETag` is the generation, for
@@ -120,11 +129,7 @@ pub async fn read(
     Path((ruleset, name)): Path<(String, String)>,
 ) -> Result<Response, Problem> {
     let named = format!("{ruleset}/{name}");
-    let channel = api.channel(Some(&named))?;
-    let record = api.agent.channel_record(channel).await.map_err(Problem::stopped)?;
-    let keyring = api.agent.verifier().keyring();
-    let has_bridge = keyring.list().entries.iter().any(|key| key.roles.contains(&Role::Bridge));
-    let shown = Channel { has_bridge, ..Channel::of(channel, record.as_ref())? };
+    let shown = view(&api, &known(&api, &named).await?)?;
     let tag = HeaderValue::from_str(&format!("\"{}\"", shown.generation));
     let mut response = Json(shown).into_response();
     if let Ok(tag) = tag {
@@ -145,7 +150,8 @@ pub async fn propose(
     body: Body,
 ) -> Result<Response, Problem> {
     let named = format!("{ruleset}/{name}");
-    let channel = api.channel(Some(&named))?;
+    known(&api, &named).await?;
+    let channel = named.as_str();
     let expected = headers
         .get(IF_MATCH)
         .ok_or_else(|| {
@@ -182,6 +188,9 @@ pub async fn propose(
             format!("the directive is for `{}`, the path names `{channel}`", directive.channel);
         return Err(malformed(detail));
     }
+    if !directive.deleted {
+        api.channel(Some(channel))?;
+    }
     let generation = api.agent.propose(signed, expected).await.map_err(refused)?;
     Ok(Json(Proposed { channel: channel.to_owned(), generation }).into_response())
 }
@@ -189,7 +198,10 @@ pub async fn propose(
 fn refused(error: ProposeError) -> Problem {
     let (status, code) = match &error {
         ProposeError::Conflict { .. } => (StatusCode::PRECONDITION_FAILED, "conflict"),
-        ProposeError::Refused { .. } => (StatusCode::FORBIDDEN, "directive-refused"),
+        ProposeError::InUse(_) => (StatusCode::CONFLICT, "conflict"),
+        ProposeError::Refused { .. }
+        | ProposeError::Outdated(_)
+        | ProposeError::ReadOnly { .. } => (StatusCode::FORBIDDEN, "directive-refused"),
         ProposeError::Unreachable { .. } => {
             (StatusCode::SERVICE_UNAVAILABLE, "coordinator-unreachable")
         }

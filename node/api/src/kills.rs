@@ -6,8 +6,8 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use cairn_agent::agent::KillError;
+use cairn_control::kill::KILL_BYTES_MAX;
 use cairn_gossip::{Fault, Notice};
-use cairn_trust::kill::KILL_BYTES_MAX;
 use cairn_types::kills::{Kills, Switched};
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
@@ -33,8 +33,10 @@ pub async fn list(State(api): State<Api>, Query(which): Query<Which>) -> Result<
     let channel = which.channel.as_deref().map(|named| api.channel(Some(named))).transpose()?;
     let kills = api.agent.kills(channel).await.map_err(Problem::stopped)?;
     let live = channel.and_then(|channel| api.agent.live(channel));
+    let fragments =
+        live.as_ref().map(|live| live.rules_by_fragment().collect()).unwrap_or_default();
     let names = live.map(|live| live.switches().map(str::to_owned).collect()).unwrap_or_default();
-    Ok(Json(Kills { kills, names }).into_response())
+    Ok(Json(Kills { kills, names, fragments }).into_response())
 }
 
 /// Body: the record as an operator signed it. 200 once it is in force here and on its way to all.
@@ -49,14 +51,14 @@ pub async fn switch(
 ) -> Result<Response, Problem> {
     let body = body::read(&headers, body, BODY_BYTES_MAX).await?;
     let signed = Notice { kind: Notice::KILL, body };
-    let kill = api.agent.verifier().kill(&signed).map_err(|fault| match fault {
+    let register = api.agent.verifier().kill(&signed).map_err(|fault| match fault {
         Fault::KeyNotAllowed { .. } | Fault::BadSignature { .. } => {
             refused(&KillError::Refused { reason: fault.to_string() })
         }
         _ => Problem::bad("bad-kill", "the body is no signed record", fault.to_string())
             .hint("use `cairn kill` or `cairn unkill` of the agent's own version"),
     })?;
-    api.channel(Some(&kill.channel))?;
+    api.channel(Some(&register.effective().channel))?;
     let kill = api.agent.kill(signed).await.map_err(|error| refused(&error))?;
     let (channel, rule, off, counter) = (kill.channel, kill.rule, kill.off, kill.counter);
     Ok(Json(Switched { channel, rule, off, counter }).into_response())

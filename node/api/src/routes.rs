@@ -59,6 +59,7 @@ pub static ROUTES: &[Route] = &[
     route(Post, "/v1/consumers/{name}/ack", READER, |method| on(method, consumers::ack)),
     route(Get, "/v1/bundle", READER, |method| on(method, bundle::read)),
     route(Put, "/v1/bundles", PUBLISHER, |method| on(method, bundles::upload)),
+    route(Get, "/v1/channels", READER, |method| on(method, channels::list)),
     route(Get, "/v1/channels/{ruleset}/{name}", READER, |method| on(method, channels::read)),
     route(Post, "/v1/channels/{ruleset}/{name}", READER, |method| on(method, channels::propose)),
     route(Get, "/v1/channels/{ruleset}/{name}/history", READER, |method| on(method, channels::history)),

@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
+use cairn_gossip::BundleRef;
 use cairn_types::channels::Channel;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::status::Status;
 use cairn_types::suggest;
+use cairn_types::versions::Versions;
 
 use crate::Client;
 
@@ -48,7 +50,9 @@ pub async fn after(client: &Client, before: &Channel) -> Result<Channel, Failure
     let changed = async {
         loop {
             let now = read(client, &before.channel).await?;
-            if now.generation > before.generation {
+            if now.generation > before.generation
+                || now.generation_floor > before.generation_floor.max(before.generation)
+            {
                 return Ok(now);
             }
             tokio::time::sleep(LOOK_PERIOD).await;
@@ -67,4 +71,39 @@ pub async fn after(client: &Client, before: &Channel) -> Result<Channel, Failure
 /// As [`Client::read`].
 pub async fn read(client: &Client, channel: &str) -> Result<Channel, Failure> {
     client.read(&format!("/v1/channels/{channel}")).await
+}
+
+/// A version of the channel's rule set. One in the channel's own record needs no coordinator.
+///
+/// # Errors
+/// Exit code 2 for a version that was never published.
+pub async fn version(client: &Client, now: &Channel, wanted: &str) -> Result<BundleRef, Failure> {
+    match now.versions.iter().find(|known| known.version == wanted) {
+        Some(found) => Ok(found.clone()),
+        None => published(client, &now.channel, wanted).await,
+    }
+}
+
+/// A published version of the channel's rule set.
+///
+/// # Errors
+/// Exit code 2 for a version that was never published.
+pub async fn published(client: &Client, channel: &str, wanted: &str) -> Result<BundleRef, Failure> {
+    let Versions { ruleset, versions, .. } =
+        client.read(&format!("/v1/versions?channel={channel}")).await?;
+    let Some(found) = versions.iter().find(|known| known.version == wanted) else {
+        let known = versions.iter().map(|known| known.version.as_str());
+        return Err(Failure::usage(format!("version `{wanted}` of {ruleset} was never published"))
+            .hint(format!("publish it first; {}", suggest::hint(wanted, known))));
+    };
+    Ok(BundleRef {
+        digest: found.digest,
+        version: found.version.clone(),
+        envelope_bytes: found.envelope_bytes,
+    })
+}
+
+/// A random number for the choice of canaries.
+pub fn seed() -> u32 {
+    rand::random()
 }

@@ -1,8 +1,8 @@
 //! The client of an agent's API, and the operations that the command line and the Kubernetes
 //! controller share.
 //!
-//! [`Client`] opens one connection per request. [`channel`] reads a channel, [`steps`] plans a staged
-//! rollout, [`directive`] and [`signer`] sign and submit a change, and [`progress`] judges how far it is.
+//! [`Client`] opens one connection per request. [`channel`] reads a channel; [`directive`] and
+//! [`signer`] sign and submit the changes that `cairn-control` decides.
 //!
 //! This crate is internal to Cairn: its API can change in any release.
 #![allow(
@@ -15,9 +15,7 @@ pub mod address;
 pub mod channel;
 pub mod directive;
 pub mod keys;
-pub mod progress;
 pub mod signer;
-pub mod steps;
 
 use std::time::Duration;
 

@@ -5,9 +5,9 @@ use std::path::Path;
 use bytes::Bytes;
 use cairn_bundle::key::SecretKey;
 use cairn_bundle::trust::Role;
-use cairn_gossip::directive::MANDATED_FORMAT;
+
 use cairn_gossip::notice::Signed;
-use cairn_gossip::{BundleHead, Directive, Mandate, Pace, Policy};
+use cairn_gossip::{BundleHead, BundleRef, Mandate, Pace, Policy};
 use cairn_trust::directory;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -46,24 +46,22 @@ impl Signer {
         Policy::decode(&self.policy.as_ref()?.body).ok()?.pace
     }
 
-    /// The directive with what lets this key sign it after generation `after`: a bridge's comes right above.
+    /// What lets a bridge's key release `target`; `None` for an operator's key.
     ///
     /// # Errors
     /// Exit code 2 when the agent does not hold the version.
-    pub async fn entitle(
+    pub async fn mandate(
         &self,
         client: &Client,
-        directive: Directive,
-        after: u64,
-    ) -> Result<Directive, Failure> {
-        let Some(policy) = self.policy.clone() else { return Ok(directive) };
-        let path = format!("/v1/heads/{}", directive.target.digest);
+        target: &BundleRef,
+    ) -> Result<Option<Mandate>, Failure> {
+        let Some(policy) = self.policy.clone() else { return Ok(None) };
+        let path = format!("/v1/heads/{}", target.digest);
         let answer = client.send(Method::GET, &path, &[], Bytes::new()).await?.success()?;
         let head: BundleHead = postcard::from_bytes(&answer.body).map_err(|error| {
             Failure::internal(format!("the announcement of the version does not read: {error}"))
         })?;
-        let mandate = Some(Box::new(Mandate { policy, head }));
-        Ok(Directive { format: MANDATED_FORMAT, generation: after + 1, mandate, ..directive })
+        Ok(Some(Mandate { policy, head }))
     }
 }
 

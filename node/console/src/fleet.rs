@@ -44,13 +44,7 @@ pub fn nodes(answers: &Answers) -> Vec<Placed> {
         })
     };
     let own = status.channels.iter().find(|own| own.channel == *channel).map(|own| {
-        let theirs = MemberChannel {
-            channel: own.channel.clone(),
-            generation: own.generation,
-            active_generation: own.active_generation,
-            active_digest: own.active_digest,
-            rejected: own.rejected.clone(),
-        };
+        let theirs = MemberChannel::from(own);
         let (stage, why) = stage(&theirs, &status.trials, answers);
         Placed {
             id: status.node.clone(),

@@ -163,7 +163,7 @@ impl<A: Ask> Lookout<A> {
                 all.generations
             }
         };
-        let Kills { kills, names: rules } = kills;
+        let Kills { kills, names: rules, .. } = kills;
         Ok(Answers { status, channel, progress, history, kills, rules })
     }
 

@@ -55,6 +55,9 @@ fn answers(count: usize) -> Answers {
         envelope_bytes: 1,
     };
     let channel = Channel {
+        revoked: false,
+        deleted: false,
+        generation_floor: 0,
         channel: HUNT.to_owned(),
         generation: 7,
         version: Some("1.4.2".to_owned()),
@@ -84,6 +87,9 @@ fn releasing(answers: &mut Answers, state: &str, detail: &str) {
     answers.channel.generation = 8;
     answers.channel.version = Some("1.4.3".to_owned());
     answers.channel.rollout = Some(Rollout {
+        failing_share: None,
+        progress_deadline_ms: None,
+        widened: 0,
         from,
         steps: vec!["10%".to_owned(), "100%".to_owned()],
         step: 1,
@@ -108,6 +114,7 @@ fn releasing(answers: &mut Answers, state: &str, detail: &str) {
         }
     }
     answers.progress = Some(Progress {
+        stalled: false,
         channel: HUNT.to_owned(),
         generation: 8,
         version: Some("1.4.3".to_owned()),

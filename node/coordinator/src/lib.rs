@@ -99,6 +99,12 @@ pub trait Coordinator: Send + Sync {
         record: ChannelRecord,
     ) -> BoxFuture<'a, Result<Revision, CoordinatorError>>;
 
+    /// Checks that a write would be accepted now, without changing anything.
+    ///
+    /// # Errors
+    /// What the write would fail with, such as [`CoordinatorError::Refused`] when the quota is used up.
+    fn probe_write(&self) -> BoxFuture<'_, Result<(), CoordinatorError>>;
+
     /// Everything that is, then [`WatchEvent::Synced`], then every change. Never ends by itself;
     /// dropping it ends what serves it. A slow reader slows its own watch only.
     fn watch(&self) -> BoxStream<'static, WatchEvent>;

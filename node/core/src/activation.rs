@@ -73,6 +73,7 @@ pub(crate) struct Activation {
     node: NodeId,
     zone: Option<String>,
     labels: Vec<String>,
+    has_games: bool,
     versions_kept: usize,
     tickets: u64,
     activate_before_verify: bool,
@@ -102,6 +103,7 @@ impl Activation {
             node,
             zone: config.zone.clone(),
             labels: config.labels.clone(),
+            has_games: config.has_games,
             versions_kept: config.versions_kept.max(1),
             tickets: TICKET_BIT,
             activate_before_verify: config.defects.activate_before_verify,
@@ -130,8 +132,13 @@ impl Activation {
 
     /// The version that a directive wants this node to serve.
     pub(crate) fn version_of<'a>(&self, directive: &'a Directive) -> &'a BundleRef {
-        let who = Who { node: &self.node, zone: self.zone.as_deref(), labels: &self.labels };
-        directive.version_for(&who)
+        directive.version_for(&self.who())
+    }
+
+    /// What decides whether this node takes part in a rollout's step.
+    pub(crate) fn who(&self) -> Who<'_> {
+        let Activation { node, labels, has_games, .. } = self;
+        Who { node, zone: self.zone.as_deref(), labels, has_games: *has_games }
     }
 
     /// A directive is accepted and on its way to the disk. When nothing but a write is left until its
@@ -158,7 +165,8 @@ impl Activation {
 
     /// A directive is accepted and durable. `digest` is the directive's own.
     pub(crate) fn heard(&mut self, directive: &Directive, digest: Digest, out: &mut Vec<Output>) {
-        if !self.wanted.is_empty() && !self.wanted.contains(&directive.channel) {
+        if directive.deleted || !self.wanted.is_empty() && !self.wanted.contains(&directive.channel)
+        {
             return;
         }
         let version = self.version_of(directive);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_gossip::{
-    BundleRef, Cursor, Directive, NodeId, Replica, Sign, Time, Verify, VersionVector,
+    BundleRef, Cursor, Directive, NodeId, Replica, Sign, Time, Verify, VersionVector, Who,
 };
 
 use crate::activation::Activation;
@@ -273,6 +273,12 @@ impl Agent {
     #[must_use]
     pub fn wanted<'a>(&self, directive: &'a Directive) -> &'a BundleRef {
         self.activation.version_of(directive)
+    }
+
+    /// What decides whether this node takes part in a rollout's step.
+    #[must_use]
+    pub fn who(&self) -> Who<'_> {
+        self.activation.who()
     }
 
     /// The replica, to read from.

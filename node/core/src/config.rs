@@ -16,6 +16,8 @@ pub struct Config {
     pub zone: Option<String>,
     /// See [`Config::zone`].
     pub labels: Vec<String>,
+    /// Whether games read from this node. Without games it stays on the baseline during a rollout.
+    pub has_games: bool,
     /// Deliveries that a session may have without an ack.
     ///
     /// More keeps a distant consumer busy, fewer bounds what it is given again after a crash.
@@ -56,6 +58,7 @@ impl Config {
             channels: Vec::new(),
             zone: None,
             labels: Vec::new(),
+            has_games: true,
             unacked_max: 256,
             sessions_max: 1_024,
             consumers_max: 4_096,

@@ -16,6 +16,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::executor::runtime;
+use crate::operating::channels;
 use crate::output::{Format, Output};
 use crate::serving::settings::Settings;
 
@@ -31,7 +32,7 @@ pub use {
     },
     crate::serving::{agent, bridge, config, coordinator, dev, doctor},
     crate::{flags as node, output, signal},
-    cairn_client::{channel, directive, progress, signer, steps},
+    cairn_client::{channel, directive, signer},
 };
 
 /// Examples come first: most people copy one and change it.
@@ -95,6 +96,7 @@ enum Verb {
     Kill(kill::Args),
     Unkill(kill::UnkillArgs),
     History(history::Args),
+    Channels(channels::Args),
     Status(status::Args),
     Top(top::Args),
     Console(console::Args),
@@ -201,6 +203,7 @@ fn run(cli: Cli, settings: &Settings, defects: Defects) -> Result<Exit, Failure>
                 Verb::Kill(args) => kill::run(&args, format).await,
                 Verb::Unkill(args) => kill::unkill(&args, format).await,
                 Verb::History(args) => history::run(&args, format).await,
+                Verb::Channels(args) => channels::run(&args, format).await,
                 Verb::Status(args) => status::run(&args, format).await,
                 Verb::Top(args) => top::run(&args, format).await,
                 Verb::Console(args) => console::run(args, format).await,

@@ -51,7 +51,7 @@ pub struct PackageArgs {
     #[arg(long, value_name = "STEPS", value_delimiter = ',')]
     steps: Vec<Step>,
     /// How long a step must hold before the next one
-    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = duration::parse, requires = "steps")]
     bake: Duration,
     #[command(flatten)]
     channel: ChannelArgs,

@@ -6,8 +6,6 @@ use cairn_ruleset::value::instant_text;
 use cairn_types::channels::History;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-use cairn_types::suggest;
-use cairn_types::versions::Versions;
 
 use crate::authoring::plan;
 use crate::authoring::version::Version;
@@ -80,16 +78,7 @@ pub(super) async fn find(
         let (digest, version) = (step.digest, step.version.clone());
         return Ok(BundleRef { digest, version, envelope_bytes: step.envelope_bytes });
     }
-    let versions: Versions =
-        client.read(&format!("/v1/versions?channel={}", history.channel)).await?;
-    let known = || versions.versions.iter().map(|known| known.version.as_str());
-    let found = versions.versions.iter().find(|known| known.version == name);
-    let found = found.ok_or_else(|| {
-        let message = format!("version `{name}` of {} was never published", versions.ruleset);
-        Failure::usage(message).hint(suggest::hint(name, known()))
-    })?;
-    let (digest, version) = (found.digest, found.version.clone());
-    Ok(BundleRef { digest, version, envelope_bytes: found.envelope_bytes })
+    channel::published(client, &history.channel, name).await
 }
 
 fn show(history: &History) -> String {
@@ -100,8 +89,13 @@ fn show(history: &History) -> String {
         let parts = [step.version.as_str()].into_iter().chain(step.step.as_deref()).chain(marks);
         let version = parts.collect::<Vec<_>>().join(", ");
         let (actor, writer) = (step.actor.clone(), step.writer.clone());
-        vec![step.generation.to_string(), time, version, actor, writer, step.reason.clone()]
+        let key = step
+            .signer
+            .as_ref()
+            .map_or("-", |signer| signer.name.as_ref().unwrap_or(&signer.id))
+            .to_owned();
+        vec![step.generation.to_string(), time, version, actor, key, writer, step.reason.clone()]
     };
     let rows: Vec<_> = history.generations.iter().map(row).collect();
-    output::table(&["GENERATION", "TIME", "VERSION", "ACTOR", "WRITER", "REASON"], &rows)
+    output::table(&["GENERATION", "TIME", "VERSION", "ACTOR", "KEY", "WRITER", "REASON"], &rows)
 }

@@ -3,19 +3,20 @@
 use std::time::{Duration, Instant};
 
 use cairn_client::{Answer, Client, channel, directive, escape, keys};
+use cairn_control::command::kill as command;
+use cairn_control::kill::Kill;
 use cairn_ruleset::trust::Role;
 use cairn_ruleset::value::instant_text;
 use cairn_trust::directory;
-use cairn_trust::kill::Kill;
-use cairn_types::clock::wall_ms;
+use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-use cairn_types::kills::{KillStatus, Kills, Switched};
+use cairn_types::kills::{KillStatus, Kills};
 use cairn_types::text::words;
-use cairn_types::{duration, suggest};
 use hyper::Method;
 use serde::Serialize;
 
+use super::operation::author;
 use crate::flags::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs, actor, said};
 use crate::output::{self, Format};
 
@@ -30,6 +31,8 @@ const UNKILL_EXAMPLES: &str = "Example:
 
 /// How often the agent is asked while nodes follow.
 const POLL_PERIOD: Duration = Duration::from_millis(10);
+/// Most attempts to record a kill among concurrent changes.
+const ATTEMPTS_MAX: usize = 5;
 /// After how long it is said for whom the command waits.
 const PATIENCE: Duration = Duration::from_secs(1);
 
@@ -96,34 +99,23 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         return list(&client, args.channel.channel.as_deref(), format).await;
     };
     let name = channel::resolve(&client, args.channel.channel.as_deref()).await?;
-    let known = read(&client, Some(&name)).await?;
-    let before = known.kills.iter().find(|kill| kill.rule == *rule);
-    if before.is_none() && !args.unchecked && !known.names.contains(rule) {
-        let (message, hint) = match known.names.is_empty() {
-            true => (format!("no version is live on {name} at this agent"), String::new()),
-            false => {
-                let names = known.names.iter().map(String::as_str);
-                let message = format!("no rule `{rule}` in the version live on {name}");
-                (message, format!("{}; ", suggest::hint(rule, names)))
-            }
-        };
-        return Err(Failure::usage(message).hint(format!(
-            "{hint}for a rule that only a canary has, or that is to come, add --unchecked"
-        )));
-    }
+    let author = author(actor(args.actor.as_deref()), reason);
     let lasts_ms = args.lasts.map(|lasts| u64::try_from(lasts.as_millis()).unwrap_or(u64::MAX));
-    let kill = Kill {
-        channel: name,
-        rule: rule.clone(),
-        counter: next(before),
-        off: true,
-        reason: reason.clone(),
-        actor: actor(args.actor.as_deref()),
-        time_ms: wall_ms(),
-        lasts_ms,
-        ends: None,
-    };
-    switch(&client, &args.keys, kill, args.node.timeout, format).await
+    let mut attempts = 1;
+    loop {
+        let known = read(&client, Some(&name)).await?;
+        let kill =
+            Kill { lasts_ms, ..command::disable(&known, &name, rule, &author, !args.unchecked)? };
+        let started = Instant::now();
+        match submit(&client, &args.keys, &kill).await {
+            // A kill means the same whatever was recorded meanwhile.
+            Err(failure) if failure.exit == Exit::Conflict && attempts < ATTEMPTS_MAX => {
+                attempts += 1
+            }
+            Err(failure) => return Err(failure),
+            Ok(()) => return wait(&client, &kill, started, args.node.timeout, format).await,
+        }
+    }
 }
 
 /// Switches on again and waits until every node that can be seen obeys.
@@ -134,32 +126,23 @@ pub async fn unkill(args: &UnkillArgs, format: Format) -> Result<Exit, Failure> 
     let client = args.node.client()?;
     let name = channel::resolve(&client, args.channel.channel.as_deref()).await?;
     let known = read(&client, Some(&name)).await?;
-    let off = || known.kills.iter().filter(|kill| kill.off);
-    let Some(before) = off().find(|kill| kill.rule == args.rule) else {
-        let names: Vec<&str> = off().map(|kill| kill.rule.as_str()).collect();
-        return Err(Failure::usage(format!("`{}` is not switched off on {name}", args.rule)).hint(
-            match names.is_empty() {
-                true => "nothing is switched off there".to_owned(),
-                false => suggest::hint(&args.rule, names),
-            },
-        ));
-    };
-    let kill = Kill {
-        channel: name,
-        rule: args.rule.clone(),
-        counter: next(Some(before)),
-        off: false,
-        reason: args.record.reason.clone(),
-        actor: args.record.actor(),
-        time_ms: wall_ms(),
-        lasts_ms: None,
-        ends: None,
-    };
-    switch(&client, &args.keys, kill, args.node.timeout, format).await
+    let author = author(args.record.actor(), &args.record.reason);
+    let kill = command::enable(&known, &name, &args.rule, &author)?;
+    let started = Instant::now();
+    submit(&client, &args.keys, &kill).await?;
+    wait(&client, &kill, started, args.node.timeout, format).await
 }
 
-fn next(before: Option<&KillStatus>) -> u32 {
-    before.map_or(1, |before| before.counter.saturating_add(1))
+/// Warns about the kills that disable nothing in the version that is live at the agent. This is advice after a
+/// rollout has succeeded, so an agent that no longer answers is not an error.
+pub(super) async fn warn_unmatched(client: &Client, channel: &str) {
+    let Ok(known) = read(client, Some(channel)).await else { return };
+    for kill in command::unmatched(&known) {
+        output::note(&format!(
+            "warning: `{}` is killed, but this version has no such rule or fragment; if it was renamed, kill the new name",
+            words(&kill.rule)
+        ));
+    }
 }
 
 async fn read(client: &Client, channel: Option<&str>) -> Result<Kills, Failure> {
@@ -180,30 +163,31 @@ struct Report {
     took_ms: f64,
 }
 
-async fn switch(
+async fn submit(client: &Client, key_args: &KeyArgs, kill: &Kill) -> Result<(), Failure> {
+    let dir = directive::key_dir(key_args.path())?;
+    let key = directory::secret(&dir, Role::Operator).map_err(|error| keys::failed(&error))?;
+    let signed = cairn_trust::kill::sign(kill, &key).map_err(|fault| {
+        Failure::usage(format!("the record does not fit: {fault}")).hint("shorten --reason")
+    })?;
+    let headers = [("content-type", "application/octet-stream".to_owned())];
+    let sent = client.send(Method::POST, "/v1/kills", &headers, signed.body).await;
+    sent.and_then(Answer::success).map(drop)
+}
+
+/// Waits until every live node has applied the record.
+async fn wait(
     client: &Client,
-    key_args: &KeyArgs,
-    kill: Kill,
+    kill: &Kill,
+    started: Instant,
     timeout: Duration,
     format: Format,
 ) -> Result<Exit, Failure> {
-    let dir = directive::key_dir(key_args.path())?;
-    let key = directory::secret(&dir, Role::Operator).map_err(|error| keys::failed(&error))?;
-    let signed = kill.sign(&key).map_err(|fault| {
-        Failure::usage(format!("the record does not fit: {fault}")).hint("shorten --reason")
-    })?;
-    let started = Instant::now();
-    let headers = [("content-type", "application/octet-stream".to_owned())];
-    let sent = client.send(Method::POST, "/v1/kills", &headers, signed.body).await;
-    let Switched { channel, rule, off, counter } = sent.and_then(Answer::decode)?;
+    let (channel, rule, off) = (kill.channel.clone(), kill.rule.clone(), kill.off);
     let word = if off { "off" } else { "on" };
     let mut said = format != Format::Table;
     loop {
         let known = read(client, Some(&channel)).await?;
-        let now = known.kills.into_iter().find(|one| one.rule == rule && one.counter >= counter);
-        let Some(now) = now else {
-            return Err(Failure::internal(format!("the agent forgot that {rule} is {word}")));
-        };
+        let now = command::progress(&known, kill)?;
         let took = started.elapsed();
         if now.confirmed >= now.nodes {
             let (confirmed, nodes) = (now.confirmed, now.nodes);
@@ -291,6 +275,8 @@ mod tests {
     #[test]
     fn the_list_shows_what_is_off_and_who_does_not_know_it() {
         let kill = |rule: &str, off: bool, behind: &[&str]| KillStatus {
+            rules: Vec::new(),
+            seen: None,
             channel: "hunt/prod".to_owned(),
             rule: rule.to_owned(),
             off,

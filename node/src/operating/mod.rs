@@ -1,14 +1,17 @@
 //! The subcommands that operate a fleet through an agent's API: publish, roll out, roll back, inspect.
 
+pub mod channels;
 pub mod chart;
 pub mod console;
 pub mod events;
 pub mod history;
 pub mod keys;
 pub mod kill;
+mod operation;
 pub mod publish;
 pub mod rollback;
 pub mod rollout;
+mod rollout_status;
 pub mod status;
 pub mod step_args;
 pub mod token;

@@ -1,22 +1,19 @@
 //! `cairn rollback`: a new generation that names an old version. Nothing is downloaded.
 
-use cairn_client::steps::steps_from;
-use cairn_client::{Client, channel, directive};
-use cairn_gossip::BundleRef;
-use cairn_gossip::rollout::CONTROLLER;
+use cairn_client::channel;
+use cairn_control::command::{self, Strategy};
+use cairn_gossip::{BundleRef, Pace};
 use cairn_types::channels::Channel;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-use cairn_types::suggest;
-use cairn_types::text::words;
-use cairn_types::versions::Versions;
+use cairn_types::status::Status;
 
+use super::operation::{Operation, Retry, author, warn_without_leader};
 use super::step_args::StepArgs;
-use super::wait::Wait;
 use crate::authoring::plan;
 use crate::authoring::version::Version;
 use crate::flags::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs};
-use crate::output::{self, Format};
+use crate::output::Format;
 
 const EXAMPLES: &str = "Examples:
   cairn rollback --reason \"drops too high\"                      to the version before
@@ -61,126 +58,54 @@ pub struct Args {
 /// # Errors
 /// As `rollout`; exit code 2 when there is nothing to go back to.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
-    let client = args.node.client()?;
-    let name = channel::resolve(&client, args.channel.channel.as_deref()).await?;
-    let now = channel::read(&client, &name).await?;
-    let target = target(&client, &now, args.to.as_deref()).await?;
-    let live = now.versions.first().filter(|live| live.digest != target.digest);
-    let Some(live) = live else {
-        let message = format!("{name} is at {} already: nothing to go back from", target.version);
-        return Err(Failure::usage(message).hint("`cairn status` shows who serves what"));
+    let pace = args.steps.pace(args.staged)?;
+    let author = author(args.record.actor(), &args.record.reason);
+    let named = args.channel.channel.as_deref();
+    let operation = Operation::served(named, &args.keys, &args.node, author, format).await?;
+    let (client, now) = (&operation.client, &operation.now);
+    let target = match &args.to {
+        Some(version) => channel::version(client, now, version).await?,
+        None => command::previous(now)?,
     };
-    if args.plan {
-        let old = Version::held(&client, live).await?;
-        let new = Version::held(&client, &target).await?;
-        plan::between(&old, &new, plan::instant(None)?, false, format)?;
-        return Ok(Exit::Ok);
+    if !args.plan {
+        return apply(operation, target, pace, args.break_glass).await;
     }
-    let rollout = match args.staged || args.steps.are_given() {
-        true => Some(steps_from(&client, &now, &target, args.steps.pace()?).await?),
-        false => None,
-    };
-    let intent = directive::Intent {
-        target,
-        reason: args.record.reason.clone(),
-        actor: args.record.actor(),
-        writer: directive::ROLLBACK,
-        break_glass: args.break_glass,
-    };
-    back(&client, &args.keys, &args.node, &now, intent, rollout, format).await
+    let live = now
+        .versions
+        .first()
+        .ok_or_else(|| Failure::usage(format!("{} has no version to compare with", now.channel)))?;
+    let (old, new) = (Version::held(client, live).await?, Version::held(client, &target).await?);
+    plan::between(&old, &new, plan::instant(None)?, false, format)?;
+    Ok(Exit::Ok)
 }
 
-/// Puts the way back on record and waits for the nodes that take it. Whoever leads may take a step at
-/// the same moment; that must not keep anybody from going back.
-pub(super) async fn back(
-    client: &Client,
-    keys: &KeyArgs,
-    node: &NodeArgs,
-    now: &Channel,
-    intent: directive::Intent,
-    rollout: Option<cairn_gossip::Rollout>,
-    format: Format,
+/// Records the rollback to `target` and waits for the nodes.
+pub(super) async fn apply(
+    mut operation: Operation<'_>,
+    target: BundleRef,
+    pace: Option<Pace>,
+    break_glass: bool,
 ) -> Result<Exit, Failure> {
-    let target = intent.target.clone();
-    let wait = Wait::start(client.clone(), node.timeout, format);
-    let mut now = now.clone();
-    // What brought the bad version does not know of this, and must not bring it again.
-    let freeze = (intent.break_glass && rollout.is_none()).then_some(true);
-    let generation = loop {
-        let change = directive::Change { rollout: rollout.clone(), freeze };
-        let failure =
-            match directive::change(client, keys.path(), &now, intent.clone(), change).await {
-                Ok(proposed) => break proposed.generation,
-                Err(failure) => failure,
-            };
-        if failure.exit != Exit::Conflict || rollout.is_some() {
-            return Err(failure);
-        }
-        now = channel::after(client, &now).await?;
-        match now.chain.first() {
-            Some(newest) if newest.writer != CONTROLLER => return Err(failure),
-            // It went back by itself.
-            Some(newest) if newest.digest == target.digest => break newest.generation,
-            Some(_) => {}
-            None => return Err(failure),
-        }
-    };
-    if format == Format::Table {
-        let from = now.version.as_deref().unwrap_or("nothing");
-        output::note(&format!(
-            "{}: generation {generation} goes back from {from} to {}",
-            now.channel, target.version
-        ));
-        if freeze.is_some() {
-            output::note("the channel is frozen from now on: `cairn rollout unfreeze` ends that");
+    let status: Status = operation.client.read("/v1/status").await?;
+    let strategy = pace.map(|pace| Strategy { pace, status: &status, seed: channel::seed() });
+    let wait = operation.wait();
+    let decide =
+        |now: &Channel| command::rollback(now, target.clone(), strategy.clone(), break_glass);
+    let (goal, change) = operation.record(Retry::AfterLeader, decide).await?;
+    warn_without_leader(change.as_ref(), &status);
+    match &change {
+        None => operation.announce(&goal, None),
+        Some(change) => {
+            let from = operation.now.version.as_deref().unwrap_or("nothing");
+            operation.note(&format!(
+                "generation {} goes back from {from} to {}",
+                goal.generation, goal.version
+            ));
+            if change.break_glass && change.freeze == Some(true) {
+                operation
+                    .note("the channel is frozen from now on: `cairn rollout unfreeze` ends that");
+            }
         }
     }
-    wait.active(&now.channel, generation, target.digest, &target.version).await
-}
-
-/// The version to go back to: from the channel's own record, so that it works without a
-/// coordinator, and from the published ones when it is older than that.
-async fn target(client: &Client, now: &Channel, to: Option<&str>) -> Result<BundleRef, Failure> {
-    if now.versions.is_empty() {
-        return Err(Failure::usage(format!("{} has no version to go back from", now.channel))
-            .hint("roll one out first"));
-    }
-    let Some(version) = to else {
-        return now.before().cloned().ok_or_else(|| nothing_before(now));
-    };
-    if let Some(found) = now.versions.iter().find(|known| known.version == version) {
-        return Ok(found.clone());
-    }
-    let versions: Versions = client.read(&format!("/v1/versions?channel={}", now.channel)).await?;
-    let known = || versions.versions.iter().map(|known| known.version.as_str());
-    match versions.versions.iter().find(|known| known.version == version) {
-        Some(found) => Ok(BundleRef {
-            digest: found.digest,
-            version: found.version.clone(),
-            envelope_bytes: found.envelope_bytes,
-        }),
-        None => Err(Failure::usage(format!(
-            "version `{version}` of {} was never published",
-            versions.ruleset
-        ))
-        .hint(suggest::hint(version, known()))),
-    }
-}
-
-fn nothing_before(now: &Channel) -> Failure {
-    let newest = now.version.as_deref().unwrap_or("nothing");
-    match now.quarantined.first() {
-        Some(one) => Failure::usage(format!(
-            "there is no version before {newest} that was not itself gone back from; the last one was \
-             {} ({})",
-            one.version,
-            words(&one.reason)
-        ))
-        .hint(format!("if you want it live again, say so: --to {}", one.version)),
-        None => Failure::usage(format!(
-            "{} has had only {newest}: there is no version before it",
-            now.channel
-        ))
-        .hint("name one with --to"),
-    }
+    wait.active(&goal).await
 }

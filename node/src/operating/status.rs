@@ -119,8 +119,14 @@ fn channel_row(channel: &ChannelStatus) -> Vec<String> {
 
 fn member_row(member: &MemberStatus) -> Vec<String> {
     let active = member.channels.iter();
-    let active =
-        active.map(|channel| format!("{} @{}", channel.channel, channel.active_generation));
+    let active = active.map(|channel| {
+        let version = channel
+            .active
+            .as_ref()
+            .map(|version| format!(" ({})", words(version)))
+            .unwrap_or_default();
+        format!("{} @{}{version}", channel.channel, channel.active_generation)
+    });
     let active: Vec<String> = active.collect();
     let down_for = member.down_ms.map(|ms| duration::show(Duration::from_millis(ms)));
     vec![

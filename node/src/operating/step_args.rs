@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
-use cairn_client::steps;
+use cairn_control::command::plan;
 use cairn_gossip::rollout::Share;
-use cairn_gossip::{Gates, Pace, Step};
+use cairn_gossip::{Pace, Step};
 use cairn_types::duration;
 use cairn_types::failure::Failure;
+
+/// The default of `--bake`.
+const BAKE: Duration = Duration::from_secs(300);
 
 /// How a version goes through the channel.
 #[derive(Clone, Debug, clap::Args)]
@@ -14,38 +17,88 @@ pub struct StepArgs {
     /// Go step by step, as in 1%,10%,100%; a step may also be zone=NAME or label=NAME
     #[arg(long, value_name = "STEPS", value_delimiter = ',')]
     steps: Vec<Step>,
-    /// How long a step must hold before the next one
-    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = duration::parse)]
-    bake: Duration,
+    /// How long a step must be healthy before the next one [default: 5m]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    bake: Option<Duration>,
     /// Take further steps by `cairn rollout promote` alone
     #[arg(long)]
     manual: bool,
-    /// Nodes that may reject the version or fail a check below before it goes back by itself
-    #[arg(long, value_name = "COUNT", default_value_t = 0)]
-    max_failing: u16,
-    /// Evaluations that a node may refuse beyond those that it refused before
-    #[arg(long, value_name = "PERCENT", default_value = "1%")]
-    max_refused: Share,
+    /// Nodes that may fail before an automatic rollback: a count, or a percentage of the step's nodes [default: 0]
+    #[arg(long, value_name = "COUNT|PERCENT", value_parser = failing)]
+    max_failing: Option<Failing>,
+    /// Evaluations that a node may refuse beyond those that it refused before [default: 1%]
+    #[arg(long, value_name = "PERCENT")]
+    max_refused: Option<Share>,
     /// What 99 of 100 evaluations may take on a node, as in 2ms
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     max_p99: Option<Duration>,
+    /// Report a step as stalled when it takes this long, bake time not included [default: 10m]
+    #[arg(long, value_name = "DURATION", value_parser = deadline_ms)]
+    progress_deadline: Option<u32>,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Failing {
+    Count(u16),
+    Share(u16),
+}
+
+fn failing(text: &str) -> Result<Failing, String> {
+    match text.ends_with('%') {
+        true => text.parse().map(|Share(share)| Failing::Share(share)),
+        false => text
+            .parse()
+            .map(Failing::Count)
+            .map_err(|_| "write a count from 0 to 65535, or a percentage such as 5%".to_owned()),
+    }
+}
+
+fn deadline_ms(text: &str) -> Result<u32, String> {
+    let ms = u32::try_from(duration::parse(text)?.as_millis()).ok().filter(|ms| *ms > 0);
+    ms.ok_or_else(|| "it must be between 1ms and 49d".to_owned())
 }
 
 impl StepArgs {
-    /// Whether steps were named.
-    #[must_use]
-    pub fn are_given(&self) -> bool {
-        !self.steps.is_empty()
-    }
-
-    /// The steps, whatever they bring and whoever is in them.
+    /// The steps and gates, or `None` for a change of all nodes at once. `is_staged` asks for the default
+    /// steps if none are named.
     ///
     /// # Errors
-    /// Exit code 2 for a time that no step takes.
-    pub fn pace(&self) -> Result<Pace, Failure> {
-        let p99 = self.max_p99.map(|max| u32::try_from(max.as_micros()).unwrap_or(u32::MAX));
-        let (failing_max, Share(refused_max)) = (self.max_failing, self.max_refused);
-        let gates = Gates { failing_max, refused_max, p99_us_max: p99 };
-        Ok(Pace { gates, paused: self.manual, ..steps::pace(self.steps.clone(), self.bake)? })
+    /// Exit code 2 for a flag that has no effect without steps, and for a bake time that is too long.
+    pub fn pace(&self, is_staged: bool) -> Result<Option<Pace>, Failure> {
+        if self.steps.is_empty() && !is_staged {
+            return match self.first_flag() {
+                None => Ok(None),
+                Some(flag) => Err(Failure::usage(format!(
+                    "{flag} needs --steps: without steps, all nodes change at once"
+                ))
+                .hint("add --steps 1%,10%,100% (or --staged for a rollback)")),
+            };
+        }
+        let mut pace = plan::pace(self.steps.clone(), self.bake.unwrap_or(BAKE))?;
+        pace.paused = self.manual;
+        pace.gates.p99_us_max =
+            self.max_p99.map(|max| u32::try_from(max.as_micros()).unwrap_or(u32::MAX));
+        pace.limits.progress_deadline_ms = self.progress_deadline;
+        if let Some(Share(share)) = self.max_refused {
+            pace.gates.refused_max = share;
+        }
+        match self.max_failing {
+            Some(Failing::Count(count)) => pace.gates.failing_max = count,
+            Some(Failing::Share(share)) => pace.limits.failing_share = Some(share),
+            None => {}
+        }
+        Ok(Some(pace))
+    }
+
+    fn first_flag(&self) -> Option<&'static str> {
+        let flags = [
+            (self.bake.is_some(), "--bake"),
+            (self.manual, "--manual"),
+            (self.max_failing.is_some(), "--max-failing"),
+            (self.max_refused.is_some(), "--max-refused"),
+            (self.max_p99.is_some(), "--max-p99"),
+            (self.progress_deadline.is_some(), "--progress-deadline"),
+        ];
+        flags.into_iter().find_map(|(is_given, flag)| is_given.then_some(flag))
     }
 }

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use cairn_client::Client;
-use cairn_client::progress::{State, down, is_partial, states};
+use cairn_client::{Client, channel};
+use cairn_control::command::{Goal, State};
 use cairn_merkle::Digest;
 use cairn_types::duration;
 use cairn_types::exit::Exit;
@@ -58,84 +58,89 @@ impl Wait {
         Wait { client, timeout, format, started: Instant::now() }
     }
 
-    /// Waits until every node is at `generation` or above it with the same content.
+    /// Waits until every node that counts serves the goal's version, and prints the result.
     ///
     /// # Errors
-    /// Exit code 4 when a node rejects it, 5 when the time is over, naming who is behind.
-    pub async fn active(
+    /// Exit code 4 when a node rejects it or it is rolled back, 5 after the timeout, 7 when it is superseded.
+    pub async fn active(self, goal: &Goal) -> Result<Exit, Failure> {
+        let report = self.poll(goal, self.format == Format::Table, false).await?;
+        self.report(&report)
+    }
+
+    /// Waits for the nodes after a staged rollout. With `tolerates_failures`, its gates have accepted the nodes
+    /// that reject the version, so they only cause a warning.
+    pub(super) async fn completed(
         self,
-        channel: &str,
-        generation: u64,
-        digest: Digest,
-        version: &str,
-    ) -> Result<Exit, Failure> {
+        goal: &Goal,
+        tolerates_failures: bool,
+    ) -> Result<(), Failure> {
+        self.poll(goal, false, tolerates_failures).await.map(drop)
+    }
+
+    async fn poll(
+        &self,
+        goal: &Goal,
+        is_verbose: bool,
+        tolerates_failures: bool,
+    ) -> Result<Report, Failure> {
         let mut done: BTreeMap<String, Node> = BTreeMap::new();
         loop {
             let status: Status = self.client.read("/v1/status").await?;
-            let states = states(&status, channel, generation, digest);
+            let now = channel::read(&self.client, &goal.channel).await?;
             let elapsed = self.started.elapsed();
-            for (node, name, state) in &states {
-                if *state == State::Active && !done.contains_key(node) {
-                    if self.format == Format::Table {
-                        output::note(&format!("  {name} active in {}", duration::show(elapsed)));
+            let elapsed_ms = elapsed.as_secs_f64() * 1_000.0;
+            let tally = match tolerates_failures {
+                true => goal.check_record(&now).map(|()| goal.tally(&status))?,
+                false => goal.check(&status, &now)?,
+            };
+            let active = || tally.nodes.iter().filter(|one| one.state == State::Active);
+            for one in active() {
+                done.entry(one.node.clone()).or_insert_with(|| {
+                    if is_verbose {
+                        output::note(&format!(
+                            "  {} active in {}",
+                            one.name,
+                            duration::show(elapsed)
+                        ));
                     }
-                    let active_ms = elapsed.as_secs_f64() * 1_000.0;
-                    let reached = Node { node: node.clone(), name: name.clone(), active_ms };
-                    done.insert(node.clone(), reached);
+                    Node { node: one.node.clone(), name: one.name.clone(), active_ms: elapsed_ms }
+                });
+            }
+            let (pending, version) = (tally.pending(), &goal.version);
+            let rejected = tally.nodes.iter().filter(|one| matches!(one.state, State::Rejected(_)));
+            if pending.len() == rejected.count() {
+                if !pending.is_empty() {
+                    output::note(&format!(
+                        "{version} is not live on {}, within --max-failing",
+                        words(&pending.join(", "))
+                    ));
                 }
-            }
-            let rejected = states.iter().find_map(|(_, name, state)| match state {
-                State::Rejected(rejection) => Some((name, rejection)),
-                _ => None,
-            });
-            if let Some((name, rejection)) = rejected {
-                return Err(Failure::new(
-                    Exit::Rollout,
-                    format!(
-                        "{name} rejected {version}: {} ({})",
-                        words(&rejection.reason),
-                        rejection.code
-                    ),
-                )
-                .hint("its last good version stays live; `cairn rollback --reason TEXT` goes back everywhere"));
-            }
-            let behind: Vec<String> = states
-                .iter()
-                .filter_map(|(_, name, state)| match state {
-                    State::Waiting(at) => Some(format!("{name} ({at})")),
-                    _ => None,
-                })
-                .collect();
-            if behind.is_empty() {
-                let counted =
-                    states.iter().filter(|(_, _, state)| *state != State::Elsewhere).count();
-                return self.report(&Report {
-                    channel: channel.to_owned(),
-                    generation,
-                    version: version.to_owned(),
-                    digest,
+                done.retain(|node, _| active().any(|one| one.node == *node));
+                return Ok(Report {
+                    channel: goal.channel.clone(),
+                    generation: goal.generation,
+                    version: version.clone(),
+                    digest: goal.digest,
                     active: done.len(),
-                    nodes: counted,
-                    in_step: is_partial(&status, channel, generation),
-                    took_ms: elapsed.as_secs_f64() * 1_000.0,
+                    nodes: tally.nodes.len(),
+                    in_step: tally.is_partial,
+                    took_ms: elapsed_ms,
                     per_node: done.into_values().collect(),
-                    down: down(&status, channel),
+                    down: tally.down,
                 });
             }
             if elapsed >= self.timeout {
-                return Err(Failure::new(
-                    Exit::Timeout,
-                    format!(
-                        "{version} is active on {} of {} nodes after {}; behind: {}",
-                        done.len(),
-                        states.len(),
-                        duration::show(elapsed),
-                        behind.join(", ")
-                    ),
-                )
-                .hint("it goes on without you: `cairn status` shows how far it is"));
+                let message = format!(
+                    "{version} is active on {} of {} nodes after {}; behind: {}",
+                    tally.active_count(),
+                    tally.nodes.len(),
+                    duration::show(elapsed),
+                    words(&pending.join(", "))
+                );
+                return Err(Failure::new(Exit::Timeout, message)
+                    .hint("it goes on without you: `cairn status` shows how far it is"));
             }
-            tokio::time::sleep(poll_period(states.len())).await;
+            tokio::time::sleep(poll_period(status.members.len())).await;
         }
     }
 

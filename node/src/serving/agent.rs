@@ -99,6 +99,9 @@ pub struct Args {
     /// rules there, and the SDK opens it like the state directory
     #[arg(long, env = "CAIRN_GAMES", value_name = "DIR")]
     games: Option<PathBuf>,
+    /// No game reads from this agent, so it is never a canary
+    #[arg(long, env = "CAIRN_NO_GAMES", value_parser = clap::builder::BoolishValueParser::new())]
+    no_games: bool,
     /// Where to answer GET /metrics, /livez and /readyz, and nothing else, to everybody who can reach it,
     /// without TLS and token: 0.0.0.0:7602 for a Prometheus on another machine
     #[arg(long, env = "CAIRN_METRICS", value_name = "ADDR")]
@@ -430,6 +433,7 @@ fn agent_config(args: Args, settings: &Settings, defects: Defects) -> Result<Age
         controller,
         coordinator,
         channels,
+        has_games: !args.no_games,
         games: args.games,
         code_cache: None,
         compile: Compile::default(),

@@ -527,6 +527,7 @@ fn a_channels_history_is_longer_than_its_record_and_has_an_end() {
             quarantined: Vec::new(),
             plan: None,
             mandate: None,
+            deleted: false,
         };
         let body = directive.encode().unwrap();
         let signed = SignedDirective { body, key: [0; 32], signature: Signature::default() };

@@ -1,11 +1,19 @@
 //! `/v1/channels/RULESET/NAME`: the desired state of a channel, its history and its rollout.
 
 use axum::http::StatusCode;
-use cairn_gossip::{BundleRef, ChannelRecord, Directive, Gates, SignedDirective};
+use cairn_bundle::key::PublicKey;
+use cairn_gossip::{BundleRef, ChannelRecord, Directive, Gates, Limits, SignedDirective};
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
 use crate::problem::Problem;
+
+/// `GET /v1/channels`: every channel of the cluster that is not deleted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Channels {
+    /// In order of their names.
+    pub channels: Vec<Channel>,
+}
 
 /// The state of a channel as this node knows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,12 +41,35 @@ pub struct Channel {
     /// Whether no new version is taken.
     #[serde(default)]
     pub frozen: bool,
-    /// Whether a bridge has a key: an operator's next generation keeps clear of what it may write.
+    /// Whether a bridge has a key.
     #[serde(default)]
     pub has_bridge: bool,
+    /// Whether the key list no longer authorises this record. The next change starts a new chain.
+    #[serde(default)]
+    pub revoked: bool,
+    /// Whether the channel was deleted. The next change creates it again.
+    #[serde(default)]
+    pub deleted: bool,
+    /// The highest generation that any node is known to have used. The next change must exceed it.
+    #[serde(default)]
+    pub generation_floor: u64,
 }
 
 impl Channel {
+    /// The versions that are or were live on the whole channel, the present one first.
+    pub fn standing(&self) -> Vec<BundleRef> {
+        let mut versions = self.versions.clone();
+        if self.rollout.is_some() {
+            versions.retain(|version| Some(version.digest) != self.digest);
+        }
+        versions
+    }
+
+    /// Whether the record must be replaced before all nodes can follow it.
+    pub fn needs_signing(&self) -> bool {
+        self.revoked || self.generation_floor > self.generation
+    }
+
     /// The newest version that was live before and is not quarantined: who goes back twice, or at the same
     /// time as somebody else, must not end where both wanted to leave.
     pub fn before(&self) -> Option<&BundleRef> {
@@ -75,19 +106,22 @@ impl Channel {
             reason: one.reason,
         });
         let rollout = directive.as_ref().and_then(|directive| directive.rollout.as_ref());
-        let newest = chain.first();
+        let generation = chain.first().map_or(0, |step| step.generation);
         let versions = record.map(ChannelRecord::versions).unwrap_or_default();
         Ok(Channel {
             channel: name.to_owned(),
-            generation: newest.map_or(0, |step| step.generation),
-            version: newest.map(|step| step.version.clone()),
-            digest: newest.map(|step| step.digest),
+            generation,
+            version: versions.first().map(|live| live.version.clone()),
+            digest: versions.first().map(|live| live.digest),
             chain,
             versions,
             quarantined: quarantined.collect(),
             rollout: rollout.map(Rollout::from),
-            frozen: directive.is_some_and(|directive| directive.freeze),
+            frozen: directive.as_ref().is_some_and(|directive| directive.freeze),
             has_bridge: false,
+            revoked: false,
+            deleted: directive.is_some_and(|directive| directive.deleted),
+            generation_floor: generation,
         })
     }
 }
@@ -126,6 +160,13 @@ pub struct Rollout {
     pub p99_us_max: Option<u32>,
     /// Decides with a node's id when its step comes.
     pub salt: u64,
+    /// The share of a step's nodes that may fail, of 10,000.
+    pub failing_share: Option<u16>,
+    /// How long a step may spend not baking before it is stalled; absent for the default.
+    pub progress_deadline_ms: Option<u32>,
+    /// The share of nodes, of 10,000, that the leader included to replace canaries.
+    #[serde(default)]
+    pub widened: u16,
 }
 
 impl From<&cairn_gossip::Rollout> for Rollout {
@@ -141,6 +182,9 @@ impl From<&cairn_gossip::Rollout> for Rollout {
             refused_max,
             p99_us_max,
             salt: rollout.salt,
+            failing_share: rollout.limits.failing_share,
+            progress_deadline_ms: rollout.limits.progress_deadline_ms,
+            widened: rollout.widened,
         }
     }
 }
@@ -160,6 +204,11 @@ impl Rollout {
             bake_ms: self.bake_ms,
             gates: Gates { failing_max, refused_max, p99_us_max: self.p99_us_max },
             paused: self.paused,
+            limits: Limits {
+                failing_share: self.failing_share,
+                progress_deadline_ms: self.progress_deadline_ms,
+            },
+            widened: self.widened,
         })
     }
 
@@ -206,6 +255,26 @@ pub struct Step {
     /// In a release in steps: which one, and whom it added.
     #[serde(default)]
     pub step: Option<String>,
+    /// The key that signed it. Unlike `actor`, the signer cannot choose this.
+    pub signer: Option<Signer>,
+    /// The key that signed `plan`.
+    pub plan_signer: Option<Signer>,
+}
+
+/// A key that signed a directive.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Signer {
+    /// The key's id.
+    pub id: String,
+    /// Its name in the key list, also after a revocation; absent if the list does not have it.
+    pub name: Option<String>,
+}
+
+impl Signer {
+    fn of(signed: &SignedDirective) -> Option<Signer> {
+        let id = PublicKey::from_bytes(&signed.key).ok()?.id().to_string();
+        Some(Signer { id, name: None })
+    }
 }
 
 impl Step {
@@ -222,6 +291,8 @@ impl Step {
         let mandate = plan.and_then(|plan| plan.mandate).or(directive.mandate);
         Ok(Step {
             policy: mandate.map(|mandate| Digest::of(&mandate.policy.body)),
+            signer: Signer::of(signed),
+            plan_signer: directive.plan.as_deref().and_then(Signer::of),
             generation: directive.generation,
             directive: signed.digest(),
             version: directive.target.version,
@@ -273,6 +344,9 @@ pub struct Progress {
     pub state: String,
     /// Why.
     pub detail: String,
+    /// Whether the step has exceeded its progress deadline.
+    #[serde(default)]
+    pub stalled: bool,
     /// Every live node of the channel.
     pub nodes: Vec<Node>,
 }

@@ -1,5 +1,7 @@
 //! `/v1/kills`: kill switches.
 
+use std::collections::BTreeMap;
+
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
@@ -11,6 +13,9 @@ pub struct Kills {
     /// Rules and fragments of the version that is live on the channel that was named.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub names: Vec<String>,
+    /// The rules of each of those fragments.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub fragments: BTreeMap<String, Vec<String>>,
 }
 
 /// What a signed word led to.
@@ -54,4 +59,19 @@ pub struct KillStatus {
     pub behind: Vec<String>,
     /// What was signed for it, to be named when the key is revoked.
     pub signed: Vec<Digest>,
+    /// The kills that the next record has seen; absent if the agent is too old to report them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seen: Option<Seen>,
+    /// The rules that a killed fragment had. They stay disabled when they move to another fragment.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rules: Vec<String>,
+}
+
+/// The kills that a record supersedes. Also part of the signed record, so its layout is frozen.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Seen {
+    /// All kills with a counter below this.
+    pub below: u32,
+    /// Later kills, each by its counter and the first four bytes of its digest, in ascending order.
+    pub kills: Vec<(u32, u32)>,
 }

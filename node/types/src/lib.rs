@@ -15,6 +15,7 @@
 //! This crate is internal to Cairn: its API can change in any release.
 
 pub mod aside;
+pub mod blocker;
 pub mod body;
 pub mod channels;
 pub mod clock;

@@ -3,10 +3,11 @@
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
+use crate::blocker::Blocker;
 use crate::kills::KillStatus;
 
 /// What this node knows, at one moment.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Status {
     /// This node's id, 32 hex digits.
     pub node: String,
@@ -14,6 +15,14 @@ pub struct Status {
     pub name: String,
     /// The zone of its games, if it has one.
     pub zone: Option<String>,
+    /// Its labels; absent if the agent is too old to report them.
+    pub labels: Option<Vec<String>>,
+    /// Whether games read from it. A node without games is never a canary.
+    #[serde(default = "yes")]
+    pub has_games: bool,
+    /// Whether it has just started and may not know all members yet.
+    #[serde(default)]
+    pub joining: bool,
     /// Where it listens for peers.
     #[serde(default)]
     pub gossip: String,
@@ -32,6 +41,9 @@ pub struct Status {
     /// What somebody should look at, one sentence each; empty when all is well.
     #[serde(default)]
     pub problems: Vec<String>,
+    /// The problems that keep a release or a rollback from succeeding, or soon will.
+    #[serde(default)]
+    pub blockers: Vec<Blocker>,
     /// Peers, each once, this node not included.
     #[serde(default)]
     pub members: Vec<MemberStatus>,
@@ -216,7 +228,7 @@ impl MemberState {
 }
 
 /// A peer as this node sees it.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct MemberStatus {
     /// Node id, 32 hex digits.
     pub node: String,
@@ -224,6 +236,11 @@ pub struct MemberStatus {
     pub name: Option<String>,
     /// The zone of its games, if it has one.
     pub zone: Option<String>,
+    /// Its labels; absent if it has not reported them.
+    pub labels: Option<Vec<String>>,
+    /// Whether games read from it.
+    #[serde(default = "yes")]
+    pub has_games: bool,
     /// Where it is dialled, or was. Empty when it is down and ran a release that did not say.
     #[serde(default)]
     pub addr: String,
@@ -249,6 +266,9 @@ pub struct MemberStatus {
     /// Its channels, as it told last; empty when it has told nothing that this release reads.
     #[serde(default)]
     pub channels: Vec<MemberChannel>,
+    /// Whether `channels` may be incomplete. That happens only while agents before 0.2 are members.
+    #[serde(default)]
+    pub channels_truncated: bool,
     /// How it does in releases in steps.
     #[serde(default)]
     pub trials: Vec<Trial>,
@@ -271,10 +291,27 @@ pub struct MemberChannel {
     pub generation: u64,
     /// Generation that answers reads there, 0 when none.
     pub active_generation: u64,
+    /// Version that answers reads there, if this node knows its name.
+    pub active: Option<String>,
     /// Digest that answers reads there.
     pub active_digest: Option<Digest>,
     /// Why the newest generation was rejected there, if it was.
     pub rejected: Option<Rejection>,
+}
+
+impl From<&ChannelStatus> for MemberChannel {
+    fn from(own: &ChannelStatus) -> MemberChannel {
+        let ChannelStatus {
+            channel,
+            generation,
+            active_generation,
+            active,
+            active_digest,
+            rejected,
+            ..
+        } = own.clone();
+        MemberChannel { channel, generation, active_generation, active, active_digest, rejected }
+    }
 }
 
 /// How a node does in a release in steps.
@@ -288,9 +325,6 @@ pub struct Trial {
     pub included: bool,
     /// Which gate does not hold there, and why.
     pub failed: Option<Rejection>,
-    /// The step that added the node, from 0; none when it has not come, or the node does not say.
-    #[serde(skip)]
-    pub added_by: Option<u8>,
 }
 
 /// A seed of the settings where nobody answers.
@@ -318,7 +352,7 @@ pub struct KeysStatus {
 }
 
 /// The coordinator as this node sees it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CoordinatorStatus {
     /// Whether it answers: this node when that watches it, else others that do.
     pub reachable: bool,

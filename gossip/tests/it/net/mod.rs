@@ -334,7 +334,10 @@ impl Net {
                 self.nodes.get_mut(&n).unwrap().copied = Some(copied);
             }
             Output::Gap { lives } => self.nodes.get_mut(&n).unwrap().gaps.extend(lives),
-            Output::Noticed(_) | Output::Forgotten { .. } | Output::SetAside { .. } => {}
+            Output::Noticed(_)
+            | Output::NoticeRevoked(_)
+            | Output::Forgotten { .. }
+            | Output::SetAside { .. } => {}
             Output::NoticeRefused { fault, .. } => {
                 self.nodes.get_mut(&n).unwrap().refused.push(fault.to_string());
             }
@@ -502,6 +505,7 @@ pub(crate) fn directive(
         quarantined: Vec::new(),
         plan: None,
         mandate: None,
+        deleted: false,
     };
     let body = directive.encode().unwrap();
     let key = [8; 32];

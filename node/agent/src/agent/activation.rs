@@ -1,55 +1,114 @@
-//! From staged to live, and what peers are told about it.
+//! Staging and activating versions, with retries after local faults.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Instant;
 
-use cairn_core::{ActivationRecord, Input};
+use cairn_control::kill::Kills;
+use cairn_core::{ActivationRecord, Agent, Input, StageFault};
+use cairn_gossip::Time;
 use cairn_merkle::Digest;
-use cairn_runtime::live::read_by_older_games;
-use cairn_runtime::stage::{StageError, Staged};
-use cairn_trust::identity::blobs_of;
+use cairn_runtime::live::{LiveTable, read_by_older_games};
+use cairn_runtime::stage::{StageError, Staged, Stager};
+use cairn_store::Store;
+use cairn_trust::identity::{Verifier, blobs_of};
+use cairn_types::text::with_sources;
+use tracing::Instrument as _;
 
-use super::event::Event;
-use super::event_loop::Running;
-use super::retry::Goal;
+use super::completion::Completion;
+use super::config::AgentConfig;
+use super::fx::Fx;
+use super::kill_switch::switched;
+use super::prestaging::Prestaging;
+use super::retry::{Goal, Retries};
+use crate::telemetry::{Metrics, continued_from};
 
-impl Running {
-    /// Start staging. What is staged already answers at once.
-    pub(super) fn stage(&mut self, channel: String, generation: u64, digest: Digest) {
-        // What was superseded while it was staged neither went live nor was rejected.
-        self.staging_since.retain(|(name, at), _| *name != channel || *at > generation);
-        if self.staged.get(&digest).is_some_and(Staged::is_whole) {
-            self.tell_staged(channel, generation, digest, Ok(()));
-            return;
+/// See the [module](self).
+pub(super) struct Activator {
+    name: String,
+    channels: Vec<String>,
+    store: Store,
+    stager: Arc<Stager>,
+    live: Arc<LiveTable>,
+    metrics: Arc<Metrics>,
+    staged: BTreeMap<Digest, Staged>,
+    staging_since: BTreeMap<(String, u64), Instant>,
+    /// The trace of each channel's newest directive. Staging and activation belong to it.
+    traces: BTreeMap<String, String>,
+    prestaging: Prestaging,
+    retries: Retries,
+}
+
+impl Activator {
+    pub(super) fn new(
+        config: &AgentConfig,
+        store: Store,
+        stager: Arc<Stager>,
+        live: Arc<LiveTable>,
+        metrics: Arc<Metrics>,
+    ) -> Activator {
+        Activator {
+            name: config.name.clone(),
+            channels: config.channels.clone(),
+            store,
+            stager,
+            live,
+            metrics,
+            staged: BTreeMap::new(),
+            staging_since: BTreeMap::new(),
+            traces: BTreeMap::new(),
+            prestaging: Prestaging::default(),
+            retries: Retries::default(),
         }
-        self.staging_since.insert((channel.clone(), generation), Instant::now());
-        self.begin_staging(channel, generation, digest);
     }
 
-    pub(super) fn begin_staging(&mut self, channel: String, generation: u64, digest: Digest) {
-        let span = self.stage_span(&channel, generation, &digest);
-        let (stager, internal) = (self.stager.clone(), self.internal.clone());
-        self.tasks.spawn(tracing::Instrument::instrument(
-            async move {
-                let result = stager.stage(&digest).await;
-                let _ = internal.send(Event::Staged { channel, generation, digest, result });
-            },
-            span,
-        ));
+    pub(super) fn set_trace(&mut self, channel: &str, trace: String) {
+        self.traces.insert(channel.to_owned(), trace);
+    }
+
+    /// The local fault that keeps a generation from being served.
+    pub(super) fn fault(&self, channel: &str, generation: u64) -> Option<&StageFault> {
+        self.retries.fault(channel, generation)
+    }
+
+    /// When [`Activator::retry`] is due.
+    pub(super) fn next_retry(&self) -> Option<Time> {
+        self.retries.next()
+    }
+
+    /// Starts staging. A version that is staged already is answered at once.
+    pub(super) fn stage(&mut self, channel: String, generation: u64, digest: Digest, fx: &mut Fx) {
+        // What was superseded during staging was neither activated nor rejected.
+        self.staging_since.retain(|(name, at), _| *name != channel || *at > generation);
+        if self.staged.get(&digest).is_some_and(Staged::is_whole) {
+            return fx.input(Input::Staged { channel, generation, digest, result: Ok(()) });
+        }
+        self.staging_since.insert((channel.clone(), generation), Instant::now());
+        self.spawn_staging(channel, generation, digest, fx);
+    }
+
+    fn spawn_staging(&self, channel: String, generation: u64, digest: Digest, fx: &mut Fx) {
+        let (span, stager) = (self.stage_span(&channel, generation, &digest), self.stager.clone());
+        let staging = async move {
+            let result = stager.stage(&digest).await;
+            Some(Completion::Staged { channel, generation, digest, result })
+        };
+        fx.spawn(staging.instrument(span));
     }
 
     fn stage_span(&self, channel: &str, generation: u64, digest: &Digest) -> tracing::Span {
         let span = tracing::info_span!("stage", node = self.name, channel, generation, %digest);
-        crate::telemetry::continued_from(&span, self.traces.get(channel).map(String::as_str));
+        continued_from(&span, self.traces.get(channel).map(String::as_str));
         span
     }
 
     pub(super) fn staged(
         &mut self,
-        channel: String,
-        generation: u64,
-        digest: Digest,
+        (channel, generation, digest): (String, u64, Digest),
         result: Result<Staged, StageError>,
+        core: &Agent,
+        kills: &Kills,
+        fx: &mut Fx,
     ) {
         if let Some(since) = self.staging_since.get(&(channel.clone(), generation)) {
             self.metrics.staged(since.elapsed());
@@ -61,19 +120,24 @@ impl Running {
                 None
             }
             Err(error) if error.passes() => {
-                return self.put_off(&channel, generation, goal, &error);
+                return self.put_off(&channel, generation, goal, &error, fx);
             }
             Err(error) => Some(error.fault()),
         };
         match (goal, fault) {
             (Goal::Stage(_), fault) => {
                 self.retries.settled(&channel, generation);
-                self.tell_staged(channel, generation, digest, fault.map_or(Ok(()), Err));
+                fx.input(Input::Staged {
+                    channel,
+                    generation,
+                    digest,
+                    result: fault.map_or(Ok(()), Err),
+                });
             }
-            (goal @ Goal::Serve(_), None) if !self.wants(&channel, generation, &goal) => {
+            (goal @ Goal::Serve(_), None) if !goal.is_wanted(core, &channel, generation) => {
                 self.retries.settled(&channel, generation);
             }
-            (Goal::Serve(record), None) => self.activate(channel, record),
+            (Goal::Serve(record), None) => self.activate(channel, record, core, kills, fx),
             (Goal::Serve(_), Some(fault)) => {
                 tracing::warn!(channel, generation, %fault, "what is live stays as it is");
                 self.retries.settled(&channel, generation);
@@ -81,12 +145,26 @@ impl Running {
         }
     }
 
+    /// The core has rejected a version for good.
+    pub(super) fn rejected(&mut self, channel: String, generation: u64, fx: &mut Fx) {
+        self.staging_since.remove(&(channel, generation));
+        self.live.rejected();
+        fx.report();
+    }
+
     /// Swap. The record is durable, so a crash from here on starts with this version. On a full disk it is not,
     /// and a start hears of it from the peers.
-    pub(super) fn activate(&mut self, channel: String, record: ActivationRecord) {
+    pub(super) fn activate(
+        &mut self,
+        channel: String,
+        record: ActivationRecord,
+        core: &Agent,
+        kills: &Kills,
+        fx: &mut Fx,
+    ) {
         let began = Instant::now();
         let span = tracing::info_span!("activate", node = self.name, channel, record.generation);
-        crate::telemetry::continued_from(&span, self.traces.get(&channel).map(String::as_str));
+        continued_from(&span, self.traces.get(&channel).map(String::as_str));
         let _entered = span.enter();
         if !self.channels.contains(&channel) {
             return;
@@ -105,16 +183,18 @@ impl Running {
                 Err(error) => {
                     let fault = error.fault();
                     tracing::warn!(channel, generation, %fault, "cannot activate");
-                    self.fetch_again(&error);
-                    self.tell(Input::ActivationFailed { channel, generation, fault });
-                    return self.report_status();
+                    fetch_again(&error, fx);
+                    fx.input(Input::ActivationFailed { channel, generation, fault });
+                    return fx.report();
                 }
             },
         };
         self.staged.insert(record.digest, staged.clone());
-        let off = self.switching.kills.of(&channel);
+        let off = switched(&kills.disabled(&channel), |rule, fragment| {
+            staged.has_rule_in(rule, fragment)
+        });
         if let Err(error) = self.live.activate(&channel, &record, &staged, &off, self.store.dir()) {
-            return self.put_off(&channel, generation, Goal::Serve(record), &error);
+            return self.put_off(&channel, generation, Goal::Serve(record), &error, fx);
         }
         self.metrics.activated(&channel, generation, began.elapsed());
         tracing::info!(
@@ -122,54 +202,167 @@ impl Running {
         );
         self.retries.settled(&channel, generation);
         if !staged.is_whole() {
-            self.retries.soon(&channel, generation, Goal::Serve(record), self.clock.now());
+            self.retries.soon(&channel, generation, Goal::Serve(record), fx.now());
         }
-        self.forget_staged();
-        self.report_status();
+        self.forget_staged(core);
+        fx.report();
+    }
+
+    /// An attempt failed for a reason that passes.
+    fn put_off(
+        &mut self,
+        channel: &str,
+        generation: u64,
+        goal: Goal,
+        error: &StageError,
+        fx: &mut Fx,
+    ) {
+        fetch_again(error, fx);
+        let (fault, now) = (error.fault(), fx.now());
+        tracing::debug!(channel, generation, %fault, "an attempt failed");
+        if self.retries.failed((channel, generation), goal, fault, now) {
+            let reason = with_sources(error);
+            tracing::warn!(
+                channel,
+                generation,
+                reason,
+                "this machine failed, not the version: trying on until it is live"
+            );
+            fx.report();
+        }
+    }
+
+    /// Runs the retries that are due.
+    pub(super) fn retry(&mut self, core: &Agent, kills: &Kills, fx: &mut Fx) {
+        for (channel, generation, goal) in self.retries.due(fx.now()) {
+            if !goal.is_wanted(core, &channel, generation) {
+                self.retries.settled(&channel, generation);
+                continue;
+            }
+            match goal {
+                Goal::Serve(record)
+                    if self.staged.get(&record.digest).is_some_and(Staged::is_whole) =>
+                {
+                    self.activate(channel, record, core, kills, fx);
+                }
+                Goal::Serve(ActivationRecord { digest, .. }) | Goal::Stage(digest) => {
+                    self.spawn_staging(channel, generation, digest, fx);
+                }
+            }
+        }
+    }
+
+    /// A bundle is completely on disk.
+    pub(super) fn stored(
+        &mut self,
+        digest: Digest,
+        trace: Option<String>,
+        core: &Agent,
+        fx: &mut Fx,
+    ) {
+        self.prestaging.offer(digest, trace, core.replica(), &self.channels);
+        self.prestage_next(fx);
+        self.retries.hurry(&digest, fx.now());
+    }
+
+    fn prestage_next(&mut self, fx: &mut Fx) {
+        while let Some((ruleset, digest, trace)) = self.prestaging.start() {
+            if self.staged.contains_key(&digest) {
+                self.prestaging.finish();
+                self.prestaging.ready(ruleset, digest);
+                fx.input(Input::Prepared { digest });
+                continue;
+            }
+            let (span, stager) =
+                (tracing::info_span!("stage", node = self.name, %digest), self.stager.clone());
+            continued_from(&span, trace.as_deref());
+            let staging = async move {
+                let result = stager.stage(&digest).await;
+                Some(Completion::Prestaged { ruleset, digest, result })
+            };
+            fx.spawn(staging.instrument(span));
+        }
+    }
+
+    pub(super) fn prestaged(
+        &mut self,
+        ruleset: String,
+        digest: Digest,
+        result: Result<Staged, StageError>,
+        core: &Agent,
+        fx: &mut Fx,
+    ) {
+        if let Some(since) = self.prestaging.finish() {
+            self.metrics.staged(since.elapsed());
+        }
+        match result {
+            // It may have been removed meanwhile.
+            Ok(_) if core.replica().bundle(&digest).is_none() => {}
+            Ok(staged) => {
+                self.staged.insert(digest, staged);
+                self.prestaging.ready(ruleset, digest);
+                fx.input(Input::Prepared { digest });
+                self.forget_staged(core);
+            }
+            Err(error) => {
+                let reason = with_sources(&error);
+                tracing::debug!(%digest, reason, "a version that nobody asked for cannot be staged");
+            }
+        }
+        self.prestage_next(fx);
+    }
+
+    /// Bundles are being removed from the disk, and their images with them.
+    pub(super) fn removed(&mut self, bundles: &[Digest], core: &Agent) {
+        self.prestaging.forget(bundles);
+        self.forget_staged(core);
     }
 
     /// What no removal may take: what the versions kept here consist of (the live one and those
     /// before it, and the one that games with an older SDK read), as far as the replica does not keep
     /// it. When the last directives of a channel all failed here, none of them names what is live any
     /// more.
-    pub(super) fn kept_content(&self) -> BTreeSet<Digest> {
+    pub(super) fn kept_content(&self, core: &Agent, verifier: &Verifier) -> BTreeSet<Digest> {
         let mut content = BTreeSet::new();
-        let channels = self.core.channels();
+        let channels = core.channels();
         let kept = channels.iter().flat_map(|one| one.kept.iter().chain(&one.candidate));
         let dir = self.store.dir();
         let older = self.channels.iter().filter_map(|channel| read_by_older_games(channel, dir));
         for digest in kept.map(|record| record.digest).chain(older) {
-            if self.core.replica().bundle(&digest).is_some() {
+            if core.replica().bundle(&digest).is_some() {
                 continue;
             }
             content.insert(digest);
             let envelope = self.store.envelope(&digest).ok().flatten();
-            let opened = envelope.map(|bytes| self.verifier.open_envelope(&digest, &bytes));
+            let opened = envelope.map(|bytes| verifier.open_envelope(&digest, &bytes));
             let blobs = opened.and_then(Result::ok).map(|manifest| blobs_of(&manifest));
             content.extend(blobs.into_iter().flatten().map(|blob| blob.digest));
-        }
-        // Uploads that are on their way to the disk: the replica does not know of them yet, and
-        // may drop an older bundle that shares their fragments.
-        for (digest, adding) in &self.adding {
-            for input in adding.iter().filter_map(|adding| adding.input.as_ref()) {
-                let cairn_gossip::Input::BundleAdded { blobs, .. } = input else { continue };
-                content.insert(*digest);
-                content.extend(blobs.iter().map(|blob| blob.digest));
-            }
         }
         content
     }
 
     /// Keep in memory what channels keep and what may be next; the rest is on disk.
-    pub(super) fn forget_staged(&mut self) {
-        let channels = self.core.channels();
+    fn forget_staged(&mut self, core: &Agent) {
+        let channels = core.channels();
         let kept = |digest: &Digest| {
             channels.iter().any(|channel| {
                 let candidate = channel.candidate.iter();
                 channel.kept.iter().chain(candidate).any(|record| record.digest == *digest)
             })
         };
-        let preparing = &self.preparing;
-        self.staged.retain(|digest, _| preparing.keeps(digest) || kept(digest));
+
+        self.staged.retain(|digest, _| self.prestaging.keeps(digest) || kept(digest));
+    }
+
+    /// Waits for staging that is running. Aborting its task does not end its thread, which may still write.
+    pub(super) async fn finish(&self) {
+        self.stager.finished().await;
+    }
+}
+
+/// Content that the disk lost comes from the peers.
+fn fetch_again(error: &StageError, fx: &mut Fx) {
+    for digest in error.lost() {
+        fx.input(cairn_gossip::Input::ContentLost { digest });
     }
 }

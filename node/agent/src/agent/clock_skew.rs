@@ -3,10 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cairn_gossip::{Body, Class, Frame, NodeId, Output, Peer, Time};
+use cairn_gossip::{NodeId, Replica, Time};
 use cairn_types::clock::wall_ms;
-
-use super::event_loop::Running;
 
 /// How often peers are told the time again: a clock may be set, or stop being set.
 const TELL_EVERY: Duration = Duration::from_secs(600);
@@ -45,35 +43,21 @@ impl Clocks {
         let differ = others.filter(|other| other.abs_diff(own_ms) > WRONG_MS).count();
         differ * 2 <= self.started_ms.len()
     }
-}
 
-impl Running {
-    /// A link stands: say what time it is here.
-    pub(super) fn tell_time(&mut self, to: Peer) {
-        let frame = Frame::new(Body::Clock { time_ms: wall_ms() });
-        let send = Output::Send { to, at: None, frame, class: Class::Member };
-        self.perform(cairn_core::Output::Gossip(send));
+    /// Records the time that a peer sent.
+    pub(super) fn received(&mut self, node: NodeId, time_ms: u64, now: Time) {
+        self.started_ms.insert(node, started_ms(time_ms, now));
     }
 
-    /// Tells everybody again when it is time.
-    pub(super) fn tell_time_again(&mut self) {
-        let now = self.clock.now();
-        if now.since(self.clocks.told_at) < TELL_EVERY {
-            return;
+    /// Whether it is time to send the time to peers again. Nodes that are no longer members expire then.
+    pub(super) fn is_due(&mut self, replica: &Replica, now: Time) -> bool {
+        if now.since(self.told_at) < TELL_EVERY {
+            return false;
         }
-        self.clocks.told_at = now;
-        let members = self.core.replica().members();
-        let is_member = |node: &NodeId| members.iter().any(|member| member.peer.node == *node);
-        self.clocks.started_ms.retain(|node, _| is_member(node));
-        let view = self.core.replica().view();
-        for (member, _) in view.into_iter().filter(|(_, connected)| *connected) {
-            self.tell_time(member.peer);
-        }
-    }
-
-    pub(super) fn heard_time(&mut self, from: &Peer, time_ms: u64) {
-        let started_ms = started_ms(time_ms, self.clock.now());
-        self.clocks.started_ms.insert(from.node, started_ms);
+        self.told_at = now;
+        let members = replica.members();
+        self.started_ms.retain(|node, _| members.iter().any(|member| member.peer.node == *node));
+        true
     }
 }
 

@@ -29,6 +29,8 @@ pub struct AgentConfig {
     pub scope: Scope,
     /// Names that releases in steps may begin with.
     pub labels: Vec<String>,
+    /// Whether games read from it. An agent without games is never a canary.
+    pub has_games: bool,
     /// Address for gossip; elsewhere than on loopback it takes a secret of the cluster or a
     /// company's certificate. Port 0 asks the OS.
     pub gossip_listen: SocketAddr,
@@ -87,6 +89,7 @@ impl AgentConfig {
             name,
             scope: Scope::default(),
             labels: Vec::new(),
+            has_games: true,
             gossip_listen: SocketAddr::from(([127, 0, 0, 1], 0)),
             gossip_advertise: None,
             routes: Vec::new(),

@@ -1,99 +1,113 @@
-//! The coordinator as one agent sees it. Nothing here is waited for.
+//! This node's watch of the coordinator, and writing the fleet's state back to it. Nothing here blocks.
 //!
-//! A few members watch it, are in its registry and stand for controller ([`super::watchers`] says
-//! which); the others hear from them by gossip. What a caller asks of the coordinator goes there from
-//! every agent.
+//! [`Election`] decides whether this node watches. Callers' requests go to the coordinator from every agent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_control::Control;
+use cairn_control::admission::{Order, is_valid, order};
+use cairn_control::election::{self, Election};
 use cairn_coordinator::{
-    Coordinator, CoordinatorError, Leadership, NodeRecord, Revision, WatchEvent,
+    Coordinator, CoordinatorError, NodeRecord, Revision, VersionRecord, WatchEvent,
 };
-use cairn_gossip::{Address, BundleHead, ChannelRecord, NodeId, Time};
-use cairn_types::status::{CoordinatorStatus, NO_ANSWER_YET};
+use cairn_gossip::{Address, BundleHead, ChannelRecord, Input, NodeId, Replica, Verify as _};
+use cairn_store::Store;
+use cairn_trust::identity::Verifier;
 use futures::StreamExt;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 
-use super::election::Standing;
+use super::completion::Completion;
 use super::event::Event;
-use super::event_loop::Running;
-use super::publish::{Place, believed, place};
-use super::status::NodeState;
-use super::watchers::{Sight, Watchers};
-use crate::telemetry::of_directive;
+use super::fx::Fx;
+use super::versions;
+use crate::telemetry::{carried, continued_from, of_directive};
 
-/// How often a node decides anew whether it watches, if nothing happens.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// The same while it joins: what members say arrives within milliseconds.
-const LOOK_WHILE_JOINING: Duration = Duration::from_millis(50);
-/// How long an agent that starts waits for the members that the registry or its seeds name, before it
-/// takes itself for alone.
-const JOIN_WITHIN: Duration = Duration::from_secs(2);
+/// How often a watcher checks that the coordinator accepts writes.
+const PROBE_PERIOD: Duration = Duration::from_secs(5);
+/// The versions from the watch are stored in groups of at most this many.
+const VERSIONS_GROUP_MAX: usize = 1_024;
 
-/// What is known of the coordinator.
+/// See the [module](self).
 pub(super) struct Coordination {
-    pub(super) coordinator: Arc<dyn Coordinator>,
-    node: NodeId,
-    /// What stands in the registry while this node watches.
-    registered: NodeRecord,
-    /// Weakly, because an agent without a handle ends.
+    coordinator: Arc<dyn Coordinator>,
+    /// This node's entry in the registry while it watches.
+    own: NodeRecord,
+    /// Weak, because an agent without a handle stops.
     events: mpsc::WeakSender<Event>,
-    watchers: Watchers,
-    /// The watch that counts, by number: what an earlier one still says is old.
+    store: Store,
+    verifier: Arc<Verifier>,
+    /// The number of the current watch. Events of earlier ones are ignored.
     watch: u64,
     watching: Option<AbortHandle>,
-    /// Set while it is not known yet whether others are there.
-    joining: Option<Time>,
-    pub(super) look_at: Time,
-    /// What the others were told last.
-    told: Sight,
-    /// Whether other members say that they reach it.
-    others_reach: bool,
-    /// Whether some live member, this one included, has `controller.key`.
-    has_key: bool,
-    standing: watch::Sender<Standing>,
-    /// Set by the first `Synced`: before it, silence is not consent.
-    synced: bool,
-    unreachable: Option<String>,
-    leader: Option<String>,
-    /// What stands there per channel: revision, and the place of its newest directive.
-    stored: BTreeMap<String, (Revision, Place)>,
+    /// The revision and order of each channel's record at the coordinator.
+    stored: BTreeMap<String, (Revision, Order)>,
     writing_back: BTreeSet<String>,
-    /// Versions that it told and that are not kept yet.
-    pub(super) versions: Vec<BundleHead>,
-    /// Nodes in the registry: ways into the cluster.
-    pub(super) seeds: BTreeMap<NodeId, Address>,
+    /// Versions from the watch that are not stored yet.
+    versions: Vec<BundleHead>,
+    /// The other nodes in the registry.
+    seeds: BTreeMap<NodeId, Address>,
+}
+
+/// Forwards the coordinator's watch to the loop, probes it, and keeps this node in its registry, until the task
+/// is aborted. The queue is bounded, so a coordinator that sends more than the loop takes is read more slowly.
+async fn follow(
+    coordinator: Arc<dyn Coordinator>,
+    node: NodeRecord,
+    watch: u64,
+    events: mpsc::WeakSender<Event>,
+) {
+    let send = async |event| events.upgrade()?.send(event).await.ok();
+    let registered = async {
+        // Held until this task ends. Registration is retried while the coordinator is away or refuses.
+        let registered = coordinator.register_node(node).await;
+        if let Err(error) = &registered {
+            tracing::warn!(%error, hint = error.hint(), "this node cannot be in the registry");
+        }
+        std::future::pending::<()>().await;
+    };
+    let watched = async {
+        let mut news = coordinator.watch();
+        while let Some(event) = news.next().await
+            && send(Event::Coordinator { watch, event }).await.is_some()
+        {}
+    };
+    let probed = async {
+        loop {
+            tokio::time::sleep(PROBE_PERIOD).await;
+            let refusal = match coordinator.probe_write().await {
+                // The watch reports that.
+                Err(CoordinatorError::Unreachable { .. }) => continue,
+                probed => probed.err().map(|error| error.to_string()),
+            };
+            send(Event::Probed { watch, refusal }).await;
+        }
+    };
+    tokio::select! {
+        () = registered => {}
+        () = watched => {}
+        () = probed => {}
+    }
 }
 
 impl Coordination {
     pub(super) fn new(
         coordinator: Arc<dyn Coordinator>,
-        registered: NodeRecord,
+        own: NodeRecord,
         events: mpsc::WeakSender<Event>,
-        standing: watch::Sender<Standing>,
-        keyless: bool,
+        store: Store,
+        verifier: Arc<Verifier>,
     ) -> Coordination {
-        let node = registered.id;
         Coordination {
             coordinator,
-            node,
-            registered,
+            own,
             events,
-            watchers: Watchers::new(node, keyless),
+            store,
+            verifier,
             watch: 0,
             watching: None,
-            joining: Some(Time::ZERO.plus(JOIN_WITHIN)),
-            look_at: Time::ZERO,
-            told: Sight::default(),
-            others_reach: false,
-            has_key: !keyless,
-            standing,
-            synced: false,
-            unreachable: None,
-            leader: None,
             stored: BTreeMap::new(),
             writing_back: BTreeSet::new(),
             versions: Vec::new(),
@@ -101,327 +115,222 @@ impl Coordination {
         }
     }
 
-    /// Whether this node's own watch stands.
-    pub(super) fn answers(&self) -> bool {
-        self.synced && self.unreachable.is_none()
+    /// Reads the registry once, to join the cluster without configured seeds.
+    pub(super) fn read_registry(&self, fx: &mut Fx) {
+        let coordinator = self.coordinator.clone();
+        fx.spawn(async move {
+            let nodes = coordinator.nodes().await;
+            let nodes =
+                nodes.inspect_err(|error| tracing::info!(%error, "the registry was not read"));
+            Some(Completion::Registry(nodes.unwrap_or_default()))
+        });
     }
 
-    /// Whether it is there, as far as this node knows.
-    pub(super) fn reachable(&self) -> bool {
-        if self.watching.is_some() { self.answers() } else { self.others_reach }
-    }
-
-    pub(super) fn status(&self) -> CoordinatorStatus {
-        let why = || match &self.unreachable {
-            Some(reason) => reason.clone(),
-            None if self.watching.is_some() || self.joining.is_some() => NO_ANSWER_YET.to_owned(),
-            None => "no member that watches it reaches it".to_owned(),
-        };
-        let reachable = self.reachable();
-        CoordinatorStatus {
-            reachable,
-            detail: (!reachable).then(why),
-            leader: self.leader.clone(),
-            watches: self.watching.is_some(),
-            moves_releases: self.has_key,
-        }
-    }
-
-    /// What the others are told.
-    pub(super) fn sight(&self) -> Sight {
-        self.watchers.sight(self.leads())
-    }
-
-    fn led_by(&mut self, leadership: Leadership) {
-        self.leader = match leadership {
-            Leadership::Leader { .. } => Some(self.node.to_string()),
-            Leadership::Follower { leader } => Some(leader),
-            Leadership::Lost { .. } => None,
-        };
-    }
-
-    /// Whether this node was elected.
-    pub(super) fn leads(&self) -> bool {
-        self.watching.is_some()
-            && self.leader.as_ref().is_some_and(|leader| *leader == self.node.to_string())
-    }
-
-    /// Whether it is on this node to write back: the leader does, or anyone while nobody leads
-    /// (compare-and-swap lets one of them win).
-    pub(super) fn is_ours_to_write(&self) -> bool {
-        self.leader.is_none() || self.leads()
-    }
-}
-
-/// Forward the coordinator's watch into the loop and keep this node in its registry, until the
-/// task is dropped. Goes through the bounded queue of requests: a coordinator that tells more than
-/// the loop takes is read more slowly.
-async fn follow(
-    coordinator: Arc<dyn Coordinator>,
-    node: NodeRecord,
-    watch: u64,
-    events: mpsc::WeakSender<Event>,
-) {
-    let registered = async {
-        // Kept until this task ends; registering goes on while the coordinator is away or refuses.
-        let registered = coordinator.register_node(node).await;
-        if let Err(error) = &registered {
-            tracing::warn!(%error, hint = error.hint(), "this node cannot be in the registry");
-        }
-        std::future::pending::<()>().await;
-    };
-    let told = async {
-        let mut told = coordinator.watch();
-        while let Some(event) = told.next().await {
-            let Some(events) = events.upgrade() else { return };
-            if events.send(Event::Coordinator { watch, event }).await.is_err() {
-                return;
+    /// Uses a node from the registry as a seed.
+    pub(super) fn registered(&mut self, node: &NodeRecord, fx: &mut Fx) {
+        match node.addr.parse::<Address>() {
+            _ if node.id == self.own.id => {}
+            Ok(addr) => {
+                self.seeds.insert(node.id, addr);
+                fx.input(Input::Seeds(self.seeds.values().cloned().collect()));
             }
-        }
-    };
-    tokio::select! {
-        () = registered => {}
-        () = told => {}
-    }
-}
-
-/// Ask the registry once who is there: a way into the cluster without configured seeds.
-pub(super) async fn ask_registry(
-    coordinator: Arc<dyn Coordinator>,
-    internal: mpsc::UnboundedSender<Event>,
-) {
-    let nodes = coordinator.nodes().await;
-    let nodes = nodes.inspect_err(|error| tracing::info!(%error, "the registry was not read"));
-    let _ = internal.send(Event::Registry(nodes.unwrap_or_default()));
-}
-
-impl Running {
-    /// Decides whether this node watches the coordinator, when it is time.
-    pub(super) fn look_at_watchers(&mut self) {
-        let now = self.clock.now();
-        if now < self.coordination.look_at {
-            return;
-        }
-        let members = self.core.replica().members();
-        let mut others = Vec::with_capacity(members.len());
-        let mut joined = members.len() > 1;
-        for node in members.iter().map(|member| member.peer.node).filter(|node| *node != self.node)
-        {
-            match self.member_state(&node) {
-                Some(NodeState { sight, keyless, .. }) => {
-                    others.extend(sight.map(|sight| (node, Sight { keyless, ..sight })));
-                }
-                None => joined = false,
-            }
-        }
-        let known = &mut self.coordination;
-        if known.joining.is_some_and(|until| !joined && now < until) {
-            known.look_at = now.plus(LOOK_WHILE_JOINING);
-            return;
-        }
-        known.joining = None;
-        known.look_at = now.plus(LOOK_EVERY);
-        let answers = known.answers();
-        let watches = known.watchers.decide(answers, &others, now);
-        match known.watching.is_some() {
-            false if watches => self.watch(),
-            true if !watches => self.leave_it_to_others(),
-            _ => {}
-        }
-        let known = &mut self.coordination;
-        let leader = others.iter().find(|(_, sight)| sight.leads).map(|(node, _)| *node);
-        known.others_reach = others.iter().any(|(_, sight)| sight.reaches);
-        known.has_key = !known.sight().keyless || others.iter().any(|(_, sight)| !sight.keyless);
-        let standing = match watches && known.watchers.stands(&others) {
-            true => Standing::Candidate,
-            false => {
-                known.leader = leader.map(|leader| leader.to_string());
-                Standing::Follower(leader)
-            }
-        };
-        known.standing.send_if_modified(|before| std::mem::replace(before, standing) != standing);
-        if known.told != known.sight() {
-            known.told = known.sight();
-            self.report_status();
+            Err(error) => tracing::warn!(node.addr, %error, "a registered node cannot be dialled"),
         }
     }
 
-    fn watch(&mut self) {
+    /// Whether the registry names another node.
+    pub(super) fn has_seeds(&self) -> bool {
+        !self.seeds.is_empty()
+    }
+
+    pub(super) fn start_watching(&mut self, fx: &mut Fx) {
         tracing::info!("this node watches the coordinator");
-        let known = &mut self.coordination;
-        known.watch += 1;
-        known.seeds.clear();
-        let (coordinator, node) = (known.coordinator.clone(), known.registered.clone());
-        let following = follow(coordinator, node, known.watch, known.events.clone());
-        known.watching = Some(self.tasks.spawn(following));
+        self.watch += 1;
+        self.seeds.clear();
+        let following =
+            follow(self.coordinator.clone(), self.own.clone(), self.watch, self.events.clone());
+        self.watching = Some(fx.tasks().spawn(following));
     }
 
-    fn leave_it_to_others(&mut self) {
+    pub(super) fn stop_watching(&mut self) {
         tracing::info!("this node leaves the coordinator to others");
-        let known = &mut self.coordination;
-        if let Some(watching) = known.watching.take() {
+        if let Some(watching) = self.watching.take() {
             watching.abort();
         }
-        (known.synced, known.unreachable) = (false, None);
-        known.stored.clear();
-        self.live.heard().coordinator(false);
+        self.stored.clear();
     }
 
-    /// Who was in the registry when this node started.
-    pub(super) fn registry(&mut self, nodes: &[NodeRecord]) {
-        nodes.iter().for_each(|node| self.registered(node));
-        if self.coordination.seeds.is_empty() {
-            self.coordination.joining = None;
-        }
-        self.coordination.look_at = Time::ZERO;
+    /// Whether `watch` is the number of the running watch.
+    pub(super) fn is_current(&self, watch: u64) -> bool {
+        self.watching.is_some() && self.watch == watch
     }
 
-    pub(super) fn coordinated(&mut self, watch: u64, event: WatchEvent) {
-        if self.coordination.watching.is_none() || self.coordination.watch != watch {
-            return;
-        }
-        let is_about_the_link = matches!(
-            event,
-            WatchEvent::Synced { .. } | WatchEvent::Unreachable { .. } | WatchEvent::Reachable
-        );
-        if is_about_the_link {
-            self.coordination.look_at = Time::ZERO;
-        }
+    /// Handles an event of the running watch.
+    pub(super) fn watched(
+        &mut self,
+        event: WatchEvent,
+        replica: &Replica,
+        control: &mut Control,
+        fx: &mut Fx,
+    ) {
         match event {
             WatchEvent::Channel { channel, record, revision } => {
-                // What nobody signed counts for nothing: it must not keep ours from going back.
-                let stored = match believed(&self.verifier, &channel, &record) {
-                    true => place(Some(&record)),
-                    false => Place::default(),
-                };
-                self.coordination.stored.insert(channel.clone(), (revision, stored));
-                let hop = tracing::info_span!("hop", node = self.name, addr = "coordinator");
-                let of = record.newest().map(|newest| of_directive(&newest.digest()));
-                crate::telemetry::continued_from(&hop, of.as_deref());
-                let trace = crate::telemetry::carried(&hop);
-                self.tell(cairn_gossip::Input::Watched { record, trace }.into());
-                if let Some(record) = self.core.replica().channel(&channel).cloned() {
-                    self.write_back_if_behind(&channel, &record);
-                }
+                // An invalid record must not keep ours from being written back.
+                let valid = is_valid(&*self.verifier, &channel, &record).then_some(&record);
+                self.stored.insert(channel.clone(), (revision, order(valid)));
+                self.forward(record, fx);
+                self.write_back(&channel, replica, control.election(), fx);
             }
             WatchEvent::ChannelGone { channel } => {
-                self.coordination.stored.remove(&channel);
-                if let Some(record) = self.core.replica().channel(&channel).cloned() {
-                    self.write_back_if_behind(&channel, &record);
-                }
+                self.stored.remove(&channel);
+                self.write_back(&channel, replica, control.election(), fx);
             }
             WatchEvent::Synced { restored } => {
-                self.coordination.synced = true;
-                self.live.heard().coordinator(true);
+                control.coordinator(election::Event::Synced);
                 if restored {
                     tracing::warn!("the coordinator's history went back: the fleet's wins");
                 }
-                self.keep_versions();
-                // What the fleet decided while it was away, or what it forgot.
-                self.write_back_all();
+                self.store_versions(fx);
+                self.write_back_all(replica, control.election(), fx);
             }
             WatchEvent::Unreachable { reason } => {
                 tracing::warn!(reason, "coordinator unreachable: what is live stays live");
-                self.coordination.unreachable = Some(reason);
-                self.live.heard().coordinator(false);
+                control.coordinator(election::Event::Unreachable(reason));
             }
             WatchEvent::Reachable => {
                 tracing::info!("coordinator reachable");
-                self.coordination.unreachable = None;
+                control.coordinator(election::Event::Reachable);
             }
             WatchEvent::Corrupt { key, reason } => {
-                self.metrics.alarm();
                 tracing::error!(key, reason, "the coordinator holds a value that is not ours");
-                self.look_at_corrupt(&key);
+                replica
+                    .channels()
+                    .filter(|channel| key.ends_with(channel))
+                    .for_each(|channel| self.read_revision(channel, fx));
             }
-            WatchEvent::Node(node) => self.registered(&node),
+            WatchEvent::Node(node) => self.registered(&node, fx),
             WatchEvent::NodeGone { id } => {
-                self.coordination.seeds.remove(&id);
+                self.seeds.remove(&id);
             }
-            WatchEvent::Version(record) => self.heard_version(&record),
-        }
-        self.metrics.coordinator(self.coordination.reachable());
-    }
-
-    /// A value that is not ours stands where a channel's record should: ask at which revision, so
-    /// that ours can replace it.
-    fn look_at_corrupt(&mut self, key: &str) {
-        let channels: Vec<_> = self.core.replica().channels().map(str::to_owned).collect();
-        for channel in channels.into_iter().filter(|channel| key.ends_with(channel.as_str())) {
-            let coordinator = self.coordination.coordinator.clone();
-            let internal = self.internal.clone();
-            self.tasks.spawn(async move {
-                if let Err(CoordinatorError::Corrupt { revision, .. }) =
-                    coordinator.channel(&channel).await
-                {
-                    let _ = internal.send(Event::CorruptAt { channel, revision });
+            WatchEvent::Version(record) => {
+                // Only a head that matches its record is worth verifying.
+                let head = postcard::from_bytes::<BundleHead>(&record.head).ok();
+                self.versions.extend(head.filter(|head| VersionRecord::from(head) == record));
+                if control.election().answers() || self.versions.len() >= VERSIONS_GROUP_MAX {
+                    self.store_versions(fx);
                 }
-            });
+            }
         }
     }
 
-    /// Who leads changed: what the last leader did not write back is ours to write now.
-    pub(super) fn led_by(&mut self, leadership: Leadership) {
-        self.coordination.led_by(leadership);
-        self.coordination.look_at = Time::ZERO;
-        self.replace_unbelieved_epoch();
-        if self.coordination.is_ours_to_write() {
-            self.write_back_all();
-        }
+    fn forward(&self, record: ChannelRecord, fx: &mut Fx) {
+        let hop = tracing::info_span!("hop", node = self.own.name, addr = "coordinator");
+        continued_from(
+            &hop,
+            record.newest().map(|newest| of_directive(&newest.digest())).as_deref(),
+        );
+        fx.input(Input::Watched { record, trace: carried(&hop) });
     }
 
-    fn write_back_all(&mut self) {
-        let replica = self.core.replica();
-        let ours = |name: &str| Some((name.to_owned(), replica.channel(name)?.clone()));
-        let ours: Vec<_> = replica.channels().filter_map(ours).collect();
-        for (channel, record) in ours {
-            self.write_back_if_behind(&channel, &record);
-        }
-        self.write_back_versions();
+    /// Reads the revision of a corrupt value, so that our record can replace it.
+    fn read_revision(&self, channel: &str, fx: &mut Fx) {
+        let (coordinator, channel) = (self.coordinator.clone(), channel.to_owned());
+        fx.spawn(async move {
+            match coordinator.channel(&channel).await {
+                Err(CoordinatorError::Corrupt { revision, .. }) => {
+                    Some(Completion::CorruptAt { channel, revision })
+                }
+                _ => None,
+            }
+        });
     }
 
     pub(super) fn corrupt_at(&mut self, channel: &str, revision: Revision) {
-        self.coordination.stored.insert(channel.to_owned(), (revision, Place::default()));
-        if let Some(record) = self.core.replica().channel(channel).cloned() {
-            self.write_back_if_behind(channel, &record);
-        }
+        self.stored.insert(channel.to_owned(), (revision, Order::default()));
     }
 
-    /// A write back ended. What the watch told meanwhile was not compared, because one write of a
-    /// channel is under way at a time: it is compared now. What it has yet to tell, it will.
-    pub(super) fn written_back(&mut self, channel: &str, expected: Option<Revision>) {
-        self.coordination.writing_back.remove(channel);
-        let stored = self.coordination.stored.get(channel).map(|(revision, _)| *revision);
-        if stored == expected {
+    /// Stores the versions from the watch, in case the coordinator loses them.
+    fn store_versions(&mut self, fx: &mut Fx) {
+        let told = std::mem::take(&mut self.versions);
+        if told.is_empty() {
             return;
         }
-        if let Some(record) = self.core.replica().channel(channel).cloned() {
-            self.write_back_if_behind(channel, &record);
-        }
+        let (store, verifier) = (self.store.clone(), self.verifier.clone());
+        // In the set of tasks, because a stop waits for them: it writes.
+        fx.tasks().spawn_blocking(move || {
+            let is_new = |head: &BundleHead| {
+                matches!(store.version(&head.ruleset, &head.bundle.version), Ok(None))
+                    && verifier.head(head).is_ok()
+            };
+            let new: Vec<_> = told.into_iter().filter(is_new).collect();
+            if !new.is_empty()
+                && let Err(error) = store.keep_versions(&new)
+            {
+                tracing::warn!(%error, "versions that the coordinator told are not kept");
+            }
+        });
     }
 
-    /// The fleet's higher signed generation wins over a coordinator that was restored from an
-    /// old backup, or that was away during a break-glass rollback.
-    pub(super) fn write_back_if_behind(&mut self, channel: &str, record: &ChannelRecord) {
-        let known = &mut self.coordination;
-        let stored = known.stored.get(channel);
-        let stands_at = stored.map(|(_, stored)| *stored).unwrap_or_default();
-        if !known.answers() || !known.is_ours_to_write() || stands_at >= place(Some(record)) {
+    /// Writes back every record and version that the coordinator is missing, if that is this node's task.
+    pub(super) fn write_back_all(&mut self, replica: &Replica, election: &Election, fx: &mut Fx) {
+        if !election.writes_back() {
             return;
         }
-        if !known.writing_back.insert(channel.to_owned()) {
+        self.write_back_channels(replica, election, fx);
+        let (coordinator, store) = (self.coordinator.clone(), self.store.clone());
+        fx.tasks().spawn(async move {
+            match tokio::task::spawn_blocking(move || store.versions()).await {
+                // If the coordinator is away again, its next answer starts over.
+                Ok(Ok(known)) => drop(versions::tell(&*coordinator, known).await),
+                Ok(Err(error)) => tracing::warn!(%error, "the known versions cannot be read"),
+                Err(_) => {}
+            }
+        });
+    }
+
+    pub(super) fn write_back_channels(
+        &mut self,
+        replica: &Replica,
+        election: &Election,
+        fx: &mut Fx,
+    ) {
+        replica.channels().for_each(|channel| self.write_back(channel, replica, election, fx));
+    }
+
+    /// Writes a channel's record to a coordinator that is behind: restored from a backup, or unavailable during
+    /// a break-glass rollback.
+    pub(super) fn write_back(
+        &mut self,
+        channel: &str,
+        replica: &Replica,
+        election: &Election,
+        fx: &mut Fx,
+    ) {
+        let Some(record) = replica.channel(channel).filter(|_| replica.revoked(channel).is_none())
+        else {
+            return;
+        };
+        let (expected, stored) = self.stored.get(channel).copied().unzip();
+        let is_behind = election.writes_back() && stored.unwrap_or_default() < order(Some(record));
+        if !is_behind || !self.writing_back.insert(channel.to_owned()) {
             return;
         }
-        let expected = stored.map(|(revision, _)| *revision);
-        let (coordinator, internal) = (known.coordinator.clone(), self.internal.clone());
-        let (channel, record) = (channel.to_owned(), record.clone());
-        self.tasks.spawn(async move {
+        let (coordinator, channel, record) =
+            (self.coordinator.clone(), channel.to_owned(), record.clone());
+        fx.spawn(async move {
             match coordinator.propose(&channel, expected, record).await {
                 Ok(_) => tracing::info!(channel, "wrote our generation back to the coordinator"),
-                // Somebody was faster, or it is away again: the watch tells, and we compare again.
+                // After a conflict or an outage the watch reports, and the records are compared again.
                 Err(error) => tracing::info!(channel, %error, "did not write back"),
             }
-            let _ = internal.send(Event::WrittenBack { channel, expected });
+            Some(Completion::WrittenBack { channel, expected })
         });
+    }
+
+    /// A write-back has ended. Returns whether the watch reported a change meanwhile, which was not compared
+    /// because each channel has one write in flight at most.
+    pub(super) fn written_back(&mut self, channel: &str, expected: Option<Revision>) -> bool {
+        self.writing_back.remove(channel);
+        self.stored.get(channel).map(|(revision, _)| *revision) != expected
     }
 }

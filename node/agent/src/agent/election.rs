@@ -3,20 +3,12 @@
 
 use std::sync::Arc;
 
+use cairn_control::election::Standing;
 use cairn_coordinator::{Coordinator, Leadership};
 use cairn_gossip::NodeId;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use tokio::sync::watch;
-
-/// What this node has to do with the election.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Standing {
-    /// It stands.
-    Candidate,
-    /// Others stand. Who leads, as far as the members say.
-    Follower(Option<NodeId>),
-}
 
 /// One node's part in the election.
 struct Campaign {

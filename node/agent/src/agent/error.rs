@@ -5,8 +5,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use cairn_bundle::trust::Refusal;
+use cairn_control::admission;
+use cairn_control::kill::Kill;
+use cairn_coordinator::CoordinatorError;
 use cairn_merkle::Digest;
-use cairn_trust::kill::Kill;
+
 use thiserror::Error;
 
 /// What to do when an agent cannot keep what it is given.
@@ -96,6 +99,15 @@ impl StartError {
             StartError::Setting { .. } | StartError::Engine { .. } => None,
         }
     }
+}
+
+/// How an agent ended.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Ended {
+    /// Why.
+    pub reason: String,
+    /// Whether it only has to be started again, on the same directory.
+    pub start_again: bool,
 }
 
 /// The agent is gone: it was shut down, or stopped itself after a failed write.
@@ -263,6 +275,16 @@ pub enum AddBundleError {
     Stopped(#[from] Stopped),
 }
 
+impl From<CoordinatorError> for AddBundleError {
+    fn from(error: CoordinatorError) -> AddBundleError {
+        let reason = error.to_string();
+        match error {
+            CoordinatorError::Unreachable { .. } => AddBundleError::Unreachable { reason },
+            _ => AddBundleError::Rejected { code: "coordinator".into(), reason },
+        }
+    }
+}
+
 impl AddBundleError {
     /// What to do now.
     pub fn hint(&self) -> Option<&'static str> {
@@ -302,6 +324,18 @@ pub enum ProposeError {
         /// Why.
         reason: String,
     },
+    /// Some agents could not follow it.
+    #[error("directive refused: {0}")]
+    Outdated(admission::Refusal),
+    /// It deletes a channel that agents serve.
+    #[error("the channel cannot be deleted: {0}")]
+    InUse(admission::Refusal),
+    /// The coordinator refuses writes, and the directive is not a break-glass one.
+    #[error("{reason}")]
+    ReadOnly {
+        /// Why.
+        reason: String,
+    },
     /// The coordinator cannot be reached, and the directive is not a break-glass one.
     #[error("coordinator unreachable: {reason}")]
     Unreachable {
@@ -313,12 +347,29 @@ pub enum ProposeError {
     Stopped(#[from] Stopped),
 }
 
+impl From<CoordinatorError> for ProposeError {
+    fn from(error: CoordinatorError) -> ProposeError {
+        let reason = error.to_string();
+        match error {
+            CoordinatorError::Unreachable { .. } => ProposeError::Unreachable { reason },
+            CoordinatorError::Refused { .. } | CoordinatorError::Storage { .. } => {
+                ProposeError::ReadOnly { reason }
+            }
+            _ => ProposeError::Refused { reason },
+        }
+    }
+}
+
 impl ProposeError {
     /// What to do now.
     pub fn hint(&self) -> Option<&'static str> {
         match self {
             ProposeError::Conflict { .. } => Some("read the channel again and decide again"),
-            ProposeError::Unreachable { .. } => Some(
+            ProposeError::Outdated(_) => {
+                Some("upgrade these agents first, or leave the feature out")
+            }
+            ProposeError::InUse(_) => Some("remove the channel from these agents' --channel first"),
+            ProposeError::Unreachable { .. } | ProposeError::ReadOnly { .. } => Some(
                 "a break-glass rollback does not need the coordinator: cairn rollback --break-glass",
             ),
             _ => None,
@@ -372,7 +423,9 @@ impl KillError {
     /// What to do now.
     pub fn hint(&self) -> &'static str {
         match self {
-            KillError::Refused { .. } => "sign it with an operator's key of this cluster",
+            KillError::Refused { .. } => {
+                "sign it with an operator's key of this cluster whose scope includes the channel"
+            }
             KillError::Overtaken { .. } => "`cairn kill` shows what is off; decide again",
             KillError::Stopped(_) => "ask another agent: it may have been told on",
         }

@@ -1,12 +1,13 @@
-//! Everything that can happen to a running agent.
+//! What callers and the coordinator send to the event loop.
 
 use bytes::Bytes;
-use cairn_coordinator::{Leadership, NodeRecord, Revision, WatchEvent};
-use cairn_gossip::{BlobRef, BundleHead, ChannelRecord, Cursor, Dot, EventKey, Notice};
+use cairn_control::admission::Known;
+use cairn_control::kill::Record;
+use cairn_control::rollout::Decision;
+use cairn_coordinator::WatchEvent;
+use cairn_gossip::{BlobRef, BundleHead, ChannelRecord, Cursor, Dot, EventKey};
 use cairn_merkle::Digest;
-use cairn_runtime::stage::{StageError, Staged};
-use cairn_store::Done;
-use cairn_trust::kill::Kill;
+use cairn_types::channels::Progress;
 use cairn_types::keys::KeysRenewed;
 use cairn_types::kills::KillStatus;
 use cairn_types::status::{Readiness, Status};
@@ -16,42 +17,28 @@ use super::error::{
     AddBundleError, ConsumeError, KillError, ProposeError, PublishError, RenewKeysError,
 };
 use super::request::{ConsumeReply, ConsumeRequest, PublishEvent, Published};
-use super::rollout_status::Releases;
-use super::timer_channels::TimedChannels;
-use crate::link::LinkEvent;
 
-/// One thing that happened; the loop takes them one at a time.
+use super::timer_channels::TimedChannels;
+
+/// What arrives through the loop's bounded queue.
 pub(crate) enum Event {
-    /// A caller asks something.
+    /// A caller's request.
     Request(Request),
-    /// A link has news.
-    Link(LinkEvent),
-    /// The writer finished a group.
-    Disk(Done),
-    /// A bundle went through staging.
-    Staged { channel: String, generation: u64, digest: Digest, result: Result<Staged, StageError> },
-    /// The newest version of a rule set went through staging before a directive asked for it.
-    Prepared { ruleset: String, digest: Digest, result: Result<Staged, StageError> },
-    /// An envelope that a peer sent was checked.
-    EnvelopeOpened { digest: Digest, result: Result<Vec<BlobRef>, String> },
-    /// The coordinator has news, for a watch by its number.
+    /// News from the coordinator, for the watch with this number.
     Coordinator { watch: u64, event: WatchEvent },
-    /// Who was in the coordinator's registry when this node started.
-    Registry(Vec<NodeRecord>),
-    /// Writing a record back to the coordinator ended.
-    WrittenBack { channel: String, expected: Option<Revision> },
-    /// What stands at the coordinator under a channel whose value is not ours.
-    CorruptAt { channel: String, revision: Revision },
-    /// Who leads.
-    Leadership(Leadership),
-    /// A consumer was dropped.
-    SessionDropped(cairn_core::SessionId),
-    /// So many events are set aside now.
-    SetAside(u64),
-    /// Read again what may have changed on disk.
-    ReadFilesAgain,
+    /// The result of that watch's write probe: why writes are refused, or `None`.
+    Probed { watch: u64, refusal: Option<String> },
     /// Stop.
     Shutdown,
+}
+
+/// A verified bundle to store and announce.
+pub(crate) struct Upload {
+    pub(crate) head: BundleHead,
+    pub(crate) envelope: Bytes,
+    pub(crate) blobs: Vec<(Digest, Bytes)>,
+    pub(crate) refs: Vec<BlobRef>,
+    pub(crate) trace: Option<String>,
 }
 
 /// What a handle asks of the loop. A dropped answer means that the agent stopped.
@@ -71,11 +58,7 @@ pub(crate) enum Request {
         reply: oneshot::Sender<Result<(), ConsumeError>>,
     },
     AddBundle {
-        head: Box<BundleHead>,
-        envelope: Bytes,
-        blobs: Vec<(Digest, Bytes)>,
-        refs: Vec<BlobRef>,
-        trace: Option<String>,
+        upload: Box<Upload>,
         reply: oneshot::Sender<Result<(), AddBundleError>>,
     },
     Propose {
@@ -88,8 +71,17 @@ pub(crate) enum Request {
         channel: String,
         reply: oneshot::Sender<Option<ChannelRecord>>,
     },
-    Releases {
-        reply: oneshot::Sender<Releases>,
+    /// One channel, or all that have a record.
+    Known {
+        channel: Option<String>,
+        reply: oneshot::Sender<Vec<Known>>,
+    },
+    Progress {
+        channel: String,
+        reply: oneshot::Sender<Progress>,
+    },
+    Decisions {
+        reply: oneshot::Sender<Vec<Decision>>,
     },
     KnownKeys {
         keys: Vec<EventKey>,
@@ -107,8 +99,7 @@ pub(crate) enum Request {
         until_ms: i64,
     },
     Kill {
-        kill: Box<Kill>,
-        signed: Notice,
+        record: Box<Record>,
         reply: oneshot::Sender<Result<(), KillError>>,
     },
     Kills {

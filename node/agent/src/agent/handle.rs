@@ -5,29 +5,32 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_bundle::key::SecretKey;
+use cairn_control::admission::Known;
+use cairn_control::authority::Keys as _;
+use cairn_control::election::Standing;
+use cairn_control::kill::Kill;
+use cairn_control::rollout::Decision;
 use cairn_coordinator::{Coordinator, Leadership};
-use cairn_gossip::{
-    BundleHead, ChannelRecord, Cursor, Dot, EventKey, NodeId, Notice, SignedDirective,
-};
+use cairn_gossip::{ChannelRecord, Cursor, Dot, EventKey, NodeId, Notice};
 use cairn_runtime::live::{Live, LiveTable};
 use cairn_store::Store;
 use cairn_trust::identity::Verifier;
-use cairn_trust::kill::Kill;
+use cairn_types::channels::Progress;
+
 use cairn_types::keys::KeysRenewed;
 use cairn_types::kills::KillStatus;
 use cairn_types::status::{Readiness, Status};
-use cairn_types::versions::Stored;
+
 use futures::stream::BoxStream;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use super::election::{self, Standing};
-use super::error::{
-    AddBundleError, ConsumeError, KillError, ProposeError, PublishError, RenewKeysError, Stopped,
-};
+use super::completion::Completion;
+use super::election;
+use super::error::{ConsumeError, Ended, KillError, PublishError, RenewKeysError, Stopped};
 use super::event::{Event, Request};
-use super::publish;
+
 use super::request::{ConsumeRequest, Consumer, PublishEvent, Published};
-use super::rollout_status::Releases;
+
 use super::timer_channels::TimedChannels;
 use crate::telemetry::Metrics;
 
@@ -39,31 +42,18 @@ use crate::telemetry::Metrics;
 #[derive(Clone)]
 pub struct AgentHandle {
     pub(crate) shared: Arc<Shared>,
+    /// The loop stops when the last clone of this is dropped.
+    pub(super) events: mpsc::Sender<Event>,
 }
 
-/// How an agent ended.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Ended {
-    /// Why.
-    pub reason: String,
-    /// Whether it only has to be started again, on the same directory.
-    pub start_again: bool,
-}
-
-impl Ended {
-    pub(crate) fn because(reason: impl Into<String>) -> Ended {
-        Ended { reason: reason.into(), start_again: false }
-    }
-}
-
-/// What every clone of a handle shares.
+/// What the event loop and every clone of a handle share.
 pub(crate) struct Shared {
     pub(crate) node: NodeId,
     pub(crate) name: String,
     pub(crate) gossip: SocketAddr,
     pub(crate) channels: Vec<String>,
-    pub(crate) events: mpsc::Sender<Event>,
-    pub(crate) internal: mpsc::UnboundedSender<Event>,
+
+    pub(crate) completions: mpsc::UnboundedSender<Completion>,
     pub(crate) live: Arc<LiveTable>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) coordinator: Arc<dyn Coordinator>,
@@ -133,7 +123,7 @@ impl AgentHandle {
     /// After [`PublishError::Timeout`] and [`PublishError::Stopped`] the outcome is unknown: retry
     /// with the same idempotency key. After the others nothing was stored.
     pub async fn publish_event(&self, event: PublishEvent) -> Result<Published, PublishError> {
-        publish::check(&event)?;
+        event.check()?;
         let room = self.store().room_for(event.payload.len());
         room.map_err(|full| PublishError::DiskFull { reason: full.to_string() })?;
         let timeout = event.timeout;
@@ -155,71 +145,50 @@ impl AgentHandle {
     /// # Errors
     /// When the agent stopped.
     pub async fn event(&self, dot: Dot) -> Result<Option<cairn_gossip::Event>, Stopped> {
-        let (reply, answer) = oneshot::channel();
-        self.send(Request::Event { dot, reply }).await?;
-        answer.await.map_err(|_| self.stopped())
+        self.ask(|reply| Request::Event { dot, reply }).await
     }
 
     /// Start or resume consuming under a name. A running session of that name ends.
     pub async fn consume(&self, request: ConsumeRequest) -> Result<Consumer, ConsumeError> {
-        let (reply, answer) = oneshot::channel();
-        self.send(Request::Consume { request, reply }).await?;
-        answer.await.map_err(|_| self.stopped())?
+        self.ask(|reply| Request::Consume { request, reply }).await?
     }
 
     /// Advance a consumer's stored cursor. Returns once that is fsynced; it never moves back.
     pub async fn ack(&self, name: &str, cursor: Cursor) -> Result<(), ConsumeError> {
         let room = self.store().room_for_record();
         room.map_err(|full| ConsumeError::DiskFull { reason: full.to_string() })?;
-        let (reply, answer) = oneshot::channel();
-        self.send(Request::Ack { name: name.to_owned(), cursor, reply }).await?;
-        answer.await.map_err(|_| self.stopped())?
-    }
-
-    /// Take a bundle: limits → verify → register the version (create-only) → persist → announce.
-    ///
-    /// `head` is the publisher's signed announcement (`cairn_trust::identity::seal_head`), `envelope` is
-    /// an encoded `cairn_ruleset::Envelope`, `blobs` its fragments in any order.
-    /// Idempotent: the very same bundle is accepted again and changes nothing.
-    pub async fn add_bundle(
-        &self,
-        head: BundleHead,
-        envelope: Vec<u8>,
-        blobs: Vec<Vec<u8>>,
-    ) -> Result<Stored, AddBundleError> {
-        publish::add_bundle(self, head, envelope, blobs).await
-    }
-
-    /// Make a signed directive the newest of its channel, if the channel is at
-    /// `expected_generation`. Returns the generation that is now on record with the coordinator
-    /// (or, for a break-glass directive without one, durable here and in gossip).
-    pub async fn propose(
-        &self,
-        directive: SignedDirective,
-        expected_generation: u64,
-    ) -> Result<u64, ProposeError> {
-        publish::propose(self, directive, expected_generation).await
+        self.ask(|reply| Request::Ack { name: name.to_owned(), cursor, reply }).await?
     }
 
     /// The newest record of a channel that this node knows, whoever told it.
     pub async fn channel_record(&self, channel: &str) -> Result<Option<ChannelRecord>, Stopped> {
-        let (reply, answer) = oneshot::channel();
-        self.send(Request::Record { channel: channel.to_owned(), reply }).await?;
-        answer.await.map_err(|_| self.stopped())
+        self.ask(|reply| Request::Record { channel: channel.to_owned(), reply }).await
     }
 
-    /// The releases in steps that are under way, on any channel.
-    pub async fn releases(&self) -> Result<Releases, Stopped> {
-        let (reply, answer) = oneshot::channel();
-        self.send(Request::Releases { reply }).await?;
-        answer.await.map_err(|_| self.stopped())
+    /// What this node knows about a channel, whether or not it serves it.
+    pub async fn known(&self, channel: &str) -> Result<Known, Stopped> {
+        let channel = Some(channel.to_owned());
+        Ok(self.ask(|reply| Request::Known { channel, reply }).await?.pop().unwrap_or_default())
+    }
+
+    /// The same for every channel of the cluster that has a record.
+    pub async fn all_known(&self) -> Result<Vec<Known>, Stopped> {
+        self.ask(|reply| Request::Known { channel: None, reply }).await
+    }
+
+    /// The state of the rollout on a channel.
+    pub async fn progress(&self, channel: &str) -> Result<Progress, Stopped> {
+        self.ask(|reply| Request::Progress { channel: channel.to_owned(), reply }).await
+    }
+
+    /// The directives that this node should sign with `controller.key` now.
+    pub(crate) async fn decisions(&self) -> Result<Vec<Decision>, Stopped> {
+        self.ask(|reply| Request::Decisions { reply }).await
     }
 
     /// What whoever leads needs to fire timers: the time, and every channel that the cluster has.
     pub(crate) async fn timed(&self) -> Result<TimedChannels, Stopped> {
-        let (reply, answer) = oneshot::channel();
-        self.send(Request::Timed { reply }).await?;
-        answer.await.map_err(|_| self.stopped())
+        self.ask(|reply| Request::Timed { reply }).await
     }
 
     /// Tell all nodes that the timers of a channel are done with every instant up to this one.
@@ -233,9 +202,7 @@ impl AgentHandle {
 
     /// For each key whether an event with it was delivered here.
     pub async fn known_keys(&self, keys: Vec<EventKey>) -> Result<Vec<bool>, Stopped> {
-        let (reply, answer) = oneshot::channel();
-        self.send(Request::KnownKeys { keys, reply }).await?;
-        answer.await.map_err(|_| self.stopped())
+        self.ask(|reply| Request::KnownKeys { keys, reply }).await
     }
 
     /// Switch a rule off, or on again, as an operator signed it. Returns once it is in force here and
@@ -244,21 +211,22 @@ impl AgentHandle {
     /// # Errors
     /// After [`KillError::Stopped`] the outcome is unknown; after the others nothing changed.
     pub async fn kill(&self, signed: Notice) -> Result<Kill, KillError> {
-        let kill = self.shared.verifier.kill(&signed);
         let refused = |reason: String| KillError::Refused { reason };
-        let kill = kill.map_err(|fault| refused(fault.to_string()))?;
+        let register = self.verifier().kill(&signed).map_err(|fault| refused(fault.to_string()))?;
+        let record = Box::new(register.latest().clone());
+        let kill = record.kill.clone();
         self.store().room_for_record().map_err(|full| refused(full.to_string()))?;
-        let (reply, answer) = oneshot::channel();
-        self.send(Request::Kill { kill: Box::new(kill.clone()), signed, reply }).await?;
-        answer.await.map_err(|_| self.stopped())??;
+        if self.verifier().scope(&record.signed.key).is_some() {
+            let supported = self.known(&kill.channel).await?.require("a scoped key");
+            supported.map_err(|refusal| refused(refusal.to_string()))?;
+        }
+        self.ask(|reply| Request::Kill { record, reply }).await??;
         Ok(kill)
     }
 
     /// The last word on every rule and fragment that was ever switched off, on one channel or on all.
     pub async fn kills(&self, channel: Option<&str>) -> Result<Vec<KillStatus>, Stopped> {
-        let (reply, answer) = oneshot::channel();
-        self.send(Request::Kills { channel: channel.map(str::to_owned), reply }).await?;
-        answer.await.map_err(|_| self.stopped())
+        self.ask(|reply| Request::Kills { channel: channel.map(str::to_owned), reply }).await
     }
 
     /// Take a signed key list, as it lies in `keys.list`, if it succeeds the one in force. From then
@@ -267,23 +235,17 @@ impl AgentHandle {
     /// # Errors
     /// After [`RenewKeysError::NotKept`] it is in force; after the others nothing changed.
     pub async fn renew_keys(&self, list: Bytes) -> Result<KeysRenewed, RenewKeysError> {
-        let (reply, answer) = oneshot::channel();
-        self.send(Request::RenewKeys { list, reply }).await?;
-        answer.await.map_err(|_| self.stopped())?
+        self.ask(|reply| Request::RenewKeys { list, reply }).await?
     }
 
     /// What this node knows now.
     pub async fn status(&self) -> Result<Status, Stopped> {
-        let (reply, answer) = oneshot::channel();
-        self.send(Request::Status { reply }).await?;
-        answer.await.map_err(|_| self.stopped())
+        self.ask(|reply| Request::Status { reply }).await
     }
 
     /// Whether this node can serve, and what is degraded.
     pub async fn readiness(&self) -> Result<Readiness, Stopped> {
-        let (reply, answer) = oneshot::channel();
-        self.send(Request::Readiness { reply }).await?;
-        answer.await.map_err(|_| self.stopped())
+        self.ask(|reply| Request::Readiness { reply }).await
     }
 
     /// Who leads, from now on. This node stands for it while it watches the coordinator, until the
@@ -296,19 +258,19 @@ impl AgentHandle {
     /// Tell the agent who leads: the controller does, whenever it learns it. Never waits.
     pub fn report_leadership(&self, leadership: &Leadership) {
         // The loop is gone when the agent stopped: then nobody asks who leads.
-        let _ = self.shared.internal.send(Event::Leadership(leadership.clone()));
+        let _ = self.shared.completions.send(Completion::Leadership(leadership.clone()));
     }
 
     /// Read keys and certificates again now, not within half a minute.
     pub fn reload(&self) {
         // The loop is gone when the agent stopped: then there is nothing to read for.
-        let _ = self.shared.internal.send(Event::ReadFilesAgain);
+        let _ = self.shared.completions.send(Completion::Reload);
     }
 
     /// Stop: hand own events over, close links, finish what the writer has begun, release the state directory.
     /// Returns when all of that is done. Idempotent over all clones.
     pub async fn shutdown(self) {
-        let _ = self.shared.events.send(Event::Shutdown).await;
+        let _ = self.events.send(Event::Shutdown).await;
         let mut stopped = self.shared.stopped.clone();
         let _ = stopped.wait_for(|ended| ended.is_some()).await;
     }
@@ -318,13 +280,23 @@ impl AgentHandle {
         let mut stopped = self.shared.stopped.clone();
         match stopped.wait_for(|ended| ended.is_some()).await {
             Ok(ended) => ended.clone().unwrap_or_default(),
-            Err(_) => Ended::because("the agent's task ended"),
+            Err(_) => Ended { reason: "the agent's task ended".to_owned(), start_again: false },
         }
+    }
+
+    /// Sends a request to the loop, and waits for its answer.
+    pub(crate) async fn ask<T>(
+        &self,
+        request: impl FnOnce(oneshot::Sender<T>) -> Request,
+    ) -> Result<T, Stopped> {
+        let (reply, answer) = oneshot::channel();
+        self.send(request(reply)).await?;
+        answer.await.map_err(|_| self.stopped())
     }
 
     /// Put a request in the loop's queue, waiting while it is full.
     pub(crate) async fn send(&self, request: Request) -> Result<(), Stopped> {
-        self.shared.events.send(Event::Request(request)).await.map_err(|_| self.stopped())
+        self.events.send(Event::Request(request)).await.map_err(|_| self.stopped())
     }
 
     pub(crate) fn stopped(&self) -> Stopped {

@@ -1,69 +1,162 @@
-//! What peers tell of themselves, who they are, and what they know of us.
+//! The links to peers: what is sent over them, their credentials, and the peers' clocks.
 
-use bytes::Bytes;
-use cairn_coordinator::NodeRecord;
-use cairn_gossip::{Address, Copied, NodeId};
-use cairn_types::status::Trial;
+use std::sync::Arc;
+use std::time::Duration;
 
-use super::event_loop::Running;
-use super::handle::Ended;
-use super::status::NodeState;
+use cairn_control::Certificate;
+use cairn_gossip::frame::pack_events;
+use cairn_gossip::{Address, Body, Class, Frame, Input, Peer, Replica, Time};
+use cairn_merkle::Digest;
+use cairn_store::Store;
+use cairn_trust::tls::Credentials;
+use cairn_types::clock::wall_ms;
+use cairn_types::status::SeedStatus;
 
-impl Running {
-    /// Tell the peers where this node's channels are, when that changed.
-    pub(super) fn report_status(&mut self) {
-        let trials = self.judged();
-        let is_known = |trial: &Trial| {
-            let same =
-                |old: &Trial| old.channel == trial.channel && old.generation == trial.generation;
-            self.trials.iter().any(same)
-        };
-        let begins_trial = trials.iter().any(|trial| trial.included && !is_known(trial));
-        self.trials = trials;
-        let (replica, now) = (self.core.replica(), self.clock.now());
-        for (channel, directive) in
-            replica.channels().filter_map(|n| Some((n, replica.directive(n)?)))
-        {
-            self.newest.hear(channel, directive.generation, now);
-        }
-        let state = Bytes::from(self.own_state().encode());
-        self.tell(cairn_gossip::Input::SetStatus(state).into());
-        if begins_trial {
-            // Before the version is active: if that ends this node, others must know that it was trying it.
-            self.tell(cairn_gossip::Input::FlushStatuses.into());
+use super::clock_skew::Clocks;
+use super::fx::Fx;
+use crate::link::Links;
+
+/// How often the credential files are checked for changes.
+const RELOAD_PERIOD: Duration = Duration::from_secs(30);
+
+/// See the [module](self).
+pub(super) struct Peers {
+    links: Links,
+    credentials: Arc<Credentials>,
+    reloaded_at: Time,
+    clocks: Clocks,
+    store: Store,
+    /// Most background tasks beside which content is still read for a peer.
+    reads_count_max: usize,
+}
+
+impl Peers {
+    pub(super) fn new(
+        links: Links,
+        credentials: Arc<Credentials>,
+        store: Store,
+        reads_count_max: usize,
+    ) -> Peers {
+        Peers {
+            links,
+            credentials,
+            reloaded_at: Time::ZERO,
+            clocks: Clocks::default(),
+            store,
+            reads_count_max,
         }
     }
 
-    /// What a member told last.
-    pub(super) fn member_state(&self, node: &NodeId) -> Option<NodeState> {
-        NodeState::decode(&self.core.replica().status(node)?.bytes)
+    pub(super) fn links(&mut self) -> &mut Links {
+        &mut self.links
     }
 
-    /// The coordinator's registry names a node: a way into the cluster without configured seeds.
-    pub(super) fn registered(&mut self, node: &NodeRecord) {
-        if node.id == self.node {
-            return;
+    pub(super) fn clocks(&self) -> &Clocks {
+        &self.clocks
+    }
+
+    pub(super) fn certificate(&self) -> Option<Certificate> {
+        self.credentials.validity()
+    }
+
+    pub(super) fn send(
+        &mut self,
+        to: Peer,
+        at: Option<&Address>,
+        class: Class,
+        frame: &Frame,
+        fx: &mut Fx,
+    ) {
+        if let Err(error) = self.links.send(to, at, class, frame) {
+            tracing::warn!(%to, %error, "link dropped");
+            fx.input(Input::Disconnected { peer: to });
         }
-        match node.addr.parse::<Address>() {
-            Ok(addr) => {
-                self.coordination.seeds.insert(node.id, addr);
-                let seeds = self.coordination.seeds.values().cloned().collect();
-                self.tell(cairn_gossip::Input::Seeds(seeds).into());
+    }
+
+    /// Sends batches from the log. Never dropped: the core counts them as sent, and bounds how many are in flight.
+    pub(super) fn send_events(&self, to: &Peer, batches: Vec<u64>, fx: &mut Fx) {
+        let Some(queue) = self.links.queue(to) else { return };
+        let store = self.store.clone();
+        fx.tasks().spawn_blocking(move || match store.batches(&batches) {
+            Ok(batches) => {
+                queue.offer(Class::Event, &pack_events(batches, true, true, None));
             }
-            Err(error) => tracing::warn!(node.addr, %error, "a registered node cannot be dialled"),
+            Err(error) => tracing::error!(%error, "cannot read events for a peer"),
+        });
+    }
+
+    /// Sends a piece of content. Under load the request is dropped, and the peer asks again.
+    pub(super) fn send_content(
+        &self,
+        to: &Peer,
+        (digest, offset, length): (Digest, u32, u32),
+        trace: Option<String>,
+        fx: &mut Fx,
+    ) {
+        let queue = self.links.queue(to).filter(|_| fx.tasks().len() < self.reads_count_max);
+        let (Some(queue), store) = (queue, self.store.clone()) else { return };
+        fx.tasks().spawn_blocking(move || {
+            let body = match store.piece(&digest, offset, length) {
+                Ok(Some((total, bytes))) => Body::BlobTell { digest, total, offset, bytes },
+                Ok(None) => Body::BlobNone { digest },
+                Err(error) => {
+                    tracing::error!(%error, "cannot read content for a peer");
+                    Body::BlobNone { digest }
+                }
+            };
+            queue.offer(Class::Bulk, &[Frame { trace, body }]);
+        });
+    }
+
+    pub(super) fn send_time(&mut self, to: Peer, fx: &mut Fx) {
+        self.send(to, None, Class::Member, &Frame::new(Body::Clock { time_ms: wall_ms() }), fx);
+    }
+
+    pub(super) fn received_time(&mut self, from: &Peer, time_ms: u64, now: Time) {
+        self.clocks.received(from.node, time_ms, now);
+    }
+
+    /// Runs the periodic work that is due.
+    pub(super) fn poll(&mut self, replica: &Replica, fx: &mut Fx) {
+        let now = fx.now();
+        if now.since(self.reloaded_at) >= RELOAD_PERIOD {
+            self.reload(now);
+        }
+        if self.clocks.is_due(replica, now) {
+            for (member, _) in replica.view().into_iter().filter(|(_, connected)| *connected) {
+                self.send_time(member.peer, fx);
+            }
         }
     }
 
-    /// Another node has this one's key: this is a copy of its directory. Take a new one and begin
-    /// again; what was published so far stays what it is.
-    pub(super) fn take_new_key(&mut self, copied: &Copied) {
-        self.metrics.alarm();
-        let taken = self.store.retire_key();
-        let ended = match &taken {
-            Ok(()) => format!("this node takes a new key: {copied}"),
-            Err(error) => format!("this node needs a new key ({copied}) and has none: {error}"),
-        };
-        tracing::error!("{ended}");
-        self.stopping = Some(Ended { reason: ended, start_again: taken.is_ok() });
+    /// Reloads the credentials, and closes the links that they no longer accept.
+    pub(super) fn reload(&mut self, now: Time) {
+        self.reloaded_at = now;
+        match self.credentials.reload() {
+            Ok(true) => tracing::info!("the new credentials are in force"),
+            Ok(false) => {}
+            Err(error) => {
+                let hint = error.hint();
+                tracing::warn!(%error, hint, "the credentials before stay in force");
+            }
+        }
+        // Also without news: a certificate ends by itself.
+        self.links.recheck();
+    }
+
+    /// The configured seeds that do not answer, and why.
+    pub(super) fn unreached_seeds(&self, replica: &Replica) -> Vec<SeedStatus> {
+        let unreached = replica.config().seeds.iter().filter_map(|seed| {
+            Some(SeedStatus {
+                addr: seed.to_string(),
+                reason: self.links.unreached(seed)?.to_owned(),
+            })
+        });
+        unreached.collect()
+    }
+
+    /// Sends what is queued, and closes all links.
+    pub(super) async fn finish(self) {
+        self.links.finish().await;
     }
 }

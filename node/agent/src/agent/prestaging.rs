@@ -1,32 +1,60 @@
-//! Versions are staged when they are stored, not when a directive asks for them: a release is a swap then.
+//! Versions are staged when they are stored, before a directive asks for them, so that a release is a swap.
 //!
-//! Of each rule set that is served here the newest version is, one after the other: whoever catches up with
-//! many stages the last one alone. A version that cannot be staged waits for a directive, which says why.
+//! Only the newest version of each served rule set is prestaged, one at a time. A version that cannot be staged
+//! waits for a directive, which reports why.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use cairn_core::Input;
-use cairn_gossip::BundleHead;
+use cairn_gossip::{BundleHead, Replica};
 use cairn_merkle::Digest;
-use cairn_runtime::stage::{StageError, Staged};
-use cairn_types::text::with_sources;
 
-use super::event::Event;
-use super::event_loop::Running;
-
-/// What is staged before anybody asks for it.
+/// The queue of versions to prestage.
 #[derive(Debug, Default)]
-pub(super) struct Preparing {
-    /// The version that is ready, by rule set.
+pub(super) struct Prestaging {
+    /// The prestaged version of each rule set.
     ready: BTreeMap<String, Digest>,
-    /// The versions that are next, and the traces that they travelled with.
+    /// The next version of each rule set, with its trace.
     next: BTreeMap<String, (Digest, Option<String>)>,
-    /// Since when one is staged.
+    /// When the running one started.
     busy_since: Option<Instant>,
 }
 
-impl Preparing {
+impl Prestaging {
+    /// Queues a stored bundle, if it is the newest of a rule set that one of `channels` belongs to.
+    pub(super) fn offer(
+        &mut self,
+        digest: Digest,
+        trace: Option<String>,
+        replica: &Replica,
+        channels: &[String],
+    ) {
+        let Some(head) = replica.head(&digest) else { return };
+        let serves = |channel: &String| {
+            channel.split_once('/').is_some_and(|(ruleset, _)| ruleset == head.ruleset)
+        };
+        if channels.iter().any(serves) && is_newest(replica, head) {
+            self.next.insert(head.ruleset.clone(), (digest, trace));
+        }
+    }
+
+    /// Starts the next version, unless one is running. Returns its rule set, digest and trace.
+    pub(super) fn start(&mut self) -> Option<(String, Digest, Option<String>)> {
+        let (ruleset, (digest, trace)) =
+            self.busy_since.is_none().then(|| self.next.pop_first())??;
+        self.busy_since = Some(Instant::now());
+        Some((ruleset, digest, trace))
+    }
+
+    /// Ends the running version. Returns when it started.
+    pub(super) fn finish(&mut self) -> Option<Instant> {
+        self.busy_since.take()
+    }
+
+    pub(super) fn ready(&mut self, ruleset: String, digest: Digest) {
+        self.ready.insert(ruleset, digest);
+    }
+
     /// Whether a version is kept in memory although no directive names it.
     pub(super) fn keeps(&self, digest: &Digest) -> bool {
         self.ready.values().any(|ready| ready == digest)
@@ -38,81 +66,10 @@ impl Preparing {
     }
 }
 
-impl Running {
-    /// A bundle is whole on disk.
-    pub(super) fn prepare(&mut self, digest: Digest, trace: Option<String>) {
-        let Some(head) = self.core.replica().head(&digest) else { return };
-        let ruleset = head.ruleset.clone();
-        let serves = |channel: &String| {
-            channel.split_once('/').is_some_and(|(channel, _)| channel == ruleset)
-        };
-        if self.channels.iter().any(serves) && self.is_newest(head) {
-            self.preparing.next.insert(ruleset, (digest, trace));
-            self.prepare_next();
-        }
-    }
-
-    /// Whether no later version of its rule set is here.
-    fn is_newest(&self, head: &BundleHead) -> bool {
-        let replica = self.core.replica();
-        let order = |head: &BundleHead| (head.published_ms, head.bundle.digest);
-        let is_whole =
-            |digest: &&Digest| replica.bundle(digest).is_some_and(|bundle| bundle.complete);
-        let others = replica.bundles().filter(is_whole).filter_map(|digest| replica.head(digest));
-        others
-            .filter(|other| other.ruleset == head.ruleset)
-            .all(|other| order(other) <= order(head))
-    }
-
-    fn prepare_next(&mut self) {
-        while self.preparing.busy_since.is_none()
-            && let Some((ruleset, (digest, trace))) = self.preparing.next.pop_first()
-        {
-            if self.staged.contains_key(&digest) {
-                self.is_ready(ruleset, digest);
-                continue;
-            }
-            self.preparing.busy_since = Some(Instant::now());
-            let span = tracing::info_span!("stage", node = self.name, %digest);
-            crate::telemetry::continued_from(&span, trace.as_deref());
-            let (stager, internal) = (self.stager.clone(), self.internal.clone());
-            self.tasks.spawn(tracing::Instrument::instrument(
-                async move {
-                    let result = stager.stage(&digest).await;
-                    let _ = internal.send(Event::Prepared { ruleset, digest, result });
-                },
-                span,
-            ));
-        }
-    }
-
-    pub(super) fn prepared(
-        &mut self,
-        ruleset: String,
-        digest: Digest,
-        result: Result<Staged, StageError>,
-    ) {
-        if let Some(since) = self.preparing.busy_since.take() {
-            self.metrics.staged(since.elapsed());
-        }
-        match result {
-            // It may have gone meanwhile.
-            Ok(_) if self.core.replica().bundle(&digest).is_none() => {}
-            Ok(staged) => {
-                self.staged.insert(digest, staged);
-                self.is_ready(ruleset, digest);
-                self.forget_staged();
-            }
-            Err(error) => {
-                let reason = with_sources(&error);
-                tracing::debug!(%digest, reason, "a version that nobody asked for cannot be staged");
-            }
-        }
-        self.prepare_next();
-    }
-
-    fn is_ready(&mut self, ruleset: String, digest: Digest) {
-        self.preparing.ready.insert(ruleset, digest);
-        self.tell(Input::Prepared { digest });
-    }
+/// Whether no later version of its rule set is here.
+fn is_newest(replica: &Replica, head: &BundleHead) -> bool {
+    let order = |head: &BundleHead| (head.published_ms, head.bundle.digest);
+    let is_whole = |digest: &&Digest| replica.bundle(digest).is_some_and(|bundle| bundle.complete);
+    let others = replica.bundles().filter(is_whole).filter_map(|digest| replica.head(digest));
+    others.filter(|other| other.ruleset == head.ruleset).all(|other| order(other) <= order(head))
 }

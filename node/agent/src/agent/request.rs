@@ -10,8 +10,11 @@ use cairn_core::Gap;
 use cairn_gossip::{Cursor, Dot, Event, EventKey, Level};
 use tokio::sync::mpsc;
 
-use super::error::ConsumeError;
-use super::event::Event as LoopEvent;
+use super::completion::Completion;
+use super::error::{ConsumeError, PublishError};
+
+/// Most bytes of an idempotency key.
+pub const IDEMPOTENCY_BYTES_MAX: usize = 256;
 
 /// A cluster event to publish here.
 #[derive(Debug, Clone)]
@@ -30,6 +33,18 @@ pub struct PublishEvent {
     pub level: Level,
     /// How long to wait for that. Beyond it the outcome is unknown: retry with the same key.
     pub timeout: Duration,
+}
+
+impl PublishEvent {
+    /// What is wrong with an event whatever the agent's state is.
+    pub(super) fn check(&self) -> Result<(), PublishError> {
+        let bytes = self.idempotency.as_ref().map_or(0, String::len);
+        if bytes > IDEMPOTENCY_BYTES_MAX {
+            let (what, limit) = ("idempotency key bytes", IDEMPOTENCY_BYTES_MAX as u64);
+            return Err(PublishError::Limit { what, actual: bytes as u64, limit });
+        }
+        Ok(())
+    }
 }
 
 /// An accepted event.
@@ -76,7 +91,7 @@ pub struct Consumer {
     pub(crate) session: cairn_core::SessionId,
     /// Set before the session ends because another one took the name.
     pub(crate) is_replaced: Arc<AtomicBool>,
-    pub(crate) dropped: mpsc::UnboundedSender<LoopEvent>,
+    pub(crate) dropped: mpsc::UnboundedSender<Completion>,
 }
 
 impl Consumer {
@@ -116,7 +131,7 @@ impl Consumer {
 impl Drop for Consumer {
     fn drop(&mut self) {
         // The loop is gone when the agent stopped: then there is no session either.
-        let _ = self.dropped.send(LoopEvent::SessionDropped(self.session));
+        let _ = self.dropped.send(Completion::SessionDropped(self.session));
     }
 }
 

@@ -6,13 +6,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cairn_core::{ActivationRecord, StageFault};
+use cairn_core::{ActivationRecord, Agent, StageFault};
 use cairn_gossip::Time;
 use cairn_merkle::Digest;
-use cairn_runtime::stage::{StageError, Staged};
-use cairn_types::text::with_sources;
-
-use super::event_loop::Running;
 
 /// Pause after the first failure; each further one doubles it.
 const PAUSE_MIN: Duration = Duration::from_millis(250);
@@ -26,6 +22,22 @@ pub(super) enum Goal {
     Stage(Digest),
     /// To serve a version that is live on record: to games that map files too, and as machine code.
     Serve(ActivationRecord),
+}
+
+impl Goal {
+    /// Whether the channel has not gone on to something else.
+    pub(super) fn is_wanted(&self, core: &Agent, channel: &str, generation: u64) -> bool {
+        let channels = core.channels();
+        let Some(known) = channels.iter().find(|known| known.channel == channel) else {
+            return false;
+        };
+        match self {
+            Goal::Serve(record) => known.live.as_ref() == Some(record),
+            Goal::Stage(digest) => known.candidate.as_ref().is_some_and(|candidate| {
+                candidate.generation == generation && candidate.digest == *digest
+            }),
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -61,7 +73,7 @@ impl Retries {
     }
 
     /// An attempt failed. Says whether that is news.
-    fn failed(
+    pub(super) fn failed(
         &mut self,
         (channel, generation): (&str, u64),
         goal: Goal,
@@ -99,79 +111,13 @@ impl Retries {
     }
 
     /// The attempts that are due; they count as under way from now on.
-    fn due(&mut self, now: Time) -> Vec<(String, u64, Goal)> {
+    pub(super) fn due(&mut self, now: Time) -> Vec<(String, u64, Goal)> {
         let due = self.attempts.iter_mut().filter(|(_, one)| one.at.is_some_and(|at| at <= now));
         due.map(|((channel, generation), attempt)| {
             attempt.at = None;
             (channel.clone(), *generation, attempt.goal.clone())
         })
         .collect()
-    }
-}
-
-impl Running {
-    /// An attempt failed for a reason that passes.
-    pub(super) fn put_off(
-        &mut self,
-        channel: &str,
-        generation: u64,
-        goal: Goal,
-        error: &StageError,
-    ) {
-        self.fetch_again(error);
-        let (fault, now) = (error.fault(), self.clock.now());
-        tracing::debug!(channel, generation, %fault, "an attempt failed");
-        if self.retries.failed((channel, generation), goal, fault, now) {
-            let reason = with_sources(error);
-            tracing::warn!(
-                channel,
-                generation,
-                reason,
-                "this machine failed, not the version: trying on until it is live"
-            );
-            self.report_status();
-        }
-    }
-
-    /// Content that the disk lost comes from the peers.
-    pub(super) fn fetch_again(&mut self, error: &StageError) {
-        for digest in error.lost() {
-            self.tell(cairn_gossip::Input::ContentLost { digest }.into());
-        }
-    }
-
-    /// Whatever is due.
-    pub(super) fn try_again(&mut self) {
-        for (channel, generation, goal) in self.retries.due(self.clock.now()) {
-            if !self.wants(&channel, generation, &goal) {
-                self.retries.settled(&channel, generation);
-                continue;
-            }
-            match goal {
-                Goal::Serve(record)
-                    if self.staged.get(&record.digest).is_some_and(Staged::is_whole) =>
-                {
-                    self.activate(channel, record);
-                }
-                Goal::Serve(ActivationRecord { digest, .. }) | Goal::Stage(digest) => {
-                    self.begin_staging(channel, generation, digest);
-                }
-            }
-        }
-    }
-
-    /// Whether the channel has not gone on to something else.
-    pub(super) fn wants(&self, channel: &str, generation: u64, goal: &Goal) -> bool {
-        let channels = self.core.channels();
-        let Some(known) = channels.iter().find(|known| known.channel == channel) else {
-            return false;
-        };
-        match goal {
-            Goal::Serve(record) => known.live.as_ref() == Some(record),
-            Goal::Stage(digest) => known.candidate.as_ref().is_some_and(|candidate| {
-                candidate.generation == generation && candidate.digest == *digest
-            }),
-        }
     }
 }
 

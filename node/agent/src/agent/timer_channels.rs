@@ -1,10 +1,8 @@
 //! What whoever leads needs to fire the timers of a channel, and what it says of them.
 
-use cairn_gossip::{ChannelRecord, Input, Notice};
+use cairn_gossip::{ChannelRecord, Notice, Replica};
 use cairn_sdk::Kills;
 use cairn_trust::timer_checkpoint::Handled;
-
-use super::event_loop::Running;
 
 /// What whoever leads sees.
 #[derive(Debug, Clone)]
@@ -29,33 +27,29 @@ pub(crate) struct Timed {
     pub(crate) handled_ms: Option<i64>,
 }
 
-impl Running {
-    pub(super) fn timed(&self) -> TimedChannels {
-        let replica = self.core.replica();
+impl TimedChannels {
+    /// All channels that are not deleted. `now_ms` is the wall clock, if peers agree with it.
+    pub(super) fn of(
+        replica: &Replica,
+        kills: &cairn_control::kill::Kills,
+        now_ms: Option<u64>,
+    ) -> TimedChannels {
         let timed = |channel: &str| {
+            replica.directive(channel).filter(|directive| !directive.deleted)?;
             Some(Timed {
                 channel: channel.to_owned(),
                 record: replica.channel(channel)?.clone(),
-                kills: self.switching.kills.of(channel).kills,
-                handled_ms: self.handled_ms(channel),
+                // Timers evaluate several versions, so the rules of killed fragments are always named.
+                kills: Kills::new(kills.disabled(channel).names(|_, _| false)),
+                handled_ms: handled_ms(replica, channel),
             })
         };
         let channels = replica.channels().filter_map(timed).collect();
-        let now_ms = self.clocks.right_ms(self.clock.now()).map(u64::cast_signed);
-        TimedChannels { now_ms, channels }
+        TimedChannels { now_ms: now_ms.map(u64::cast_signed), channels }
     }
+}
 
-    fn handled_ms(&self, channel: &str) -> Option<i64> {
-        let notice = self.core.replica().notice(Notice::TIMERS, channel)?;
-        Handled::taken(notice).map(|handled| handled.until_ms)
-    }
-
-    /// Who leads without `controller.key` puts nothing on record: the keys of events do.
-    pub(super) fn timers_handled(&mut self, channel: String, until_ms: i64) {
-        let Some(controller) = &self.controller else { return };
-        if self.handled_ms(&channel).is_none_or(|handled_ms| handled_ms < until_ms) {
-            let notice = Handled { channel, until_ms }.sign(controller);
-            self.tell(Input::Notice(notice).into());
-        }
-    }
+/// The instant up to which a channel's timers have been handled.
+pub(super) fn handled_ms(replica: &Replica, channel: &str) -> Option<i64> {
+    Handled::taken(replica.notice(Notice::TIMERS, channel)?).map(|handled| handled.until_ms)
 }

@@ -5,23 +5,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairn_coordinator::{Coordinator, CoordinatorError, Registered, VersionRecord};
-use cairn_gossip::{BundleHead, Directive, Verify as _};
+use cairn_gossip::{BundleHead, Directive};
 use cairn_merkle::Digest;
 use cairn_store::{Store, StoreError};
 use futures::future::try_join_all;
 use tokio::time::{Instant, sleep};
 
 use super::error::AddBundleError;
-use super::event_loop::Running;
+
 use super::handle::AgentHandle;
-use super::publish::refused_bundle;
 
 /// How long whoever publishes waits for those who watch the coordinator to tell it what it lost.
 const TOLD_AGAIN_WITHIN: Duration = Duration::from_secs(5);
 /// Between two looks at that.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
-/// Versions that the coordinator tells are kept in groups of so many.
-const GROUP_MAX: usize = 1_024;
 
 /// The content of a version, as far as this node knows: of its bundle, or because it was live on a
 /// channel of its own.
@@ -56,12 +53,12 @@ pub(super) async fn known(
 pub(super) async fn complete(agent: &AgentHandle) -> Result<(), AddBundleError> {
     let coordinator = &**agent.coordinator();
     let newest = read(agent, Store::heads).await?;
-    if has_newest(coordinator, &newest).await.map_err(|error| refused_bundle(&error))? {
+    if has_newest(coordinator, &newest).await? {
         return Ok(());
     }
     // Nobody else told it.
     let versions = read(agent, Store::versions).await?;
-    tell(coordinator, versions).await.map_err(|error| refused_bundle(&error))
+    Ok(tell(coordinator, versions).await?)
 }
 
 /// Waits until the coordinator has the newest versions of the fleet, which every node knows. Where one
@@ -129,62 +126,6 @@ async fn read<T: Send + 'static>(
             Err(AddBundleError::Rejected { code, reason })
         }
         Err(_) => Err(AddBundleError::Stopped(agent.stopped())),
-    }
-}
-
-impl Running {
-    /// Tells the coordinator again what it lost, if it is on this node to do so. Where it lost nothing
-    /// this changes nothing.
-    pub(super) fn write_back_versions(&mut self) {
-        if !self.coordination.answers() || !self.coordination.is_ours_to_write() {
-            return;
-        }
-        let (coordinator, store) = (self.coordination.coordinator.clone(), self.store.clone());
-        self.tasks.spawn(async move {
-            let versions = tokio::task::spawn_blocking(move || store.versions()).await;
-            match versions {
-                Ok(Ok(versions)) => {
-                    // When it is away again, the next answer from it begins anew.
-                    let _ = tell(&*coordinator, versions).await;
-                }
-                Ok(Err(error)) => tracing::warn!(%error, "the known versions cannot be read"),
-                Err(_) => {}
-            }
-        });
-    }
-
-    /// The coordinator told of a version. It is remembered in case that it forgets.
-    pub(super) fn heard_version(&mut self, record: &VersionRecord) {
-        // What is no signed head of this very version is nobody's word.
-        let Ok(head) = postcard::from_bytes::<BundleHead>(&record.head) else { return };
-        if VersionRecord::from(&head) == *record {
-            self.coordination.versions.push(head);
-        }
-        if self.coordination.answers() || self.coordination.versions.len() >= GROUP_MAX {
-            self.keep_versions();
-        }
-    }
-
-    /// Keeps what the coordinator told of versions since the last time.
-    pub(super) fn keep_versions(&mut self) {
-        let told = std::mem::take(&mut self.coordination.versions);
-        if told.is_empty() {
-            return;
-        }
-        let (store, verifier) = (self.store.clone(), self.verifier.clone());
-        // In the set of tasks, because a stop waits for them: it writes.
-        self.tasks.spawn_blocking(move || {
-            let is_new = |head: &BundleHead| {
-                matches!(store.version(&head.ruleset, &head.bundle.version), Ok(None))
-                    && verifier.head(head).is_ok()
-            };
-            let new: Vec<_> = told.into_iter().filter(is_new).collect();
-            if !new.is_empty()
-                && let Err(error) = store.keep_versions(&new)
-            {
-                tracing::warn!(%error, "versions that the coordinator told are not kept");
-            }
-        });
     }
 }
 

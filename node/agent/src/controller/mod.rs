@@ -5,8 +5,7 @@
 //! | [`timers`] | which instants are to be fired now (pure) |
 //! | [`leadership`] | whether this node fires them (pure) |
 //! | [`timer_events`] | the keys and seeds of an instant's events (pure) |
-//! | [`rollout`] | whether a release in steps goes on (pure) |
-//! | `rollout_driver` | the loop that moves such releases |
+//! | `rollout_driver` | signing and proposing what `cairn_control` decides for the leader |
 //! | [`host`] | what the controller needs of its node |
 //! | `run` | the loop between them |
 //! | `agent_host` | the host that is an agent |
@@ -23,7 +22,7 @@
 mod agent_host;
 pub mod host;
 pub mod leadership;
-pub mod rollout;
+
 mod rollout_driver;
 mod run;
 pub mod timer_events;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cairn_gossip::frame::KIND_NAMES;
 use cairn_merkle::Digest;
+use cairn_types::blocker::{Blocker, BlockerKind};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -40,6 +41,8 @@ pub struct Metrics {
     coordinator_reachable: Gauge,
     switched_off: Gauge,
     disk_full: Gauge,
+    blocked: Family<KindLabel, Gauge>,
+    certificate_expiry: Gauge,
     generation: Family<ChannelLabel, Gauge>,
     root: Family<RootLabel, Gauge>,
 }
@@ -105,6 +108,8 @@ impl Metrics {
             coordinator_reachable: Gauge::default(),
             switched_off: Gauge::default(),
             disk_full: Gauge::default(),
+            blocked: Family::default(),
+            certificate_expiry: Gauge::default(),
             generation: Family::default(),
             root: Family::default(),
             registry: Registry::default(),
@@ -182,6 +187,16 @@ impl Metrics {
             "disk_full",
             "1 while the disk has no room for events and versions",
             m.disk_full.clone(),
+        );
+        registry.register(
+            "blocked",
+            "1 while a condition of this kind keeps releases or rollbacks from succeeding",
+            m.blocked.clone(),
+        );
+        registry.register(
+            "certificate_expiry_timestamp_seconds",
+            "When this node's TLS certificate expires; 0 if it does not",
+            m.certificate_expiry.clone(),
         );
         registry.register(
             "spans_lost",
@@ -324,6 +339,19 @@ impl Metrics {
     /// Whether the disk has no room for what callers bring.
     pub fn disk_full(&self, full: bool) {
         self.disk_full.set(i64::from(full));
+    }
+
+    /// What keeps releases or rollbacks from succeeding now.
+    pub fn blocked(&self, blockers: &[Blocker]) {
+        for (kind, name) in BlockerKind::ALL {
+            let is_blocked = blockers.iter().any(|blocker| blocker.kind == kind);
+            self.blocked.get_or_create(&KindLabel { kind: name }).set(is_blocked.into());
+        }
+    }
+
+    /// When this node's certificate expires, in seconds since the Unix epoch.
+    pub fn certificate_expiry(&self, not_after: Option<u64>) {
+        self.certificate_expiry.set(gauge(not_after.unwrap_or(0)));
     }
 
     /// The content root now.

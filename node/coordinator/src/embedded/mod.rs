@@ -250,6 +250,10 @@ impl Coordinator for Embedded {
         .boxed()
     }
 
+    fn probe_write(&self) -> BoxFuture<'_, Result<(), CoordinatorError>> {
+        self.write(|_| Ok(Change::None(()))).boxed()
+    }
+
     fn watch(&self) -> BoxStream<'static, WatchEvent> {
         watch::stream(self.shared.clone())
     }

@@ -247,6 +247,16 @@ impl Coordinator for Etcd {
         .boxed()
     }
 
+    fn probe_write(&self) -> BoxFuture<'_, Result<(), CoordinatorError>> {
+        async move {
+            // etcd checks quota and permissions for both branches of a transaction, before its condition.
+            let key = format!("{}probe", self.link.keys.root());
+            let never = Compare::version(key.as_str(), CompareOp::Less, 0);
+            self.put_if("write", &never, &key, &[]).await.map(drop)
+        }
+        .boxed()
+    }
+
     fn watch(&self) -> BoxStream<'static, WatchEvent> {
         let (tell, told) = mpsc::channel(WATCH_QUEUE_MAX);
         tokio::spawn(watch::Watch::new(self.link.clone(), tell).run());

@@ -34,6 +34,7 @@ fn directive(generation: u64, target: u8) -> Directive {
         quarantined: Vec::new(),
         plan: None,
         mandate: None,
+        deleted: false,
     }
 }
 
@@ -292,7 +293,17 @@ fn in_steps(generation: u64, step: u8) -> Directive {
     let from = directive(1, 10).target;
     let steps = vec![Whom::Zone("test".to_owned()), Whom::Part(WHOLE)];
     let gates = Gates { failing_max: 0, refused_max: 0, p99_us_max: None };
-    let rollout = Rollout { from, steps, step, salt: 0, bake_ms: 0, gates, paused: false };
+    let rollout = Rollout {
+        from,
+        steps,
+        step,
+        salt: 0,
+        bake_ms: 0,
+        gates,
+        paused: false,
+        limits: Default::default(),
+        widened: 0,
+    };
     Directive { rollout: Some(rollout), ..directive(generation, 20) }
 }
 

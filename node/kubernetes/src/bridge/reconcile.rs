@@ -4,18 +4,16 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cairn_bundle::value::instant_text;
-use cairn_client::channel;
-use cairn_client::directive::{self, Change, Intent};
-use cairn_client::progress::{self, State};
 use cairn_client::signer::Signer;
-use cairn_client::steps::steps_from;
-use cairn_gossip::rollout::CONTROLLER;
+use cairn_client::{channel, directive};
+use cairn_control::bridge::{Report, Request, check_unchanged, report};
+use cairn_control::command::{Author, plan};
 use cairn_gossip::{BundleRef, Pace, Step};
 use cairn_merkle::Digest;
 use cairn_types::channels::Channel;
 use cairn_types::clock::wall_ms;
 use cairn_types::duration;
-use cairn_types::exit::Exit;
+
 use cairn_types::failure::Failure;
 use cairn_types::status::Status as AgentStatus;
 use cairn_types::versions::Versions;
@@ -24,9 +22,6 @@ use tokio::time::sleep;
 
 use super::object::{Condition, RulesetRelease, Status, Steps, Unreadable};
 use super::{Bridge, Server};
-
-/// Which program the record names.
-const WRITER: &str = "kubernetes";
 
 /// Between two looks at the fleet: a part of the time since the last wish, within these limits.
 const LOOK_MIN: Duration = Duration::from_millis(20);
@@ -50,58 +45,6 @@ struct Done {
     refusal: Option<Report>,
 }
 
-/// How far a wish is.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Report {
-    /// `True`, `False` or `Unknown` of the condition `Ready`.
-    ready: &'static str,
-    /// Whether only a person can help.
-    is_stalled: bool,
-    reason: &'static str,
-    message: String,
-    nodes: Option<Nodes>,
-}
-
-/// How many nodes do what.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Nodes {
-    all: usize,
-    active: usize,
-    rejected: usize,
-}
-
-impl Report {
-    fn waits(reason: &'static str, message: impl Into<String>) -> Report {
-        let message = message.into();
-        Report { ready: "False", is_stalled: false, reason, message, nodes: None }
-    }
-
-    /// Nothing happens until somebody does something.
-    fn stalls(reason: &'static str, message: impl Into<String>) -> Report {
-        Report { is_stalled: true, ..Report::waits(reason, message) }
-    }
-
-    fn is_settled(&self) -> bool {
-        self.ready == "True" || self.is_stalled
-    }
-}
-
-impl From<Failure> for Report {
-    fn from(failure: Failure) -> Report {
-        let message = match &failure.hint {
-            Some(hint) => format!("{}: {hint}", failure.message),
-            None => failure.message.clone(),
-        };
-        let reason = match failure.exit {
-            Exit::Unreachable | Exit::Timeout => "Unreachable",
-            Exit::Conflict => "Conflict",
-            // A key or a channel that the agent does not have yet: it is tried again.
-            _ => "Refused",
-        };
-        Report::waits(reason, message)
-    }
-}
-
 impl Releasing {
     pub(super) fn new(bridge: Arc<Bridge>) -> Releasing {
         Releasing { bridge, done: None, found: None }
@@ -123,7 +66,7 @@ impl Releasing {
                 sleep((since.elapsed() / 4).clamp(LOOK_MIN, pause_max)).await;
             };
             let mut news = objects.clone();
-            // A new wish does not wait for an old one, see `is_overtaken`.
+            // A new wish does not wait for an old one, see `Request::is_recorded`.
             tokio::select! {
                 changed = news.changed() => match changed {
                     Ok(()) => since = Instant::now(),
@@ -158,55 +101,40 @@ impl Releasing {
         let bridge = self.bridge.clone();
         let Bridge { server, agent, keys } = &*bridge;
         let now = channel::read(agent, &object.spec.channel).await?;
-        let is_done = self.is_done(object) || object.is_observed();
-        if is_done && !is_overtaken(&now, object) {
+        let request = request(object);
+        if request.is_recorded(&now, self.is_done(object) || object.is_observed()) {
             return Ok(());
         }
-        let reason = object.reason();
-        if now.chain.iter().any(|step| step.writer == WRITER && step.reason == reason) {
-            return Ok(());
-        }
-        if let Some(by) = self.decided_meanwhile(&now, object) {
-            return Err(Report::stalls("Superseded", format!("while this waited, {by} decided")));
-        }
+        check_unchanged(&now, self.first_seen(&now, object))?;
         let target = self.target(&now, object.wanted()).await?;
-        let is_in_steps = now.rollout.is_some() && object.spec.rollout.is_none();
-        if !is_in_steps && now.versions.first().is_some_and(|live| live.digest == target.digest) {
+        let status: AgentStatus = agent.read("/v1/status").await?;
+        let policy = Signer::open(keys)?.pace();
+        let Some(change) = request.change(&now, &status, target, policy, channel::seed())? else {
             return Ok(());
-        }
-        if let Some(report) = quarantined(&now, &target.version)
-            && object.spec.overriding.is_none()
-        {
-            return Err(report);
-        }
-        let change = self.way(&now, &target, object).await?;
+        };
         // Somebody may have asked for something else while this bridge was cut off or had to wait.
         let newest = server.object(&object.metadata.name).await;
         let newest = newest.map_err(|error| Report::waits("Unreachable", error.to_string()))?;
         if newest.is_none_or(|newest| newest.change() != object.change()) {
             return Err(Report::waits("Outdated", "another change came meanwhile"));
         }
-        let actor = object.actor().to_owned();
-        let version = target.version.clone();
-        let intent = Intent { target, reason, actor, writer: WRITER, break_glass: false };
-        let proposed = directive::change(agent, Some(keys), &now, intent, change).await?;
+        let author =
+            Author { actor: object.actor().to_owned(), reason: request.reason, time_ms: wall_ms() };
+        let proposed = directive::prepare(agent, Some(keys), &now, &change, &author)
+            .await?
+            .submit(agent)
+            .await?;
+        let version = change.target.version;
         let (channel, generation) = (proposed.channel, proposed.generation);
         tracing::info!(channel, generation, version, object = object.metadata.name, "released");
         Ok(())
     }
 
-    /// Who made another version live since this wish was first looked at. One that had to wait for etcd or
-    /// for its version is not carried out over what a person did meanwhile.
-    fn decided_meanwhile(&mut self, now: &Channel, object: &RulesetRelease) -> Option<String> {
-        let live = now.versions.first().map(|live| live.digest);
+    /// What was live when this generation of the object was first seen.
+    fn first_seen(&mut self, now: &Channel, object: &RulesetRelease) -> Option<Digest> {
         let (uid, generation) = object.change();
-        let found = self.found.take().filter(|(of, at, _)| (of.as_str(), *at) == (uid, generation));
-        let found = found.unwrap_or_else(|| (uid.to_owned(), generation, live));
-        let is_other = found.2 != live;
-        self.found = Some(found);
-        let newest = now.chain.first().filter(|_| is_other)?;
-        let by_program = [WRITER, CONTROLLER].contains(&newest.writer.as_str());
-        (newest.break_glass || !by_program).then(|| newest.actor.clone())
+        self.found.take_if(|(of, at, _)| (of.as_str(), *at) != (uid, generation));
+        self.found.get_or_insert_with(|| (uid.to_owned(), generation, now.digest)).2
     }
 
     /// A published version: from the channel's own record, which takes no coordinator, if it is there.
@@ -227,40 +155,6 @@ impl Releasing {
                 let message = format!("version {wanted} of {} is not published", published.ruleset);
                 Report::waits("NotPublished", message)
             })
-    }
-
-    /// Back at once, forward as the policy of the bridge wants it, or else as the object says.
-    async fn way(
-        &self,
-        now: &Channel,
-        target: &BundleRef,
-        object: &RulesetRelease,
-    ) -> Result<Change, Report> {
-        let Bridge { agent, keys, .. } = &*self.bridge;
-        let allowed = Signer::open(keys)?.pace();
-        if was_live(now, target) || (object.spec.overriding.is_some() && allowed.is_none()) {
-            // Said outright, it is in no frozen channel's way.
-            return Ok(Change { rollout: None, freeze: Some(now.frozen) });
-        }
-        if now.frozen {
-            let message = format!("{} is frozen: `cairn history` says by whom", now.channel);
-            return Err(Report::stalls("Frozen", message));
-        }
-        let asked = object.spec.rollout.as_ref().map(pace).transpose()?;
-        let pace = match (allowed, asked) {
-            // The first version has nothing to go back to.
-            _ if now.versions.is_empty() => return Ok(Change::default()),
-            (None, None) => return Ok(Change::default()),
-            (Some(allowed), Some(asked))
-                if (&allowed.steps, allowed.bake_ms) != (&asked.steps, asked.bake_ms) =>
-            {
-                let message = format!("spec.rollout: the bridge's policy has {}", allowed.shown());
-                return Err(Report::stalls("Refused", message));
-            }
-            (Some(pace), _) | (None, Some(pace)) => pace,
-        };
-        let plan = steps_from(agent, now, target, pace).await?;
-        Ok(Change { rollout: Some(plan), freeze: None })
     }
 
     /// How far the fleet is.
@@ -302,90 +196,23 @@ pub(super) async fn refuse(server: &Server, object: &Unreadable) {
     }
 }
 
+fn request(object: &RulesetRelease) -> Request {
+    Request {
+        version: object.wanted().to_owned(),
+        reason: object.reason(),
+        object: format!("[{}/{} ", object.metadata.namespace, object.metadata.name),
+        is_override: object.spec.overriding.is_some(),
+        pace: object.spec.rollout.as_ref().map(pace),
+    }
+}
+
 /// The steps that an object asks for.
 fn pace(steps: &Steps) -> Result<Pace, Report> {
     let wrong = |reason: String| Report::stalls("Refused", format!("spec.rollout: {reason}"));
     let read = steps.steps.iter().map(|step| step.parse::<Step>());
     let read = read.collect::<Result<Vec<_>, _>>().map_err(wrong)?;
     let bake = duration::parse(&steps.bake).map_err(wrong)?;
-    Ok(cairn_client::steps::pace(read, bake)?)
-}
-
-/// A version that a person or a gate went back from stays away until somebody says why not.
-fn quarantined(now: &Channel, wanted: &str) -> Option<Report> {
-    let one = now.quarantined.iter().find(|one| one.version == wanted)?;
-    let message = format!(
-        "{wanted} was gone back from: {}; publish a better one, or say in spec.override why not",
-        one.reason
-    );
-    Some(Report::stalls("WentBack", message))
-}
-
-/// Whether the whole channel served a version before. One that did not get through its steps begins anew.
-fn was_live(now: &Channel, target: &BundleRef) -> bool {
-    directive::standing(now).iter().any(|known| known.digest == target.digest)
-}
-
-/// Whether an older wish of the object went on record after the present one was acted on: it was on its way,
-/// while what is asked for now was live still.
-fn is_overtaken(now: &Channel, object: &RulesetRelease) -> bool {
-    let of_object = format!("[{}/{} ", object.metadata.namespace, object.metadata.name);
-    // Whoever leads confirms a wish in its own words.
-    let by_program = |writer: &str| [WRITER, CONTROLLER].contains(&writer);
-    let newest = now.chain.first().filter(|newest| by_program(&newest.writer));
-    newest.is_some_and(|newest| {
-        newest.reason.contains(&of_object)
-            && newest.reason != object.reason()
-            && newest.version != object.wanted()
-    })
-}
-
-/// How far the nodes are with `wanted`.
-fn report(now: &Channel, status: &AgentStatus, wanted: &str) -> Report {
-    let Some(newest) = now.chain.first() else {
-        return Report::waits("Converging", format!("{} has no version yet", now.channel));
-    };
-    let states = progress::states(status, &now.channel, newest.generation, newest.digest);
-    if newest.version != wanted {
-        let (generation, version) = (newest.generation, &newest.version);
-        let message = format!(
-            "generation {generation} went to {version}: {} ({}, {})",
-            newest.reason, newest.actor, newest.writer
-        );
-        let superseded = || Report::stalls("Superseded", message);
-        let report = quarantined(now, wanted).unwrap_or_else(superseded);
-        let all = states.iter().filter(|(.., state)| *state != State::Elsewhere).count();
-        return Report { nodes: Some(Nodes { all, ..Nodes::default() }), ..report };
-    }
-    let (mut nodes, mut fault, mut behind) = (Nodes::default(), None, None);
-    for (_, name, state) in states {
-        match state {
-            State::Elsewhere => continue,
-            State::Active => nodes.active += 1,
-            State::Waiting(at) => behind = behind.or(Some(format!("{name}: {at}"))),
-            State::Rejected(rejection) => {
-                nodes.rejected += 1;
-                let said =
-                    format!("{name} refuses {wanted}: {} ({})", rejection.reason, rejection.code);
-                fault = fault.or(Some(said));
-            }
-        }
-        nodes.all += 1;
-    }
-    let report = match (fault, behind, &now.rollout) {
-        (Some(fault), ..) => Report::stalls("Rejected", fault),
-        (None, Some(behind), _) => Report::waits("Converging", behind),
-        (None, None, Some(rollout)) if !status.coordinator.moves_releases => Report::waits(
-            "InSteps",
-            format!("{}; {}", rollout.shown(), cairn_client::steps::NOBODY_MOVES),
-        ),
-        (None, None, Some(rollout)) => Report::waits("InSteps", rollout.shown()),
-        (None, None, None) => {
-            let message = format!("{wanted} is live, generation {}", newest.generation);
-            Report { ready: "True", ..Report::waits("Live", message) }
-        }
-    };
-    Report { nodes: Some(nodes), ..report }
+    Ok(plan::pace(read, bake)?)
 }
 
 /// The status that says it.
@@ -434,7 +261,18 @@ fn conditions(generation: i64, known: &[Condition], report: &Report) -> Vec<Cond
 
 #[cfg(test)]
 mod tests {
+    use cairn_control::bridge::WRITER;
+    use cairn_gossip::rollout::CONTROLLER;
+
     use super::*;
+
+    fn was_live(now: &Channel, target: &BundleRef) -> bool {
+        now.standing().contains(target)
+    }
+
+    fn is_overtaken(now: &Channel, object: &RulesetRelease) -> bool {
+        !request(object).is_recorded(now, true)
+    }
 
     /// A channel at generation 2 with 1.1.0 live, before it 1.0.0, and 0.9.0 in quarantine.
     fn channel(writer: &str, reason: &str) -> Channel {

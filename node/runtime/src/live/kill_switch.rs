@@ -50,6 +50,18 @@ impl Live {
         })
     }
 
+    /// Each fragment's name, and the names of its rules.
+    pub fn rules_by_fragment(&self) -> impl Iterator<Item = (String, Vec<String>)> {
+        self.loaded.version().fragments().iter().map(|fragment| {
+            (fragment.name.clone(), fragment.rules.iter().map(|rule| rule.name.clone()).collect())
+        })
+    }
+
+    /// Whether the version has a rule in a fragment.
+    pub fn has_rule_in(&self, rule: &str, fragment: &str) -> bool {
+        self.loaded.has_rule_in(rule, fragment)
+    }
+
     /// Rules that roll a table and are switched off; those of one trigger or timer, if it is named.
     pub(super) fn off_of_table(&self, table: u16, on: Option<On>) -> Vec<String> {
         if self.kills.is_empty() {

@@ -38,6 +38,11 @@ pub(crate) struct Loaded {
 }
 
 impl Loaded {
+    pub(crate) fn has_rule_in(&self, rule: &str, fragment: &str) -> bool {
+        let mut named = self.version().fragments().iter().filter(|one| one.name == fragment);
+        named.any(|fragment| fragment.rules.iter().any(|one| one.name == rule))
+    }
+
     /// Map an image and load from `code_dir` what is not `checked` of its machine code: the rest loads.
     /// `home` is where the agent's own games run.
     pub(crate) fn open(

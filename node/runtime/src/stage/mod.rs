@@ -49,6 +49,11 @@ impl Staged {
     pub fn is_whole(&self) -> bool {
         self.loaded.is_whole()
     }
+
+    /// Whether the version has a rule in a fragment.
+    pub fn has_rule_in(&self, rule: &str, fragment: &str) -> bool {
+        self.loaded.has_rule_in(rule, fragment)
+    }
 }
 
 /// Agents of one process compile one after the other: together they would only share the processor,

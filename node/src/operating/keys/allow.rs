@@ -70,7 +70,7 @@ pub(super) fn run(args: &AllowArgs, format: Format) -> Result<Exit, Failure> {
     let bridge = listed(&args.key, Role::Bridge, "bridge")?;
     let publishers = args.publisher.iter().map(|name| listed(name, Role::Publisher, "publisher"));
     let publishers = publishers.collect::<Result<Vec<_>, _>>()?;
-    let pace = args.steps.are_given().then(|| args.steps.pace()).transpose()?;
+    let pace = args.steps.pace(false)?;
     let steps = pace.as_ref().map(cairn_gossip::Pace::shown);
     let policy = Policy {
         format: POLICY_FORMAT,
@@ -117,7 +117,7 @@ pub(super) fn run(args: &AllowArgs, format: Format) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-fn channel(text: &str) -> Result<String, String> {
+pub(super) fn channel(text: &str) -> Result<String, String> {
     match text.split_once('/') {
         Some((ruleset, name))
             if !ruleset.is_empty() && !name.is_empty() && !name.contains('/') && ruleset != "*" =>

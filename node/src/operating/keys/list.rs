@@ -2,18 +2,19 @@
 
 use std::path::{Path, PathBuf};
 
-use cairn_client::channel;
 use cairn_client::keys::failed;
+use cairn_client::{Client, channel};
 use cairn_merkle::Digest;
 use cairn_ruleset::limits::NAME_BYTES_MAX;
 use cairn_ruleset::trust::{KeyEntry, Keyring, Role, TrustError};
 use cairn_trust::directory::{self, Change};
+use cairn_types::channels::{Channel, Channels};
 use cairn_types::kills::Kills;
 use cairn_types::status::Status;
 use cairn_types::suggest;
 use serde::Serialize;
 
-use super::{Exit, Failure, Format, Key, ROLES, RootFiles, new, word};
+use super::{Exit, Failure, Format, Key, ROLES, RootFiles, allow, new, word};
 use crate::executor::runtime;
 use crate::flags::NodeArgs;
 use crate::output;
@@ -21,6 +22,7 @@ use crate::output;
 const ADD: &str = "Examples:
   cairn keys add keys/ alice --role publisher --public alice.pub
   cairn keys add keys/ ci --role publisher --role operator --out ci/publisher.key
+  cairn keys add keys/ hunt-team --role operator --channel 'hunt/*' --public team.pub
   cairn keys add keys/ bob --role operator --public bob.pub --root /media/stick/root.key";
 
 /// List a key, so that what it signs is believed
@@ -36,6 +38,9 @@ pub(super) struct AddArgs {
     /// What it may do: publisher, operator, controller or bridge; repeat it for several
     #[arg(long, value_name = "ROLE", required = true, value_parser = role)]
     role: Vec<Role>,
+    /// Limit its operator and bridge roles to a channel, RULESET/NAME or RULESET/*; repeat it for several
+    #[arg(long, value_name = "CHANNEL", value_parser = allow::channel)]
+    channel: Vec<String>,
     /// The public half of a key that somebody made with `cairn keys make`
     #[arg(long, value_name = "FILE")]
     public: Option<PathBuf>,
@@ -62,7 +67,7 @@ pub(super) struct RevokeArgs {
     /// Digest of a bundle or a directive that stays valid; repeat it for several
     #[arg(long, value_name = "DIGEST")]
     keep: Vec<Digest>,
-    /// Keep what an agent's channels name: what is live, and the versions to go back to
+    /// Keep what the cluster's channels name: what is live, and the versions to go back to
     #[arg(long)]
     keep_live: bool,
     #[command(flatten)]
@@ -82,6 +87,12 @@ struct Changed {
 }
 
 pub(super) fn add(args: &AddArgs, format: Format) -> Result<Exit, Failure> {
+    if !args.channel.is_empty()
+        && !args.role.iter().any(|role| matches!(role, Role::Operator | Role::Bridge))
+    {
+        return Err(Failure::usage("--channel limits only the operator and bridge roles")
+            .hint("add --role operator or --role bridge, or leave --channel out"));
+    }
     let change = Change::begin(&args.dir).map_err(|error| failed(&error))?;
     // Before a key is made for nothing.
     let root = change.root(&args.root.files).map_err(|error| failed(&error))?;
@@ -111,6 +122,9 @@ pub(super) fn add(args: &AddArgs, format: Format) -> Result<Exit, Failure> {
     let entry = KeyEntry { key, name: args.name.clone(), roles };
     let mut draft = change.keyring().draft();
     draft.list.entries.push(entry.clone());
+    if !args.channel.is_empty() {
+        draft.limit(id, args.channel.clone()).map_err(|error| Failure::usage(error.to_string()))?;
+    }
     let keyring = change.commit(&draft, &root).map_err(|error| failed(&error))?;
     done(&args.dir, &keyring, &entry, None, format)?;
     if let (Format::Table, Some(path)) = (format, &args.out) {
@@ -147,14 +161,12 @@ pub(super) fn revoke(args: &RevokeArgs, format: Format) -> Result<Exit, Failure>
     Ok(Exit::Ok)
 }
 
-/// What a key with these roles may have signed of all that an agent's channels name: directives, the
+/// What a key with these roles may have signed of all that the cluster's channels name: directives, the
 /// bundles that they make live, and what is switched off.
 async fn live(node: &NodeArgs, roles: &[Role]) -> Result<Vec<Digest>, Failure> {
     let client = node.client()?;
-    let status: Status = client.read("/v1/status").await?;
     let mut digests = Vec::new();
-    for served in &status.channels {
-        let channel = channel::read(&client, &served.channel).await?;
+    for channel in all_channels(&client).await? {
         if roles.iter().any(|role| *role != Role::Publisher) {
             // Whoever leads carries on what an operator signed, and a bridge does what one allowed.
             let signed = channel.chain.iter();
@@ -171,6 +183,30 @@ async fn live(node: &NodeArgs, roles: &[Role]) -> Result<Vec<Digest>, Failure> {
         digests.extend(known.kills.into_iter().flat_map(|kill| kill.signed));
     }
     Ok(digests)
+}
+
+/// The record of every channel of the cluster.
+async fn all_channels(client: &Client) -> Result<Vec<Channel>, Failure> {
+    match client.read::<Channels>("/v1/channels").await {
+        Err(failure) if failure.exit == Exit::Usage => {}
+        listed => return listed.map(|listed| listed.channels),
+    }
+    // An agent before 0.2 shows only the channels that it serves.
+    let status: Status = client.read("/v1/status").await?;
+    let is_served = |name: &String| status.channels.iter().any(|own| own.channel == *name);
+    let mut others = status.members.iter().flat_map(|member| &member.channels);
+    if let Some(other) = others.find(|other| !is_served(&other.channel)) {
+        return Err(Failure::usage(format!(
+            "this agent cannot show what is live on {}",
+            other.channel
+        ))
+        .hint("point --addr at an agent of release 0.2 or later"));
+    }
+    let mut channels = Vec::new();
+    for served in &status.channels {
+        channels.push(channel::read(client, &served.channel).await?);
+    }
+    Ok(channels)
 }
 
 /// A listed or revoked key by its name or its id.
@@ -193,7 +229,8 @@ fn done(
     valid: Option<&[Digest]>,
     format: Format,
 ) -> Result<(), Failure> {
-    let (serial, key, dir) = (keyring.list().serial, Key::of(entry), dir.display().to_string());
+    let (serial, key, dir) =
+        (keyring.list().serial, Key::listed(entry, keyring), dir.display().to_string());
     match format {
         Format::Json => {
             output::json(&Changed { dir, serial, key, valid: valid.map(<[_]>::to_vec) })

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use cairn_ruleset::trust::{KeyEntry, Role};
+use cairn_ruleset::trust::{KeyEntry, Keyring, Role};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use serde::Serialize;
@@ -82,6 +82,9 @@ struct Key {
     name: String,
     id: String,
     roles: Vec<String>,
+    /// The channels to which it is limited.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    channels: Vec<String>,
 }
 
 impl Key {
@@ -90,11 +93,24 @@ impl Key {
             name: entry.name.clone(),
             id: entry.key.id().to_string(),
             roles: entry.roles.iter().map(|role| word(*role).to_owned()).collect(),
+            channels: Vec::new(),
+        }
+    }
+
+    /// The key with its scope in `keyring`.
+    fn listed(entry: &KeyEntry, keyring: &Keyring) -> Key {
+        Key {
+            channels: keyring.scope(entry.key.id()).unwrap_or_default().to_vec(),
+            ..Key::of(entry)
         }
     }
 
     fn row(&self) -> Vec<String> {
-        vec![self.name.clone(), self.id.clone(), self.roles.join(", ")]
+        let mut may = self.roles.join(", ");
+        if !self.channels.is_empty() {
+            may = format!("{may} on {}", self.channels.join(", "));
+        }
+        vec![self.name.clone(), self.id.clone(), may]
     }
 }
 

@@ -3,9 +3,13 @@
 use std::path::PathBuf;
 
 use bytes::Bytes;
+use cairn_client::Client;
 use cairn_client::keys::failed;
 use cairn_trust::directory;
+use cairn_types::channels::Channels;
 use cairn_types::keys::{KeysRenewed, Renewed};
+use cairn_types::kills::Kills;
+use cairn_types::text::words;
 use hyper::Method;
 
 use super::{Exit, Failure, Format};
@@ -32,8 +36,11 @@ pub(super) fn run(args: &SendArgs, format: Format) -> Result<Exit, Failure> {
     let list = Bytes::from(keyring.signed().encode());
     let client = args.node.client()?;
     let renewed: KeysRenewed = runtime()?.block_on(async {
+        let kills = client.read::<Kills>("/v1/kills").await.ok();
         let headers = [("content-type", "application/octet-stream".to_owned())];
-        client.send(Method::POST, "/v1/keys", &headers, list).await?.decode()
+        let renewed = client.send(Method::POST, "/v1/keys", &headers, list).await?.decode()?;
+        warn_revoked(&client, kills).await;
+        Ok::<_, Failure>(renewed)
     })?;
     let said = match renewed.result {
         Renewed::Taken => "is in force and on its way to all agents",
@@ -57,4 +64,32 @@ pub(super) fn run(args: &SendArgs, format: Format) -> Result<Exit, Failure> {
         Format::Table => output::line(&format!("key list {serial} {said}")),
     }
     Ok(Exit::Ok)
+}
+
+/// Warns about the records and kills that the new list no longer authorises. The list is in force by now, so an
+/// agent that cannot tell is not an error.
+async fn warn_revoked(client: &Client, before: Option<Kills>) {
+    let channels = client.read::<Channels>("/v1/channels").await.map(|all| all.channels);
+    for channel in channels.iter().flatten().filter(|channel| channel.revoked) {
+        output::note(&format!(
+            "warning: {} is signed by a revoked key; new nodes get no version until `cairn rollout` or `cairn rollback` signs it again",
+            channel.channel
+        ));
+    }
+    let (Some(before), Ok(after)) = (before, client.read::<Kills>("/v1/kills").await) else {
+        return;
+    };
+    for kill in before.kills.iter().filter(|kill| kill.off) {
+        if !after
+            .kills
+            .iter()
+            .any(|now| now.off && (&now.channel, &now.rule) == (&kill.channel, &kill.rule))
+        {
+            output::note(&format!(
+                "warning: `{}` on {} is enabled again, because a revoked key killed it; `cairn kill` disables it",
+                words(&kill.rule),
+                kill.channel
+            ));
+        }
+    }
 }

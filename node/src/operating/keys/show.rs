@@ -170,11 +170,10 @@ fn examine(dir: &Path, keyring: &Keyring) -> Result<Shown, Failure> {
         let here = held.iter().find(|held| digest_of(&held.key) == next);
         Root { id: next.to_string(), file: here.map(|held| held.file.clone()) }
     });
-    let listed = keyring
-        .list()
-        .entries
-        .iter()
-        .map(|entry| Listed { key: Key::of(entry), file: file_of(&|key| *key == entry.key) });
+    let listed = keyring.list().entries.iter().map(|entry| Listed {
+        key: Key::listed(entry, keyring),
+        file: file_of(&|key| *key == entry.key),
+    });
     let revoked = keyring
         .revoked()
         .iter()

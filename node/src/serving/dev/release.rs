@@ -3,7 +3,8 @@
 use std::time::{Duration, Instant};
 
 use cairn_agent::agent::{AddBundleError, AgentHandle, ProposeError};
-use cairn_client::{directive, keys};
+use cairn_client::keys;
+use cairn_control::command::{Author, Change};
 use cairn_gossip::SignedDirective;
 use cairn_ruleset::emit;
 use cairn_ruleset::envelope::Envelope;
@@ -139,12 +140,11 @@ impl<'a> Releases<'a> {
     ) -> Result<u64, Failure> {
         let mut last = None;
         for _ in 0..PROPOSALS_MAX {
-            let record = agent
-                .channel_record(self.fleet.channel())
+            let known = agent
+                .known(self.fleet.channel())
                 .await
                 .map_err(|error| Failure::internal(error.to_string()))?;
-            let now = Channel::of(self.fleet.channel(), record.as_ref())
-                .map_err(|problem| Failure::internal(problem.to_string()))?;
+            let now = known.view().map_err(|problem| Failure::internal(problem.to_string()))?;
             let signed = self.sign(&now, target)?;
             match agent.propose(signed, now.generation).await {
                 Ok(generation) => return Ok(generation),
@@ -161,14 +161,11 @@ impl<'a> Releases<'a> {
         now: &Channel,
         target: &cairn_gossip::BundleRef,
     ) -> Result<SignedDirective, Failure> {
-        let intent = directive::Intent {
-            target: target.clone(),
-            reason: "edit".to_owned(),
-            actor: "dev".to_owned(),
-            writer: "dev",
-            break_glass: false,
-        };
-        let directive = directive::next(now, intent, directive::Change::default());
+        let author =
+            Author { actor: "dev".to_owned(), reason: "edit".to_owned(), time_ms: wall_ms() };
+        // An edit passes a frozen channel.
+        let change = Change { freeze: Some(now.frozen), ..Change::to(target.clone(), "dev") };
+        let directive = change.directive(now, &author, None)?;
         identity::sign_directive(&directive, &self.operator)
             .map_err(|fault| Failure::internal(fault.to_string()))
     }

@@ -17,6 +17,8 @@ pub(super) fn look(status: &Status, seeds_count: usize) -> Vec<Check> {
     checks.push(clock(&status.members));
     checks.push(log(status));
     checks.extend(coordinator(&status.coordinator));
+    let blockers = status.blockers.iter();
+    checks.extend(blockers.map(|one| Check::finding("blocked", &one.cause, &one.fix)));
     checks
 }
 

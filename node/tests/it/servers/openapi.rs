@@ -114,6 +114,7 @@ fn every_route_and_every_answer_is_in_the_document() {
         ("GET", "/v1/events/aside", "/v1/events/aside", "", "200"),
         ("POST", "/v1/events/aside", "/v1/events/aside", r#"{"action":"drop"}"#, "200"),
         ("GET", "/v1/bundle", "/v1/bundle", "", "200"),
+        ("GET", "/v1/channels", "/v1/channels", "", "200"),
         ("GET", "/v1/channels/{ruleset}/{name}", hunt, "", "200"),
         ("POST", "/v1/channels/{ruleset}/{name}", hunt, "", "428"),
         ("GET", "/v1/channels/{ruleset}/{name}/history", &format!("{hunt}/history"), "", "200"),

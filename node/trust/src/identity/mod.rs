@@ -23,6 +23,7 @@ use cairn_gossip::{
 };
 use cairn_merkle::Digest;
 
+pub use cairn_control::EPOCHS_KEPT;
 pub use package::{PACKAGE_FORMAT, Package};
 pub(crate) use verifier::Signed;
 pub use verifier::Verifier;
@@ -30,11 +31,10 @@ pub use verifier::Verifier;
 const BATCH_DOMAIN_1: &str = "cairn 2026 event batch signature v1";
 const BATCH_DOMAIN: &str = "cairn 2026 event batch signature v2";
 const LINK_DOMAIN: &str = "cairn 2026 link signature v1";
-/// Epochs that are kept beside the present one: events stay for at least that many days.
-pub const EPOCHS_KEPT: u32 = 4;
 const EPOCH_DOMAIN: &str = "cairn 2026 epoch signature v1";
 const HEAD_DOMAIN: &str = "cairn 2026 bundle head signature v1";
 const DIRECTIVE_DOMAIN: &str = "cairn 2026 directive signature v1";
+pub(crate) const KILL_DOMAIN: &str = "cairn 2026 kill signature v1";
 const POLICY_DOMAIN: &str = "cairn 2026 policy signature v1";
 
 /// The key that is this node, kept in `STATE/origin.key`. Clones share it.
@@ -276,6 +276,8 @@ mod tests {
                 bake_ms: 0,
                 gates,
                 paused: false,
+                limits: cairn_gossip::Limits::default(),
+                widened: 0,
             }),
             freeze: false,
             previous: None,
@@ -288,6 +290,7 @@ mod tests {
             quarantined: Vec::new(),
             plan: None,
             mandate: None,
+            deleted: false,
         };
         let signed = sign_directive(&plan, &operator).unwrap();
         assert_eq!(verifier.directive(&signed), Ok(plan.clone()));
@@ -348,6 +351,7 @@ mod tests {
             quarantined: Vec::new(),
             plan: None,
             mandate: Some(Box::new(Mandate { policy: sign_policy(policy, by).unwrap(), head })),
+            deleted: false,
         };
         let allowed = directive(&policy, operator, head(publisher));
         let signed = sign_directive(&allowed, bridge).unwrap();

@@ -11,9 +11,11 @@ use cairn_bundle::manifest::Manifest;
 use cairn_bundle::trust::{
     Keyring, Refusal, Role, SignedKeyList, Succession, TrustError, place, succession,
 };
+use cairn_control::authority::{self, Document, Keys};
+use cairn_control::kill::Register;
 use cairn_gossip::{
-    Batch, BundleHead, Directive, Epoch, Fault, Mandate, NodeId, Noted, Notice, Policy, Signature,
-    SignedBatch, SignedDirective, Verify, notice,
+    Batch, BundleHead, Directive, Epoch, Fault, NodeId, Noted, Notice, Signature, SignedBatch,
+    SignedDirective, Verify, notice,
 };
 use cairn_merkle::Digest;
 use cairn_types::keys::Renewed;
@@ -21,7 +23,7 @@ use cairn_types::keys::Renewed;
 use super::signature_cache::{self, Believed};
 use super::{
     BATCH_DOMAIN, BATCH_DOMAIN_1, DIRECTIVE_DOMAIN, EPOCH_DOMAIN, EPOCHS_KEPT, HEAD_DOMAIN,
-    POLICY_DOMAIN,
+    KILL_DOMAIN, POLICY_DOMAIN,
 };
 
 /// Whom this node believes. Clones share it: all of them see a new key list at once. Reading it
@@ -100,45 +102,6 @@ impl Verifier {
         }
     }
 
-    fn directive_by(&self, role: Role, signed: &SignedDirective) -> Result<(), Fault> {
-        let directive = Signed {
-            what: "directive",
-            domain: DIRECTIVE_DOMAIN,
-            bytes: &signed.body,
-            by: &signed.key,
-            signature: &signed.signature,
-        };
-        self.role(role, &directive, &signed.digest())
-    }
-
-    /// What an operator signed, or somebody whom an operator's policy lets. `read` is its body, decoded.
-    fn decided(
-        &self,
-        signed: &SignedDirective,
-        read: Result<Directive, Fault>,
-    ) -> Result<Directive, Fault> {
-        let mandate = read.as_ref().ok().and_then(|directive| directive.mandate.as_deref());
-        let Some(Mandate { policy, head }) = mandate else {
-            self.directive_by(Role::Operator, signed)?;
-            return read;
-        };
-        self.directive_by(Role::Bridge, signed)?;
-        let by_operator = Signed {
-            what: "policy",
-            domain: POLICY_DOMAIN,
-            bytes: &policy.body,
-            by: &policy.key,
-            signature: &policy.signature,
-        };
-        self.role(Role::Operator, &by_operator, &Digest::of(&policy.body))?;
-        self.head(head)?;
-        let allowed = Policy::decode(&policy.body)?;
-        let directive = read.as_ref().map_err(Clone::clone)?;
-        let denied = |reason| Fault::KeyNotAllowed { what: "directive", reason };
-        allowed.allows(&signed.key, directive, head).map_err(denied)?;
-        read
-    }
-
     /// `digest` names what is signed in the list of what stays valid of revoked keys.
     pub(crate) fn role(
         &self,
@@ -162,6 +125,14 @@ impl Verifier {
         })?;
         self.believed.remember(&keyring, claim);
         Ok(())
+    }
+
+    /// Verifies and decodes a notice of the kind [`Notice::KILL`].
+    ///
+    /// # Errors
+    /// The fault of its sender.
+    pub fn kill(&self, notice: &Notice) -> Result<Register, Fault> {
+        authority::kill(self, notice)
     }
 
     /// The id of the cluster that this node belongs to.
@@ -209,18 +180,45 @@ pub(crate) struct Signed<'a> {
     pub(crate) signature: &'a Signature,
 }
 
+impl Keys for Verifier {
+    fn verify(
+        &self,
+        document: Document,
+        role: Role,
+        signed: &notice::Signed,
+        digest: &Digest,
+    ) -> Result<(), Fault> {
+        let domain = match document {
+            Document::Directive => DIRECTIVE_DOMAIN,
+            Document::Policy => POLICY_DOMAIN,
+            Document::Kill => KILL_DOMAIN,
+        };
+        let notice::Signed { body, key, signature } = signed;
+        self.role(
+            role,
+            &Signed { what: document.name(), domain, bytes: body, by: key, signature },
+            digest,
+        )
+    }
+
+    fn publisher(&self, head: &BundleHead) -> Result<(), Fault> {
+        self.head(head)
+    }
+
+    fn scope(&self, key: &[u8; 32]) -> Option<Vec<String>> {
+        let keyring = self.keyring.load();
+        let entry = keyring.list().entries.iter().find(|entry| entry.key.to_bytes() == *key)?;
+        keyring.scope(entry.key.id()).map(<[String]>::to_vec)
+    }
+
+    fn serial(&self) -> u64 {
+        self.keyring.load().list().serial
+    }
+}
+
 impl Verify for Verifier {
     fn directive(&self, signed: &SignedDirective) -> Result<Directive, Fault> {
-        let read = Directive::decode(&signed.body);
-        let plan = read.as_ref().ok().and_then(|directive| directive.plan.as_deref());
-        let Some(plan) = plan else { return self.decided(signed, read) };
-        // Whoever leads moves along what others decided, and nowhere else.
-        self.directive_by(Role::Controller, signed)?;
-        let plan = self.decided(plan, Directive::decode(&plan.body))?;
-        let directive = read?;
-        let denied = |reason| Fault::KeyNotAllowed { what: "directive", reason };
-        directive.carries_on(&plan).map_err(denied)?;
-        Ok(directive)
+        authority::directive(self, signed)
     }
 
     fn head(&self, head: &BundleHead) -> Result<(), Fault> {
@@ -247,6 +245,10 @@ impl Verify for Verifier {
             return Err(Fault::WrongOrigin { stream: batch.stream });
         }
         Ok(batch)
+    }
+
+    fn merge(&self, known: &Notice, offered: &Notice) -> Option<Notice> {
+        Register::merge_notices(known, offered)
     }
 
     fn notice(&self, notice: &Notice) -> Result<Noted, Fault> {
@@ -287,7 +289,7 @@ impl Verify for Verifier {
                 let order = place(&present, &list).map_err(|e| denied(e.to_string()))?;
                 Ok(Noted { name: String::new(), order, epoch: None })
             }
-            Notice::KILL => self.kill(notice).map(|kill| Noted::from(&kill)),
+            Notice::KILL => self.kill(notice).map(|register| Noted::from(&register)),
             Notice::TIMERS => self.handled(notice).map(|handled| Noted::from(&handled)),
             kind => Err(Fault::Malformed { what, reason: format!("kind {kind} is not known") }),
         }

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use cairn_control::Certificate;
 use cairn_merkle::Digest;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
@@ -29,6 +30,8 @@ pub(super) struct Loaded {
     own: Arc<Own>,
     /// Whether there is a file of secrets.
     pub(super) has_secrets: bool,
+    /// The validity of a company's certificate. Those made from a secret do not expire.
+    pub(super) validity: Option<Certificate>,
     pub(super) digest: Digest,
 }
 
@@ -68,6 +71,8 @@ impl Loaded {
         accepted.hints =
             anchors.map(|anchor| DistinguishedName::in_sequence(&anchor.subject)).collect();
 
+        let company = own.first().filter(|_| files.pki.is_some());
+        let validity = company.and_then(|company| accepted.validity(company.cert.first()?));
         let (accepted, own) = (Arc::new(accepted), Arc::new(Own(own)));
         let tls = |error: rustls::Error| wrong(error.to_string());
         let client = handshake::client(provider.clone(), accepted.clone(), own.clone());
@@ -76,6 +81,7 @@ impl Loaded {
             accepted,
             client: Arc::new(client.map_err(tls)?),
             server: Arc::new(server.map_err(tls)?),
+            validity,
             https: https::server(own.clone()).map_err(tls)?,
             own,
             has_secrets: contents.secrets.is_some(),

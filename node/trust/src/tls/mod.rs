@@ -118,6 +118,12 @@ impl Credentials {
         self.loaded.load().check(&self.files, now)
     }
 
+    /// The validity of this node's certificate, if it is one that expires.
+    #[must_use]
+    pub fn validity(&self) -> Option<cairn_control::Certificate> {
+        self.loaded.load().validity
+    }
+
     /// Whether what proved a peer when its link was made would do so now. If not, close the link and
     /// dial again.
     #[must_use]

@@ -4,6 +4,7 @@ use std::fmt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use cairn_bundle::value::instant_text;
+use cairn_control::Certificate;
 use rustls::DistinguishedName;
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
@@ -108,6 +109,32 @@ pub(super) struct Accepted {
 }
 
 impl Accepted {
+    /// The validity period of a certificate. webpki has no accessor for it, but names the bound that a time
+    /// violates, and checks the time before the issuer.
+    pub(super) fn validity(&self, certificate: &CertificateDer<'_>) -> Option<Certificate> {
+        let certificate = EndEntityCert::try_from(certificate).ok()?;
+        let bound = |seconds| {
+            let (time, usage) =
+                (UnixTime::since_unix_epoch(Duration::from_secs(seconds)), KeyUsage::server_auth());
+            match certificate.verify_for_usage(
+                self.algorithms.all,
+                &[],
+                &[],
+                time,
+                usage,
+                None,
+                None,
+            ) {
+                Err(
+                    webpki::Error::CertNotValidYet { not_before: bound, .. }
+                    | webpki::Error::CertExpired { not_after: bound, .. },
+                ) => Some(bound.as_secs()),
+                _ => None,
+            }
+        };
+        Some(Certificate { not_before: bound(0).unwrap_or(0), not_after: bound(u64::MAX)? })
+    }
+
     /// Whether a certificate proves that its holder belongs here. `chain` begins with it.
     pub(super) fn verify(
         &self,

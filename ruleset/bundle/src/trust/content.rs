@@ -4,6 +4,8 @@
 //! at the end of a part: this one skips them, and refuses to write such a list anew. What must not
 //! be skipped gets a higher format, which is refused by name.
 
+use std::collections::BTreeMap;
+
 use cairn_merkle::Digest;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -25,6 +27,9 @@ pub const REVOKED_MAX: usize = 64;
 /// The format of a part that this build writes, and the only one it reads.
 const PART_FORMAT: u8 = 1;
 
+/// The roles that a scope limits to some channels.
+const SCOPED_ROLES: [Role; 2] = [Role::Operator, Role::Bridge];
+
 /// A key that may sign nothing more.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Revoked {
@@ -42,6 +47,8 @@ pub struct Draft {
     /// Who may no longer, oldest first.
     pub revoked: Vec<Revoked>,
     pub(super) lineage: Lineage,
+    /// The channel patterns of the keys that are limited to some channels.
+    pub(super) scopes: BTreeMap<KeyId, Vec<String>>,
     /// Whether it was read from a list with fields that this build does not know.
     pub(super) is_partial: bool,
 }
@@ -50,7 +57,29 @@ impl Draft {
     /// The first list of a new cluster, or what a list of format 1 says of its cluster.
     #[must_use]
     pub fn of(root: PublicKey, list: KeyList) -> Draft {
-        Draft { list, revoked: Vec::new(), lineage: Lineage::of(root), is_partial: false }
+        Draft {
+            list,
+            revoked: Vec::new(),
+            lineage: Lineage::of(root),
+            scopes: BTreeMap::new(),
+            is_partial: false,
+        }
+    }
+
+    /// Limits a listed key's operator and bridge roles to some channels, each `<ruleset>/<name>` or
+    /// `<ruleset>/*`. Its other roles are not limited. Releases before 0.2 read the key as not having these
+    /// two roles.
+    ///
+    /// # Errors
+    /// `UnknownKey`, or `MalformedList` for a key with neither role.
+    pub fn limit(&mut self, key: KeyId, channels: Vec<String>) -> Result<(), TrustError> {
+        let entry = self.list.entries.iter().find(|entry| entry.key.id() == key);
+        let roles = &entry.ok_or(TrustError::UnknownKey { key })?.roles;
+        if !roles.iter().any(|role| SCOPED_ROLES.contains(role)) {
+            return Err(TrustError::malformed("only an operator's or a bridge's key has a scope"));
+        }
+        self.scopes.insert(key, channels);
+        Ok(())
     }
 
     /// Announces the next root by the digest of its key ([`super::digest_of`]): no other can
@@ -147,7 +176,11 @@ impl Draft {
     }
 
     fn encode(&self) -> Vec<u8> {
-        let entries = self.list.entries.iter().map(|entry| Part::of(&Entry::of(entry)));
+        let entries =
+            self.list.entries.iter().map(|entry| match self.scopes.get(&entry.key.id()) {
+                None => Part::of(&Entry::of(entry)),
+                Some(channels) => Part::of(&Scope::split(entry, channels)),
+            });
         let revoked = self.revoked.iter().map(|revoked| {
             Part::of(&Former { entry: Entry::of(&revoked.entry), valid: revoked.valid.clone() })
         });
@@ -171,9 +204,19 @@ impl Draft {
         let changes: Result<Vec<Change>, _> =
             list.changes.iter().map(|part| part.read("a change of the root", more)).collect();
         let lineage = Lineage { origin: list.origin, changes: changes? };
-        let mut entries = Vec::new();
+        let (mut entries, mut scopes) = (Vec::new(), BTreeMap::new());
         for part in &list.entries {
-            entries.push(part.read::<Entry>("a key", more)?.entry(more));
+            // Without a scope, the second half of the pair is missing.
+            let entry = match part.read::<(Entry, Scope)>("a key", more) {
+                Ok((mut entry, Scope { roles, channels })) => {
+                    entry.roles.extend(roles);
+                    entry.roles.sort_unstable();
+                    scopes.insert(entry.key.id(), channels);
+                    entry
+                }
+                Err(_) => part.read("a key", more)?,
+            };
+            entries.push(entry.entry(more));
         }
         let mut revoked = Vec::new();
         for part in &list.revoked {
@@ -181,7 +224,7 @@ impl Draft {
             revoked.push(Revoked { entry: entry.entry(more), valid });
         }
         let list = KeyList { serial: list.serial, entries, threshold: list.threshold };
-        Ok(Draft { list, revoked, lineage, is_partial })
+        Ok(Draft { list, revoked, lineage, scopes, is_partial })
     }
 }
 
@@ -251,6 +294,25 @@ impl Entry {
             }
         }
         KeyEntry { key: self.key, name: self.name, roles }
+    }
+}
+
+/// Follows the [`Entry`] of a scoped key. The limited roles are stored here and not in the entry, so that a
+/// release that skips the scope does not grant them for all channels.
+#[derive(Serialize, Deserialize)]
+struct Scope {
+    #[serde(deserialize_with = "bounded::list::<{ super::ROLES_MAX }, _, _>")]
+    roles: Vec<u8>,
+    #[serde(deserialize_with = "bounded::list::<KEY_LIST_BYTES_MAX, _, _>")]
+    channels: Vec<String>,
+}
+
+impl Scope {
+    fn split(entry: &KeyEntry, channels: &[String]) -> (Entry, Scope) {
+        let mut entry = Entry::of(entry);
+        let is_scoped = |number: &mut u8| SCOPED_ROLES.iter().any(|role| *role as u8 == *number);
+        let roles = entry.roles.extract_if(.., is_scoped).collect();
+        (entry, Scope { roles, channels: channels.to_vec() })
     }
 }
 

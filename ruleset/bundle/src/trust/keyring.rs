@@ -68,6 +68,13 @@ impl Keyring {
         &self.content.list
     }
 
+    /// The channel patterns to which a listed key's operator and bridge roles are limited; `None` if they are
+    /// not. [`Keyring::verify`] does not know channels, so its caller checks this.
+    #[must_use]
+    pub fn scope(&self, key: KeyId) -> Option<&[String]> {
+        self.content.scopes.get(&key).map(Vec::as_slice)
+    }
+
     /// Who may no longer, oldest first.
     #[must_use]
     pub fn revoked(&self) -> &[Revoked] {

@@ -208,6 +208,7 @@ impl Fleet {
             quarantined: Vec::new(),
             plan: None,
             mandate: None,
+            deleted: false,
         };
         (sign_directive(&directive, &self.keys.operator).unwrap(), expected)
     }

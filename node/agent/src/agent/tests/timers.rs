@@ -59,6 +59,8 @@ async fn release(fleet: &Fleet, agent: &AgentHandle, to: &Bundle, from: Option<&
         bake_ms: 0,
         gates: Gates { failing_max: 0, refused_max: 0, p99_us_max: None },
         paused: true,
+        limits: cairn_gossip::Limits::default(),
+        widened: 0,
     });
     let signed = sign_directive(&directive, &fleet.keys.operator).unwrap();
     agent.propose(signed, expected).await.unwrap();

@@ -1,0 +1,107 @@
+//! Extension fields, which follow a directive of format 4 and a policy of format 2.
+//!
+//! Each field is a tag and a length-prefixed value, so a new field needs no new format. A reader skips an
+//! unknown field with an even tag. It rejects the record for an unknown field with an odd tag, because
+//! ignoring that field would change what the record means.
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::directive::policy::Mandate;
+use crate::directive::rollout::{Limits, WHOLE};
+use crate::fault::Fault;
+
+const MANDATE: u16 = 1;
+const PROGRESS_DEADLINE: u16 = 2;
+const FAILING_SHARE: u16 = 3;
+const WIDENED: u16 = 5;
+const DELETED: u16 = 7;
+
+/// The encoded fields, in ascending order of their tags.
+pub(super) type Fields = Vec<(u16, Bytes)>;
+
+/// The fields that this release knows.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Extensions {
+    pub(super) mandate: Option<Box<Mandate>>,
+    pub(super) limits: Limits,
+    pub(super) widened: u16,
+    pub(super) deleted: bool,
+}
+
+impl Extensions {
+    pub(super) fn encode(&self) -> Fields {
+        [
+            field(MANDATE, self.mandate.as_ref()),
+            field(PROGRESS_DEADLINE, self.limits.progress_deadline_ms),
+            field(FAILING_SHARE, self.limits.failing_share),
+            field(WIDENED, (self.widened > 0).then_some(self.widened)),
+            field(DELETED, self.deleted.then_some(())),
+        ]
+        .into_iter()
+        .flatten()
+        .collect()
+    }
+
+    pub(super) fn decode(what: &'static str, fields: &Fields) -> Result<Extensions, Fault> {
+        if !fields.is_sorted_by(|(a, _), (b, _)| a < b) {
+            return Err(Fault::malformed(what, &"its fields are repeated or out of order"));
+        }
+        let mut found = Extensions::default();
+        for (tag, bytes) in fields {
+            match *tag {
+                MANDATE => found.mandate = Some(value(what, bytes)?),
+                PROGRESS_DEADLINE => found.limits.progress_deadline_ms = Some(value(what, bytes)?),
+                FAILING_SHARE => found.limits.failing_share = Some(share(what, bytes)?),
+                WIDENED => found.widened = share(what, bytes)?,
+                DELETED => found.deleted = true,
+                optional if optional.is_multiple_of(2) => {}
+                required => {
+                    let reason = format!("it has field {required} of a later release; upgrade");
+                    return Err(Fault::Malformed { what, reason });
+                }
+            }
+        }
+        Ok(found)
+    }
+}
+
+fn field(tag: u16, value: Option<impl Serialize>) -> Option<(u16, Bytes)> {
+    // Serialising these types into memory cannot fail.
+    Some((tag, postcard::to_stdvec(&value?).unwrap_or_default().into()))
+}
+
+fn value<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T, Fault> {
+    postcard::from_bytes(bytes).map_err(|error| Fault::malformed(what, &error))
+}
+
+fn share(what: &'static str, bytes: &[u8]) -> Result<u16, Fault> {
+    match value(what, bytes)? {
+        share @ ..=WHOLE => Ok(share),
+        share => Err(Fault::OverLimit { what: "share", actual: share.into(), max: WHOLE.into() }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unknown_fields_are_skipped_unless_they_are_required() {
+        let known = Extensions { widened: 250, deleted: true, ..Extensions::default() };
+        let with = |tag| {
+            let fields = [known.encode(), vec![(tag, Bytes::from_static(b"later"))]].concat();
+            Extensions::decode("directive", &fields)
+        };
+        assert_eq!(with(100).as_ref(), Ok(&known));
+        assert!(with(101).unwrap_err().to_string().contains("field 101"));
+        assert!(with(WIDENED).unwrap_err().to_string().contains("out of order"));
+    }
+
+    #[test]
+    fn a_share_above_the_whole_is_rejected() {
+        let fields = Extensions { widened: WHOLE + 1, ..Extensions::default() }.encode();
+        assert!(matches!(Extensions::decode("directive", &fields), Err(Fault::OverLimit { .. })));
+    }
+}

@@ -1,0 +1,165 @@
+//! Taking a bundle from a caller: the checks, and its registration with the coordinator.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_bundle::bundle_error::BundleError;
+use cairn_bundle::envelope::Envelope;
+use cairn_bundle::manifest::{FragmentKind, Manifest};
+use cairn_bundle::whitelist;
+use cairn_coordinator::{Registered, VersionRecord};
+use cairn_gossip::{BundleHead, Verify as _};
+use cairn_merkle::Digest;
+use cairn_trust::identity::{Verifier, blobs_of};
+use cairn_types::versions::Stored;
+use tokio::sync::oneshot;
+
+use super::error::AddBundleError;
+use super::event::{Request, Upload};
+use super::handle::AgentHandle;
+use super::versions;
+
+/// How long an uploaded bundle may take from the disk to being announced. Only one that is not
+/// worth keeping takes longer.
+const STORED_WITHIN: Duration = Duration::from_secs(30);
+
+impl AgentHandle {
+    /// Take a bundle: limits → verify → register the version (create-only) → persist → announce.
+    ///
+    /// `head` is the publisher's signed announcement (`cairn_trust::identity::seal_head`), `envelope` is
+    /// an encoded `cairn_ruleset::Envelope`, `blobs` its fragments in any order.
+    /// Idempotent: the very same bundle is accepted again and changes nothing.
+    pub async fn add_bundle(
+        &self,
+        head: BundleHead,
+        envelope: Vec<u8>,
+        blobs: Vec<Vec<u8>>,
+    ) -> Result<Stored, AddBundleError> {
+        let bytes = envelope.len() + blobs.iter().map(Vec::len).sum::<usize>();
+        let room = self.store().room_for(bytes);
+        room.map_err(|full| AddBundleError::DiskFull { reason: full.to_string() })?;
+        let span = tracing::info_span!("publish", version = head.bundle.version);
+        let trace = crate::telemetry::carried(&span);
+        let verifier = self.shared.verifier.clone();
+        // Hashing and proving 64 MiB takes a while: not on a thread that serves sockets.
+        let checked = tokio::task::spawn_blocking(move || {
+            verified(&verifier, &head, &envelope, blobs).map(|found| (head, envelope, found))
+        });
+        let (head, envelope, (manifest, blobs)) = match checked.await {
+            Ok(checked) => checked?,
+            Err(_) => return Err(AddBundleError::Stopped(self.stopped())),
+        };
+
+        let mut stored = Stored {
+            ruleset: head.ruleset.clone(),
+            version: head.bundle.version.clone(),
+            digest: head.bundle.digest,
+            envelope_bytes: head.bundle.envelope_bytes,
+            already: false,
+            node: self.node().to_string(),
+        };
+        // A coordinator that lost its data promises the same number again; the fleet remembers.
+        versions::complete(self).await?;
+        let known = versions::known(self, &stored.ruleset, &stored.version).await?;
+        if let Some(existing) = known.filter(|known| *known != stored.digest) {
+            let Stored { ruleset, version, digest: offered, .. } = stored;
+            return Err(AddBundleError::VersionExists { ruleset, version, existing, offered });
+        }
+        // Create-only is the coordinator's promise, so it comes before anything is kept. A crash in
+        // between leaves a registered version without content, which the same upload completes.
+        match self.coordinator().register_version(VersionRecord::from(&head)).await {
+            Ok(Registered::Created) => {}
+            Ok(Registered::AlreadySame) => stored.already = true,
+            Ok(Registered::Conflict { existing }) => {
+                return Err(AddBundleError::VersionExists {
+                    ruleset: stored.ruleset,
+                    version: stored.version,
+                    existing,
+                    offered: stored.digest,
+                });
+            }
+            Err(error) => return Err(error.into()),
+        }
+        let (reply, answer) = oneshot::channel();
+        let refs = blobs_of(&manifest);
+        let envelope = Bytes::from(envelope);
+        let upload = Box::new(Upload { head, envelope, blobs, refs, trace });
+        self.send(Request::AddBundle { upload, reply }).await?;
+        match tokio::time::timeout(STORED_WITHIN, answer).await {
+            Ok(answer) => answer.map_err(|_| self.stopped())??,
+            Err(_) => {
+                let reason = format!(
+                    "it is on disk but was not kept within {STORED_WITHIN:?}: is it older than the \
+                 newest bundles that every node keeps?"
+                );
+                return Err(AddBundleError::Rejected { code: "bundle.not-kept".into(), reason });
+            }
+        }
+        Ok(stored)
+    }
+}
+
+type Verified = (Manifest, Vec<(Digest, Bytes)>);
+
+fn verified(
+    verifier: &Verifier,
+    head: &BundleHead,
+    envelope: &[u8],
+    blobs: Vec<Vec<u8>>,
+) -> Result<Verified, AddBundleError> {
+    let rejected =
+        |code: &str, reason: String| AddBundleError::Rejected { code: code.into(), reason };
+    let opened =
+        Envelope::decode(envelope).map_err(|e| rejected("bundle.format", e.to_string()))?;
+    let digest = opened.digest();
+    if digest != head.bundle.digest {
+        let named = head.bundle.digest;
+        return Err(rejected(
+            "bundle.head",
+            format!("the head names {named}, the envelope is {digest}"),
+        ));
+    }
+    verifier.head(head).map_err(|e| rejected("bundle.head", e.to_string()))?;
+    let manifest = verifier.open(&opened).map_err(|error| match error {
+        BundleError::Untrusted(reason) => rejected("bundle.signature", reason.to_string()),
+        error => rejected("bundle.format", format!("{error}; {}", error.hint())),
+    })?;
+    let named = (&head.ruleset, &head.bundle.version, u64::from(head.bundle.envelope_bytes));
+    let found = (&manifest.ruleset, &manifest.version, envelope.len() as u64);
+    if named != found {
+        return Err(rejected(
+            "bundle.head",
+            format!("the head says {named:?}, the bundle is {found:?}"),
+        ));
+    }
+    let mut given: BTreeMap<Digest, Vec<u8>> =
+        blobs.into_iter().map(|bytes| (Digest::of(&bytes), bytes)).collect();
+    let mut kept = BTreeMap::new();
+    for entry in &manifest.fragments {
+        let bytes = match given.remove(&entry.digest) {
+            Some(bytes) => Bytes::from(bytes),
+            None if kept.contains_key(&entry.digest) => continue,
+            None => {
+                let (name, digest) = (entry.name.clone(), entry.digest);
+                return Err(AddBundleError::MissingFragment { name, digest });
+            }
+        };
+        if bytes.len() as u64 != u64::from(entry.length_bytes) {
+            let (name, signed, actual) = (&entry.name, entry.length_bytes, bytes.len());
+            let reason = format!("fragment {name:?} is {actual} bytes, its manifest says {signed}");
+            return Err(rejected("bundle.length", reason));
+        }
+        if entry.kind == FragmentKind::Code {
+            let proved = whitelist::prove(&bytes);
+            proved
+                .map_err(|e| rejected("bundle.code", format!("fragment {:?}: {e}", entry.name)))?;
+        }
+        kept.insert(entry.digest, bytes);
+    }
+    if let Some(digest) = given.keys().next() {
+        let reason = format!("the upload has content {digest} that its manifest does not name");
+        return Err(rejected("bundle.extra", reason));
+    }
+    Ok((manifest, kept.into_iter().collect()))
+}

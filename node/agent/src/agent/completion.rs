@@ -1,0 +1,34 @@
+//! What tasks, threads and dropped handles report back to the event loop.
+
+use cairn_coordinator::{Leadership, NodeRecord, Revision};
+use cairn_core::SessionId;
+use cairn_gossip::BlobRef;
+use cairn_merkle::Digest;
+use cairn_runtime::stage::{StageError, Staged};
+use cairn_store::Done;
+
+/// The loop takes these even while the disk is behind. Their number is bounded by the work that it started.
+pub(crate) enum Completion {
+    /// The writer finished a group of writes.
+    Disk(Done),
+    /// A bundle went through staging.
+    Staged { channel: String, generation: u64, digest: Digest, result: Result<Staged, StageError> },
+    /// The newest version of a rule set went through staging before a directive asked for it.
+    Prestaged { ruleset: String, digest: Digest, result: Result<Staged, StageError> },
+    /// An envelope from a peer was verified.
+    EnvelopeOpened { digest: Digest, result: Result<Vec<BlobRef>, String> },
+    /// The nodes in the coordinator's registry when this one started.
+    Registry(Vec<NodeRecord>),
+    /// Writing a record back to the coordinator has ended.
+    WrittenBack { channel: String, expected: Option<Revision> },
+    /// The revision of a channel's value at the coordinator that is no record.
+    CorruptAt { channel: String, revision: Revision },
+    /// The result of the leader election.
+    Leadership(Leadership),
+    /// A consumer was dropped.
+    SessionDropped(SessionId),
+    /// The number of dead-lettered events has changed.
+    SetAside(u64),
+    /// Keys and certificates are to be reloaded.
+    Reload,
+}

@@ -1,0 +1,171 @@
+//! Writes to the store, and a full disk.
+//!
+//! On a full disk the agent keeps serving and stays a member, but leaves with its peers what it would have to
+//! store. Directives and kill switches do not wait, because a bad rule may be what fills the disk: they take
+//! effect at once, and are written when there is space.
+
+use std::sync::Arc;
+
+use cairn_gossip::frame::Record;
+use cairn_gossip::{Body, Notice};
+use cairn_store::{Done, Persist, Store, TicketId, Writer};
+use cairn_types::status::Check;
+
+use super::fx::Fx;
+use crate::telemetry::Metrics;
+
+/// Hysteresis for low disk space, so that writes near the limit do not change this node's report each time.
+const SLACK_BYTES: usize = 1 << 20;
+
+/// The writes that are queued or in flight.
+pub(super) struct Disk {
+    store: Store,
+    writer: Writer,
+    metrics: Arc<Metrics>,
+    /// The writes of the current event. They are submitted together, as one transaction.
+    queued: Vec<Persist>,
+    in_flight_count: usize,
+    in_flight_max: usize,
+    /// Why writes wait, while they do.
+    full: Option<String>,
+    /// Free space is low: new events and bundles are rejected.
+    is_low: bool,
+    /// Writes in flight that a full disk does not hold up: see [`Persist::is_told_again`].
+    recoverable: Vec<TicketId>,
+}
+
+impl Disk {
+    pub(super) fn new(
+        store: Store,
+        writer: Writer,
+        metrics: Arc<Metrics>,
+        in_flight_max: usize,
+    ) -> Disk {
+        Disk {
+            store,
+            writer,
+            metrics,
+            queued: Vec::new(),
+            in_flight_count: 0,
+            in_flight_max,
+            full: None,
+            is_low: false,
+            recoverable: Vec::new(),
+        }
+    }
+
+    pub(super) fn persist(&mut self, persist: Persist) {
+        self.queued.push(persist);
+    }
+
+    /// Submits the queued writes; `None` if there are none. Returns those that count as done at once.
+    pub(super) fn submit(&mut self, fx: &mut Fx) -> Option<Vec<TicketId>> {
+        let writes = Some(std::mem::take(&mut self.queued)).filter(|writes| !writes.is_empty())?;
+        self.in_flight_count += writes.len();
+        let recoverable = writes.iter().filter(|persist| persist.is_told_again());
+        self.recoverable.extend(recoverable.map(|persist| persist.ticket));
+        if let Err(error) = self.writer.persist(writes) {
+            if fx.ended().is_none() {
+                fx.fail(&error, false);
+            }
+            return None;
+        }
+        Some(if self.full.is_some() { std::mem::take(&mut self.recoverable) } else { Vec::new() })
+    }
+
+    /// Takes the writer's news. Returns the writes that count as done.
+    pub(super) fn written(&mut self, done: Done, fx: &mut Fx) -> Vec<TicketId> {
+        match done {
+            Done::Full(error) => {
+                tracing::error!(%error, hint = error.hint(), "writes wait; reads go on");
+                self.metrics.alarm();
+                self.full = Some(error.to_string());
+                std::mem::take(&mut self.recoverable)
+            }
+            Done::Durable(tickets) => {
+                if self.full.take().is_some() {
+                    tracing::info!("there is room on the disk again");
+                }
+                self.in_flight_count = self.in_flight_count.saturating_sub(tickets.len());
+                self.recoverable.retain(|ticket| !tickets.contains(ticket));
+                tickets
+            }
+            Done::Failed(error) => {
+                // If something took the last space during the write, the store is intact.
+                fx.fail(&error, error.is_full());
+                Vec::new()
+            }
+        }
+    }
+
+    /// Whether the loop may take input from peers and callers. While the disk is behind they wait in their
+    /// sockets and queues, but not for a full disk, which may stay full for long.
+    pub(super) fn accepts_input(&self) -> bool {
+        self.full.is_some() || self.in_flight_count < self.in_flight_max
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.in_flight_count == 0
+    }
+
+    pub(super) fn is_low(&self) -> bool {
+        self.is_low
+    }
+
+    /// Checks the free space. Callers are refused long before a write has to wait.
+    pub(super) fn check_space(&mut self, fx: &mut Fx) {
+        let room = self.store.room_for(if self.is_low { SLACK_BYTES } else { 0 });
+        if room.is_err() == self.is_low {
+            return;
+        }
+        self.is_low = room.is_err();
+        self.metrics.disk_full(self.is_low);
+        if let Err(error) = room {
+            tracing::warn!(%error, hint = error.hint(), "events and versions are refused");
+        }
+        fx.report();
+    }
+
+    /// Whether a frame is not taken now, because it would have to be written down. Peers compare
+    /// what they have again and again, so it comes back.
+    pub(super) fn leaves_with_peer(&self, body: &Body) -> bool {
+        let is_kept = matches!(
+            body,
+            Body::Events { .. }
+                | Body::BlobTell { .. }
+                | Body::Patch { .. }
+                | Body::RecordTell { .. }
+                | Body::Gone { .. }
+        );
+        let can_wait = |notice: &Notice| notice.kind != Notice::KILL;
+        let is_kept = is_kept
+            || match body {
+                Body::Notice(notice) => can_wait(notice),
+                Body::News { records, .. } => records.iter().all(|record| match record {
+                    Record::Channel(_) => false,
+                    Record::Notice(notice) => can_wait(notice),
+                    Record::Bundle(_) | Record::Named(_) | Record::Head(_) => true,
+                }),
+                _ => false,
+            };
+        is_kept && self.full.is_some()
+    }
+
+    pub(super) fn readiness(&self) -> Check {
+        Check {
+            name: "store".to_owned(),
+            ok: self.full.is_none() && !self.is_low,
+            required: false,
+            detail: match &self.full {
+                Some(full) => format!("writes wait, reads go on: {full}"),
+                None if self.is_low => "no room for events and versions".to_owned(),
+                None => format!("{} writes under way", self.in_flight_count),
+            },
+        }
+    }
+
+    /// Finishes the submitted writes, so that a graceful shutdown loses nothing that was accepted.
+    pub(super) async fn finish(self) {
+        let _ = tokio::task::spawn_blocking(move || self.writer.finish()).await;
+    }
+}

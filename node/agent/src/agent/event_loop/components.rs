@@ -1,0 +1,79 @@
+//! The components that the event loop routes between. Each owns its state.
+
+use std::sync::Arc;
+
+use cairn_control::{Facts, Host};
+use cairn_core::{ActivationRecord, StageFault};
+use cairn_gossip::Gates;
+use cairn_runtime::live::LiveTable;
+use cairn_types::clock::wall_ms;
+use cairn_types::status::Rejection;
+
+use crate::agent::activation::Activator;
+use crate::agent::consumers::Consumers;
+use crate::agent::coordination::Coordination;
+use crate::agent::deadlines::Clock;
+use crate::agent::disk::Disk;
+use crate::agent::keys::Keys;
+use crate::agent::kill_switch::KillSwitches;
+use crate::agent::peers::Peers;
+use crate::agent::proposals::Proposals;
+use crate::agent::publishers::Publishers;
+use crate::agent::retention::Retention;
+use crate::agent::uploads::Uploads;
+
+/// The I/O side of an agent. Together they are the [`Host`] that the control plane reads.
+pub(super) struct Components {
+    pub(super) clock: Clock,
+    pub(super) live: Arc<LiveTable>,
+    pub(super) disk: Disk,
+    pub(super) peers: Peers,
+    pub(super) consumers: Consumers,
+    pub(super) publishers: Publishers,
+    pub(super) retention: Retention,
+    pub(super) uploads: Uploads,
+    pub(super) proposals: Proposals,
+    pub(super) activator: Activator,
+    pub(super) kill_switches: KillSwitches,
+    pub(super) keys: Keys,
+    pub(super) coordination: Coordination,
+    /// The drain is over, and peers are told that this node stops on purpose.
+    pub(super) is_leaving: bool,
+}
+
+impl Host for Components {
+    fn serving(&self, channel: &str) -> Option<ActivationRecord> {
+        let live = self.live.load(channel)?;
+        Some(ActivationRecord {
+            generation: live.generation(),
+            digest: live.digest(),
+            version: live.version().to_owned(),
+        })
+    }
+
+    fn fault(&self, channel: &str, generation: u64) -> Option<StageFault> {
+        self.activator.fault(channel, generation).cloned()
+    }
+
+    fn failed_gate(&self, channel: &str, gates: &Gates) -> Option<Rejection> {
+        let failed = self.live.load(channel)?.figures().judge(gates)?;
+        Some(Rejection { code: format!("gate.{}", failed.gate), reason: failed.reason })
+    }
+
+    fn facts(&self) -> Facts {
+        Facts {
+            root: self.keys.status().root,
+            has_controller_key: self.keys.controller().is_some(),
+            disk_low: self.disk.is_low(),
+            leaving: self.is_leaving,
+            kills_unwritten: self.kill_switches.has_unwritten(),
+            certificate: self.peers.certificate(),
+            time_ms: wall_ms(),
+            epoch_age: self
+                .peers
+                .clocks()
+                .right_ms(self.clock.now())
+                .and_then(|_| self.keys.epoch_age()),
+        }
+    }
+}

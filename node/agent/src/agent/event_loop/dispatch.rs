@@ -1,0 +1,170 @@
+//! Routes requests, coordinator events and completions to the components.
+
+use cairn_control::election;
+use cairn_coordinator::{Leadership, WatchEvent};
+use cairn_gossip::Input;
+use cairn_trust::timer_checkpoint::Handled;
+
+use super::EventLoop;
+use crate::agent::completion::Completion;
+use crate::agent::drain::Drain;
+use crate::agent::event::{Event, Request};
+use crate::agent::timer_channels::{TimedChannels, handled_ms};
+
+impl EventLoop {
+    pub(super) fn dispatch(&mut self, event: Event) {
+        let (coordination, replica) = (&mut self.io.coordination, self.core.replica());
+        match event {
+            Event::Request(request) => self.requested(request),
+            Event::Coordinator { watch, event } if coordination.is_current(watch) => {
+                if matches!(event, WatchEvent::Corrupt { .. }) {
+                    self.shared.metrics.alarm();
+                }
+                coordination.watched(event, replica, &mut self.control, &mut self.fx);
+                self.io.live.heard().coordinator(self.control.election().answers());
+            }
+            Event::Probed { watch, refusal } if coordination.is_current(watch) => {
+                // Nothing else retries a write-back that the coordinator refused.
+                if refusal.is_none() {
+                    coordination.write_back_channels(
+                        replica,
+                        self.control.election(),
+                        &mut self.fx,
+                    );
+                }
+                self.control.coordinator(election::Event::ReadOnly(refusal));
+            }
+            Event::Coordinator { .. } | Event::Probed { .. } => {}
+            Event::Shutdown => {
+                self.io.publishers.abandon();
+                // A node that was always alone has nobody to hand its events to.
+                let timeout = self.drain_timeout.filter(|_| self.knows_others());
+                self.drain = Some(Drain::begin(self.core.replica(), timeout, self.fx.now()));
+            }
+        }
+        self.drive();
+    }
+
+    fn requested(&mut self, request: Request) {
+        let EventLoop { core, control, io, fx, .. } = self;
+        let (replica, now) = (core.replica(), fx.now());
+        // A caller that has given up has dropped its receiver, so failed replies are ignored.
+        match request {
+            Request::Publish { event, trace, reply } => {
+                io.publishers.publish(event, trace, reply, fx)
+            }
+            Request::Consume { request, reply } => io.consumers.open(request, reply, core, fx),
+            Request::Ack { name, cursor, reply } => io.consumers.ack(name, cursor, reply, fx),
+            Request::Event { dot, reply } => drop(reply.send(io.consumers.event(replica, &dot))),
+            Request::KnownKeys { keys, reply } => {
+                drop(
+                    reply.send(keys.iter().map(|key| !replica.key_dots(key).is_empty()).collect()),
+                );
+            }
+            Request::AddBundle { upload, reply } => {
+                io.uploads.add(*upload, reply, replica, &mut io.disk, fx)
+            }
+            Request::Propose { record, channel, trace, reply } => {
+                io.proposals.wait_for(&channel, &record, reply);
+                self.input(Input::Propose { record, trace });
+                // The coordinator's watch may have delivered it first. Then the core says no more about it.
+                self.io.proposals.answer(self.core.replica(), &channel);
+            }
+            Request::Record { channel, reply } => {
+                drop(reply.send(replica.channel(&channel).cloned()))
+            }
+            Request::Known { channel: Some(channel), reply } => {
+                drop(reply.send(control.known(core, [channel.as_str()])))
+            }
+            Request::Known { channel: None, reply } => {
+                drop(reply.send(control.known(core, replica.channels())))
+            }
+            Request::Progress { channel, reply } => {
+                drop(reply.send(control.progress(core, &channel, now)))
+            }
+            Request::Decisions { reply } => drop(reply.send(control.decide(core, io, now))),
+            Request::Timed { reply } => {
+                drop(reply.send(TimedChannels::of(
+                    replica,
+                    control.kills(),
+                    io.peers.clocks().right_ms(now),
+                )));
+            }
+            Request::TimersHandled { channel, until_ms } => {
+                if handled_ms(replica, &channel).is_none_or(|handled_ms| handled_ms < until_ms) {
+                    io.keys.sign_checkpoint(&Handled { channel, until_ms }, fx);
+                }
+            }
+            Request::Kill { record, reply } => {
+                io.kill_switches.submit(*record, reply, control.kills(), fx)
+            }
+            Request::Kills { channel, reply } => {
+                drop(reply.send(control.kill_statuses(core, io, channel.as_deref())))
+            }
+            Request::RenewKeys { list, reply } => {
+                let renewed = self.renew_keys(&list);
+                self.drive();
+                drop(reply.send(renewed));
+            }
+            Request::Status { reply } => drop(reply.send(self.status())),
+            Request::Readiness { reply } => drop(reply.send(self.readiness())),
+        }
+    }
+
+    pub(super) fn completed(&mut self, completion: Completion) {
+        let EventLoop { core, control, io, fx, .. } = self;
+        let replica = core.replica();
+        match completion {
+            Completion::Disk(done) => {
+                for ticket in io.disk.written(done, fx) {
+                    self.durable(ticket);
+                    self.drive();
+                }
+            }
+            Completion::Staged { channel, generation, digest, result } => {
+                io.activator.staged(
+                    (channel, generation, digest),
+                    result,
+                    core,
+                    control.kills(),
+                    fx,
+                );
+            }
+            Completion::Prestaged { ruleset, digest, result } => {
+                io.activator.prestaged(ruleset, digest, result, core, fx)
+            }
+            Completion::EnvelopeOpened { digest, result } => {
+                fx.input(Input::EnvelopeOpened { digest, result })
+            }
+            Completion::Registry(nodes) => {
+                nodes.iter().for_each(|node| io.coordination.registered(node, fx));
+                if !io.coordination.has_seeds() && replica.config().seeds.is_empty() {
+                    control.coordinator(election::Event::Alone);
+                }
+            }
+            Completion::WrittenBack { channel, expected } => {
+                if io.coordination.written_back(&channel, expected) {
+                    io.coordination.write_back(&channel, replica, control.election(), fx);
+                }
+            }
+            Completion::CorruptAt { channel, revision } => {
+                io.coordination.corrupt_at(&channel, revision);
+                io.coordination.write_back(&channel, replica, control.election(), fx);
+            }
+            Completion::Leadership(leadership) => {
+                control.coordinator(election::Event::Leader(match leadership {
+                    Leadership::Leader { .. } => Some(replica.own().node.to_string()),
+                    Leadership::Follower { leader } => Some(leader),
+                    Leadership::Lost { .. } => None,
+                }));
+                // A new leader takes over what the last one did not write back.
+                io.coordination.write_back_all(replica, control.election(), fx);
+                self.replace_revoked_epoch();
+            }
+            Completion::SessionDropped(session) => io.consumers.close(session, fx),
+            Completion::SetAside(left) => io.retention.left_aside(left),
+            Completion::Reload => io.peers.reload(fx.now()),
+        }
+        self.drive();
+    }
+}

@@ -1,0 +1,251 @@
+//! Routes the outputs of the two cores to the components.
+
+use std::time::Duration;
+
+use cairn_control::Effect;
+use cairn_core::Output;
+use cairn_gossip::{Batch, Copied, Notice, ProposeError, Write};
+use cairn_merkle::Digest;
+use cairn_store::{Persist, TicketId};
+use cairn_trust::identity::blobs_of;
+use cairn_types::clock::wall_ms;
+use cairn_types::keys::{KeysRenewed, Renewed};
+
+use super::EventLoop;
+use crate::agent::completion::Completion;
+use crate::agent::error::{AddBundleError, Ended, RenewKeysError};
+
+impl EventLoop {
+    /// Applies an effect of the control plane.
+    pub(super) fn apply(&mut self, effect: Effect) {
+        let EventLoop { io, fx, .. } = self;
+        match effect {
+            Effect::Gossip(input) => fx.input(input),
+            Effect::Watch(true) => io.coordination.start_watching(fx),
+            Effect::Watch(false) => {
+                io.coordination.stop_watching();
+                io.live.heard().coordinator(false);
+            }
+            Effect::Stand(standing) => {
+                self.standing.send_replace(standing);
+            }
+            Effect::SignEpoch(epoch) => io.keys.sign_epoch(epoch, fx),
+            Effect::SignKill(expiry) => io.keys.sign_kill(&expiry, fx),
+        }
+    }
+
+    /// Performs an output of the core.
+    pub(super) fn perform(&mut self, output: Output) {
+        let EventLoop { core, control, io, fx, .. } = self;
+        match output {
+            Output::Gossip(output) => self.perform_gossip(output),
+            Output::Arm { at } => self.timers.arm_core(at),
+            Output::Persist { ticket, writes } => {
+                io.disk.persist(Persist {
+                    ticket: TicketId::Core(ticket),
+                    replica: Vec::new(),
+                    core: writes,
+                });
+            }
+            Output::Opened { session, cursor, gap } => io.consumers.opened(session, cursor, gap),
+            Output::Closed { session, reason } => io.consumers.closed(session, &reason),
+            Output::Deliver { session, delivery } => io.consumers.deliver(session, &delivery, fx),
+            Output::Acked { request, result } => io.consumers.acked(request, result),
+            Output::Stage { channel, generation, digest } => {
+                io.activator.stage(channel, generation, digest, fx)
+            }
+            Output::Activate { channel, record } => {
+                io.activator.activate(channel, record, core, control.kills(), fx)
+            }
+            Output::Rejected { channel, generation, digest, fault } => {
+                tracing::error!(
+                    channel, generation, %digest, code = fault.code, detail = fault.detail,
+                    "version rejected; what was live stays live"
+                );
+                io.activator.rejected(channel, generation, fx);
+            }
+        }
+    }
+
+    fn perform_gossip(&mut self, output: cairn_gossip::Output) {
+        use cairn_gossip::Output;
+        let EventLoop { core, control, io, fx, shared, .. } = self;
+        let replica = core.replica();
+        match output {
+            Output::Send { to, at, frame, class } => {
+                io.peers.send(to, at.as_ref(), class, &frame, fx)
+            }
+            Output::SendEvents { to, batches } => io.peers.send_events(&to, batches, fx),
+            Output::SendBlob { to, digest, offset, length, trace } => {
+                io.peers.send_content(&to, (digest, offset, length), trace, fx)
+            }
+            Output::Connect { peer, addr } => io.peers.links().connect(peer, &addr),
+            Output::Disconnect { peer } => io.peers.links().release(&peer),
+            Output::Find { addr } => io.peers.links().find(addr),
+            Output::Arm { token, at } => self.timers.arm(token, at),
+            Output::Persist { ticket, writes } => {
+                self.prepare_removals(&writes);
+                self.io.disk.persist(Persist {
+                    ticket: TicketId::Replica(ticket),
+                    replica: writes,
+                    core: Vec::new(),
+                });
+            }
+            Output::Delivered { local, batch, suppressed, trace } => {
+                io.retention
+                    .delivered(suppressed.iter().filter(|suppressed| !**suppressed).count() as u64);
+                self.trace_delivery(local, &batch, trace.as_deref());
+                self.io.consumers.appended(local, batch);
+            }
+            Output::Published { request, result } => io.publishers.published(request, result),
+            Output::ChannelChanged { channel, directive, trace, .. } => {
+                tracing::info!(
+                    channel,
+                    generation = directive.generation,
+                    version = directive.target.version,
+                    actor = directive.actor,
+                    reason = directive.reason,
+                    "directive accepted"
+                );
+                shared.metrics.propagated(since(directive.time_ms));
+                trace.into_iter().for_each(|trace| io.activator.set_trace(&channel, trace));
+                io.proposals.answer(replica, &channel);
+                io.coordination.write_back(&channel, replica, control.election(), fx);
+                fx.report();
+            }
+            // It arrived by another route first, or another directive beat it. Which of the two is known once
+            // the higher one is durable.
+            Output::ProposalRefused { channel, error: ProposeError::NotHigher { .. }, .. } => {
+                io.proposals.answer(replica, &channel);
+                io.coordination.write_back(&channel, replica, control.election(), fx);
+            }
+            Output::ProposalRefused { channel, directive, error } => {
+                tracing::warn!(channel, %error, "directive refused");
+                io.proposals.refuse(directive, &error.to_string());
+            }
+            Output::OpenEnvelope { digest, bytes } => {
+                let (verifier, completions) = (shared.verifier.clone(), fx.completions());
+                fx.tasks().spawn_blocking(move || {
+                    let result =
+                        verifier.open_envelope(&digest, &bytes).map(|manifest| blobs_of(&manifest));
+                    let _ = completions.send(Completion::EnvelopeOpened { digest, result });
+                });
+            }
+            Output::BundleStored { digest, trace } => {
+                tracing::info!(%digest, "bundle stored");
+                io.activator.stored(digest, trace, core, fx);
+                io.uploads.finish(&digest, &Ok(()));
+            }
+            Output::BundleRejected { digest, reason } => {
+                tracing::error!(%digest, reason, "bundle rejected");
+                io.uploads.finish(
+                    &digest,
+                    &Err(AddBundleError::Rejected { code: "bundle".to_owned(), reason }),
+                );
+                fx.report();
+            }
+            Output::Forgotten { first } => {
+                tracing::debug!(first, "the oldest events are dropped from the log")
+            }
+            Output::Gap { lives } => {
+                tracing::warn!(
+                    lives = lives.len(),
+                    "events of other agents were dropped before they came here"
+                );
+            }
+            Output::SetAside { events } => io.retention.events_set_aside(events, fx.now()),
+            Output::Noticed(notice) => self.noticed(notice),
+            Output::NoticeRevoked(notice) => {
+                io.kill_switches.revoked(&notice, control.kills_mut(), fx)
+            }
+            Output::NoticeRefused { kind, fault } => {
+                tracing::error!(kind, %fault, "an own notice was refused");
+                if kind == Notice::KILL {
+                    io.kill_switches.refused(fault.to_string());
+                }
+            }
+            Output::NewKeyNeeded(copied) => self.take_new_key(&copied),
+            Output::Alarm(alarm) => {
+                shared.metrics.alarm();
+                tracing::warn!(%alarm, "alarm");
+            }
+        }
+    }
+
+    /// Before bundles are removed: drops their images, and protects the content that is still needed here.
+    fn prepare_removals(&mut self, writes: &[Write]) {
+        let removed = writes.iter().filter_map(|write| match write {
+            Write::RemoveBundle { digest, .. } => Some(*digest),
+            _ => None,
+        });
+        let removed: Vec<Digest> = removed.collect();
+        if !removed.is_empty() {
+            self.io.activator.removed(&removed, &self.core);
+            let mut kept = self.io.activator.kept_content(&self.core, &self.shared.verifier);
+            kept.extend(self.io.uploads.content());
+            self.shared.store.spare(kept);
+        }
+    }
+
+    fn trace_delivery(&self, local: u64, batch: &Batch, trace: Option<&str>) {
+        if batch.stream.origin != self.shared.node {
+            let hop = tracing::debug_span!("delivered", stream = %batch.stream, local);
+            crate::telemetry::continued_from(&hop, trace);
+            if let Some(event) = batch.events.first() {
+                self.shared.metrics.propagated(since(event.time_ms));
+            }
+        }
+    }
+
+    fn noticed(&mut self, notice: Notice) {
+        match notice.kind {
+            Notice::EPOCH => {
+                let (epoch, _) = self.core.replica().epoch(self.fx.now());
+                tracing::info!(epoch.number, epoch.floor, "a new epoch");
+                self.io.keys.epoch_began(notice);
+            }
+            Notice::KEYS => {
+                if let Err(error) = self.renew_keys(&notice.body) {
+                    tracing::error!(%error, "the key list that peers told is not in force here");
+                }
+            }
+            Notice::KILL => {
+                self.io.kill_switches.stored(&notice, self.control.kills_mut(), &mut self.fx)
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn renew_keys(&mut self, list: &[u8]) -> Result<KeysRenewed, RenewKeysError> {
+        let renewed = self.io.keys.renew(list, &mut self.fx);
+        if renewed.as_ref().is_ok_and(|renewed| renewed.result == Renewed::Taken) {
+            self.replace_revoked_epoch();
+        }
+        renewed
+    }
+
+    pub(super) fn replace_revoked_epoch(&mut self) {
+        if self.io.keys.is_epoch_revoked()
+            && let Some(effect) = self.control.replace_epoch(&self.core, &self.io, self.fx.now())
+        {
+            self.apply(effect);
+        }
+    }
+
+    /// Another node has this one's key: this is a copy of its directory. Take a new one and begin
+    /// again; what was published so far stays what it is.
+    fn take_new_key(&mut self, copied: &Copied) {
+        self.shared.metrics.alarm();
+        let taken = self.shared.store.retire_key();
+        let ended = match &taken {
+            Ok(()) => format!("this node takes a new key: {copied}"),
+            Err(error) => format!("this node needs a new key ({copied}) and has none: {error}"),
+        };
+        tracing::error!("{ended}");
+        self.fx.stop(Ended { reason: ended, start_again: taken.is_ok() });
+    }
+}
+
+fn since(time_ms: u64) -> Duration {
+    Duration::from_millis(wall_ms().saturating_sub(time_ms))
+}

@@ -1,0 +1,265 @@
+//! The event loop: it feeds events to the two pure cores, and routes their outputs to the components.
+
+mod components;
+mod dispatch;
+mod effects;
+mod setup;
+mod status;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_control::Control;
+use cairn_control::election::Standing;
+use cairn_control::kill::Barrier;
+use cairn_core::{Agent, Input, Output};
+use cairn_gossip::{Body, Frame, Peer, Time};
+use cairn_store::TicketId;
+use tokio::sync::{mpsc, watch};
+
+use self::components::Components;
+pub(super) use self::setup::launch;
+use super::completion::Completion;
+use super::deadlines::{Due, Timers};
+use super::drain::Drain;
+use super::error::Ended;
+use super::event::Event;
+use super::fx::Fx;
+use super::handle::Shared;
+use crate::link::LinkEvent;
+
+/// Link events and requests that are handled before timers and the disk get their turn.
+const BURST_MAX: usize = 64;
+
+/// A running agent.
+struct EventLoop {
+    /// Decides replication, delivery and activation.
+    core: Agent,
+    /// Decides rollouts, kill switches and the election.
+    control: Control,
+    io: Components,
+    fx: Fx,
+    /// What the loop shares with its handles.
+    shared: Arc<Shared>,
+    standing: watch::Sender<Standing>,
+    timers: Timers,
+    /// Holds staged versions until a peer has sent its kill switches.
+    barrier: Barrier<Input>,
+    drain: Option<Drain>,
+    drain_timeout: Option<Duration>,
+    /// Buffers that are reused for the core's outputs and for the inputs from one link event.
+    outputs: Vec<Output>,
+    link_inputs: Vec<cairn_gossip::Input>,
+}
+
+/// The loop's queues.
+struct Queues {
+    events: mpsc::Receiver<Event>,
+    links: mpsc::Receiver<LinkEvent>,
+    completions: mpsc::UnboundedReceiver<Completion>,
+}
+
+impl EventLoop {
+    /// Runs until it is asked to stop, or until a write fails. Returns why it stopped.
+    async fn run(mut self, Queues { mut events, mut links, mut completions }: Queues) -> Ended {
+        while self.fx.ended().is_none() {
+            let deadlines = [
+                self.timers.next(),
+                self.io.activator.next_retry(),
+                self.barrier.deadline(),
+                self.drain.map(|drain| drain.deadline()),
+            ];
+            let next = deadlines.into_iter().flatten().fold(self.control.next_poll(), Time::min);
+            let sleep = tokio::time::sleep_until(self.fx.instant(next));
+            let (accepts, has_tasks) = (self.io.disk.accepts_input(), !self.fx.tasks().is_empty());
+            tokio::select! {
+                Some(completion) = completions.recv() => self.completed(completion),
+                () = sleep => self.poll(),
+                Some(event) = links.recv(), if accepts => {
+                    self.linked(event);
+                    for _ in 0..BURST_MAX {
+                        let Ok(event) = links.try_recv() else { break };
+                        self.linked(event);
+                    }
+                }
+                event = events.recv(), if accepts && self.drain.is_none() => {
+                    // Without a handle, nobody could ask for a shutdown any more.
+                    self.dispatch(event.unwrap_or(Event::Shutdown));
+                    // Publishes that wait together become one batch, with one signature for peers to verify.
+                    for _ in 0..BURST_MAX {
+                        let goes_on = self.fx.ended().is_none() && self.drain.is_none();
+                        let Some(Ok(event)) = goes_on.then(|| events.try_recv()) else { break };
+                        self.dispatch(event);
+                    }
+                }
+                Some(_) = self.fx.tasks().join_next(), if has_tasks => {}
+            }
+            self.poll_drain();
+        }
+        self.stop().await
+    }
+
+    fn poll_drain(&mut self) {
+        let Some(drain) = self.drain.filter(|_| self.fx.ended().is_none()) else { return };
+        let all_others_leave = || self.control.all_others_leave(&self.core);
+        if let Some(reason) = drain.finish(self.core.replica(), all_others_leave, self.fx.now()) {
+            self.io.is_leaving = true;
+            self.fx.report();
+            self.drive();
+            self.input(cairn_gossip::Input::Leaving);
+            self.fx.stop(Ended { reason, start_again: false });
+        }
+    }
+
+    async fn stop(mut self) -> Ended {
+        self.io.peers.finish().await;
+        self.fx.tasks().shutdown().await;
+        self.io.activator.finish().await;
+        self.io.disk.finish().await;
+        self.fx.ended().cloned().unwrap_or_default()
+    }
+
+    /// Runs everything that is due.
+    fn poll(&mut self) {
+        let now = self.fx.now();
+        while let Some(due) = self.timers.due(now) {
+            self.input(match due {
+                Due::Replica(token) => cairn_gossip::Input::Timer(token).into(),
+                Due::Core => Input::Timer,
+            });
+        }
+        self.barrier.expire(now).into_iter().for_each(|staged| self.handle(staged));
+        let (io, fx) = (&mut self.io, &mut self.fx);
+        io.activator.retry(&self.core, self.control.kills(), fx);
+        io.kill_switches.poll(self.control.kills(), fx);
+        io.peers.poll(self.core.replica(), fx);
+        io.disk.check_space(fx);
+        io.retention.poll(self.core.replica(), &io.disk, &mut io.publishers, fx);
+        if now >= self.control.next_poll() {
+            let effects = self.control.poll(&self.core, &self.io, now);
+            effects.into_iter().for_each(|effect| self.apply(effect));
+            self.update_control_metrics();
+        }
+        self.drive();
+        self.update_metrics();
+    }
+
+    /// Passes one input to the core, and performs everything that follows from it.
+    fn input(&mut self, input: impl Into<Input>) {
+        self.fx.input(input);
+        self.drive();
+    }
+
+    /// Passes the queued inputs to the core until none is left, and submits their writes as one transaction.
+    fn drive(&mut self) {
+        loop {
+            while let Some(input) = self.next_input() {
+                self.handle(input);
+            }
+            let Some(done) = self.io.disk.submit(&mut self.fx) else { return };
+            done.into_iter().for_each(|ticket| self.durable(ticket));
+        }
+    }
+
+    fn next_input(&mut self) -> Option<Input> {
+        loop {
+            if self.fx.take_report_due() {
+                let effects = self.control.report(&self.core, &self.io, self.fx.now());
+                effects.into_iter().for_each(|effect| self.apply(effect));
+            }
+            let input = self.fx.next_input()?;
+            match &input {
+                Input::Staged { .. } => {
+                    let knows_others = self.knows_others();
+                    let Some(input) = self.barrier.pass(input, knows_others, self.fx.now()) else {
+                        continue;
+                    };
+                    return Some(input);
+                }
+                Input::Gossip(
+                    cairn_gossip::Input::Connected { peer, .. }
+                    | cairn_gossip::Input::Disconnected { peer },
+                ) => self.barrier.reset(peer),
+                _ => {}
+            }
+            return Some(input);
+        }
+    }
+
+    fn handle(&mut self, input: Input) {
+        let mut outputs = std::mem::take(&mut self.outputs);
+        self.core.handle(input, self.fx.now(), &mut outputs);
+        if let Some(error) = self.shared.store.index_failure() {
+            outputs.clear();
+            self.fx.fail(error, false);
+        }
+        outputs.drain(..).for_each(|output| self.perform(output));
+        self.outputs = outputs;
+    }
+
+    /// A write counts as done. The core ignores a ticket that it gets twice.
+    fn durable(&mut self, ticket: TicketId) {
+        match ticket {
+            TicketId::Replica(ticket) => self.fx.input(cairn_gossip::Input::Persisted { ticket }),
+            TicketId::Core(ticket) => self.fx.input(Input::Persisted { ticket }),
+            TicketId::Shell(ticket) => {
+                self.io.uploads.written(ticket, self.core.replica(), &mut self.fx)
+            }
+        }
+    }
+
+    /// Whether this node has, had or expects peers.
+    fn knows_others(&self) -> bool {
+        let replica = self.core.replica();
+        replica.others_count() > 0
+            || !replica.down().is_empty()
+            || !replica.config().seeds.is_empty()
+            || self.io.coordination.has_seeds()
+    }
+
+    fn linked(&mut self, event: LinkEvent) {
+        let mut inputs = std::mem::take(&mut self.link_inputs);
+        self.io.peers.links().happened(event, &mut inputs);
+        for input in inputs.drain(..) {
+            match input {
+                cairn_gossip::Input::Received { from, frame } => self.received(from, frame),
+                cairn_gossip::Input::Connected { peer, .. } => {
+                    self.input(input);
+                    self.io.peers.send_time(peer, &mut self.fx);
+                    self.drive();
+                }
+                other => self.input(other),
+            }
+        }
+        self.link_inputs = inputs;
+    }
+
+    fn received(&mut self, from: Peer, mut frame: Frame) {
+        if self.io.disk.leaves_with_peer(&frame.body) {
+            return;
+        }
+        if let Body::Clock { time_ms } = frame.body {
+            return self.io.peers.received_time(&from, time_ms, self.fx.now());
+        }
+        let hop = frame.trace.as_deref().map(|trace| {
+            let hop = tracing::info_span!("hop", node = self.shared.name, %from);
+            crate::telemetry::continued_from(&hop, Some(trace));
+            hop
+        });
+        let _entered = hop.as_ref().map(tracing::Span::enter);
+        if let Some(next) = hop.as_ref().and_then(crate::telemetry::carried) {
+            frame.trace = Some(next);
+        }
+        if matches!(frame.body, Body::Pulse { .. } | Body::Summary { .. } | Body::Channel(_)) {
+            self.io.live.heard().peer_spoke();
+        }
+        // Of two connections one may be faster: what was said before may be on its way on the other.
+        let begins =
+            matches!(frame.body, Body::Pulse { .. }) && self.io.peers.links().is_one(&from);
+        self.input(cairn_gossip::Input::Received { from, frame });
+        if begins {
+            self.barrier.synced(from).into_iter().for_each(|staged| self.handle(staged));
+            self.drive();
+        }
+    }
+}

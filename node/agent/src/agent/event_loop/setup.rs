@@ -1,0 +1,238 @@
+//! Building and starting the event loop.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use cairn_control::election::Standing;
+use cairn_control::kill::Barrier;
+use cairn_control::{Control, Profile};
+use cairn_coordinator::NodeRecord;
+use cairn_gossip::frame::{PROTOCOL_MAX, PROTOCOL_MIN};
+use cairn_gossip::{Address, Hello, Input, Notice, Sign as _, Signature};
+use cairn_runtime::live::LiveTable;
+use cairn_runtime::stage::{Stager, Staging};
+use cairn_store::StateDir;
+use cairn_trust::identity::Verifier;
+use cairn_trust::tls::Credentials;
+use cairn_types::text::with_sources;
+use tokio::net::TcpListener;
+use tokio::sync::{mpsc, watch};
+
+use super::components::Components;
+use super::{EventLoop, Queues};
+use crate::agent::activation::Activator;
+use crate::agent::completion::Completion;
+use crate::agent::config::{AgentConfig, Limits};
+use crate::agent::consumers::Consumers;
+use crate::agent::coordination::Coordination;
+use crate::agent::deadlines::{Clock, Timers};
+use crate::agent::disk::Disk;
+use crate::agent::error::StartError;
+use crate::agent::fx::Fx;
+use crate::agent::games::{self, Games};
+use crate::agent::handle::{AgentHandle, Shared};
+use crate::agent::keys::Keys;
+use crate::agent::kill_switch::KillSwitches;
+use crate::agent::peers::Peers;
+use crate::agent::proposals::Proposals;
+use crate::agent::publishers::Publishers;
+use crate::agent::recovery::{self, Opened};
+use crate::agent::retention::Retention;
+use crate::agent::uploads::Uploads;
+use crate::link::{LinkLimits, Links};
+
+/// Link events between the connections and the loop: at most 64 KiB each.
+const LINK_EVENTS_MAX: usize = 256;
+
+/// Recovers from the state directory, serves what was live, and spawns the loop. All work before that is
+/// bounded and local.
+pub(in crate::agent) fn launch(
+    config: AgentConfig,
+    credentials: Arc<Credentials>,
+    (listener, gossip): (TcpListener, SocketAddr),
+    advertised: Address,
+) -> Result<AgentHandle, StartError> {
+    let dir = Arc::new(StateDir::open(&config.state_dir)?);
+    config.games.as_deref().map(games::prepare).transpose()?;
+    let verifier = Arc::new(Verifier::new(config.trust.clone()));
+    let Opened { identity, store, recovered } = recovery::open(&dir, &verifier, &config.channels)?;
+    let (node, boot, notices) =
+        (identity.node(), recovered.replica.boot, &recovered.replica.notices);
+    let keys = Keys::recover(verifier.clone(), store.clone(), config.controller.clone(), notices);
+    let kills = notices.iter().filter(|notice| notice.kind == Notice::KILL);
+    let kills: Vec<_> = kills.filter_map(|notice| verifier.kill(notice).ok()).collect();
+
+    let (limits, metrics) = (&config.limits, config.metrics.clone().unwrap_or_default());
+    let live = Arc::new(LiveTable::new(&config.channels, metrics.evaluation()));
+    let stager = Stager::new(store.clone(), (*verifier).clone(), staging(&config))
+        .map_err(|error| StartError::Engine { reason: with_sources(&error) })?;
+    let (events, events_rx) = mpsc::channel(limits.requests_count_max);
+    let (completions, completions_rx) = mpsc::unbounded_channel();
+    let (link_events, links_rx) = mpsc::channel(LINK_EVENTS_MAX);
+    let written = completions.clone();
+    // The loop waits for the writer before it ends, so a failed send loses nothing.
+    let writer = store.writer(move |done| drop(written.send(Completion::Disk(done))))?;
+    let retention = Retention::recover(store.clone(), metrics.clone())?;
+    let hello = Hello {
+        cluster: config.trust.cluster(),
+        protocol_min: PROTOCOL_MIN,
+        protocol_max: PROTOCOL_MAX,
+        key: identity.key(),
+        proof: Signature::default(),
+        boot,
+        addr: advertised.clone(),
+        name: config.name.chars().take(64).collect(),
+    };
+    let links = Links::start(
+        listener,
+        hello,
+        identity.clone(),
+        credentials.clone(),
+        link_limits(limits),
+        link_events,
+        metrics.clone(),
+    );
+    let registered =
+        NodeRecord { id: node, name: config.name.clone(), addr: advertised.to_string() };
+    let (verify, sign) = (Box::new((*verifier).clone()), Box::new(identity));
+    let core = cairn_core::Agent::new(
+        core_config(&config, advertised),
+        verify,
+        sign,
+        recovered,
+        rand::random(),
+    );
+    let clock = Clock::start();
+    let io = Components {
+        clock,
+        live: live.clone(),
+        disk: Disk::new(store.clone(), writer, metrics.clone(), limits.persists_count_max),
+        peers: Peers::new(links, credentials, store.clone(), limits.reads_count_max),
+        consumers: Consumers::new(store.clone(), limits.deliveries_count_max),
+        publishers: Publishers::new(limits.requests_count_max),
+        retention,
+        uploads: Uploads::default(),
+        proposals: Proposals::default(),
+        activator: Activator::new(&config, store.clone(), stager, live.clone(), metrics.clone()),
+        kill_switches: KillSwitches::new(
+            live.clone(),
+            store.clone(),
+            verifier.clone(),
+            metrics.clone(),
+        ),
+        keys,
+        coordination: Coordination::new(
+            config.coordinator.clone(),
+            registered,
+            events.downgrade(),
+            store.clone(),
+            verifier.clone(),
+        ),
+        is_leaving: false,
+    };
+
+    let AgentConfig { name, channels, coordinator, controller, games, .. } = config;
+    let profile = Profile {
+        node,
+        name: name.clone(),
+        channels: channels.clone(),
+        defects: Default::default(),
+    };
+    let games =
+        Games { state: dir.root().to_owned(), open: games, channels: channels.clone(), run: boot };
+    let (stopped_tx, stopped) = watch::channel(None);
+    let (standing_tx, standing) = watch::channel(Standing::Follower(None));
+    let fx = Fx::new(clock, completions.clone());
+    let shared = Arc::new(Shared {
+        node,
+        name,
+        gossip,
+        channels,
+        completions,
+        live,
+        metrics,
+        coordinator,
+        standing,
+        stopped,
+        verifier,
+        store,
+        controller,
+    });
+    let mut running = EventLoop {
+        core,
+        control: Control::new(profile, kills, clock.now()),
+        io,
+        fx,
+        shared: shared.clone(),
+        standing: standing_tx,
+        timers: Timers::default(),
+        barrier: Barrier::default(),
+        drain: None,
+        drain_timeout: limits.hand_over_timeout,
+        outputs: Vec::new(),
+        link_inputs: Vec::new(),
+    };
+    running.start(games);
+    let starts = cairn_gossip::id::starts(boot);
+    tracing::info!(%node, name = shared.name, %gossip, starts, "agent started");
+    tokio::spawn(async move {
+        let ended = running
+            .run(Queues { events: events_rx, links: links_rx, completions: completions_rx })
+            .await;
+        tracing::info!(%node, reason = ended.reason, "agent stopped");
+        drop(dir);
+        // Sent after everything is released, so that the receiver may open the directory again.
+        let _ = stopped_tx.send(Some(ended));
+    });
+    Ok(AgentHandle { shared, events })
+}
+
+impl EventLoop {
+    /// Activates the last known good versions. Nothing has been asked of another machine by then.
+    fn start(&mut self, games: Games) {
+        self.input(Input::Start);
+        self.io.keys.gossip(&mut self.fx);
+        self.fx.report();
+        self.drive();
+        self.io.coordination.read_registry(&mut self.fx);
+        self.fx.tasks().spawn(games.tell(self.io.live.clone()));
+    }
+}
+
+fn staging(config: &AgentConfig) -> Staging {
+    Staging {
+        code_cache: config.code_cache.clone(),
+        compile: config.compile.clone(),
+        compile_timeout: config.limits.compile_timeout,
+        scope: config.scope.clone(),
+    }
+}
+
+fn core_config(config: &AgentConfig, advertised: Address) -> cairn_core::Config {
+    let seeds = config.seeds.iter().filter(|seed| **seed != advertised).cloned().collect();
+    let mut gossip = cairn_gossip::Config::new(advertised);
+    gossip.seeds = seeds;
+    // The registry of the coordinator tells them.
+    gossip.seeds_follow = !config.routes.is_empty();
+    gossip.log_bytes_max = config.limits.log_bytes_max;
+    gossip.log_age_max = config.limits.log_age_max;
+    gossip.defects = config.defects.gossip;
+    let mut core = cairn_core::Config::new(gossip);
+    core.channels = config.channels.clone();
+    core.zone = config.scope.zone.clone();
+    core.labels = config.labels.clone();
+    core.has_games = config.has_games;
+    core.unacked_max = config.limits.deliveries_count_max;
+    core.defects = config.defects.core;
+    core
+}
+
+fn link_limits(limits: &Limits) -> LinkLimits {
+    LinkLimits {
+        peer_queue_bytes_max: limits.peer_queue_bytes_max,
+        queue_bytes_max: limits.queue_bytes_max,
+        links_count_max: crate::descriptors::share(limits.links_count_max),
+        idle_timeout: limits.idle_timeout,
+        connect_timeout: limits.connect_timeout,
+    }
+}

@@ -1,0 +1,129 @@
+//! Status, readiness and metrics.
+
+use cairn_gossip::Replica;
+use cairn_types::status::{Check, Readiness, Status};
+
+use super::EventLoop;
+
+impl EventLoop {
+    pub(super) fn status(&mut self) -> Status {
+        let (replica, now) = (self.core.replica(), self.fx.now());
+        let (stats, log) = (replica.stats(), self.io.retention.status(replica, now));
+        let base = Status {
+            gossip: self.shared.gossip.to_string(),
+            origin: self.shared.node.to_string(),
+            incarnation: cairn_gossip::id::starts(replica.own().boot),
+            root: replica.root(),
+            vector: replica
+                .vector()
+                .iter()
+                .map(|(stream, seq)| (stream.to_string(), *seq))
+                .collect(),
+            seeds: self.io.peers.unreached_seeds(replica),
+            keys: self.io.keys.status(),
+            delivered_count: self.io.retention.delivered_count(),
+            duplicates_count: stats.duplicates + stats.suppressed,
+            log_bytes: log.bytes,
+            log_bytes_max: log.bytes_max,
+            log,
+            uptime_ms: now.as_millis(),
+            ..Status::default()
+        };
+        let mut status = self.control.status(&self.core, &self.io, base, now);
+        for channel in &mut status.channels {
+            channel.staleness_ms = self.io.live.heard().staleness_ms();
+        }
+        for member in status.members.iter_mut().filter(|member| member.down_ms.is_none()) {
+            let node = member.node.parse().ok();
+            member.clock_ahead_ms =
+                node.and_then(|node| self.io.peers.clocks().ahead_ms(&node, now));
+        }
+        status
+    }
+
+    pub(super) fn readiness(&self) -> Readiness {
+        let mut checks = Vec::new();
+        for channel in &self.shared.channels {
+            let live = self.io.live.load(channel);
+            checks.push(Check {
+                name: format!("channel {channel}"),
+                ok: live.is_some(),
+                required: true,
+                detail: match &live {
+                    Some(live) => {
+                        format!("serving {} (generation {})", live.version(), live.generation())
+                    }
+                    None => "nothing was ever active here".to_owned(),
+                },
+            });
+        }
+        let coordinator = self.control.election().status();
+        checks.push(Check {
+            name: "coordinator".to_owned(),
+            ok: coordinator.reachable,
+            required: false,
+            detail: match coordinator.detail {
+                None => "reachable".to_owned(),
+                Some(reason) => format!("unreachable: {reason}; serving the last known good"),
+            },
+        });
+        let peers = self.core.replica().others_count();
+        let unreached = self
+            .io
+            .peers
+            .unreached_seeds(self.core.replica())
+            .into_iter()
+            .next()
+            .filter(|_| peers == 0);
+        checks.push(Check {
+            name: "peers".to_owned(),
+            ok: unreached.is_none(),
+            required: false,
+            detail: match unreached {
+                Some(seed) => format!("none; {}: {}", seed.addr, seed.reason),
+                None => format!("{peers} alive"),
+            },
+        });
+        checks.push(self.io.disk.readiness());
+        checks.push(events_check(self.core.replica()));
+        // Worst first.
+        checks.sort_by_key(|check| (check.ok, !check.required));
+        Readiness { ready: checks.iter().all(|check| check.ok || !check.required), checks }
+    }
+
+    pub(super) fn update_metrics(&mut self) {
+        let (replica, metrics) = (self.core.replica(), &self.shared.metrics);
+        let stats = replica.stats();
+        metrics.duplicates_total(stats.duplicates + stats.suppressed);
+        metrics.queue_bytes(self.io.peers.links().queued_bytes());
+        metrics.members(replica.others_count());
+        metrics.divergence(replica.differs_for(self.fx.now()));
+        metrics.root(&replica.root());
+    }
+
+    pub(super) fn update_control_metrics(&self) {
+        let metrics = &self.shared.metrics;
+        metrics.coordinator(self.control.election().status().reachable);
+        metrics.switched_off(self.control.kills().off_count());
+        metrics.blocked(&self.control.blockers(&self.core, &self.io, self.fx.now()));
+        metrics.certificate_expiry(self.io.peers.certificate().map(|own| own.not_after));
+    }
+}
+
+/// Whether this node has the events that the others have. Consumers that are new start from now in
+/// either case.
+fn events_check(replica: &Replica) -> Check {
+    let missing = replica.ahead().missing_from(replica.vector());
+    let behind = missing.iter().map(|range| range.last - range.first + 1);
+    let behind = behind.fold(0, u64::saturating_add);
+    Check {
+        name: "events".to_owned(),
+        ok: replica.has_compared() && behind == 0,
+        required: false,
+        detail: match (replica.has_compared(), behind) {
+            (false, _) => "no peer has told yet what there is".to_owned(),
+            (true, 0) => "up to date".to_owned(),
+            (true, behind) => format!("catching up: {behind} events behind"),
+        },
+    }
+}

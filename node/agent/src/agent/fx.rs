@@ -1,0 +1,101 @@
+//! What the event loop's components may ask of the loop.
+
+use std::collections::VecDeque;
+
+use cairn_core::Input;
+use cairn_gossip::Time;
+use cairn_types::text::with_sources;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+
+use super::completion::Completion;
+use super::deadlines::Clock;
+use super::error::Ended;
+
+/// Collects effects. The loop applies them after the component has returned, so the core is never re-entered.
+pub(super) struct Fx {
+    clock: Clock,
+    inputs: VecDeque<Input>,
+    tasks: JoinSet<()>,
+    completions: mpsc::UnboundedSender<Completion>,
+    is_report_due: bool,
+    ended: Option<Ended>,
+}
+
+impl Fx {
+    pub(super) fn new(clock: Clock, completions: mpsc::UnboundedSender<Completion>) -> Fx {
+        Fx {
+            clock,
+            inputs: VecDeque::new(),
+            tasks: JoinSet::new(),
+            completions,
+            is_report_due: false,
+            ended: None,
+        }
+    }
+
+    pub(super) fn now(&self) -> Time {
+        self.clock.now()
+    }
+
+    pub(super) fn instant(&self, at: Time) -> tokio::time::Instant {
+        self.clock.instant(at)
+    }
+
+    /// Queues an input for the core.
+    pub(super) fn input(&mut self, input: impl Into<Input>) {
+        self.inputs.push_back(input.into());
+    }
+
+    pub(super) fn next_input(&mut self) -> Option<Input> {
+        self.inputs.pop_front()
+    }
+
+    /// The background tasks. A shutdown aborts them, and waits for those that block.
+    pub(super) fn tasks(&mut self) -> &mut JoinSet<()> {
+        &mut self.tasks
+    }
+
+    pub(super) fn completions(&self) -> mpsc::UnboundedSender<Completion> {
+        self.completions.clone()
+    }
+
+    /// Runs a task in the background, and delivers its result to the loop.
+    pub(super) fn spawn(
+        &mut self,
+        task: impl Future<Output = Option<Completion>> + Send + 'static,
+    ) {
+        let completions = self.completions();
+        self.tasks.spawn(async move {
+            // The receiver is gone only after the loop has stopped.
+            let _ = task.await.map(|completion| completions.send(completion));
+        });
+    }
+
+    /// Something has changed that this node reports to its peers.
+    pub(super) fn report(&mut self) {
+        self.is_report_due = true;
+    }
+
+    pub(super) fn take_report_due(&mut self) -> bool {
+        std::mem::take(&mut self.is_report_due)
+    }
+
+    /// Stops the agent. The first reason stays.
+    pub(super) fn stop(&mut self, ended: Ended) {
+        self.ended.get_or_insert(ended);
+    }
+
+    /// Stops the agent after a disk error. What the write was about may not be durable, so nothing more may
+    /// be acknowledged; the next start recovers from what is on disk.
+    pub(super) fn fail(&mut self, error: &dyn std::error::Error, start_again: bool) {
+        let reason = with_sources(error);
+        tracing::error!(reason, "the disk failed: stopping, the next start recovers from disk");
+        self.stop(Ended { reason, start_again });
+    }
+
+    /// Why the agent stops, once it does.
+    pub(super) fn ended(&self) -> Option<&Ended> {
+        self.ended.as_ref()
+    }
+}

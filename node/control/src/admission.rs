@@ -1,0 +1,204 @@
+//! Admission: whether a proposed directive may become the newest of its channel.
+//!
+//! The agent that receives a proposal decides this before it writes to the coordinator, so nothing reaches
+//! the coordinator that nodes would reject.
+
+use cairn_gossip::directive::{EXTENDED_FORMAT, ROLLBACK};
+use cairn_gossip::rollout::PLAN_REACH;
+use cairn_gossip::{ChannelRecord, Directive, SignedDirective, Verify};
+use cairn_merkle::Digest;
+use cairn_types::channels::Channel;
+use cairn_types::problem::Problem;
+
+use crate::report::names;
+
+/// What a node knows about a channel.
+#[derive(Clone, Debug, Default)]
+pub struct Known {
+    /// `<ruleset>/<name>`.
+    pub channel: String,
+    /// Its durable record.
+    pub record: Option<ChannelRecord>,
+    /// Whether the key list no longer authorises that record.
+    pub revoked: bool,
+    /// The highest generation that any node is known to have used.
+    pub floor: u64,
+    /// The live nodes that serve the channel, or may.
+    pub served_by: Vec<String>,
+    /// The live nodes that run a release before 0.2.
+    pub outdated: Vec<String>,
+}
+
+/// A signed directive, and the generation that its author saw.
+#[derive(Clone, Debug)]
+pub struct Proposal {
+    /// The directive.
+    pub signed: SignedDirective,
+    /// The generation that it replaces.
+    pub expected: u64,
+    /// See [`crate::authority::is_scoped`].
+    pub is_scoped: bool,
+}
+
+/// Why a proposal is not admitted. The channel is unchanged.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Refusal {
+    /// The channel is not at the expected generation.
+    #[error("the channel is at generation {actual}")]
+    Conflict {
+        /// Its generation.
+        actual: u64,
+    },
+    /// The channel cannot be deleted.
+    #[error("it is still served by {}", names(nodes))]
+    InUse {
+        /// The nodes that serve it.
+        nodes: Vec<String>,
+    },
+    /// Some nodes could not follow the change.
+    #[error("{feature} needs Cairn 0.2 on every agent; not upgraded yet: {}", names(nodes))]
+    Outdated {
+        /// What they lack.
+        feature: &'static str,
+        /// Their names.
+        nodes: Vec<String>,
+    },
+    /// The signature, the chain or the content is invalid.
+    #[error("{0}")]
+    Invalid(String),
+}
+
+/// A record's position in the total order of its channel: generation, break-glass flag, digest.
+pub type Order = (u64, bool, Digest);
+
+/// The position of a record; the lowest for `None` and for one that does not decode.
+pub fn order(record: Option<&ChannelRecord>) -> Order {
+    let position = |newest: &SignedDirective| {
+        let directive = Directive::decode(&newest.body).ok()?;
+        Some((directive.generation, directive.break_glass, newest.digest()))
+    };
+    record.and_then(ChannelRecord::newest).and_then(position).unwrap_or_default()
+}
+
+/// Whether a record from the coordinator is one that nodes accept for `channel`. Any other must not block
+/// changes: the coordinator is trusted for order, never for content.
+pub fn is_valid(verify: &dyn Verify, channel: &str, record: &ChannelRecord) -> bool {
+    record.check(verify).is_ok_and(|directive| directive.channel == channel)
+}
+
+impl Known {
+    /// The channel as the API shows it.
+    ///
+    /// # Errors
+    /// 500 if the record does not decode.
+    pub fn view(&self) -> Result<Channel, Problem> {
+        let channel = Channel::of(&self.channel, self.record.as_ref())?;
+        Ok(Channel { revoked: self.revoked, generation_floor: self.floor, ..channel })
+    }
+
+    /// The record that results from a proposal. `stored` is the coordinator's, unverified; break-glass
+    /// passes none.
+    ///
+    /// # Errors
+    /// Why the proposal is not admitted.
+    pub fn admit(
+        &self,
+        proposal: &Proposal,
+        stored: Option<&ChannelRecord>,
+        verify: &dyn Verify,
+    ) -> Result<ChannelRecord, Refusal> {
+        let invalid = |fault: cairn_gossip::Fault| Refusal::Invalid(fault.to_string());
+        let directive = verify.directive(&proposal.signed).map_err(invalid)?;
+        // After a restore or a break-glass rollback the coordinator is behind the fleet.
+        let stored = stored.filter(|stored| {
+            order(Some(stored)) > order(self.record.as_ref())
+                && is_valid(verify, &directive.channel, stored)
+        });
+        let base = stored.or(self.record.as_ref());
+        self.check_generation(&directive, proposal.expected, order(base).0)?;
+        self.check_fleet(&directive, proposal.is_scoped)?;
+        let base = predecessor(&directive, base, self.revoked && stored.is_none())?;
+        let record = ChannelRecord::following(base, proposal.signed.clone());
+        record.check(verify).map_err(invalid)?;
+        Ok(record)
+    }
+
+    fn check_generation(
+        &self,
+        directive: &Directive,
+        expected: u64,
+        actual: u64,
+    ) -> Result<(), Refusal> {
+        let (generation, highest) = (directive.generation, self.floor.max(expected));
+        if generation <= expected || generation.saturating_sub(highest) > PLAN_REACH + 1 {
+            return Err(Refusal::Invalid(format!(
+                "generation {generation} does not follow {expected}"
+            )));
+        }
+        if actual != expected {
+            return Err(Refusal::Conflict { actual });
+        }
+        // Nodes at the floor would ignore it. The leader cannot choose its generation, and break-glass
+        // must not depend on what peers report.
+        if generation <= self.floor && directive.plan.is_none() && !directive.break_glass {
+            return Err(Refusal::Conflict { actual: self.floor });
+        }
+        Ok(())
+    }
+
+    fn check_fleet(&self, directive: &Directive, is_scoped: bool) -> Result<(), Refusal> {
+        if directive.deleted && !self.served_by.is_empty() {
+            return Err(Refusal::InUse { nodes: self.served_by.clone() });
+        }
+        let feature = match &directive.rollout {
+            _ if is_scoped => "a scoped key",
+            _ if directive.format < EXTENDED_FORMAT => return Ok(()),
+            _ if directive.deleted => "deleting a channel",
+            Some(rollout) if rollout.widened > 0 => "a replaced canary",
+            Some(rollout) if rollout.limits != Default::default() => {
+                "a progress deadline or a percentage of failing nodes"
+            }
+            _ => "this change with a bridge's key",
+        };
+        self.require(feature)
+    }
+
+    /// Checks that all live nodes support a feature of release 0.2.
+    ///
+    /// # Errors
+    /// [`Refusal::Outdated`] with the names of those that do not.
+    pub fn require(&self, feature: &'static str) -> Result<(), Refusal> {
+        match self.outdated.is_empty() {
+            true => Ok(()),
+            false => Err(Refusal::Outdated { feature, nodes: self.outdated.clone() }),
+        }
+    }
+}
+
+/// The chain that a directive extends: `base`, or none if it may and does start a new one.
+fn predecessor<'a>(
+    directive: &Directive,
+    base: Option<&'a ChannelRecord>,
+    is_revoked: bool,
+) -> Result<Option<&'a ChannelRecord>, Refusal> {
+    let newest = base.and_then(ChannelRecord::newest);
+    let current = newest.and_then(|newest| Directive::decode(&newest.body).ok());
+    let (is_frozen, is_deleted) =
+        current.map_or((false, false), |current| (current.freeze, current.deleted));
+    let refuse = |reason: &str| Err(Refusal::Invalid(reason.to_owned()));
+    match directive.previous {
+        // The command line of the first release does not know freezes, and would end this one.
+        _ if is_frozen && directive.format == 1 && directive.writer != ROLLBACK => {
+            refuse("the channel is frozen: `cairn rollout unfreeze` ends that")
+        }
+        None if is_revoked || is_deleted || directive.deleted => Ok(None),
+        Some(_) if is_revoked => refuse(
+            "the channel's record is signed by a revoked key; the command line of Cairn 0.2 or later replaces it",
+        ),
+        previous if previous == newest.map(SignedDirective::digest) => Ok(base),
+        _ => Err(Refusal::Invalid(format!(
+            "it does not follow the directive of generation {}",
+            order(base).0
+        ))),
+    }
+}

@@ -1,0 +1,170 @@
+//! Authorisation: which key may sign which directive or kill switch.
+//!
+//! The rules depend on the key list and the record alone, so all nodes reach the same result. The
+//! cryptography is behind [`Keys`].
+
+use cairn_bundle::trust::Role;
+use cairn_gossip::notice::Signed;
+use cairn_gossip::policy::covers;
+use cairn_gossip::{BundleHead, Directive, Fault, Mandate, Notice, Policy, SignedDirective};
+use cairn_merkle::Digest;
+
+use crate::kill::{Record, Register};
+
+/// Each key list raises the highest allowed generation by 2^32. A stolen key therefore cannot use up a
+/// channel's generations: the list that revokes it makes room above everything that it signed.
+const GENERATION_BITS_PER_LIST: u32 = 32;
+
+/// The kinds of signed documents. Each has its own signature domain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Document {
+    /// A [`Directive`].
+    Directive,
+    /// A bridge's [`Policy`].
+    Policy,
+    /// A [`Kill`](crate::kill::Kill).
+    Kill,
+}
+
+impl Document {
+    /// Its name in messages.
+    pub fn name(self) -> &'static str {
+        match self {
+            Document::Directive => "directive",
+            Document::Policy => "policy",
+            Document::Kill => "kill",
+        }
+    }
+
+    fn denied(self, reason: String) -> Fault {
+        Fault::KeyNotAllowed { what: self.name(), reason }
+    }
+}
+
+/// A key list and its signature checks.
+pub trait Keys {
+    /// Verifies that a key with `role` signed a document. `digest` names the document among those that
+    /// stay valid after a revocation.
+    ///
+    /// # Errors
+    /// [`Fault::KeyNotAllowed`] or [`Fault::BadSignature`].
+    fn verify(
+        &self,
+        document: Document,
+        role: Role,
+        signed: &Signed,
+        digest: &Digest,
+    ) -> Result<(), Fault>;
+
+    /// Verifies that a publisher signed a bundle's head.
+    ///
+    /// # Errors
+    /// As [`Keys::verify`].
+    fn publisher(&self, head: &BundleHead) -> Result<(), Fault>;
+
+    /// The channel patterns to which a key is limited; `None` if it is not limited.
+    fn scope(&self, key: &[u8; 32]) -> Option<Vec<String>>;
+
+    /// The serial number of the key list.
+    fn serial(&self) -> u64;
+}
+
+/// Decodes a directive, if its signer may sign it.
+///
+/// # Errors
+/// The first reason why not.
+pub fn directive(keys: &impl Keys, signed: &SignedDirective) -> Result<Directive, Fault> {
+    let read = Directive::decode(&signed.body);
+    let directive = match read.as_ref().ok().and_then(|directive| directive.plan.as_deref()) {
+        None => decided(keys, signed, read)?,
+        Some(plan) => {
+            // The leader may only carry out what somebody else decided.
+            signed_by(keys, Role::Controller, signed)?;
+            let plan = decided(keys, plan, Directive::decode(&plan.body))?;
+            let directive = read?;
+            directive.carries_on(&plan).map_err(|reason| Document::Directive.denied(reason))?;
+            directive
+        }
+    };
+    let (generation, serial) = (directive.generation, keys.serial());
+    if generation >> GENERATION_BITS_PER_LIST > serial {
+        let reason = format!("generation {generation} is too high for key list {serial}");
+        return Err(Document::Directive.denied(reason));
+    }
+    Ok(directive)
+}
+
+/// A directive of an operator, or of a bridge under an operator's policy. `read` is its decoded body.
+fn decided(
+    keys: &impl Keys,
+    signed: &SignedDirective,
+    read: Result<Directive, Fault>,
+) -> Result<Directive, Fault> {
+    let is_mandated = read.as_ref().is_ok_and(|directive| directive.mandate.is_some());
+    signed_by(keys, if is_mandated { Role::Bridge } else { Role::Operator }, signed)?;
+    let directive = read?;
+    in_scope(keys, Document::Directive, &signed.key, &directive.channel)?;
+    if let Some(Mandate { policy, head }) = directive.mandate.as_deref() {
+        keys.verify(Document::Policy, Role::Operator, policy, &Digest::of(&policy.body))?;
+        in_scope(keys, Document::Policy, &policy.key, &directive.channel)?;
+        keys.publisher(head)?;
+        let allowed = Policy::decode(&policy.body)?.allows(&signed.key, &directive, head);
+        allowed.map_err(|reason| Document::Directive.denied(reason))?;
+    }
+    Ok(directive)
+}
+
+fn signed_by(keys: &impl Keys, role: Role, directive: &SignedDirective) -> Result<(), Fault> {
+    let SignedDirective { body, key, signature } = directive.clone();
+    keys.verify(Document::Directive, role, &Signed { body, key, signature }, &directive.digest())
+}
+
+fn in_scope(
+    keys: &impl Keys,
+    document: Document,
+    key: &[u8; 32],
+    channel: &str,
+) -> Result<(), Fault> {
+    match keys.scope(key) {
+        Some(scope) if !covers(&scope, channel) => Err(document.denied(format!(
+            "the key is limited to {}, which does not include {channel}",
+            scope.join(", ")
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// Whether a directive depends on a scoped key, which agents before 0.2 do not accept.
+pub fn is_scoped(keys: &impl Keys, signed: &SignedDirective) -> bool {
+    let Ok(directive) = Directive::decode(&signed.body) else { return false };
+    let delegator = directive.mandate.map(|mandate| mandate.policy.key);
+    delegator.iter().chain([&signed.key]).any(|key| keys.scope(key).is_some())
+}
+
+/// Decodes a kill-switch notice, if the signers of all its records may sign them.
+///
+/// # Errors
+/// The first reason why not.
+pub fn kill(keys: &impl Keys, notice: &Notice) -> Result<Register, Fault> {
+    let register = Register::decode(notice)?;
+    register.records().try_for_each(|record| kill_record(keys, record))?;
+    Ok(register)
+}
+
+fn kill_record(keys: &impl Keys, record: &Record) -> Result<(), Fault> {
+    let verify = |role, signed: &Signed| {
+        keys.verify(Document::Kill, role, signed, &Digest::of(&signed.body))
+    };
+    let by_operator = |record: &Record| {
+        verify(Role::Operator, &record.signed)?;
+        in_scope(keys, Document::Kill, &record.signed.key, &record.kill.channel)
+    };
+    let Some(expired) = record.expired()? else { return by_operator(record) };
+    verify(Role::Controller, &record.signed)?;
+    by_operator(&expired)?;
+    match record.kill.is_expiry_of(&expired.kill) {
+        true => Ok(()),
+        false => Err(Document::Kill
+            .denied("a controller may only end a kill that has a duration".to_owned())),
+    }
+}

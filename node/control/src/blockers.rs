@@ -1,0 +1,115 @@
+//! The conditions that keep a release or a rollback from succeeding, each with its remedy.
+
+use std::time::Duration;
+
+use cairn_bundle::value::instant_text;
+use cairn_gossip::Replica;
+use cairn_types::blocker::{Blocker, BlockerKind};
+use cairn_types::status::NO_ANSWER_YET;
+
+use crate::election::Election;
+use crate::host::Certificate;
+use crate::report::names;
+use crate::rollout::Rollouts;
+
+/// The earliest warning before a certificate expires.
+const EXPIRY_WARNING_MAX: Duration = Duration::from_secs(14 * 24 * 3_600);
+/// A certificate is reported in the last fifth of its lifetime. Automatic renewal usually happens before.
+const EXPIRY_WARNING_PARTS: u64 = 5;
+const BREAK_GLASS: &str = "`cairn rollback --break-glass --reason TEXT` works meanwhile";
+
+fn blocker(kind: BlockerKind, cause: String, fix: impl Into<String>) -> Blocker {
+    Blocker { kind, channel: None, cause, fix: fix.into() }
+}
+
+fn on_channel(channel: &str, kind: BlockerKind, cause: &str, fix: &str) -> Blocker {
+    Blocker {
+        channel: Some(channel.to_owned()),
+        ..blocker(kind, format!("{channel}: {cause}"), fix)
+    }
+}
+
+/// Those of the coordinator and the leader.
+pub(crate) fn coordinator(election: &Election) -> impl Iterator<Item = Blocker> {
+    let status = election.status();
+    let unreachable = status.detail.filter(|why| why != NO_ANSWER_YET).map(|why| {
+        let cause = format!("no agent reaches the coordinator: {why}");
+        blocker(
+            BlockerKind::CoordinatorUnreachable,
+            cause,
+            format!("live versions keep serving, and {BREAK_GLASS}"),
+        )
+    });
+    let read_only = election.read_only().map(|why| {
+        let cause = format!(
+            "the coordinator refuses writes, so rollouts and automatic rollbacks fail: {why}"
+        );
+        blocker(BlockerKind::CoordinatorReadOnly, cause, BREAK_GLASS)
+    });
+    let keyless = (!status.moves_releases).then(|| {
+        let cause = "no live agent has a valid controller.key, so staged rollouts neither advance nor roll back";
+        let fix = "put a key with the role `controller` into the agents' trust directories as controller.key, and restart them";
+        blocker(BlockerKind::NoControllerKey, cause.to_owned(), fix)
+    });
+    [unreachable, read_only, keyless].into_iter().flatten()
+}
+
+/// Those of one channel's record.
+pub(crate) fn channel(replica: &Replica, rollouts: &Rollouts, channel: &str) -> Option<Blocker> {
+    let directive = crate::channel::directive(replica, channel)?;
+    if let Some(fault) = replica.revoked(channel) {
+        let cause = format!("its record is no longer valid, so new nodes get no version: {fault}");
+        let fix = "sign it again with a valid key: `cairn rollout VERSION` or `cairn rollback`";
+        return Some(on_channel(channel, BlockerKind::RevokedRecord, &cause, fix));
+    }
+    let fix =
+        "`cairn rollout status` lists its nodes; `cairn rollout promote` or `abort` ends the wait";
+    Some(on_channel(channel, BlockerKind::RolloutStalled, &rollouts.stall(directive)?, fix))
+}
+
+/// Nodes that have used a generation above the record's `generation`, and ignore it.
+pub(crate) fn generation_ahead(channel: &str, generation: u64, nodes: &[String]) -> Blocker {
+    let cause = format!(
+        "the valid record is at generation {generation}, below that of {}, probably after a key was revoked",
+        names(nodes)
+    );
+    let fix = "`cairn rollout VERSION` writes a generation that all nodes follow";
+    on_channel(channel, BlockerKind::GenerationAhead, &cause, fix)
+}
+
+/// A certificate near or past its expiry.
+pub(crate) fn certificate(
+    Certificate { not_before, not_after }: Certificate,
+    time_ms: u64,
+) -> Option<Blocker> {
+    let lifetime = not_after.saturating_sub(not_before);
+    let warning = (lifetime / EXPIRY_WARNING_PARTS).min(EXPIRY_WARNING_MAX.as_secs());
+    let left = not_after.saturating_sub(time_ms / 1_000);
+    (left <= warning).then(|| {
+        let at = instant_text(i64::try_from(not_after.saturating_mul(1_000)).unwrap_or(i64::MAX));
+        let verb = if left == 0 { "expired" } else { "expires" };
+        let cause = format!(
+            "this node's TLS certificate {verb} at {at}; without a valid one its peers refuse it"
+        );
+        blocker(
+            BlockerKind::CertificateExpiring,
+            cause,
+            "renew the file of --tls-cert; the agent reloads it within 30 s",
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_certificate_is_reported_in_its_last_fifth_and_at_most_two_weeks_ahead() {
+        const DAY: u64 = 24 * 3_600;
+        let warns = |lifetime, at: u64| {
+            certificate(Certificate { not_before: 0, not_after: lifetime }, at * 1_000).is_some()
+        };
+        assert!(!warns(DAY, DAY * 2 / 3) && warns(DAY, DAY * 9 / 10) && warns(DAY, 2 * DAY));
+        assert!(!warns(365 * DAY, 350 * DAY) && warns(365 * DAY, 352 * DAY));
+    }
+}

@@ -1,0 +1,324 @@
+//! The decisions of the Kubernetes controller: which change a `RulesetRelease` needs, and its condition.
+
+use cairn_gossip::rollout::CONTROLLER;
+use cairn_gossip::{BundleRef, Pace};
+use cairn_merkle::Digest;
+use cairn_types::channels::Channel;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::status::Status;
+
+use crate::command::plan::NO_CONTROLLER_KEY;
+use crate::command::{Change, Goal, State, Strategy};
+
+/// The writer of a bridge's directives.
+pub const WRITER: &str = "kubernetes";
+
+/// One generation of a `RulesetRelease`.
+#[derive(Clone, Debug)]
+pub struct Request {
+    /// The version that it asks for.
+    pub version: String,
+    /// The reason of its directive, unique to this generation of the object.
+    pub reason: String,
+    /// A part of the reason that all generations of the object share.
+    pub object: String,
+    /// Whether the version comes from `spec.override`.
+    pub is_override: bool,
+    /// The steps of `spec.rollout`, or why they are invalid.
+    pub pace: Option<Result<Pace, Report>>,
+}
+
+/// The condition of a request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Report {
+    /// The status of the condition `Ready`: `True` or `False`.
+    pub ready: &'static str,
+    /// Whether only a person can help.
+    pub is_stalled: bool,
+    /// The condition's reason.
+    pub reason: &'static str,
+    /// The condition's message.
+    pub message: String,
+    /// The node counts, if they are known.
+    pub nodes: Option<Nodes>,
+}
+
+/// The nodes of a channel.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Nodes {
+    /// Those that count.
+    pub all: usize,
+    /// Those that serve the version.
+    pub active: usize,
+    /// Those that rejected it.
+    pub rejected: usize,
+}
+
+impl Report {
+    /// Not ready, and retried.
+    pub fn waits(reason: &'static str, message: impl Into<String>) -> Report {
+        Report { ready: "False", is_stalled: false, reason, message: message.into(), nodes: None }
+    }
+
+    /// Not ready until a person acts.
+    pub fn stalls(reason: &'static str, message: impl Into<String>) -> Report {
+        Report { is_stalled: true, ..Report::waits(reason, message) }
+    }
+
+    /// Whether nothing is expected to change.
+    pub fn is_settled(&self) -> bool {
+        self.ready == "True" || self.is_stalled
+    }
+}
+
+impl From<Failure> for Report {
+    fn from(failure: Failure) -> Report {
+        let message = match &failure.hint {
+            Some(hint) => format!("{}: {hint}", failure.message),
+            None => failure.message.clone(),
+        };
+        let reason = match failure.exit {
+            Exit::Unreachable | Exit::Timeout => "Unreachable",
+            Exit::Conflict => "Conflict",
+            // A key or a channel that the agent does not have yet: it is tried again.
+            _ => "Refused",
+        };
+        Report::waits(reason, message)
+    }
+}
+
+impl Request {
+    /// Whether nothing is left to write. `is_handled` says that a bridge has acted on this request before.
+    pub fn is_recorded(&self, now: &Channel, is_handled: bool) -> bool {
+        (is_handled && !self.is_overtaken(now))
+            || now.chain.iter().any(|step| step.writer == WRITER && step.reason == self.reason)
+    }
+
+    /// Whether an older request of the object was recorded after this one was handled. It was in flight while
+    /// this one's version was still live.
+    fn is_overtaken(&self, now: &Channel) -> bool {
+        // The leader's confirmation repeats the reason.
+        let newest = now.chain.first().filter(|newest| is_program(&newest.writer));
+        newest.is_some_and(|newest| {
+            newest.reason.contains(&self.object)
+                && newest.reason != self.reason
+                && newest.version != self.version
+        })
+    }
+
+    /// The change that makes `target` live, or `None` if it is on record. A rollback happens at once; a new
+    /// version follows the steps of the bridge's `policy`, or else those of the object.
+    ///
+    /// # Errors
+    /// Why the bridge may not release it.
+    pub fn change(
+        &self,
+        now: &Channel,
+        status: &Status,
+        target: BundleRef,
+        policy: Option<Pace>,
+        seed: u32,
+    ) -> Result<Option<Change>, Report> {
+        let ends_steps = now.rollout.is_some() && self.pace.is_none();
+        if now.digest == Some(target.digest) && !ends_steps && !now.needs_signing() {
+            return Ok(None);
+        }
+        if let Some(report) = quarantined(now, &target.version).filter(|_| !self.is_override) {
+            return Err(report);
+        }
+        let was_live = now.standing().iter().any(|known| known.digest == target.digest);
+        let at_once = Change::to(target, WRITER);
+        if was_live || (self.is_override && policy.is_none()) {
+            // An explicit state of the freeze lets the change pass a frozen channel.
+            return Ok(Some(Change { freeze: Some(now.frozen), ..at_once }));
+        }
+        if now.frozen {
+            let message = format!("{} is frozen: `cairn history` says by whom", now.channel);
+            return Err(Report::stalls("Frozen", message));
+        }
+        let pace = match (policy, self.pace.clone().transpose()?) {
+            // The first version has no baseline.
+            _ if now.versions.is_empty() => return Ok(Some(at_once)),
+            (None, None) => return Ok(Some(at_once)),
+            (Some(policy), Some(asked))
+                if (&policy.steps, policy.bake_ms) != (&asked.steps, asked.bake_ms) =>
+            {
+                let message = format!("spec.rollout: the bridge's policy has {}", policy.shown());
+                return Err(Report::stalls("Refused", message));
+            }
+            (Some(pace), _) | (None, Some(pace)) => pace,
+        };
+        let rollout = Some(Strategy { pace, status, seed }.plan(now, &at_once.target)?);
+        Ok(Some(Change { rollout, ..at_once }))
+    }
+}
+
+fn is_program(writer: &str) -> bool {
+    [WRITER, CONTROLLER].contains(&writer)
+}
+
+/// Checks that no person has changed the channel since `first_seen` was live. A request that had to wait for
+/// etcd or for its version must not undo what a person did meanwhile.
+///
+/// # Errors
+/// Who did.
+pub fn check_unchanged(now: &Channel, first_seen: Option<Digest>) -> Result<(), Report> {
+    match now.chain.first().filter(|_| now.digest != first_seen) {
+        Some(newest) if newest.break_glass || !is_program(&newest.writer) => Err(Report::stalls(
+            "Superseded",
+            format!("while this waited, {} decided", newest.actor),
+        )),
+        _ => Ok(()),
+    }
+}
+
+fn quarantined(now: &Channel, wanted: &str) -> Option<Report> {
+    let one = now.quarantined.iter().find(|one| one.version == wanted)?;
+    let message = format!(
+        "{wanted} was rolled back: {}; publish a fixed version, or name it in spec.override",
+        one.reason
+    );
+    Some(Report::stalls("WentBack", message))
+}
+
+/// How far the nodes are with the version `wanted`.
+pub fn report(now: &Channel, status: &Status, wanted: &str) -> Report {
+    let (Some(goal), Some(newest)) = (Goal::current(now), now.chain.first()) else {
+        return Report::waits("Converging", format!("{} has no version yet", now.channel));
+    };
+    let tally = goal.tally(status);
+    let all = tally.nodes.len();
+    if goal.version != wanted {
+        let message = format!(
+            "generation {} went to {}: {} ({}, {})",
+            goal.generation, goal.version, newest.reason, newest.actor, newest.writer
+        );
+        let report =
+            quarantined(now, wanted).unwrap_or_else(|| Report::stalls("Superseded", message));
+        return Report { nodes: Some(Nodes { all, ..Nodes::default() }), ..report };
+    }
+    let blocker = status.blockers.iter().find(|one| one.channel.as_ref() == Some(&now.channel));
+    let report = match (tally.rejected(), tally.pending().into_iter().next(), &now.rollout) {
+        (Some((name, fault)), ..) => Report::stalls(
+            "Rejected",
+            format!("{name} refuses {wanted}: {} ({})", fault.reason, fault.code),
+        ),
+        _ if let Some(blocker) = blocker => {
+            Report::stalls("Blocked", format!("{}; {}", blocker.cause, blocker.fix))
+        }
+        (None, Some(behind), _) => Report::waits("Converging", behind),
+        (None, None, Some(rollout)) if !status.coordinator.moves_releases => {
+            Report::waits("InSteps", format!("{}; {NO_CONTROLLER_KEY}", rollout.shown()))
+        }
+        (None, None, Some(rollout)) => Report::waits("InSteps", rollout.shown()),
+        (None, None, None) => Report {
+            ready: "True",
+            ..Report::waits("Live", format!("{wanted} is live, generation {}", goal.generation))
+        },
+    };
+    let rejected =
+        tally.nodes.iter().filter(|node| matches!(node.state, State::Rejected(_))).count();
+    Report { nodes: Some(Nodes { all, active: tally.active_count(), rejected }), ..report }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A channel at generation 2 with 1.1.0 live, before it 1.0.0, and 0.9.0 in quarantine.
+    fn channel(writer: &str, reason: &str) -> Channel {
+        let digest = |byte: u8| cairn_merkle::Digest([byte; 32]).to_string();
+        let (one, two, none) = (digest(1), digest(2), digest(0));
+        let text = format!(
+            r#"{{"channel":"h/p","generation":2,"version":"1.1.0","digest":"{two}","chain":[
+            {{"generation":2,"directive":"{none}","version":"1.1.0","digest":"{two}","envelope_bytes":1,
+            "actor":"helm","writer":"{writer}","reason":"{reason}","time_ms":0,"break_glass":false}}],
+            "versions":[{{"digest":"{two}","version":"1.1.0","envelope_bytes":1}},
+            {{"digest":"{one}","version":"1.0.0","envelope_bytes":1}}],
+            "quarantined":[{{"version":"0.9.0","digest":"{none}","envelope_bytes":1,"reason":"drops twice"}}]}}"#
+        );
+        serde_json::from_str(&text).unwrap()
+    }
+
+    fn status(other: &str) -> Status {
+        let two = cairn_merkle::Digest([2; 32]);
+        let served = |rest: &str| {
+            format!(
+                r#"{{"channel":"h/p","generation":2,"active_generation":2,"active_digest":"{two}",{rest}}}"#
+            )
+        };
+        let text = format!(
+            r#"{{"node":"a","name":"one","channels":[{}],"members":[
+            {{"node":"b","name":"two","channels":[{other}]}}],
+            "coordinator":{{"reachable":true,"detail":null,"leader":null}}}}"#,
+            served(r#""progress":"active","rejected":null"#)
+        );
+        serde_json::from_str(&text).unwrap()
+    }
+
+    fn request(version: &str, generation: u32) -> Request {
+        let object = "[games/rules ".to_owned();
+        let reason = format!("{version} is asked for {object}{generation} of 01234567]");
+        Request { version: version.to_owned(), reason, object, is_override: false, pace: None }
+    }
+
+    #[test]
+    fn an_object_is_ready_when_every_node_serves_what_it_asks_for() {
+        let now = channel(WRITER, "x");
+        let theirs = |active: u8, rejected: &str| {
+            let digest = cairn_merkle::Digest([active; 32]);
+            format!(
+                r#"{{"channel":"h/p","generation":2,"active_generation":{active},"active_digest":"{digest}","rejected":{rejected}}}"#
+            )
+        };
+        let check =
+            |theirs: &str, wanted: &str, ready: &str, reason: &str, active: Option<usize>| {
+                let report = report(&now, &status(theirs), wanted);
+                assert_eq!((report.ready, report.reason), (ready, reason), "{report:?}");
+                assert_eq!(report.nodes.map(|nodes| nodes.active), active);
+            };
+        check(&theirs(2, "null"), "1.1.0", "True", "Live", Some(2));
+        check(&theirs(1, "null"), "1.1.0", "False", "Converging", Some(1));
+        let fault = r#"{"code":"stage.compile","reason":"r"}"#;
+        check(&theirs(1, fault), "1.1.0", "False", "Rejected", Some(1));
+        check(&theirs(2, "null"), "1.0.0", "False", "Superseded", Some(0));
+        check(&theirs(2, "null"), "0.9.0", "False", "WentBack", Some(0));
+    }
+
+    #[test]
+    fn only_a_version_that_was_fully_live_skips_the_steps_of_the_policy() {
+        let mut now = channel(WRITER, "x");
+        let [newest, before] = [0, 1].map(|at| now.versions[at].clone());
+        let policy = crate::command::plan::pace(Vec::new(), std::time::Duration::ZERO).unwrap();
+        let strategy = Strategy { pace: policy.clone(), status: &status(""), seed: 0 };
+        let unknown = BundleRef { digest: Digest([9; 32]), ..before.clone() };
+        let running = cairn_gossip::Rollout {
+            from: before.clone(),
+            ..strategy.plan(&now, &unknown).unwrap()
+        };
+        now.rollout = Some((&running).into());
+        let is_staged = |target: BundleRef| {
+            let change = request(&target.version, 1).change(
+                &now,
+                &status(""),
+                target,
+                Some(policy.clone()),
+                0,
+            );
+            change.unwrap().unwrap().rollout.is_some()
+        };
+        assert!(!is_staged(before) && is_staged(newest));
+    }
+
+    #[test]
+    fn an_older_request_that_arrives_late_is_replaced() {
+        let (old, new) = (request("1.1.0", 4), request("1.0.0", 5));
+        assert!(!new.is_recorded(&channel(WRITER, &old.reason), true));
+        assert!(!new.is_recorded(&channel(CONTROLLER, &old.reason), true), "confirmed meanwhile");
+        assert!(old.is_recorded(&channel(WRITER, &old.reason), false));
+        // The decision of a person or of another object stays.
+        assert!(new.is_recorded(&channel("cli rollout", "because"), true));
+        assert!(new.is_recorded(&channel(WRITER, &old.reason.replace("rules", "more")), true));
+    }
+}

@@ -1,0 +1,84 @@
+//! One channel on this node: how far its desired version has progressed.
+
+use cairn_core::Agent;
+use cairn_gossip::{Directive, Replica};
+use cairn_merkle::Digest;
+use cairn_types::status::{ChannelStatus, FETCH_CODE, Progress, Rejection, is_of_host};
+
+use crate::host::Host;
+
+/// The current directive of a channel, unless the channel is deleted.
+pub(crate) fn directive<'a>(replica: &'a Replica, channel: &str) -> Option<&'a Directive> {
+    replica.directive(channel).filter(|directive| !directive.deleted)
+}
+
+/// The name of a version that a node serves on a channel.
+pub(crate) fn version_name(replica: &Replica, channel: &str, digest: &Digest) -> Option<String> {
+    let named =
+        replica.directive(channel).into_iter().flat_map(|one| one.standing().chain([&one.target]));
+    let mut known = named.chain(replica.head(digest).map(|head| &head.bundle));
+    known.find(|version| version.digest == *digest).map(|version| version.version.clone())
+}
+
+/// The status of each of `names`, without its staleness.
+pub(crate) fn statuses(core: &Agent, host: &dyn Host, names: &[String]) -> Vec<ChannelStatus> {
+    let activations = core.channels();
+    let activation = |name: &str| activations.iter().find(|one| one.channel == name);
+    names.iter().map(|name| status(core, host, name, activation(name))).collect()
+}
+
+fn status(
+    core: &Agent,
+    host: &dyn Host,
+    name: &str,
+    activation: Option<&cairn_core::ChannelStatus>,
+) -> ChannelStatus {
+    let replica = core.replica();
+    let directive = directive(replica, name);
+    let desired = directive.map_or(0, |directive| directive.generation);
+    let serving = host.serving(name);
+    let active_generation = serving.as_ref().map_or(0, |serving| serving.generation);
+    let fault = activation
+        .and_then(|activation| activation.rejected.as_ref())
+        .filter(|rejected| rejected.generation >= desired)
+        .map(|rejected| rejected.fault.clone());
+    // A local fault is retried, and rejects nothing.
+    let rejected = fault.clone().filter(|fault| !is_of_host(&fault.code));
+    // During a rollout this is the baseline, until the node's step has come.
+    let wanted = directive.map(|directive| core.wanted(directive));
+    let progress = match activation.map(|activation| activation.pointers) {
+        _ if desired == 0 => Progress::None,
+        _ if rejected.is_some() => Progress::Rejected,
+        _ if active_generation >= desired => Progress::Active,
+        Some(reached) if reached.staged >= desired => Progress::Staged,
+        Some(reached) if reached.stored >= desired => Progress::Stored,
+        Some(reached) if reached.verified >= desired => Progress::Verified,
+        Some(reached) if reached.fetched >= desired => Progress::Fetched,
+        _ => Progress::Heard,
+    };
+    let unfetched = || {
+        let reason =
+            replica.bundle(&wanted?.digest)?.rejected.filter(|_| progress < Progress::Stored)?;
+        Some(Rejection { code: FETCH_CODE.to_owned(), reason })
+    };
+    let fault = rejected.or_else(|| host.fault(name, desired)).or(fault);
+    let kept = activation.into_iter().flat_map(|activation| &activation.kept);
+    ChannelStatus {
+        channel: name.to_owned(),
+        generation: desired,
+        desired: wanted.map(|wanted| wanted.version.clone()),
+        desired_digest: wanted.map(|wanted| wanted.digest),
+        progress,
+        rejected: fault
+            .map(|fault| Rejection { code: fault.code, reason: fault.detail })
+            .or_else(unfetched),
+        active_generation,
+        active_digest: serving.as_ref().map(|serving| serving.digest),
+        active: serving.map(|serving| serving.version),
+        staged: kept.map(|kept| kept.version.clone()).collect(),
+        staleness_ms: 0,
+        actor: directive.map(|directive| directive.actor.clone()),
+        reason: directive.map(|directive| directive.reason.clone()),
+        frozen: directive.is_some_and(|directive| directive.freeze),
+    }
+}

@@ -1,0 +1,109 @@
+//! `cairn kill` and `cairn unkill`: the record to sign, and when it has succeeded.
+
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::kills::{KillStatus, Kills};
+use cairn_types::suggest;
+use cairn_types::text::words;
+
+use super::change::Author;
+use crate::kill::Kill;
+
+/// The record that disables a rule or fragment. `known` are the channel's kill switches.
+///
+/// # Errors
+/// Exit code 2 for a name that the live version does not have, if `is_checked`.
+pub fn disable(
+    known: &Kills,
+    channel: &str,
+    rule: &str,
+    author: &Author,
+    is_checked: bool,
+) -> Result<Kill, Failure> {
+    let before = known.kills.iter().find(|kill| kill.rule == rule);
+    if is_checked && before.is_none() && !known.names.iter().any(|name| name == rule) {
+        let (message, hint) = match known.names.is_empty() {
+            true => (format!("no version is live on {channel} at this agent"), String::new()),
+            false => {
+                let names = known.names.iter().map(String::as_str);
+                (
+                    format!("no rule `{rule}` in the version live on {channel}"),
+                    format!("{}; ", suggest::hint(rule, names)),
+                )
+            }
+        };
+        return Err(Failure::usage(message).hint(format!(
+            "{hint}for a rule that only a canary has, or that is to come, add --unchecked"
+        )));
+    }
+    let earlier = before.filter(|before| before.off).into_iter().flat_map(|before| &before.rules);
+    let mut rules: Vec<String> =
+        known.fragments.get(rule).into_iter().flatten().chain(earlier).cloned().collect();
+    rules.sort_unstable();
+    rules.dedup();
+    Ok(Kill { off: true, rules, ..after(before, channel, rule, author) })
+}
+
+/// The record that enables a rule or fragment again.
+///
+/// # Errors
+/// Exit code 2 if it is not disabled.
+pub fn enable(known: &Kills, channel: &str, rule: &str, author: &Author) -> Result<Kill, Failure> {
+    let off = || known.kills.iter().filter(|kill| kill.off);
+    if let Some(before) = off().find(|kill| kill.rule == rule) {
+        return Ok(after(Some(before), channel, rule, author));
+    }
+    let hint = match off().find(|kill| kill.rules.iter().any(|covered| covered == rule)) {
+        Some(fragment) => {
+            format!("it was in the killed fragment `{0}`: `cairn unkill {0}`", fragment.rule)
+        }
+        None if off().next().is_none() => "nothing is switched off there".to_owned(),
+        None => suggest::hint(rule, off().map(|kill| kill.rule.as_str())),
+    };
+    Err(Failure::usage(format!("`{rule}` is not switched off on {channel}")).hint(hint))
+}
+
+fn after(before: Option<&KillStatus>, channel: &str, rule: &str, author: &Author) -> Kill {
+    Kill {
+        channel: channel.to_owned(),
+        rule: rule.to_owned(),
+        counter: before.map_or(1, |before| before.counter.saturating_add(1)),
+        reason: author.reason.clone(),
+        actor: author.actor.clone(),
+        time_ms: author.time_ms,
+        seen: before.map_or_else(|| Some(Default::default()), |before| before.seen.clone()),
+        ..Kill::default()
+    }
+}
+
+/// The progress of a submitted record. It has succeeded when all counted nodes have confirmed it.
+///
+/// # Errors
+/// Exit code 7 if another record has the opposite effect.
+pub fn progress<'a>(known: &'a Kills, submitted: &Kill) -> Result<&'a KillStatus, Failure> {
+    let rule = &submitted.rule;
+    let now =
+        known.kills.iter().find(|kill| kill.rule == *rule && kill.counter >= submitted.counter);
+    let Some(now) = now else {
+        return Err(Failure::new(
+            Exit::Conflict,
+            format!("the record for `{rule}` is no longer in effect"),
+        )
+        .hint("its key may have been revoked; `cairn kill` shows what is off"));
+    };
+    if now.off != submitted.off {
+        let state = if now.off { "stays off: a concurrent kill wins" } else { "was enabled again" };
+        let message = format!("`{rule}` {state} ({}: {})", words(&now.actor), words(&now.reason));
+        return Err(Failure::new(Exit::Conflict, message)
+            .hint("`cairn kill` shows what is off; decide again"));
+    }
+    Ok(now)
+}
+
+/// The kills that disable nothing in the live version, because it has none of their names.
+pub fn unmatched(known: &Kills) -> impl Iterator<Item = &KillStatus> {
+    let matches = |kill: &KillStatus| {
+        kill.rules.iter().chain([&kill.rule]).any(|name| known.names.contains(name))
+    };
+    known.kills.iter().filter(move |kill| kill.off && !known.names.is_empty() && !matches(kill))
+}

@@ -1,0 +1,13 @@
+//! The decisions of operators' commands: which change to write, and when it has succeeded.
+//!
+//! They work on the bodies of the agent's API, so the command line, the bridge and the simulation share them.
+
+mod change;
+pub mod kill;
+mod outcome;
+pub mod plan;
+mod release;
+
+pub use change::{Author, Change, DELETE, ROLLBACK, ROLLOUT};
+pub use outcome::{Goal, NodeProgress, State, Tally};
+pub use release::{Strategy, abort, delete, freeze, pause, previous, promote, release, rollback};

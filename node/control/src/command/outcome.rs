@@ -1,0 +1,326 @@
+//! Whether a change has succeeded: judged by digest, over every live node of its channel.
+
+use cairn_gossip::directive::ROLLBACK;
+use cairn_gossip::rollout::CONTROLLER;
+use cairn_merkle::Digest;
+use cairn_types::channels::Channel;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::status::{
+    FETCH_CODE, MemberChannel, MemberStatus, Rejection, Status, Trial, is_passing,
+};
+use cairn_types::text::words;
+
+use super::change::Change;
+
+/// What a command waits for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Goal {
+    /// `<ruleset>/<name>`.
+    pub channel: String,
+    /// The generation from which nodes count.
+    pub generation: u64,
+    /// The digest that they must serve.
+    pub digest: Digest,
+    /// Its version.
+    pub version: String,
+    /// Whether it is a staged rollout, so that only the nodes of its current step count.
+    pub is_staged: bool,
+}
+
+/// How far one node is.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum State {
+    /// It does not serve the version yet; the text says how far it is.
+    Waiting(String),
+    /// It serves the version.
+    Active,
+    /// It rejected the version.
+    Rejected(Rejection),
+}
+
+/// A node that counts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeProgress {
+    /// Its id.
+    pub node: String,
+    /// Its name.
+    pub name: String,
+    /// How far it is.
+    pub state: State,
+}
+
+/// How far the fleet is.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Tally {
+    /// The nodes that count.
+    pub nodes: Vec<NodeProgress>,
+    /// Whether other nodes stay on the baseline, because their step has not come.
+    pub is_partial: bool,
+    /// The nodes of the channel that are down.
+    pub down: Vec<String>,
+    /// Whether the agent has just started, and may not know all nodes yet.
+    is_joining: bool,
+}
+
+impl Tally {
+    /// The number of nodes that serve the version.
+    pub fn active_count(&self) -> usize {
+        self.nodes.iter().filter(|node| node.state == State::Active).count()
+    }
+
+    /// Everything that success still waits for. Empty once the goal is reached.
+    pub fn pending(&self) -> Vec<String> {
+        let nodes = self.nodes.iter().filter_map(|node| match &node.state {
+            State::Active => None,
+            State::Waiting(at) => Some(format!("{} ({at})", node.name)),
+            State::Rejected(rejection) => Some(format!("{} ({})", node.name, rejection.code)),
+        });
+        let empty =
+            self.nodes.is_empty().then(|| "no live node takes part in this step".to_owned());
+        let joining = self.is_joining.then(|| "this agent is still looking for members".to_owned());
+        nodes.chain(empty).chain(joining).collect()
+    }
+
+    /// The first node that rejected the version.
+    pub fn rejected(&self) -> Option<(&str, &Rejection)> {
+        self.nodes.iter().find_map(|node| match &node.state {
+            State::Rejected(rejection) => Some((node.name.as_str(), rejection)),
+            _ => None,
+        })
+    }
+}
+
+impl Goal {
+    /// The goal of a change that was recorded as `generation`.
+    pub fn of(channel: &str, change: &Change, generation: u64) -> Goal {
+        let (digest, version) = (change.target.digest, change.target.version.clone());
+        Goal {
+            channel: channel.to_owned(),
+            generation,
+            digest,
+            version,
+            is_staged: change.rollout.is_some(),
+        }
+    }
+
+    /// The goal of what is on record; `None` for a channel without a version.
+    pub fn current(now: &Channel) -> Option<Goal> {
+        let (digest, version) = now.digest.zip(now.version.clone())?;
+        Some(Goal {
+            channel: now.channel.clone(),
+            generation: now.generation,
+            digest,
+            version,
+            is_staged: now.rollout.is_some(),
+        })
+    }
+
+    /// Checks that the channel's record still names this version.
+    ///
+    /// # Errors
+    /// Exit code 4 if its rollout was rolled back, 7 if somebody else's change replaced it.
+    pub fn check_record(&self, now: &Channel) -> Result<(), Failure> {
+        let is_replaced = now.generation >= self.generation && now.digest != Some(self.digest);
+        let Some(newest) = now.chain.first().filter(|_| is_replaced) else { return Ok(()) };
+        let (version, to, reason) = (&self.version, &newest.version, words(&newest.reason));
+        let is_quarantined = now.quarantined.iter().any(|one| one.digest == self.digest);
+        if self.is_staged
+            && is_quarantined
+            && [CONTROLLER, ROLLBACK].contains(&newest.writer.as_str())
+        {
+            return Err(Failure::new(
+                Exit::Rollout,
+                format!("{version} was rolled back to {to}: {reason}"),
+            )
+            .hint("fix it and publish a new version; `cairn history` has the details"));
+        }
+        let message = format!(
+            "{version} was superseded: {} made {to} live meanwhile: {reason}",
+            words(&newest.actor)
+        );
+        Err(Failure::new(Exit::Conflict, message).hint("look at `cairn history` and decide again"))
+    }
+
+    /// For `--watch`: the goal of the completed rollout, or `None` while it is running.
+    ///
+    /// # Errors
+    /// As [`Goal::check_record`].
+    pub fn completed(&self, now: &Channel) -> Result<Option<Goal>, Failure> {
+        self.check_record(now)?;
+        Ok(Goal::current(now).filter(|goal| !goal.is_staged && goal.generation >= self.generation))
+    }
+
+    /// How far the fleet is. `now` must be at least as recent as `status`.
+    ///
+    /// # Errors
+    /// As [`Goal::check_record`], and exit code 4 if a node rejected the version.
+    pub fn check(&self, status: &Status, now: &Channel) -> Result<Tally, Failure> {
+        self.check_record(now)?;
+        let tally = self.tally(status);
+        let Some((name, Rejection { code, reason })) = tally.rejected() else { return Ok(tally) };
+        Err(Failure::new(Exit::Rollout, format!("{name} rejected {}: {} ({code})", self.version, words(reason)))
+            .hint("its last good version stays live; `cairn rollback --reason TEXT` rolls back everywhere"))
+    }
+
+    /// The state of the agent and of each live member that serves the channel, or may.
+    pub fn tally(&self, status: &Status) -> Tally {
+        let mut tally = Tally { is_joining: status.joining, ..Tally::default() };
+        let mut count = |node: &str, name: String, trials: &[Trial], state: State| {
+            if trials.iter().any(|trial| self.is_outside(trial)) {
+                tally.is_partial = true;
+            } else {
+                tally.nodes.push(NodeProgress { node: node.to_owned(), name, state });
+            }
+        };
+        if let Some(own) = status.channels.iter().find(|own| own.channel == self.channel) {
+            let state = match self.state(&own.into()) {
+                State::Waiting(at) if own.rejected.is_none() => {
+                    State::Waiting(format!("{at}, {}", own.progress.name()))
+                }
+                state => state,
+            };
+            count(&status.node, status.name.clone(), &status.trials, state);
+        }
+        let served = |member: &'_ MemberStatus| {
+            member.channels.iter().position(|served| served.channel == self.channel)
+        };
+        for member in status.members.iter().filter(|member| member.alive) {
+            let state = match served(member) {
+                Some(index) => self.state(&member.channels[index]),
+                None if member.channels_truncated => State::Waiting(
+                    "cannot report all its channels until every agent is upgraded".to_owned(),
+                ),
+                None if member.channels.is_empty() => State::Waiting("no report yet".to_owned()),
+                None => continue,
+            };
+            count(&member.node, name(member), &member.trials, state);
+        }
+        let down = status
+            .members
+            .iter()
+            .filter(|member| member.down_ms.is_some() && served(member).is_some());
+        Tally { down: down.map(name).collect(), ..tally }
+    }
+
+    fn is_outside(&self, trial: &Trial) -> bool {
+        self.is_staged
+            && trial.channel == self.channel
+            && trial.generation >= self.generation
+            && !trial.included
+    }
+
+    fn state(&self, served: &MemberChannel) -> State {
+        let at = served.active_generation;
+        if at >= self.generation && served.active_digest == Some(self.digest) {
+            return State::Active;
+        }
+        // A fault at an earlier generation says nothing about this one.
+        match served.rejected.as_ref().filter(|_| served.generation >= self.generation) {
+            Some(fault) if fault.code == FETCH_CODE => {
+                State::Waiting(format!("generation {at}, not fetched yet: {}", fault.reason))
+            }
+            Some(fault) if is_passing(&fault.code) => {
+                State::Waiting(format!("generation {at}, trying on: {}", fault.reason))
+            }
+            Some(rejection) => State::Rejected(rejection.clone()),
+            None if at >= self.generation => {
+                State::Waiting(format!("generation {at}, with another version"))
+            }
+            None => State::Waiting(format!("generation {at}")),
+        }
+    }
+}
+
+/// A member's name, or the start of its id.
+fn name(member: &MemberStatus) -> String {
+    let name = member.name.as_deref().map(|name| words(name).into_owned());
+    name.unwrap_or_else(|| member.node.chars().take(8).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NEW: Digest = Digest([7; 32]);
+
+    fn goal(is_staged: bool) -> Goal {
+        Goal {
+            channel: "h/p".to_owned(),
+            generation: 3,
+            digest: NEW,
+            version: "2.0.0".to_owned(),
+            is_staged,
+        }
+    }
+
+    fn served(generation: u64, active_generation: u64, digest: Digest) -> MemberChannel {
+        MemberChannel {
+            channel: "h/p".to_owned(),
+            generation,
+            active_generation,
+            active: None,
+            active_digest: Some(digest),
+            rejected: None,
+        }
+    }
+
+    /// The tally of a fleet with one member.
+    fn tally(is_staged: bool, member: MemberStatus) -> Tally {
+        goal(is_staged).tally(&Status {
+            members: vec![MemberStatus { alive: true, ..member }],
+            ..Status::default()
+        })
+    }
+
+    fn member(served: MemberChannel) -> MemberStatus {
+        MemberStatus { channels: vec![served], ..MemberStatus::default() }
+    }
+
+    #[test]
+    fn a_node_counts_as_active_only_with_the_digest() {
+        let is_done = |served| tally(false, member(served)).pending().is_empty();
+        assert!(is_done(served(3, 3, NEW)) && is_done(served(9, 9, NEW)));
+        assert!(!is_done(served(3, 2, NEW)), "it has yet to follow this generation");
+        assert!(!is_done(served(9, 9, Digest([1; 32]))), "a higher generation is no success");
+    }
+
+    #[test]
+    fn a_node_that_may_serve_the_channel_is_waited_for() {
+        let elsewhere = member(MemberChannel { channel: "h/q".to_owned(), ..served(9, 9, NEW) });
+        assert_eq!(tally(false, elsewhere.clone()).nodes.len(), 0);
+        for unknown in
+            [MemberStatus::default(), MemberStatus { channels_truncated: true, ..elsewhere }]
+        {
+            assert!(matches!(
+                &tally(false, unknown).nodes[..],
+                [NodeProgress { state: State::Waiting(_), .. }]
+            ));
+        }
+    }
+
+    #[test]
+    fn nodes_outside_a_step_do_not_count_and_an_empty_step_is_no_success() {
+        let trials =
+            vec![Trial { channel: "h/p".to_owned(), generation: 3, included: false, failed: None }];
+        let outside = MemberStatus { trials, ..member(served(3, 3, Digest([1; 32]))) };
+        let staged = tally(true, outside.clone());
+        assert!(staged.is_partial && staged.nodes.is_empty() && !staged.pending().is_empty());
+        assert_eq!(tally(false, outside).nodes.len(), 1);
+    }
+
+    #[test]
+    fn only_a_permanent_fault_of_this_generation_is_a_rejection() {
+        for (generation, code, is_rejected) in [
+            (2, "stage.compile", false),
+            (3, "fetch", false),
+            (3, "host.disk", false),
+            (3, "stage.compile", true),
+        ] {
+            let rejected = Some(Rejection { code: code.to_owned(), reason: "r".to_owned() });
+            let tally =
+                tally(false, member(MemberChannel { rejected, ..served(generation, 2, NEW) }));
+            assert_eq!(tally.rejected().is_some(), is_rejected, "{code} at {generation}");
+        }
+    }
+}

@@ -1,0 +1,174 @@
+//! Planning a staged rollout: its steps, and which nodes are its canaries.
+
+use std::time::Duration;
+
+use cairn_gossip::rollout::{WHOLE, rank};
+use cairn_gossip::{BundleRef, Gates, Limits, NodeId, Pace, Rollout, Step};
+use cairn_types::channels::Channel;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::status::Status;
+use cairn_types::suggest;
+
+/// The default steps.
+const STEPS: [Step; 4] = [Step::Part(100), Step::Part(1_000), Step::Part(5_000), Step::Part(WHOLE)];
+/// The warning for a rollout that would stay at its first step.
+pub const NO_CONTROLLER_KEY: &str = "no live agent has a valid controller.key, so the rollout will neither \
+    advance nor roll back by itself; copy the key to agents, or use `cairn rollout promote` and `abort`";
+/// Hashes that may be spent on the choice of canaries: a tenth of a second.
+const HASHES_MAX: usize = 1_000_000;
+
+/// A rollout strategy with the default gates. It ends at 100 %; without steps it has the default ones.
+///
+/// # Errors
+/// Exit code 2 for a bake time that is too long.
+pub fn pace(mut steps: Vec<Step>, bake: Duration) -> Result<Pace, Failure> {
+    if steps.is_empty() {
+        steps.extend(STEPS);
+    }
+    if steps.last() != Some(&Step::Part(WHOLE)) {
+        steps.push(Step::Part(WHOLE));
+    }
+    let bake_ms = u32::try_from(bake.as_millis())
+        .map_err(|_| Failure::usage("--bake is longer than seven weeks"))?;
+    let gates = Gates { failing_max: 0, refused_max: 100, p99_us_max: None };
+    Ok(Pace { steps, bake_ms, gates, paused: false, limits: Limits::default() })
+}
+
+/// A live node with games that serves the channel.
+struct Candidate<'a> {
+    node: &'a str,
+    zone: Option<&'a str>,
+    /// `None` if the node does not report them.
+    labels: Option<&'a [String]>,
+}
+
+/// Plans a rollout of `target` from the live version. `seed` decides which nodes go first; each step gets
+/// its share of the live nodes, and the first at least one.
+///
+/// # Errors
+/// Exit code 2 without a baseline or for a step that matches no node, 7 for a frozen channel.
+pub fn rollout(
+    now: &Channel,
+    status: &Status,
+    target: &BundleRef,
+    pace: Pace,
+    seed: u32,
+) -> Result<Rollout, Failure> {
+    if now.frozen {
+        let message = format!("{} is frozen: it would stay at its first step", now.channel);
+        return Err(Failure::new(Exit::Conflict, message)
+            .hint("`cairn rollout unfreeze` first, or roll back at once, without steps"));
+    }
+    let Some(from) = now.standing().into_iter().next() else {
+        return Err(Failure::usage(format!("nothing is live on {} yet", now.channel))
+            .hint("the first version has no baseline: leave the steps out"));
+    };
+    if from.digest == target.digest {
+        let message = format!("the nodes of {} are on {} already", now.channel, target.version);
+        return Err(Failure::usage(message).hint("`cairn rollout abort` ends a staged rollout"));
+    }
+    let candidates = candidates(status, &now.channel);
+    let Pace { steps, bake_ms, gates, paused, limits } = pace;
+    steps.iter().try_for_each(|step| check_step(step, &candidates, &now.channel))?;
+    let nodes: Vec<NodeId> = candidates.iter().filter_map(|one| one.node.parse().ok()).collect();
+    // Salts stay below 2^53, which JSON can carry.
+    let draws = (u64::from(seed)..).take(HASHES_MAX / nodes.len().max(1));
+    let salt = salt(&nodes, &steps, draws);
+    Ok(Rollout { from, steps, step: 0, salt, bake_ms, gates, paused, limits, widened: 0 })
+}
+
+fn candidates<'a>(status: &'a Status, channel: &str) -> Vec<Candidate<'a>> {
+    let is_served = status.channels.iter().any(|own| own.channel == channel);
+    let own = (is_served && status.has_games).then(|| Candidate {
+        node: &status.node,
+        zone: status.zone.as_deref(),
+        labels: status.labels.as_deref(),
+    });
+    let others = status.members.iter().filter(|member| {
+        let serves = member.channels.iter().any(|served| served.channel == channel);
+        member.alive && member.has_games && (serves || member.channels_truncated)
+    });
+    let others = others.map(|member| Candidate {
+        node: &member.node,
+        zone: member.zone.as_deref(),
+        labels: member.labels.as_deref(),
+    });
+    own.into_iter().chain(others).collect()
+}
+
+fn check_step(step: &Step, candidates: &[Candidate<'_>], channel: &str) -> Result<(), Failure> {
+    let matches = |one: &Candidate<'_>| match step {
+        Step::Part(_) => true,
+        Step::Zone(zone) => one.zone == Some(zone),
+        Step::Label(label) => one.labels.is_none_or(|labels| labels.contains(label)),
+    };
+    if candidates.iter().any(matches) {
+        return Ok(());
+    }
+    let (wanted, mut known): (&str, Vec<&str>) = match step {
+        Step::Part(_) => ("", Vec::new()),
+        Step::Zone(zone) => (zone, candidates.iter().filter_map(|one| one.zone).collect()),
+        Step::Label(label) => {
+            let labels = candidates.iter().filter_map(|one| one.labels).flatten();
+            (label, labels.map(String::as_str).collect())
+        }
+    };
+    known.sort_unstable();
+    known.dedup();
+    let hint = match step {
+        _ if candidates.is_empty() => {
+            "all its agents run with --no-games; roll out without steps".to_owned()
+        }
+        Step::Zone(_) if known.is_empty() => "none was started with --zone".to_owned(),
+        _ if known.is_empty() => "none was started with --label".to_owned(),
+        _ => suggest::hint(wanted, known),
+    };
+    Err(Failure::usage(format!("step {step} matches no live node of {channel} with games"))
+        .hint(hint))
+}
+
+/// Of `draws` the one that gives every step by share what it should have, rounded up: so the first is
+/// never empty. Where none does, the one that comes nearest, the first step before all.
+fn salt(nodes: &[NodeId], steps: &[Step], draws: impl Iterator<Item = u64>) -> u64 {
+    let part = |step: &Step| match step {
+        Step::Part(part) => Some(*part),
+        Step::Zone(_) | Step::Label(_) => None,
+    };
+    let parts: Vec<u16> = steps.iter().filter_map(part).collect();
+    let wanted = |part: u16| (nodes.len() * usize::from(part)).div_ceil(usize::from(WHOLE));
+    let misses = |salt: u64| -> Vec<usize> {
+        let ranks: Vec<u16> = nodes.iter().map(|node| rank(salt, node)).collect();
+        let has = |part: u16| ranks.iter().filter(|rank| **rank < part).count();
+        parts.iter().map(|part| has(*part).abs_diff(wanted(*part))).collect()
+    };
+    let mut best: Option<(Vec<usize>, u64)> = None;
+    for salt in draws {
+        let found = (misses(salt), salt);
+        let is_exact = found.0.iter().all(|missed| *missed == 0);
+        if best.as_ref().is_none_or(|best| found.0 < best.0) {
+            best = Some(found);
+        }
+        if is_exact {
+            break;
+        }
+    }
+    best.map_or(0, |(_, salt)| salt)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_step_has_its_share_and_is_never_empty() {
+        for (count, part, wanted) in [(1, 100, 1), (5, 100, 1), (50, 100, 1), (50, 1_000, 5)] {
+            let nodes: Vec<_> = (0..count).map(|n| NodeId([n; 16])).collect();
+            let steps = [Step::Zone("test".to_owned()), Step::Part(part), Step::Part(WHOLE)];
+            let salt = salt(&nodes, &steps, 0..20_000);
+            let first = nodes.iter().filter(|node| rank(salt, node) < part).count();
+            assert_eq!(first, wanted, "{part} of {count}");
+        }
+        assert_eq!(salt(&[], &[Step::Part(WHOLE)], 7..9), 7);
+    }
+}

@@ -1,0 +1,242 @@
+//! The change that each operator's command makes to a channel. `None` means that it is on record already, so
+//! the command only waits for the nodes; this makes commands safe to run again.
+
+use cairn_gossip::rollout::CONTROLLER;
+use cairn_gossip::{BundleRef, Pace, Rollout};
+use cairn_types::channels::Channel;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::status::Status;
+use cairn_types::text::words;
+
+use super::change::{Change, DELETE, ROLLBACK, ROLLOUT};
+use super::plan;
+
+/// The steps that a command asks for, and what is needed to choose their nodes.
+#[derive(Clone, Debug)]
+pub struct Strategy<'a> {
+    /// The steps and gates.
+    pub pace: Pace,
+    /// The agent's status.
+    pub status: &'a Status,
+    /// A random number.
+    pub seed: u32,
+}
+
+impl Strategy<'_> {
+    /// Plans the rollout of `target`.
+    ///
+    /// # Errors
+    /// As [`plan::rollout`].
+    pub fn plan(self, now: &Channel, target: &BundleRef) -> Result<Rollout, Failure> {
+        plan::rollout(now, self.status, target, self.pace, self.seed)
+    }
+}
+
+/// `cairn rollout VERSION`.
+///
+/// # Errors
+/// Exit code 2 for a quarantined version without `overrides`, 7 if it is rolling out with other settings.
+pub fn release(
+    now: &Channel,
+    target: BundleRef,
+    strategy: Option<Strategy<'_>>,
+    overrides: bool,
+) -> Result<Option<Change>, Failure> {
+    let quarantined = now.quarantined.iter().find(|one| one.digest == target.digest);
+    if let Some(one) = quarantined.filter(|_| !overrides) {
+        return Err(Failure::usage(format!(
+            "{} was rolled back: {}",
+            one.version,
+            words(&one.reason)
+        ))
+        .hint("to make it live again all the same, add --override"));
+    }
+    change(now, Change::to(target, ROLLOUT), strategy)
+}
+
+/// `cairn rollback`. A rollback to the baseline of a running rollout aborts it.
+///
+/// # Errors
+/// Exit code 2 for the version that a rollout is releasing, and as [`release`].
+pub fn rollback(
+    now: &Channel,
+    target: BundleRef,
+    strategy: Option<Strategy<'_>>,
+    break_glass: bool,
+) -> Result<Option<Change>, Failure> {
+    if now.rollout.is_some() && now.digest == Some(target.digest) && !is_rolling_back(now) {
+        return Err(Failure::usage(format!("{} is being rolled out on {}", target.version, now.channel))
+            .hint("`cairn rollout abort` returns to its baseline, `cairn rollout promote --all` completes it"));
+    }
+    // Whatever released the bad version does not know of this rollback, and must not release it again.
+    let freeze = (break_glass && strategy.is_none()).then_some(true);
+    change(now, Change { freeze, break_glass, ..Change::to(target, ROLLBACK) }, strategy)
+}
+
+fn change(
+    now: &Channel,
+    change: Change,
+    strategy: Option<Strategy<'_>>,
+) -> Result<Option<Change>, Failure> {
+    if now.digest != Some(change.target.digest) {
+        let rollout = strategy.map(|strategy| strategy.plan(now, &change.target)).transpose()?;
+        return Ok(Some(Change { rollout, ..change }));
+    }
+    let rollout = match (planned(now)?, strategy) {
+        (None, _) => None,
+        (Some(_), None) => return Ok(Some(change)),
+        (Some(running), Some(Strategy { pace, .. })) if is_same(&running, &pace) => Some(running),
+        (Some(running), Some(_)) => {
+            let step = cairn_types::channels::Rollout::from(&running).shown();
+            let message = format!(
+                "{} is at {step} already, with other steps or gates",
+                change.target.version
+            );
+            return Err(Failure::new(Exit::Conflict, message)
+                .hint("`cairn rollout status --watch` follows it, `promote` advances it, `abort` rolls it back"));
+        }
+    };
+    let freeze = change.freeze.or(Some(now.frozen));
+    Ok(now.needs_signing().then_some(Change { rollout, freeze, ..change }))
+}
+
+/// Whether a running rollout is the one that `pace` asks for. It may have been paused or resumed since.
+fn is_same(running: &Rollout, pace: &Pace) -> bool {
+    (&running.steps, running.bake_ms, running.gates, running.limits)
+        == (&pace.steps, pace.bake_ms, pace.gates, pace.limits)
+}
+
+/// Whether the running rollout is a staged rollback.
+fn is_rolling_back(now: &Channel) -> bool {
+    let baseline = now.rollout.as_ref().map(|rollout| rollout.from.digest);
+    now.quarantined.first().is_some_and(|left| Some(left.digest) == baseline)
+}
+
+/// The target of `cairn rollback` without `--to`.
+///
+/// # Errors
+/// Exit code 2 if there is none. Exit code 7 after an automatic rollback: the caller most likely means the
+/// version that has just been rolled back, and would leave the good one.
+pub fn previous(now: &Channel) -> Result<BundleRef, Failure> {
+    let Some(live) = now.versions.first() else {
+        return Err(Failure::usage(format!(
+            "this agent knows no earlier version of {}",
+            now.channel
+        ))
+        .hint("name one with --to"));
+    };
+    if is_rolling_back(now) {
+        return Ok(live.clone());
+    }
+    // In the chain, the entry of an ended rollout names its baseline.
+    if let [newest, ended, ..] = &now.chain[..]
+        && newest.writer == CONTROLLER
+        && now.rollout.is_none()
+        && !now.frozen
+        && ended.step.is_some()
+        && ended.digest == newest.digest
+    {
+        let further =
+            now.before().map(|older| format!("; --to {} rolls back further", older.version));
+        let message = format!(
+            "{} was already rolled back to {} automatically: {}",
+            now.channel,
+            live.version,
+            words(&newest.reason)
+        );
+        return Err(Failure::new(Exit::Conflict, message).hint(format!(
+            "nothing was changed; --to {} waits until it is live everywhere{}",
+            live.version,
+            further.unwrap_or_default()
+        )));
+    }
+    now.before().cloned().ok_or_else(|| match now.quarantined.first() {
+        Some(one) => Failure::usage(format!(
+            "every version before {} was rolled back itself; the last one was {} ({})",
+            live.version,
+            one.version,
+            words(&one.reason)
+        ))
+        .hint(format!("to make it live again, name it: --to {}", one.version)),
+        None => Failure::usage(format!(
+            "{} has had only {}: there is no version before it",
+            now.channel, live.version
+        ))
+        .hint("name one with --to"),
+    })
+}
+
+fn planned(now: &Channel) -> Result<Option<Rollout>, Failure> {
+    now.rollout.as_ref().map(|rollout| rollout.planned()).transpose().map_err(Failure::internal)
+}
+
+/// The running rollout and its version.
+fn running(now: &Channel) -> Result<(Rollout, BundleRef), Failure> {
+    planned(now)?.zip(now.versions.first().cloned()).ok_or_else(|| {
+        Failure::usage(format!("no staged rollout is running on {}", now.channel))
+            .hint("start one with `cairn rollout VERSION --steps 1%,10%,100% --reason TEXT`")
+    })
+}
+
+/// `cairn rollout promote`: the next step, or with `all` the end.
+///
+/// # Errors
+/// Exit code 2 without a running rollout.
+pub fn promote(now: &Channel, all: bool) -> Result<Change, Failure> {
+    let (rollout, target) = running(now)?;
+    let rollout =
+        (!all && rollout.left() > 0).then(|| Rollout { step: rollout.step + 1, ..rollout });
+    Ok(Change { rollout, ..Change::to(target, "cli promote") })
+}
+
+/// `cairn rollout pause` and `resume`.
+///
+/// # Errors
+/// Exit code 2 without a running rollout, or if it is in that state.
+pub fn pause(now: &Channel, paused: bool) -> Result<Change, Failure> {
+    let (rollout, target) = running(now)?;
+    if rollout.paused == paused {
+        let state = if paused { "paused" } else { "not paused" };
+        return Err(Failure::usage(format!("the rollout on {} is {state}", now.channel)));
+    }
+    let writer = if paused { "cli pause" } else { "cli resume" };
+    Ok(Change { rollout: Some(Rollout { paused, ..rollout }), ..Change::to(target, writer) })
+}
+
+/// The target of `cairn rollout abort`: the baseline.
+///
+/// # Errors
+/// Exit code 2 without a running rollout.
+pub fn abort(now: &Channel) -> Result<BundleRef, Failure> {
+    Ok(running(now)?.0.from)
+}
+
+fn live(now: &Channel) -> Result<BundleRef, Failure> {
+    now.versions
+        .first()
+        .cloned()
+        .ok_or_else(|| Failure::usage(format!("{} has no version yet", now.channel)))
+}
+
+/// `cairn rollout freeze` and `unfreeze`.
+///
+/// # Errors
+/// Exit code 2 for a channel without a version, or if it is in that state.
+pub fn freeze(now: &Channel, frozen: bool) -> Result<Change, Failure> {
+    let target = live(now)?;
+    if now.frozen == frozen {
+        let state = if frozen { "frozen already" } else { "not frozen" };
+        return Err(Failure::usage(format!("{} is {state}", now.channel)));
+    }
+    let writer = if frozen { "cli freeze" } else { "cli unfreeze" };
+    Ok(Change { rollout: planned(now)?, freeze: Some(frozen), ..Change::to(target, writer) })
+}
+
+/// `cairn channels delete`.
+///
+/// # Errors
+/// Exit code 2 for a channel that never had a version.
+pub fn delete(now: &Channel) -> Result<Option<Change>, Failure> {
+    (!now.deleted).then(|| Ok(Change::to(live(now)?, DELETE))).transpose()
+}

@@ -1,0 +1,16 @@
+//! Fixed bugs that the simulation puts back to prove that its checkers detect them.
+
+/// Never set outside tests.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Defects {
+    /// A node reports only its first channels, and does not say that there are more.
+    pub truncate_reports: bool,
+    /// A step bakes from its start, whether or not a canary serves.
+    pub bake_without_canary: bool,
+    /// A canary's failure is forgotten when the canary stops reporting it.
+    pub forget_failures: bool,
+    /// Canaries are not replaced, and steps have no deadline.
+    pub wait_forever: bool,
+    /// A revoked record is treated as valid, so changes try to extend its chain.
+    pub extend_revoked_chain: bool,
+}

@@ -1,0 +1,185 @@
+//! This node's relation to the coordinator: whether it watches it, runs for leader, and can write to it.
+//!
+//! Only a few members watch the coordinator. The others learn its state and the leader from their reports.
+
+mod watchers;
+
+use std::time::Duration;
+
+use cairn_gossip::{NodeId, Time};
+use cairn_types::status::{CoordinatorStatus, NO_ANSWER_YET};
+
+pub use self::watchers::WATCHERS;
+use self::watchers::Watchers;
+use crate::fleet::Fleet;
+use crate::report::Sight;
+
+/// How long a starting node waits for the members that its seeds or the registry name, before it assumes
+/// that it is alone.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A node's role in the leader election.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Standing {
+    /// It runs for leader.
+    Candidate,
+    /// It does not. Holds the leader that members report.
+    Follower(Option<NodeId>),
+}
+
+/// Something that the shell learned about the coordinator.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Event {
+    /// The registry names no other node, so there is nobody to wait for.
+    Alone,
+    /// The watch has delivered the whole state.
+    Synced,
+    /// The watch lost its connection, and why.
+    Unreachable(String),
+    /// The watch has a connection again.
+    Reachable,
+    /// The result of a write probe: why writes are refused, or `None`.
+    ReadOnly(Option<String>),
+    /// The election's result: the leader's node id, if there is one.
+    Leader(Option<String>),
+}
+
+/// The state of this node's own watch.
+#[derive(Debug, Default)]
+struct Watch {
+    synced: bool,
+    unreachable: Option<String>,
+    read_only: Option<String>,
+}
+
+/// See the [module](self).
+#[derive(Debug)]
+pub struct Election {
+    node: NodeId,
+    watchers: Watchers,
+    /// Until when this node waits for other members.
+    joining: Option<Time>,
+    watch: Option<Watch>,
+    leader: Option<String>,
+    /// Whether other members report that they reach the coordinator.
+    others_reach: bool,
+    /// Why it refuses the writes of the members that watch it.
+    others_read_only: Option<String>,
+    /// Whether a live member, this one included, has a usable `controller.key` or may have one.
+    has_key: bool,
+}
+
+impl Election {
+    pub(crate) fn new(node: NodeId, now: Time) -> Election {
+        Election {
+            node,
+            watchers: Watchers::new(node, false),
+            joining: Some(now.plus(JOIN_TIMEOUT)),
+            watch: None,
+            leader: None,
+            others_reach: false,
+            others_read_only: None,
+            has_key: true,
+        }
+    }
+
+    pub(crate) fn handle(&mut self, event: Event) {
+        match (event, &mut self.watch) {
+            (Event::Alone, _) => self.joining = None,
+            (Event::Leader(leader), _) => self.leader = leader,
+            (Event::Synced, Some(watch)) => watch.synced = true,
+            (Event::Unreachable(reason), Some(watch)) => watch.unreachable = Some(reason),
+            (Event::Reachable, Some(watch)) => watch.unreachable = None,
+            (Event::ReadOnly(reason), Some(watch)) => watch.read_only = reason,
+            (_, None) => {}
+        }
+    }
+
+    /// Decides whether this node watches and runs for leader. `None` while it is still joining.
+    pub(crate) fn decide(&mut self, fleet: &Fleet, has_key: bool, now: Time) -> Option<Standing> {
+        let all_reported = fleet.live().all(|member| member.report.is_some());
+        let has_joined = all_reported && fleet.live().next().is_some();
+        if self.joining.is_some_and(|until| !has_joined && now < until) {
+            return None;
+        }
+        self.joining = None;
+        let reports =
+            || fleet.live().filter_map(|member| Some((member.node, member.report.as_deref()?)));
+        let others: Vec<(NodeId, Sight)> = reports()
+            .filter_map(|(node, report)| {
+                Some((node, Sight { keyless: report.keyless, ..report.sight? }))
+            })
+            .collect();
+        self.watchers.set_keyless(!has_key);
+        let watches = self.watchers.decide(self.answers(), &others, now);
+        self.watch = watches.then(|| self.watch.take().unwrap_or_default());
+        self.others_reach = others.iter().any(|(_, sight)| sight.reaches);
+        let staying = || reports().map(|(_, report)| report).filter(|report| !report.leaves);
+        self.others_read_only = staying().find_map(|report| report.read_only.clone());
+        self.has_key = has_key || !all_reported || staying().any(|report| !report.keyless);
+        if watches && self.watchers.stands(&others) {
+            return Some(Standing::Candidate);
+        }
+        let leader = others.iter().find(|(_, sight)| sight.leads).map(|(node, _)| *node);
+        self.leader = leader.map(|leader| leader.to_string());
+        Some(Standing::Follower(leader))
+    }
+
+    /// Whether this node has just started and may not know all members yet.
+    pub fn is_joining(&self) -> bool {
+        self.joining.is_some()
+    }
+
+    /// Whether this node watches the coordinator.
+    pub fn watches(&self) -> bool {
+        self.watch.is_some()
+    }
+
+    /// Whether this node's own watch is connected and up to date.
+    pub fn answers(&self) -> bool {
+        self.watch.as_ref().is_some_and(|watch| watch.synced && watch.unreachable.is_none())
+    }
+
+    /// Whether this node is the elected leader.
+    pub fn leads(&self) -> bool {
+        self.watches()
+            && self.leader.as_ref().is_some_and(|leader| *leader == self.node.to_string())
+    }
+
+    /// Whether this node writes the fleet's state back to a coordinator that is behind. The leader does, or
+    /// any watcher while there is none; compare-and-swap lets one of them win.
+    pub fn writes_back(&self) -> bool {
+        self.answers() && (self.leader.is_none() || self.leads())
+    }
+
+    /// Why the coordinator refuses this node's writes.
+    pub(crate) fn own_read_only(&self) -> Option<&String> {
+        self.watch.as_ref().filter(|_| self.answers())?.read_only.as_ref()
+    }
+
+    /// Why the coordinator refuses writes, by this node's own probe or else by its members'.
+    pub(crate) fn read_only(&self) -> Option<&String> {
+        if self.watches() { self.own_read_only() } else { self.others_read_only.as_ref() }
+    }
+
+    pub(crate) fn sight(&self) -> Sight {
+        self.watchers.sight(self.leads())
+    }
+
+    /// The coordinator as this node sees it.
+    pub fn status(&self) -> CoordinatorStatus {
+        let reachable = if self.watches() { self.answers() } else { self.others_reach };
+        let why = || match &self.watch {
+            Some(Watch { unreachable: Some(reason), .. }) => reason.clone(),
+            None if !self.is_joining() => "no member that watches it reaches it".to_owned(),
+            _ => NO_ANSWER_YET.to_owned(),
+        };
+        CoordinatorStatus {
+            reachable,
+            detail: (!reachable).then(why),
+            leader: self.leader.clone(),
+            watches: self.watches(),
+            moves_releases: self.has_key,
+        }
+    }
+}

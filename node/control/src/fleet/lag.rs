@@ -1,0 +1,66 @@
+//! The generation that each channel's nodes should have reached by now.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cairn_gossip::Time;
+
+/// How long a node may take to serve a new generation before it lags. A release to distant hosts, with a
+/// download, takes a few seconds.
+const LAGS_AFTER: Duration = Duration::from_secs(10);
+
+/// The newest generation of every channel, and since when it is known.
+#[derive(Debug, Default)]
+pub(crate) struct Lag(BTreeMap<String, Newest>);
+
+#[derive(Debug)]
+struct Newest {
+    generation: u64,
+    since: Time,
+    /// The last earlier generation that became due.
+    due: u64,
+}
+
+impl Lag {
+    /// Records a channel's current generation; `None` if it is deleted.
+    pub(crate) fn record(&mut self, channel: &str, generation: Option<u64>, now: Time) {
+        let Some(generation) = generation else {
+            self.0.remove(channel);
+            return;
+        };
+        if self.0.get(channel).is_none_or(|newest| newest.generation != generation) {
+            let newest = Newest { generation, since: now, due: self.due(channel, now) };
+            self.0.insert(channel.to_owned(), newest);
+        }
+    }
+
+    /// The generation that every node of a channel should serve by now.
+    pub(crate) fn due(&self, channel: &str, now: Time) -> u64 {
+        let due = |newest: &Newest| {
+            if now.since(newest.since) >= LAGS_AFTER { newest.generation } else { newest.due }
+        };
+        self.0.get(channel).map_or(0, due)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(seconds: u64) -> Time {
+        Time::ZERO.plus(Duration::from_secs(seconds))
+    }
+
+    #[test]
+    fn a_generation_is_due_some_time_after_it_was_received() {
+        let mut lag = Lag::default();
+        assert_eq!(lag.due("hunt/prod", at(0)), 0);
+        lag.record("hunt/prod", Some(4), at(100));
+        assert_eq!((lag.due("hunt/prod", at(109)), lag.due("hunt/prod", at(110))), (0, 4));
+        // One release after another hides nobody who is at none of them.
+        lag.record("hunt/prod", Some(5), at(120));
+        lag.record("hunt/prod", Some(5), at(121));
+        lag.record("hunt/prod", Some(6), at(125));
+        assert_eq!((lag.due("hunt/prod", at(126)), lag.due("hunt/prod", at(135))), (4, 6));
+    }
+}

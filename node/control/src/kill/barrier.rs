@@ -1,0 +1,70 @@
+//! Holds back activations until this node has received the fleet's kill switches.
+//!
+//! A connection starts with the kill switches, so a node that was offline receives them first from any peer.
+//! But the coordinator may deliver a new directive before any peer has connected.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use cairn_gossip::{Peer, Time};
+
+/// How long a staged version waits for the first peer. The node keeps serving its version meanwhile.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Holds items of type `T`, each the result of staging a version.
+#[derive(Debug)]
+pub struct Barrier<T> {
+    /// Peers that have sent their kill switches on their current connection.
+    synced: BTreeSet<Peer>,
+    held: Vec<T>,
+    deadline: Option<Time>,
+}
+
+impl<T> Default for Barrier<T> {
+    fn default() -> Barrier<T> {
+        Barrier { synced: BTreeSet::new(), held: Vec::new(), deadline: None }
+    }
+}
+
+impl<T> Barrier<T> {
+    /// Returns `item` if it may pass now, and holds it otherwise. `knows_others` is false for a node that has
+    /// no peer to wait for.
+    pub fn pass(&mut self, item: T, knows_others: bool, now: Time) -> Option<T> {
+        if !self.synced.is_empty() || !knows_others {
+            return Some(item);
+        }
+        self.deadline.get_or_insert(now.plus(TIMEOUT));
+        self.held.push(item);
+        None
+    }
+
+    /// A peer has sent its kill switches. Returns what was held.
+    pub fn synced(&mut self, peer: Peer) -> Vec<T> {
+        self.synced.insert(peer);
+        self.release()
+    }
+
+    /// A connection to a peer began or ended, so what it sent earlier may be outdated.
+    pub fn reset(&mut self, peer: &Peer) {
+        self.synced.remove(peer);
+    }
+
+    /// When [`Barrier::expire`] next returns something.
+    pub fn deadline(&self) -> Option<Time> {
+        self.deadline
+    }
+
+    /// Returns what was held, if the timeout has passed.
+    pub fn expire(&mut self, now: Time) -> Vec<T> {
+        if self.deadline.is_some_and(|deadline| deadline <= now) {
+            self.release()
+        } else {
+            Vec::new()
+        }
+    }
+
+    fn release(&mut self) -> Vec<T> {
+        self.deadline = None;
+        std::mem::take(&mut self.held)
+    }
+}

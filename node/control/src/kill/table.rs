@@ -1,0 +1,219 @@
+//! All kill switches of the cluster, as one node knows them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cairn_gossip::Time;
+use cairn_merkle::Digest;
+use cairn_types::kills::KillStatus;
+
+use super::record::{Kill, Record};
+use super::register::Register;
+
+/// Every register by its name: at most [`cairn_gossip::notice::NOTICES_MAX`], like the replica.
+#[derive(Debug, Default)]
+pub struct Kills {
+    entries: BTreeMap<String, Entry>,
+}
+
+#[derive(Debug)]
+struct Entry {
+    register: Register,
+    /// When this node received it, or started.
+    since: Time,
+    /// This node has signed its expiry.
+    is_expiring: bool,
+}
+
+/// What is disabled on one channel.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Disabled {
+    /// Each killed rule or fragment, with the rules that a fragment had when it was killed.
+    kills: Vec<(String, Vec<String>)>,
+    /// Differs after every change.
+    pub changes: u64,
+}
+
+impl Disabled {
+    /// The names to disable in a version: those that were killed, and the rules that have left a killed
+    /// fragment. `is_in` tells whether the version has a rule in a fragment.
+    pub fn names(&self, is_in: impl Fn(&str, &str) -> bool) -> Vec<String> {
+        let names = self.kills.iter().flat_map(|(name, rules)| {
+            std::iter::once(name).chain(rules.iter().filter(|rule| !is_in(rule, name)))
+        });
+        names.cloned().collect()
+    }
+}
+
+impl Kills {
+    /// Stores a register that the replica has merged and made durable.
+    pub fn insert(&mut self, register: Register, now: Time) {
+        let name = register.latest().kill.register();
+        self.entries.insert(name, Entry { register, since: now, is_expiring: false });
+    }
+
+    /// Removes a register whose signer was revoked.
+    pub fn remove(&mut self, register: &Register) {
+        self.entries.remove(&register.latest().kill.register());
+    }
+
+    /// The answer to an operator who submitted `record`: `Ok` once it is stored, the kill or unkill in effect
+    /// if another record took its place, and `None` while neither is the case.
+    pub fn outcome(&self, record: &Record) -> Option<Result<(), &Kill>> {
+        let register = &self.entries.get(&record.kill.register())?.register;
+        if register.records().any(|stored| stored == record) {
+            return Some(Ok(()));
+        }
+        (register.latest().kill.order() >= record.kill.order()).then(|| Err(register.effective()))
+    }
+
+    /// What is disabled on a channel.
+    pub fn disabled(&self, channel: &str) -> Disabled {
+        let mut disabled = Disabled::default();
+        for register in self.registers().filter(|one| one.effective().channel == channel) {
+            let kills = register.records().map(|record| &record.kill).filter(|kill| kill.off);
+            disabled.kills.extend(kills.map(|kill| (kill.rule.clone(), kill.rules.clone())));
+            // A concurrent kill can add rules without changing the order.
+            let concurrent = register.records().skip(1).count() as u64;
+            disabled.changes = disabled.changes.wrapping_add(register.order() + (concurrent << 16));
+        }
+        disabled
+    }
+
+    fn registers(&self) -> impl Iterator<Item = &Register> {
+        self.entries.values().map(|entry| &entry.register)
+    }
+
+    /// How many rules and fragments are disabled, on all channels.
+    pub fn off_count(&self) -> usize {
+        self.registers().filter(|register| register.effective().off).count()
+    }
+
+    /// Equal on nodes that have the same in effect; 0 without any register.
+    pub(crate) fn digest(&self) -> u64 {
+        let position =
+            |(name, entry): (&String, &Entry)| format!("{name} {}", entry.register.order());
+        let positions: Vec<String> = self.entries.iter().map(position).collect();
+        if positions.is_empty() {
+            return 0;
+        }
+        let parts: Vec<&[u8]> = positions.iter().map(|position| position.as_bytes()).collect();
+        let digest = Digest::derive("cairn 2026 kills in force v1", &parts);
+        digest.0.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes))
+    }
+
+    /// The kills whose duration is over, each once.
+    pub(crate) fn take_expired(&mut self, now: Time) -> Vec<Record> {
+        let is_due = |entry: &&mut Entry| {
+            !entry.is_expiring && entry.expires_at().is_some_and(|at| at <= now)
+        };
+        let expired = self.entries.values_mut().filter(is_due).map(|entry| {
+            entry.is_expiring = true;
+            entry.register.latest().clone()
+        });
+        expired.collect()
+    }
+
+    /// When the next kill expires.
+    pub(crate) fn next_expiry(&self, now: Time) -> Option<Time> {
+        self.entries.values().filter_map(Entry::expires_at).filter(|at| *at > now).min()
+    }
+
+    /// Every register, without its progress in the fleet.
+    pub(crate) fn statuses(&self) -> impl Iterator<Item = KillStatus> {
+        self.registers().map(|register| {
+            let kill = register.effective();
+            KillStatus {
+                channel: kill.channel.clone(),
+                rule: kill.rule.clone(),
+                off: kill.off,
+                actor: kill.actor.clone(),
+                reason: kill.reason.clone(),
+                time_ms: kill.time_ms,
+                // Only the latest record can expire; a concurrent kill stays until an unkill.
+                lasts_ms: kill.lasts_ms.filter(|_| register.records().count() == 1),
+                counter: register.latest().kill.counter,
+                confirmed: 0,
+                nodes: 0,
+                behind: Vec::new(),
+                signed: register.signed(),
+                seen: Some(register.seen()),
+                rules: kill.rules.clone(),
+            }
+        })
+    }
+}
+
+impl Entry {
+    fn expires_at(&self) -> Option<Time> {
+        let kill = &self.register.latest().kill;
+        Some(self.since.plus(Duration::from_millis(kill.lasts_ms.filter(|_| kill.off)?)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_gossip::Signature;
+    use cairn_gossip::notice::Signed;
+
+    use super::*;
+
+    fn record(channel: &str, rule: &str, counter: u32, off: bool) -> Record {
+        let (channel, rule) = (channel.to_owned(), rule.to_owned());
+        let (seen, rules) = (Some(Default::default()), vec!["pay".to_owned()]);
+        let kill =
+            Kill { channel, rule, counter, off, lasts_ms: Some(5), seen, rules, ..Kill::default() };
+        let signature = Signature::default();
+        Record::new(Signed { body: kill.encode().unwrap(), key: [0; 32], signature }).unwrap()
+    }
+
+    fn at(ms: u64) -> Time {
+        Time::ZERO.plus(Duration::from_millis(ms))
+    }
+
+    #[test]
+    fn channels_are_separate_and_every_change_shows() {
+        let mut kills = Kills::default();
+        assert_eq!((kills.digest(), kills.disabled("h/a")), (0, Disabled::default()));
+        kills.insert(record("h/a", "loot", 1, true).into(), at(0));
+        let (killed, digest) = (kills.disabled("h/a"), kills.digest());
+        assert_eq!(killed.names(|_, _| true), ["loot"]);
+        assert_eq!((kills.off_count(), kills.disabled("h/b")), (1, Disabled::default()));
+        kills.insert(record("h/a", "loot", 2, false).into(), at(0));
+        let enabled = kills.disabled("h/a");
+        assert!(enabled.names(|_, _| true).is_empty());
+        assert!(enabled.changes != killed.changes && kills.digest() != digest);
+    }
+
+    #[test]
+    fn a_rule_stays_disabled_when_it_leaves_a_killed_fragment() {
+        let mut kills = Kills::default();
+        kills.insert(record("h/a", "old/kill", 1, true).into(), at(0));
+        let disabled = kills.disabled("h/a");
+        assert_eq!(disabled.names(|_, fragment| fragment == "old/kill"), ["old/kill"]);
+        assert_eq!(disabled.names(|_, fragment| fragment == "new/kill"), ["old/kill", "pay"]);
+    }
+
+    #[test]
+    fn a_kill_expires_once_and_by_the_local_clock() {
+        let mut kills = Kills::default();
+        kills.insert(record("h/a", "loot", 1, true).into(), at(100));
+        kills.insert(record("h/a", "spawn", 2, false).into(), at(0));
+        assert_eq!(kills.next_expiry(at(100)), Some(at(105)));
+        assert!(kills.take_expired(at(104)).is_empty());
+        assert_eq!(kills.take_expired(at(105)).len(), 1);
+        assert!(kills.take_expired(at(200)).is_empty());
+    }
+
+    #[test]
+    fn a_submitted_record_is_pending_stored_or_overtaken() {
+        let (mut kills, submitted) = (Kills::default(), record("h/a", "loot", 1, true));
+        assert_eq!(kills.outcome(&submitted), None);
+        kills.insert(submitted.clone().into(), at(0));
+        assert_eq!(kills.outcome(&submitted), Some(Ok(())));
+        let later = record("h/a", "loot", 2, false);
+        assert_eq!(kills.outcome(&later), None);
+        kills.insert(later.clone().into(), at(0));
+        assert_eq!(kills.outcome(&submitted), Some(Err(&later.kill)));
+    }
+}

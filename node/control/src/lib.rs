@@ -1,0 +1,35 @@
+//! The control plane's decisions, without I/O: who may sign what, which change is admitted, how rollouts
+//! advance, which rules are disabled, who leads, and when a command has succeeded.
+//!
+//! | side | entry point | caller |
+//! |---|---|---|
+//! | node | [`Control`] | the agent's event loop |
+//! | node | [`authority`], [`admission`] | the agent's verifier and API |
+//! | client | [`command`], [`bridge`] | the command line and the Kubernetes controller |
+//!
+//! Time and randomness are arguments, and effects are returned as data. The simulation in `cairn-chaos`
+//! runs both sides unchanged and checks the invariants C1 to C4 and C8 of `ARCHITECTURE.md`.
+//!
+//! This crate is internal to Cairn: its API can change in any release.
+
+pub mod admission;
+pub mod authority;
+mod blockers;
+pub mod bridge;
+mod channel;
+pub mod command;
+mod defects;
+pub mod election;
+mod epoch;
+mod fleet;
+mod host;
+pub mod kill;
+mod node;
+mod report;
+pub mod rollout;
+
+#[doc(hidden)]
+pub use defects::Defects;
+pub use epoch::EPOCHS_KEPT;
+pub use host::{Certificate, Facts, Host};
+pub use node::{Control, Effect, Profile};

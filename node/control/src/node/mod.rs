@@ -1,0 +1,253 @@
+//! The control plane of one node.
+
+mod status;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cairn_core::Agent;
+use cairn_gossip::{Epoch, Input, NodeId, Time};
+
+use crate::defects::Defects;
+use crate::election::{self, Election, Standing};
+use crate::fleet::{Fleet, Lag};
+use crate::host::{Facts, Host};
+use crate::kill::{Kill, Kills, Register};
+use crate::report::{LEVEL, Report, Served};
+use crate::rollout::{Decision, Gatekeeper, Leader, Rollouts};
+use crate::{channel, epoch};
+
+/// The period of [`Control::poll`] when nothing happens.
+const IDLE_PERIOD: Duration = Duration::from_secs(1);
+/// The period during a rollout: a bad version must not wait long for its gates.
+const ROLLOUT_PERIOD: Duration = Duration::from_millis(200);
+/// The period while the node joins: reports arrive within milliseconds.
+const JOINING_PERIOD: Duration = Duration::from_millis(50);
+/// Most characters of a node's name in its report.
+const NAME_CHARS_MAX: usize = 64;
+
+/// A node's settings, beyond those of its core.
+#[derive(Clone, Debug)]
+pub struct Profile {
+    /// Its id.
+    pub node: NodeId,
+    /// Its name for people.
+    pub name: String,
+    /// The channels that it serves.
+    pub channels: Vec<String>,
+    /// Planted bugs.
+    #[doc(hidden)]
+    pub defects: Defects,
+}
+
+/// Something for the shell to do.
+#[derive(Clone, Debug)]
+pub enum Effect {
+    /// Pass this to the core.
+    Gossip(Input),
+    /// Start or stop watching the coordinator.
+    Watch(bool),
+    /// Enter or leave the leader election.
+    Stand(Standing),
+    /// Sign this with `controller.key` and pass it to the core as a notice.
+    SignEpoch(Epoch),
+    /// The same for the expiry of a kill.
+    SignKill(Kill),
+}
+
+/// The control plane of one node. It reads the node's core and [`Host`], and changes neither.
+///
+/// The shell calls [`Control::report`] whenever one of them has changed, and [`Control::poll`] at
+/// [`Control::next_poll`].
+#[derive(Debug)]
+pub struct Control {
+    profile: Profile,
+    fleet: Fleet,
+    /// This node's latest report, untruncated.
+    own: Report,
+    gatekeeper: Gatekeeper,
+    rollouts: Rollouts,
+    leader: Leader,
+    election: Election,
+    standing: Standing,
+    kills: Kills,
+    lag: Lag,
+    /// For each channel, since when some node has been ahead of its record.
+    ahead_since: BTreeMap<String, Time>,
+    next_poll: Time,
+}
+
+impl Control {
+    /// Starts with the verified kill switches from the node's store.
+    pub fn new(profile: Profile, stored: impl IntoIterator<Item = Register>, now: Time) -> Control {
+        let mut kills = Kills::default();
+        stored.into_iter().for_each(|register| kills.insert(register, now));
+        Control {
+            election: Election::new(profile.node, now),
+            profile,
+            fleet: Fleet::default(),
+            own: Report::default(),
+            gatekeeper: Gatekeeper::default(),
+            rollouts: Rollouts::default(),
+            leader: Leader::default(),
+            standing: Standing::Follower(None),
+            kills,
+            lag: Lag::default(),
+            ahead_since: BTreeMap::new(),
+            next_poll: now,
+        }
+    }
+
+    /// This node's relation to the coordinator.
+    pub fn election(&self) -> &Election {
+        &self.election
+    }
+
+    /// Records news about the coordinator. The next poll is due at once.
+    pub fn coordinator(&mut self, event: election::Event) {
+        self.election.handle(event);
+        self.next_poll = Time::ZERO;
+    }
+
+    /// The kill switches.
+    pub fn kills(&self) -> &Kills {
+        &self.kills
+    }
+
+    /// The kill switches, to store what the replica has accepted or dropped.
+    pub fn kills_mut(&mut self) -> &mut Kills {
+        self.next_poll = Time::ZERO;
+        &mut self.kills
+    }
+
+    /// When [`Control::poll`] is due.
+    pub fn next_poll(&self) -> Time {
+        self.next_poll
+    }
+
+    /// Runs the periodic decisions: the election, gates, bake times, expiring kills and epochs.
+    pub fn poll(&mut self, core: &Agent, host: &dyn Host, now: Time) -> Vec<Effect> {
+        let (mut effects, facts, replica) = (Vec::new(), host.facts(), core.replica());
+        self.fleet.refresh(replica);
+        let watched = self.election.watches();
+        let standing = self.election.decide(&self.fleet, facts.has_controller_key, now);
+        effects.extend((self.election.watches() != watched).then_some(Effect::Watch(!watched)));
+        if let Some(standing) = standing.filter(|standing| *standing != self.standing) {
+            self.standing = standing;
+            effects.push(Effect::Stand(standing));
+        }
+        effects.extend(self.report(core, host, now));
+        self.rollouts.observe(replica, &self.fleet, &self.own, self.profile.defects, now);
+        self.track_generations(core, now);
+        if self.may_sign(&facts) {
+            let expired = self.kills.take_expired(now).into_iter();
+            effects.extend(
+                expired
+                    .map(|kill| Effect::SignKill(kill.expiry(&self.profile.name, facts.time_ms))),
+            );
+            let (current, age) = replica.epoch(now);
+            effects.extend(epoch::due(current, age, facts.epoch_age).map(Effect::SignEpoch));
+        }
+        let period = match () {
+            () if self.election.is_joining() => JOINING_PERIOD,
+            () if !self.rollouts.is_empty() => ROLLOUT_PERIOD,
+            () => IDLE_PERIOD,
+        };
+        self.next_poll = self.kills.next_expiry(now).into_iter().fold(now.plus(period), Time::min);
+        effects
+    }
+
+    fn may_sign(&self, facts: &Facts) -> bool {
+        self.election.leads() && facts.has_controller_key
+    }
+
+    /// Replaces an epoch whose signer was revoked, if this node leads: joining nodes cannot verify that epoch.
+    pub fn replace_epoch(&self, core: &Agent, host: &dyn Host, now: Time) -> Option<Effect> {
+        let (current, _) = core.replica().epoch(now);
+        self.may_sign(&host.facts()).then(|| Effect::SignEpoch(epoch::replacement(current)))
+    }
+
+    /// Updates the report that this node gossips about itself. The core ignores an unchanged one.
+    pub fn report(&mut self, core: &Agent, host: &dyn Host, now: Time) -> Vec<Effect> {
+        let (replica, facts, who) = (core.replica(), host.facts(), core.who());
+        for name in replica.channels() {
+            self.lag.record(name, channel::directive(replica, name).map(|one| one.generation), now);
+        }
+        let channels = channel::statuses(core, host, &self.profile.channels).into_iter();
+        let rollouts =
+            self.profile.channels.iter().filter_map(|name| self.gatekeeper.check(core, host, name));
+        let report = Report {
+            name: self.profile.name.chars().take(NAME_CHARS_MAX).collect(),
+            channels: channels.map(Served::from).collect(),
+            sight: Some(self.election.sight()),
+            rollouts: rollouts.collect(),
+            kills: if facts.kills_unwritten { 0 } else { self.kills.digest() },
+            addr: replica.config().addr.to_string(),
+            root: facts.root,
+            keyless: !facts.has_controller_key,
+            leaves: facts.leaving,
+            disk_full: facts.disk_low,
+            zone: who.zone.unwrap_or_default().to_owned(),
+            level: LEVEL,
+            truncated: false,
+            no_games: !who.has_games,
+            labels: Some(who.labels.to_vec()),
+            read_only: self.election.own_read_only().cloned(),
+        };
+        let becomes_canary = report.rollouts.iter().any(|part| {
+            part.included
+                && self
+                    .own
+                    .rollout(&part.channel)
+                    .is_none_or(|known| known.generation != part.generation)
+        });
+        if !report.rollouts.is_empty() {
+            self.next_poll = self.next_poll.min(now.plus(ROLLOUT_PERIOD));
+        }
+        self.own = report.clone();
+        let mut effects = vec![Effect::Gossip(Input::SetStatus(self.encode(report).into()))];
+        // Sent before the activation: if the version crashes this node, others must know that it was a canary.
+        effects.extend(becomes_canary.then_some(Effect::Gossip(Input::FlushStatuses)));
+        effects
+    }
+
+    fn encode(&self, mut report: Report) -> Vec<u8> {
+        if self.profile.defects.truncate_reports {
+            report.channels.truncate(1);
+        }
+        report.encode(self.election.is_joining() || self.fleet.outdated().next().is_some())
+    }
+
+    /// The directives that this node should sign with `controller.key` and propose now.
+    pub fn decide(&mut self, core: &Agent, host: &dyn Host, now: Time) -> Vec<Decision> {
+        let (facts, leads) = (host.facts(), self.election.leads());
+        if !facts.has_controller_key {
+            return Vec::new();
+        }
+        let mut decisions = self.leader.reapply(core.replica(), leads, now);
+        if leads {
+            self.observe(core, now);
+            let may_widen =
+                self.fleet.outdated().next().is_none() && !self.profile.defects.wait_forever;
+            decisions.extend(Leader::lead(
+                core.replica(),
+                &self.rollouts,
+                may_widen,
+                facts.time_ms,
+            ));
+        }
+        decisions
+    }
+
+    /// Brings the fleet and the rollouts up to date with the replica.
+    fn observe(&mut self, core: &Agent, now: Time) {
+        self.fleet.refresh(core.replica());
+        self.rollouts.observe(core.replica(), &self.fleet, &self.own, self.profile.defects, now);
+    }
+
+    /// Whether other nodes are known, and all have announced their shutdown.
+    pub fn all_others_leave(&mut self, core: &Agent) -> bool {
+        self.fleet.refresh(core.replica());
+        self.fleet.all().next().is_some() && self.fleet.all().all(|member| member.leaves())
+    }
+}

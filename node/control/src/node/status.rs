@@ -1,0 +1,179 @@
+//! What a node's control plane answers to operators.
+
+use std::time::Duration;
+
+use cairn_core::Agent;
+use cairn_gossip::Time;
+use cairn_types::blocker::Blocker;
+use cairn_types::channels::Progress;
+use cairn_types::kills::KillStatus;
+use cairn_types::status::Status;
+
+use super::Control;
+use crate::admission::Known;
+use crate::fleet::{Member, members};
+use crate::host::Host;
+use crate::{blockers, channel};
+
+/// How long a node may be ahead of a record before that is reported. A report can overtake its directive.
+const AHEAD_GRACE: Duration = Duration::from_secs(10);
+/// Most names in a list of the nodes that a kill has not reached.
+const BEHIND_SHOWN_MAX: usize = 16;
+
+impl Control {
+    /// Completes `base`, in which the shell has set what only it knows: keys, seeds and the event log.
+    pub fn status(&mut self, core: &Agent, host: &dyn Host, base: Status, now: Time) -> Status {
+        self.observe(core, now);
+        let (facts, who) = (host.facts(), core.who());
+        let kills = self.kill_progress(host, None).into_iter().filter(|kill| kill.off);
+        let mut status = Status {
+            node: self.profile.node.to_string(),
+            name: self.profile.name.clone(),
+            zone: who.zone.map(str::to_owned),
+            labels: Some(who.labels.to_vec()),
+            has_games: who.has_games,
+            joining: self.election.is_joining(),
+            members: members::statuses(core.replica(), &self.fleet, &self.own, &self.lag, now),
+            channels: channel::statuses(core, host, &self.profile.channels),
+            trials: self.own.rollouts.iter().map(Into::into).collect(),
+            kills: kills.collect(),
+            coordinator: self.election.status(),
+            blockers: self.blockers(core, host, now),
+            ..base
+        };
+        status.problems = members::problems(&status, facts.disk_low, &self.lag, now);
+        status
+    }
+
+    /// What keeps a release or a rollback from succeeding, as of the last poll.
+    pub fn blockers(&self, core: &Agent, host: &dyn Host, now: Time) -> Vec<Blocker> {
+        let (replica, facts) = (core.replica(), host.facts());
+        let of_channels =
+            replica.channels().filter_map(|name| blockers::channel(replica, &self.rollouts, name));
+        let ahead = self.ahead_since.iter().filter(|(_, since)| now.since(**since) >= AHEAD_GRACE);
+        let ahead = ahead.filter_map(|(name, _)| {
+            let nodes = Some(self.ahead(core, name)).filter(|nodes| !nodes.is_empty())?;
+            Some(blockers::generation_ahead(name, replica.generation(name), &nodes))
+        });
+        let certificate =
+            facts.certificate.and_then(|own| blockers::certificate(own, facts.time_ms));
+        blockers::coordinator(&self.election)
+            .chain(of_channels)
+            .chain(ahead)
+            .chain(certificate)
+            .collect()
+    }
+
+    pub(super) fn track_generations(&mut self, core: &Agent, now: Time) {
+        let ahead = self.profile.channels.iter().filter(|name| !self.ahead(core, name).is_empty());
+        let since =
+            |name: &String| (name.clone(), self.ahead_since.get(name).copied().unwrap_or(now));
+        self.ahead_since = ahead.map(since).collect();
+    }
+
+    /// The live nodes, this one included, that have used a higher generation than this node's record has.
+    fn ahead(&self, core: &Agent, channel: &str) -> Vec<String> {
+        let generation = core.replica().generation(channel);
+        let own = (self.active_generation(channel) > generation).then(|| self.own.name.clone());
+        let others = self
+            .generations(core, channel)
+            .filter(|(member, used)| *used > generation && member.live.is_some());
+        own.into_iter().chain(others.map(|(member, _)| member.name())).collect()
+    }
+
+    fn active_generation(&self, channel: &str) -> u64 {
+        self.own.served(channel).map_or(0, |served| served.active_generation)
+    }
+
+    fn generations<'a>(
+        &'a self,
+        core: &Agent,
+        channel: &'a str,
+    ) -> impl Iterator<Item = (&'a Member, u64)> + use<'a> {
+        let replica = core.replica();
+        let valid = replica.directive(channel).filter(|_| replica.revoked(channel).is_none());
+        self.fleet.generations(channel, valid.map(|directive| directive.generation))
+    }
+
+    /// What this node knows about each of `channels`, to show them and to admit changes.
+    pub fn known<'a>(
+        &mut self,
+        core: &Agent,
+        channels: impl IntoIterator<Item = &'a str>,
+    ) -> Vec<Known> {
+        let replica = core.replica();
+        self.fleet.refresh(replica);
+        let known = |channel: &str| {
+            let recorded = replica.directive(channel).map_or(0, |directive| directive.generation);
+            let used = self.generations(core, channel).map(|(_, generation)| generation);
+            let own = self.own.served(channel).map(|_| self.own.name.clone());
+            Known {
+                channel: channel.to_owned(),
+                record: replica.channel(channel).cloned(),
+                revoked: replica.revoked(channel).is_some()
+                    && !self.profile.defects.extend_revoked_chain,
+                floor: used.fold(recorded.max(self.active_generation(channel)), u64::max),
+                served_by: own
+                    .into_iter()
+                    .chain(self.fleet.serving(channel).map(Member::name))
+                    .collect(),
+                outdated: self.fleet.outdated().map(Member::name).collect(),
+            }
+        };
+        channels.into_iter().map(known).collect()
+    }
+
+    /// The state of the rollout on a channel, or that there is none.
+    pub fn progress(&mut self, core: &Agent, channel: &str, now: Time) -> Progress {
+        self.observe(core, now);
+        let directive = channel::directive(core.replica(), channel);
+        directive.and_then(|directive| self.rollouts.progress(directive)).unwrap_or_else(|| {
+            Progress {
+                channel: channel.to_owned(),
+                generation: directive.map_or(0, |directive| directive.generation),
+                version: directive.map(|directive| directive.target.version.clone()),
+                rollout: None,
+                state: "none".to_owned(),
+                detail: "no staged rollout is running".to_owned(),
+                stalled: false,
+                nodes: Vec::new(),
+            }
+        })
+    }
+
+    /// Every kill switch, or those of one channel, with the nodes that have it in effect.
+    pub fn kill_statuses(
+        &mut self,
+        core: &Agent,
+        host: &dyn Host,
+        channel: Option<&str>,
+    ) -> Vec<KillStatus> {
+        self.fleet.refresh(core.replica());
+        self.kill_progress(host, channel)
+    }
+
+    fn kill_progress(&self, host: &dyn Host, channel: Option<&str>) -> Vec<KillStatus> {
+        let (digest, is_written) = (self.kills.digest(), !host.facts().kills_unwritten);
+        let progress = |kill: KillStatus| {
+            let own = self.own.served(&kill.channel).map(|_| (self.own.name.clone(), is_written));
+            let others = self.fleet.serving(&kill.channel).map(|member| {
+                (member.name(), member.report.as_ref().is_some_and(|report| report.kills == digest))
+            });
+            let unknown =
+                self.election.is_joining().then(|| ("members not found yet".to_owned(), false));
+            let nodes: Vec<(String, bool)> = own.into_iter().chain(others).chain(unknown).collect();
+            let behind = nodes.iter().filter(|(_, has_it)| !has_it).map(|(name, _)| name.clone());
+            KillStatus {
+                confirmed: nodes.len() - behind.clone().count(),
+                nodes: nodes.len(),
+                behind: behind.take(BEHIND_SHOWN_MAX).collect(),
+                ..kill
+            }
+        };
+        self.kills
+            .statuses()
+            .filter(|kill| channel.is_none_or(|channel| channel == kill.channel))
+            .map(progress)
+            .collect()
+    }
+}

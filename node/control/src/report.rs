@@ -1,0 +1,335 @@
+//! The report that each node gossips about itself, and its encoding.
+//!
+//! The layout is append-only, behind a format byte. Agents before 0.2 read a prefix of the fields, and drop
+//! reports above 1 KiB. While one of them is a member, a node with many channels omits some and says so.
+
+use cairn_gossip::status::{LEGACY_STATUS_BYTES_MAX, STATUS_BYTES_MAX};
+use cairn_merkle::Digest;
+use cairn_types::status::{ChannelStatus, MemberChannel, Rejection, Trial};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+const FORMAT: u8 = 1;
+/// The feature level of this release: directive format 4, scoped keys and long reports.
+pub(crate) const LEVEL: u8 = 1;
+/// Most characters of a reason in a report; the rest is cut.
+const REASON_CHARS_MAX: usize = 160;
+/// An older agent's report with less room than this may have omitted channels. It does not say.
+const LEGACY_ROOM_BYTES: usize = 128;
+/// Most nodes that a message names; the others are counted.
+const NAMED_MAX: usize = 5;
+
+/// What a node reports about itself.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Report {
+    pub(crate) name: String,
+    pub(crate) channels: Vec<Served>,
+    /// `None` if it has no coordinator.
+    pub(crate) sight: Option<Sight>,
+    pub(crate) rollouts: Vec<Participation>,
+    /// The digest of the kill switches in effect there.
+    pub(crate) kills: u64,
+    /// Its gossip address.
+    pub(crate) addr: String,
+    /// The id of the root key that it trusts.
+    pub(crate) root: String,
+    /// It has no usable `controller.key`.
+    pub(crate) keyless: bool,
+    /// It is shutting down.
+    pub(crate) leaves: bool,
+    pub(crate) disk_full: bool,
+    /// Empty without one.
+    pub(crate) zone: String,
+    /// 0 before release 0.2, else [`LEVEL`] or higher.
+    pub(crate) level: u8,
+    /// Some of its channels may be missing from this report.
+    pub(crate) truncated: bool,
+    pub(crate) no_games: bool,
+    /// `None` if they are not reported.
+    pub(crate) labels: Option<Vec<String>>,
+    /// Why the coordinator refuses this node's writes.
+    pub(crate) read_only: Option<String>,
+}
+
+/// One channel on a node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Served {
+    pub(crate) channel: String,
+    /// The newest generation that it has received; `rejected` refers to it.
+    pub(crate) generation: u64,
+    pub(crate) active_generation: u64,
+    pub(crate) active_digest: Option<Digest>,
+    pub(crate) rejected: Option<Rejection>,
+}
+
+/// A node's part in a rollout.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Participation {
+    pub(crate) channel: String,
+    pub(crate) generation: u64,
+    /// Whether it is to serve the new version.
+    pub(crate) included: bool,
+    /// The first gate that failed during this rollout.
+    pub(crate) failed: Option<Rejection>,
+    /// The step that added it. Encoded separately, like `step`.
+    #[serde(skip)]
+    pub(crate) added_by: Option<u8>,
+    /// The step of `generation`.
+    #[serde(skip)]
+    pub(crate) step: Option<u8>,
+}
+
+/// A node's view of the coordinator.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Sight {
+    /// It watches the coordinator, which answered within the last seconds.
+    pub(crate) reaches: bool,
+    /// It is the elected leader.
+    pub(crate) leads: bool,
+    /// Failed attempts since it last succeeded or rested. Nodes with fewer try first.
+    pub(crate) failures: u32,
+    /// A copy of [`Report::keyless`].
+    #[serde(skip)]
+    pub(crate) keyless: bool,
+}
+
+impl From<ChannelStatus> for Served {
+    fn from(status: ChannelStatus) -> Served {
+        let ChannelStatus {
+            channel, generation, active_generation, active_digest, rejected, ..
+        } = status;
+        Served { channel, generation, active_generation, active_digest, rejected }
+    }
+}
+
+impl From<&Served> for MemberChannel {
+    fn from(served: &Served) -> MemberChannel {
+        let Served { channel, generation, active_generation, active_digest, rejected } =
+            served.clone();
+        MemberChannel {
+            channel,
+            generation,
+            active_generation,
+            active: None,
+            active_digest,
+            rejected,
+        }
+    }
+}
+
+impl From<&Participation> for Trial {
+    fn from(part: &Participation) -> Trial {
+        let Participation { channel, generation, included, failed, .. } = part.clone();
+        Trial { channel, generation, included, failed }
+    }
+}
+
+impl Report {
+    /// Its entry for a channel.
+    pub(crate) fn served(&self, channel: &str) -> Option<&Served> {
+        self.channels.iter().find(|served| served.channel == channel)
+    }
+
+    /// Its part in the rollout on a channel.
+    pub(crate) fn rollout(&self, channel: &str) -> Option<&Participation> {
+        self.rollouts.iter().find(|rollout| rollout.channel == channel)
+    }
+
+    /// Whether the node serves a channel, or the report cannot rule that out.
+    pub(crate) fn may_serve(&self, channel: &str) -> bool {
+        self.truncated || self.served(channel).is_some()
+    }
+
+    /// Encodes it, within 1 KiB if `is_legacy`. Labels and the text of reasons go first, then channels;
+    /// those with a failure or a rollout go last. The regular limit fits all 64 channels that a node may have.
+    pub(crate) fn encode(mut self, is_legacy: bool) -> Vec<u8> {
+        let bytes_max = if is_legacy { LEGACY_STATUS_BYTES_MAX } else { STATUS_BYTES_MAX };
+        self.shorten_reasons(REASON_CHARS_MAX);
+        let whole = self.bytes();
+        if whole.len() <= bytes_max {
+            return whole;
+        }
+        self.labels = None;
+        self.shorten_reasons(REASON_CHARS_MAX / 8);
+        let rollouts = &self.rollouts;
+        self.channels.sort_by_key(|served| {
+            let rollout = rollouts.iter().find(|rollout| rollout.channel == served.channel);
+            let has_failed =
+                served.rejected.is_some() || rollout.is_some_and(|one| one.failed.is_some());
+            (!has_failed, rollout.is_none())
+        });
+        loop {
+            let bytes = self.bytes();
+            let Some(omitted) = self.channels.pop().filter(|_| bytes.len() > bytes_max) else {
+                return bytes;
+            };
+            self.rollouts.retain(|rollout| rollout.channel != omitted.channel);
+            self.truncated = true;
+        }
+    }
+
+    fn shorten_reasons(&mut self, chars_max: usize) {
+        let rejected = self.channels.iter_mut().filter_map(|served| served.rejected.as_mut());
+        let failed = self.rollouts.iter_mut().filter_map(|rollout| rollout.failed.as_mut());
+        for reason in rejected.chain(failed).map(|one| &mut one.reason).chain(&mut self.read_only) {
+            if let Some((end, _)) = reason.char_indices().nth(chars_max) {
+                reason.truncate(end);
+            }
+        }
+    }
+
+    fn bytes(&self) -> Vec<u8> {
+        let added_by: Vec<_> = self.rollouts.iter().map(|rollout| rollout.added_by).collect();
+        let steps: Vec<_> = self.rollouts.iter().map(|rollout| rollout.step).collect();
+        let fields = (
+            (&self.name, &self.channels, self.sight, &self.rollouts, self.kills, &self.addr),
+            (&self.root, self.keyless, self.leaves, added_by, self.disk_full, &self.zone),
+            (self.level, self.truncated, self.no_games, &self.labels, steps, &self.read_only),
+        );
+        // Serialising these types into memory cannot fail.
+        postcard::to_extend(&fields, vec![FORMAT]).unwrap_or_default()
+    }
+
+    /// Decodes a report, skipping the fields of later releases. `None` for another format.
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Report> {
+        let (&FORMAT, body) = bytes.split_first()? else { return None };
+        let ((name, channels), mut rest) = postcard::take_from_bytes(body).ok()?;
+        let rest = &mut rest;
+        let (sight, rollouts, kills) = (appended(rest), appended(rest), appended(rest));
+        let (addr, root, keyless) = (appended(rest), appended(rest), appended(rest));
+        let (leaves, added_by, disk_full) = (appended(rest), appended(rest), appended(rest));
+        let (zone, level, truncated) = (appended(rest), appended(rest), appended(rest));
+        let (no_games, labels, steps) = (appended(rest), appended(rest), appended(rest));
+        let read_only = appended(rest);
+        let mut report = Report {
+            name,
+            channels,
+            sight,
+            rollouts,
+            kills,
+            addr,
+            root,
+            keyless,
+            leaves,
+            disk_full,
+            zone,
+            level,
+            truncated,
+            no_games,
+            labels,
+            read_only,
+        };
+        let [added_by, steps]: [Vec<Option<u8>>; 2] = [added_by, steps];
+        for (index, rollout) in report.rollouts.iter_mut().enumerate() {
+            rollout.added_by = added_by.get(index).copied().flatten();
+            rollout.step = steps.get(index).copied().flatten();
+        }
+        report.truncated |= level == 0 && bytes.len() + LEGACY_ROOM_BYTES > LEGACY_STATUS_BYTES_MAX;
+        Some(report)
+    }
+}
+
+/// The next field, or its default if the sender's release does not have it.
+fn appended<T: Default + DeserializeOwned>(rest: &mut &[u8]) -> T {
+    let (field, after) = postcard::take_from_bytes(std::mem::take(rest)).unwrap_or_default();
+    *rest = after;
+    field
+}
+
+/// The first few of some nodes' names, and how many more there are.
+pub(crate) fn names(nodes: &[impl AsRef<str>]) -> String {
+    let shown: Vec<&str> = nodes.iter().take(NAMED_MAX).map(AsRef::as_ref).collect();
+    match nodes.len().saturating_sub(NAMED_MAX) {
+        0 => shown.join(", "),
+        more => format!("{} and {more} more", shown.join(", ")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Every channel is in a rollout, and the last one fails.
+    fn report(channels_count: usize, name_bytes: usize) -> Report {
+        let names = (0..channels_count).map(|index| format!("h/{index:0>name_bytes$}"));
+        let served = |channel| Served {
+            channel,
+            generation: 7,
+            active_generation: 7,
+            active_digest: Some(Digest::of(b"live")),
+            rejected: None,
+        };
+        let rollout = |channel| Participation {
+            channel,
+            generation: 7,
+            included: true,
+            failed: None,
+            added_by: Some(1),
+            step: Some(2),
+        };
+        let mut rollouts: Vec<_> = names.clone().map(rollout).collect();
+        rollouts[channels_count - 1].failed =
+            Some(Rejection { code: "gate.slow".to_owned(), reason: "slow".to_owned() });
+        Report {
+            name: "game-1".to_owned(),
+            channels: names.map(served).collect(),
+            sight: Some(Sight { reaches: true, leads: true, failures: 3, keyless: false }),
+            rollouts,
+            kills: 7,
+            addr: "game-1:7601".to_owned(),
+            root: "r".repeat(32),
+            keyless: true,
+            leaves: true,
+            disk_full: true,
+            zone: "eu-west".to_owned(),
+            level: LEVEL,
+            truncated: false,
+            no_games: true,
+            labels: Some(vec!["canary".to_owned()]),
+            read_only: Some("no space".to_owned()),
+        }
+    }
+
+    #[test]
+    fn reports_of_earlier_and_later_releases_decode() {
+        let report = report(2, 8);
+        let bytes = report.clone().encode(true);
+        assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
+        assert_eq!(Report::decode(&[&bytes[..], b"later"].concat()).as_ref(), Some(&report));
+        let Report { name, channels, .. } = report;
+        let first = postcard::to_extend(&(&name, &channels), vec![FORMAT]).unwrap();
+        assert_eq!(Report::decode(&first), Some(Report { name, channels, ..Report::default() }));
+        assert_eq!(Report::decode(&[FORMAT + 1]), None);
+    }
+
+    #[test]
+    fn all_channels_fit_even_with_the_longest_names_and_reasons() {
+        let mut report = report(64, 254);
+        let long = Rejection { code: "stage.compile".to_owned(), reason: "界".repeat(500) };
+        report.channels.iter_mut().for_each(|served| served.rejected = Some(long.clone()));
+        report.rollouts.iter_mut().for_each(|rollout| rollout.failed = Some(long.clone()));
+        let decoded = Report::decode(&report.encode(false)).unwrap();
+        assert_eq!(
+            (decoded.channels.len(), decoded.rollouts.len(), decoded.truncated),
+            (64, 64, false)
+        );
+    }
+
+    #[test]
+    fn a_legacy_report_keeps_failures_and_admits_that_it_is_truncated() {
+        let bytes = report(64, 8).encode(true);
+        assert!(bytes.len() <= LEGACY_STATUS_BYTES_MAX);
+        let decoded = Report::decode(&bytes).unwrap();
+        assert!(decoded.truncated && decoded.may_serve("h/00000040"));
+        assert!(decoded.rollout("h/00000063").unwrap().failed.is_some());
+    }
+
+    #[test]
+    fn a_nearly_full_report_of_an_older_agent_may_be_truncated() {
+        let older = |count| {
+            let Report { name, channels, .. } = report(count, 8);
+            Report::decode(&postcard::to_extend(&(name, channels), vec![FORMAT]).unwrap()).unwrap()
+        };
+        assert!(!older(10).truncated && older(21).truncated);
+    }
+}

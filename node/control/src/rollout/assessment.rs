@@ -1,0 +1,234 @@
+//! The health of a rollout's current step, from the stages of its nodes.
+
+use cairn_gossip::rollout::{WHOLE, rank};
+use cairn_gossip::{NodeId, Rollout, Step};
+use cairn_types::channels::Node;
+
+use crate::report::names;
+
+/// A node in a rollout.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Participant {
+    pub(super) node: NodeId,
+    pub(super) name: String,
+    pub(super) has_games: bool,
+    pub(super) stage: Stage,
+}
+
+/// How a node is doing with the new version.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Stage {
+    /// It has not reported on the current generation.
+    Silent,
+    /// It stays on the baseline.
+    Outside,
+    /// It is a canary, and does not serve the version yet.
+    Coming,
+    /// It is a canary, and serves the version.
+    Active,
+    /// It rejected the version, failed a gate or went down.
+    Failed(String),
+}
+
+impl From<&Participant> for Node {
+    fn from(participant: &Participant) -> Node {
+        let (stage, reason) = match &participant.stage {
+            Stage::Outside => ("outside", None),
+            Stage::Silent => ("silent", None),
+            Stage::Coming => ("coming", None),
+            Stage::Active => ("active", None),
+            Stage::Failed(reason) => ("failed", Some(reason.clone())),
+        };
+        Node { name: participant.name.clone(), stage: stage.to_owned(), reason }
+    }
+}
+
+/// The health of a step.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Health {
+    /// All its canaries serve the version.
+    Healthy,
+    /// It cannot pass yet.
+    Waiting,
+    /// More nodes have failed than may.
+    Failing,
+}
+
+/// The nodes at a stage.
+pub(super) fn at<'a>(
+    nodes: &'a [Participant],
+    stage: &'a Stage,
+) -> impl Iterator<Item = &'a Participant> {
+    nodes.iter().filter(move |node| node.stage == *stage)
+}
+
+/// The number of canaries that serve the version or are about to.
+pub(super) fn canaries_count(nodes: &[Participant]) -> usize {
+    at(nodes, &Stage::Active).count() + at(nodes, &Stage::Coming).count()
+}
+
+/// The health of the current step, and an explanation.
+pub(super) fn assess(
+    rollout: &Rollout,
+    is_frozen: bool,
+    nodes: &[Participant],
+) -> (Health, String) {
+    let waiting = |reason: &str| (Health::Waiting, reason.to_owned());
+    if is_frozen {
+        return waiting("the channel is frozen");
+    }
+    let failure = |node: &Participant| match &node.stage {
+        Stage::Failed(reason) => Some(format!("{}: {reason}", node.name)),
+        _ => None,
+    };
+    let failures: Vec<String> = nodes.iter().filter_map(failure).collect();
+    let included = canaries_count(nodes) + failures.len();
+    let by_share =
+        included * usize::from(rollout.limits.failing_share.unwrap_or(0)) / usize::from(WHOLE);
+    if failures.len() > by_share.max(rollout.gates.failing_max.into()) {
+        let first = failures.first().map_or("", String::as_str);
+        return (Health::Failing, format!("{} of {included} nodes fail, {first}", failures.len()));
+    }
+    if rollout.paused {
+        return waiting("it is paused");
+    }
+    for (stage, problem) in
+        [(Stage::Silent, "no report yet from"), (Stage::Coming, "not active yet:")]
+    {
+        let late: Vec<&str> = at(nodes, &stage).map(|node| node.name.as_str()).collect();
+        if !late.is_empty() {
+            return waiting(&format!("{problem} {}", names(&late)));
+        }
+    }
+    let tolerated = match failures.len() {
+        0 => String::new(),
+        count => format!(", {count} failed within the limit"),
+    };
+    match at(nodes, &Stage::Active).count() {
+        0 => waiting("no live node takes part in this step"),
+        active => (Health::Healthy, format!("{active} of {included} nodes are active{tolerated}")),
+    }
+}
+
+/// The [`Rollout::widened`] that replaces lost canaries, if some are missing. `peak` is the most that the
+/// step has had. Only percentage steps are refilled, and only up to their share: a zone or a label is the
+/// operator's choice of nodes.
+pub(super) fn replacement(rollout: &Rollout, nodes: &[Participant], peak: usize) -> Option<u16> {
+    if rollout.paused || at(nodes, &Stage::Silent).next().is_some() {
+        return None;
+    }
+    let begun = rollout.steps.iter().take(usize::from(rollout.step) + 1);
+    let part = begun
+        .filter_map(|step| if let Step::Part(part) = step { Some(*part) } else { None })
+        .max()?;
+    let spare = at(nodes, &Stage::Outside).filter(|node| node.has_games);
+    let mut ranks: Vec<u16> = spare.map(|node| rank(rollout.salt, &node.node)).collect();
+    ranks.sort_unstable();
+    let canaries = canaries_count(nodes);
+    let share = ((canaries + ranks.len()) * usize::from(part)).div_ceil(usize::from(WHOLE));
+    ranks.truncate(share.min(peak.max(1)).saturating_sub(canaries));
+    ranks.last().map(|rank| rank + 1).filter(|widened| *widened > rollout.widened)
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use cairn_gossip::{BundleRef, Gates, Limits, Who};
+    use cairn_merkle::Digest;
+
+    use super::Stage::{Active, Coming, Outside, Silent};
+    use super::*;
+
+    pub(in crate::rollout) fn rollout(first: Step) -> Rollout {
+        Rollout {
+            from: BundleRef {
+                digest: Digest([1; 32]),
+                version: "1.0.0".to_owned(),
+                envelope_bytes: 1,
+            },
+            steps: vec![first, Step::Part(WHOLE)],
+            step: 0,
+            salt: 3,
+            bake_ms: 3_000,
+            gates: Gates { failing_max: 0, refused_max: 0, p99_us_max: None },
+            paused: false,
+            limits: Limits::default(),
+            widened: 0,
+        }
+    }
+
+    pub(in crate::rollout) fn nodes(stages: &[Stage]) -> Vec<Participant> {
+        let node = |(index, stage): (u8, &Stage)| Participant {
+            node: NodeId([index; 16]),
+            name: format!("n{index}"),
+            has_games: true,
+            stage: stage.clone(),
+        };
+        (0..).zip(stages).map(node).collect()
+    }
+
+    fn failed() -> Stage {
+        Stage::Failed("slow".to_owned())
+    }
+
+    #[test]
+    fn a_step_is_healthy_when_all_its_canaries_serve() {
+        let check = |stages: &[Stage], health, reason: &str| {
+            let assessed = assess(&rollout(Step::Part(100)), false, &nodes(stages));
+            assert_eq!(assessed, (health, reason.to_owned()));
+        };
+        check(&[Active, Outside], Health::Healthy, "1 of 1 nodes are active");
+        check(&[Active, Silent], Health::Waiting, "no report yet from n1");
+        check(&[Active, Coming], Health::Waiting, "not active yet: n1");
+        check(&[Outside], Health::Waiting, "no live node takes part in this step");
+        check(&[Silent, Active, failed()], Health::Failing, "1 of 2 nodes fail, n2: slow");
+    }
+
+    #[test]
+    fn a_pause_still_rolls_back_and_a_freeze_does_not() {
+        let paused = Rollout { paused: true, ..rollout(Step::Part(100)) };
+        assert_eq!(assess(&paused, false, &nodes(&[Active])).0, Health::Waiting);
+        assert_eq!(assess(&paused, false, &nodes(&[failed()])).0, Health::Failing);
+        assert_eq!(assess(&paused, true, &nodes(&[failed()])).0, Health::Waiting);
+    }
+
+    #[test]
+    fn the_failure_limit_is_a_count_or_a_share_rounded_down() {
+        let check = |failing_max, failing_share, stages: &[Stage]| {
+            let mut rollout = rollout(Step::Part(100));
+            (rollout.gates.failing_max, rollout.limits.failing_share) =
+                (failing_max, failing_share);
+            assess(&rollout, false, &nodes(stages)).0
+        };
+        assert_eq!(check(1, None, &[Active, failed()]), Health::Healthy);
+        assert_eq!(check(1, None, &[Active, failed(), failed()]), Health::Failing);
+        assert_eq!(check(0, Some(2_500), &[Active, Active, Active, failed()]), Health::Healthy);
+        assert_eq!(check(0, Some(2_500), &[Active, Active, Outside, failed()]), Health::Failing);
+    }
+
+    #[test]
+    fn lost_canaries_are_replaced_up_to_the_share_of_the_step() {
+        let added = |rollout: Rollout, nodes: &[Participant], peak| {
+            let Some(widened) = replacement(&rollout, nodes, peak) else { return 0 };
+            let rollout = Rollout { steps: vec![Step::Part(0)], widened, ..rollout };
+            let outside = at(nodes, &Outside).map(|one| Who {
+                node: &one.node,
+                zone: None,
+                labels: &[],
+                has_games: one.has_games,
+            });
+            outside.filter(|who| rollout.includes(who)).count()
+        };
+        let (half, mut fleet) = (
+            rollout(Step::Part(5_000)),
+            nodes(&[Active, Outside, Outside, Outside, Outside, Outside]),
+        );
+        assert_eq!(added(half.clone(), &fleet, 1), 0, "the fleet grew, and no canary left");
+        assert_eq!(added(half.clone(), &fleet, 2), 1);
+        assert_eq!(added(half.clone(), &fleet, 9), 2);
+        assert_eq!(added(half.clone(), &fleet[1..], 0), 1);
+        assert_eq!(added(Rollout { paused: true, ..half.clone() }, &fleet, 9), 0);
+        assert_eq!(added(rollout(Step::Label("canary".to_owned())), &fleet[1..], 1), 0);
+        fleet.iter_mut().for_each(|node| node.has_games = false);
+        assert_eq!(added(half, &fleet[1..], 1), 0);
+    }
+}

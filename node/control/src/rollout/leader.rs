@@ -1,0 +1,104 @@
+//! The directives that are signed with `controller.key`.
+
+use std::time::Duration;
+
+use cairn_gossip::rollout::{Move, WHOLE, rank};
+use cairn_gossip::{Directive, Replica, Time};
+
+use super::tracker::Rollouts;
+
+/// How long other nodes leave a superseded break-glass rollback to the leader, which may not know of it.
+const FOLLOWER_DELAY_MIN: Duration = Duration::from_secs(2);
+/// Their delays are spread over this time. All write the same directive, and once is enough.
+const FOLLOWER_DELAY_SPREAD: Duration = Duration::from_secs(8);
+
+/// What a controller's directive does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Action {
+    /// Starts a rollout's next step.
+    Advance,
+    /// Ends a rollout after its last step.
+    Complete,
+    /// Returns all nodes to a rollout's baseline.
+    RollBack,
+    /// Adds canaries in place of those that are gone.
+    ReplaceCanary,
+    /// Repeats a bridge's directive, so that the bridge's next one fits format 3.
+    Confirm,
+    /// Reapplies a break-glass rollback above a concurrent release.
+    ReapplyBreakGlass,
+}
+
+/// A directive to sign and propose.
+#[derive(Clone, Debug)]
+pub struct Decision {
+    /// What it does.
+    pub action: Action,
+    /// The directive.
+    pub directive: Directive,
+    /// The generation that it replaces.
+    pub expected: u64,
+}
+
+/// Decides the controller's directives. The same one is returned until the channel has changed.
+#[derive(Debug, Default)]
+pub(crate) struct Leader {
+    /// Since when some break-glass rollback has been superseded concurrently.
+    overlooked_since: Option<Time>,
+}
+
+impl Leader {
+    /// The break-glass rollbacks that this node should reapply now.
+    pub(crate) fn reapply(&mut self, replica: &Replica, leads: bool, now: Time) -> Vec<Decision> {
+        let overlooked = valid(replica).filter_map(|current| {
+            let glass = replica.overlooked(&current.channel)?;
+            let directive = replica.channel(&current.channel)?.with(glass)?;
+            Some(Decision {
+                action: Action::ReapplyBreakGlass,
+                directive,
+                expected: current.generation,
+            })
+        });
+        let overlooked: Vec<Decision> = overlooked.collect();
+        self.overlooked_since = overlooked.first().map(|_| self.overlooked_since.unwrap_or(now));
+        let spread = FOLLOWER_DELAY_SPREAD * rank(0, &replica.own().node).into() / u32::from(WHOLE);
+        let is_due = |since| leads || now.since(since) >= FOLLOWER_DELAY_MIN + spread;
+        if self.overlooked_since.is_some_and(is_due) { overlooked } else { Vec::new() }
+    }
+
+    /// What the elected leader should write now.
+    pub(crate) fn lead(
+        replica: &Replica,
+        rollouts: &Rollouts,
+        may_widen: bool,
+        time_ms: u64,
+    ) -> Vec<Decision> {
+        let decide = |current: &Directive| {
+            let record = replica.channel(&current.channel)?;
+            let (action, directive) = match rollouts.next_move(current, may_widen) {
+                None => (Action::Confirm, current.confirmed(record.unconfirmed()?, time_ms)?),
+                Some((way, reason)) => {
+                    let next = current.moved(record.newest()?, way, reason, time_ms)?;
+                    let action = match way {
+                        Move::On if next.rollout.is_some() => Action::Advance,
+                        Move::On => Action::Complete,
+                        Move::Back => Action::RollBack,
+                        Move::Widen(_) => Action::ReplaceCanary,
+                    };
+                    (action, next)
+                }
+            };
+            Some(Decision { action, directive, expected: current.generation })
+        };
+        valid(replica)
+            .filter(|current| replica.overlooked(&current.channel).is_none())
+            .filter_map(decide)
+            .collect()
+    }
+}
+
+/// The current directives that can be extended. Only an operator can replace a revoked record.
+fn valid(replica: &Replica) -> impl Iterator<Item = &Directive> {
+    let valid = replica.channels().filter(|channel| replica.revoked(channel).is_none());
+    valid.filter_map(|channel| replica.directive(channel))
+}

@@ -1,0 +1,26 @@
+//! Staged rollouts.
+//!
+//! Each canary checks its own gates and reports a verdict. Every node tracks each rollout from these reports,
+//! so a new leader continues with the bake time and the failures that it has observed itself.
+
+mod assessment;
+mod leader;
+mod participation;
+mod tracker;
+
+use cairn_gossip::Directive;
+use cairn_merkle::Digest;
+
+pub(crate) use self::leader::Leader;
+pub use self::leader::{Action, Decision};
+pub(crate) use self::participation::Gatekeeper;
+pub use self::tracker::PROGRESS_DEADLINE;
+pub(crate) use self::tracker::Rollouts;
+
+/// Identifies a rollout across its steps, pauses and promotions: target, baseline and salt.
+type Identity = (Digest, Digest, u64);
+
+fn identity(directive: &Directive) -> Option<Identity> {
+    let rollout = directive.rollout.as_ref()?;
+    Some((directive.target.digest, rollout.from.digest, rollout.salt))
+}

@@ -1,0 +1,161 @@
+//! What the commands that change a channel share: recording a change, and retrying after a conflict.
+
+use std::time::Duration;
+
+use cairn_client::{Client, channel, directive};
+use cairn_control::command::plan::NO_CONTROLLER_KEY;
+use cairn_control::command::{Author, Change, Goal};
+use cairn_gossip::rollout::CONTROLLER;
+use cairn_types::channels::{Channel, Rollout};
+use cairn_types::clock::wall_ms;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::status::Status;
+
+use super::wait::Wait;
+use crate::flags::{KeyArgs, NodeArgs};
+use crate::output::{self, Format};
+
+/// Most attempts to record one change: more than a leader has steps.
+const ATTEMPTS_MAX: usize = 20;
+
+/// After whose concurrent change a command decides again, rather than exit with code 7.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Retry {
+    /// Nobody's: the command depends on the state that the operator saw.
+    Never,
+    /// The leader's: its steps must not block a rollback.
+    AfterLeader,
+    /// Anybody's: the command means the same in every state.
+    Always,
+}
+
+/// One operator's command on one channel.
+pub(super) struct Operation<'a> {
+    pub(super) client: Client,
+    /// The channel as the command last saw it.
+    pub(super) now: Channel,
+    keys: &'a KeyArgs,
+    author: Author,
+    timeout: Duration,
+    format: Format,
+}
+
+/// The author of a change that is made now.
+pub(super) fn author(actor: String, reason: &str) -> Author {
+    Author { actor, reason: reason.to_owned(), time_ms: wall_ms() }
+}
+
+impl<'a> Operation<'a> {
+    /// Reads the named channel, or the only one that the agent serves.
+    pub(super) async fn served(
+        named: Option<&str>,
+        keys: &'a KeyArgs,
+        node: &NodeArgs,
+        author: Author,
+        format: Format,
+    ) -> Result<Operation<'a>, Failure> {
+        let name = channel::resolve(&node.client()?, named).await?;
+        Operation::on(&name, keys, node, author, format).await
+    }
+
+    /// Reads any channel of the cluster.
+    pub(super) async fn on(
+        name: &str,
+        keys: &'a KeyArgs,
+        node: &NodeArgs,
+        author: Author,
+        format: Format,
+    ) -> Result<Operation<'a>, Failure> {
+        let client = node.client()?;
+        let now = channel::read(&client, name).await?;
+        Ok(Operation { client, now, keys, author, timeout: node.timeout, format })
+    }
+
+    /// Starts the clock of the wait for the nodes.
+    pub(super) fn wait(&self) -> Wait {
+        Wait::start(self.client.clone(), self.timeout, self.format)
+    }
+
+    /// Prints a progress message, unless the output is JSON.
+    pub(super) fn note(&self, text: &str) {
+        if self.format == Format::Table {
+            output::note(&format!("{}: {text}", self.now.channel));
+        }
+    }
+
+    /// Records the change that `decide` chooses. Returns what to wait for, and the change if one was needed.
+    pub(super) async fn record(
+        &mut self,
+        retry: Retry,
+        decide: impl Fn(&Channel) -> Result<Option<Change>, Failure>,
+    ) -> Result<(Goal, Option<Change>), Failure> {
+        let mut attempts = 1;
+        loop {
+            let Some(change) = decide(&self.now)? else {
+                let goal = Goal::current(&self.now)
+                    .ok_or_else(|| Failure::internal("the channel has no version"))?;
+                return Ok((goal, None));
+            };
+            let prepared = directive::prepare(
+                &self.client,
+                self.keys.path(),
+                &self.now,
+                &change,
+                &self.author,
+            )
+            .await?;
+            let failure = match prepared.submit(&self.client).await {
+                Ok(proposed) => {
+                    return Ok((
+                        Goal::of(&proposed.channel, &change, proposed.generation),
+                        Some(change),
+                    ));
+                }
+                Err(failure) => failure,
+            };
+            let may_retry = retry != Retry::Never || self.is_below_floor().await;
+            if failure.exit != Exit::Conflict || !may_retry || attempts == ATTEMPTS_MAX {
+                return Err(failure);
+            }
+            let seen = self.now.generation;
+            self.now = channel::after(&self.client, &self.now).await?;
+            let mut since = self.now.chain.iter().take_while(|step| step.generation > seen);
+            let is_harmless = |step: &cairn_types::channels::Step| {
+                retry == Retry::Always || (retry == Retry::AfterLeader && step.writer == CONTROLLER)
+            };
+            if !since.all(is_harmless) {
+                return Err(failure);
+            }
+            attempts += 1;
+        }
+    }
+
+    /// Whether the record is unchanged, but a node has reported a higher generation since it was read.
+    async fn is_below_floor(&self) -> bool {
+        let floor = self.now.generation_floor.max(self.now.generation);
+        let now = channel::read(&self.client, &self.now.channel).await;
+        now.is_ok_and(|now| now.generation == self.now.generation && now.generation_floor > floor)
+    }
+
+    /// Says what was recorded.
+    pub(super) fn announce(&self, goal: &Goal, change: Option<&Change>) {
+        let detail = match change {
+            None => " already".to_owned(),
+            Some(change) => change
+                .rollout
+                .as_ref()
+                .map(|rollout| format!(", {}", Rollout::from(rollout).shown()))
+                .unwrap_or_default(),
+        };
+        self.note(&format!("generation {} names {}{detail}", goal.generation, goal.version));
+    }
+}
+
+/// Warns about a rollout that no leader can advance.
+pub(super) fn warn_without_leader(change: Option<&Change>, status: &Status) {
+    let rollout = change.and_then(|change| change.rollout.as_ref());
+    if rollout.is_some_and(|rollout| !rollout.paused) && !status.coordinator.moves_releases {
+        output::note(NO_CONTROLLER_KEY);
+    }
+}

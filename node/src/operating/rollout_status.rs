@@ -1,0 +1,167 @@
+//! `cairn rollout status` and `--watch`: the state of a staged rollout.
+
+use std::time::Duration;
+
+use cairn_client::{Client, channel};
+use cairn_control::command::Goal;
+use cairn_types::channels::{Channel, History, Node, Progress, Step as Generation};
+use cairn_types::duration;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::text::words;
+
+use super::wait::Wait;
+use crate::flags::{ChannelArgs, NodeArgs};
+use crate::output::{self, Format};
+
+/// How often a release is looked at while it is followed.
+const LOOK_PERIOD: Duration = Duration::from_millis(200);
+/// Most nodes that fail or are behind that are named in a table.
+const NAMED_MAX: usize = 10;
+
+#[derive(Debug, clap::Args)]
+#[group(skip)]
+pub(super) struct Args {
+    /// Follow it to its end; exit code 4 after a rollback, 5 when stalled, 7 when superseded
+    #[arg(long)]
+    watch: bool,
+    #[command(flatten)]
+    channel: ChannelArgs,
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+/// Prints the state of the rollout, or follows it.
+pub(super) async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
+    let client = args.node.client()?;
+    let name = channel::resolve(&client, args.channel.channel.as_deref()).await?;
+    if args.watch {
+        let goal = latest(&client, &name).await?;
+        return follow(&client, &goal, args.node.timeout, format).await;
+    }
+    let progress = look(&client, &name).await?;
+    match format {
+        Format::Json => output::json(&progress)?,
+        Format::Table => {
+            output::line(&sentence(&progress));
+            let named =
+                progress.nodes.iter().filter(|node| !matches!(&*node.stage, "outside" | "active"));
+            for node in named.take(NAMED_MAX) {
+                let reason = node.reason.as_deref().map(|reason| format!(": {}", words(reason)));
+                output::line(&format!(
+                    "  {} {}{}",
+                    words(&node.name),
+                    node.stage,
+                    reason.unwrap_or_default()
+                ));
+            }
+        }
+    }
+    Ok(Exit::Ok)
+}
+
+async fn look(client: &Client, channel: &str) -> Result<Progress, Failure> {
+    client.read(&format!("/v1/channels/{channel}/rollout")).await
+}
+
+/// The goal of the running rollout, or else of the last one if its result is still live.
+async fn latest(client: &Client, name: &str) -> Result<Goal, Failure> {
+    let now = channel::read(client, name).await?;
+    if let Some(goal) = Goal::current(&now).filter(|goal| goal.is_staged) {
+        return Ok(goal);
+    }
+    let history: History = client.read(&format!("/v1/channels/{name}/history")).await?;
+    let (end, step) = last(&history.generations)
+        .ok_or_else(|| Failure::usage(format!("no staged rollout is running on {name}")))?;
+    let (generation, digest, version) = (step.generation, step.digest, step.version.clone());
+    let goal = Goal { channel: name.to_owned(), generation, digest, version, is_staged: true };
+    // A freeze or a pause since then does not change how it ended.
+    goal.check_record(&Channel { chain: vec![end.clone()], ..now })?;
+    Ok(goal)
+}
+
+/// The generation that ended the last rollout, and its last step; `None` once another version was made live.
+fn last(newest_first: &[Generation]) -> Option<(&Generation, &Generation)> {
+    let (since, rollout) =
+        newest_first.split_at(newest_first.iter().position(|one| one.step.is_some())?);
+    let end = since.last()?;
+    since.iter().all(|one| one.digest == end.digest).then_some((end, rollout.first()?))
+}
+
+/// Follows the rollout of `goal` until all nodes serve its version, and prints each change of its state.
+pub(super) async fn follow(
+    client: &Client,
+    goal: &Goal,
+    timeout: Duration,
+    format: Format,
+) -> Result<Exit, Failure> {
+    let (mut last, mut tolerates_failures) = (String::new(), false);
+    loop {
+        let progress = look(client, &goal.channel).await?;
+        let now = channel::read(client, &goal.channel).await?;
+        if let Some(completed) = goal.completed(&now)? {
+            Wait::start(client.clone(), timeout, format)
+                .completed(&completed, tolerates_failures)
+                .await?;
+            match format {
+                Format::Json => output::json(&now)?,
+                Format::Table => {
+                    output::line(&format!("{} is live on all of {}", goal.version, goal.channel))
+                }
+            }
+            return Ok(Exit::Ok);
+        }
+        if let Some(rollout) =
+            progress.rollout.as_ref().filter(|_| progress.generation >= goal.generation)
+        {
+            let planned = rollout.planned().map_err(Failure::internal)?;
+            tolerates_failures =
+                planned.gates.failing_max > 0 || planned.limits.failing_share.is_some();
+            let shown = sentence(&progress);
+            if shown != last {
+                match format {
+                    Format::Json => output::json(&progress)?,
+                    Format::Table => output::note(&shown),
+                }
+                last = shown;
+            }
+            if progress.stalled {
+                let message = format!(
+                    "the rollout of {} is stalled at {}: {}",
+                    goal.version,
+                    rollout.shown(),
+                    words(&progress.detail)
+                );
+                return Err(Failure::new(Exit::Timeout, message).hint(
+                    "it continues if the cause goes away; `cairn rollout promote` advances it, `abort` rolls it back",
+                ));
+            }
+        }
+        tokio::time::sleep(LOOK_PERIOD).await;
+    }
+}
+
+/// One true sentence.
+fn sentence(progress: &Progress) -> String {
+    let (channel, version) = (&progress.channel, progress.version.as_deref().unwrap_or("nothing"));
+    let Some(rollout) = &progress.rollout else {
+        return format!("{channel}: {}; {version} is live", words(&progress.detail));
+    };
+    let takes_part = |node: &&Node| !matches!(&*node.stage, "outside" | "silent");
+    let included = progress.nodes.iter().filter(takes_part).count();
+    let next = match progress.state.as_str() {
+        _ if progress.stalled => "; it is stalled".to_owned(),
+        "holds" => {
+            let bake = Duration::from_millis(rollout.bake_ms.into());
+            format!("; it goes on when that has held for {}", duration::show(bake))
+        }
+        "fails" => "; it goes back".to_owned(),
+        _ => String::new(),
+    };
+    format!(
+        "{channel}: {version} is at {} with {included} of {} nodes: {}{next}",
+        rollout.shown(),
+        progress.nodes.len(),
+        words(&progress.detail)
+    )
+}

@@ -1,0 +1,52 @@
+//! Conditions that keep a release or a rollback from succeeding.
+
+use serde::{Deserialize, Serialize};
+
+/// One such condition, with its remedy.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Blocker {
+    /// Its kind.
+    pub kind: BlockerKind,
+    /// The affected channel; absent if all are affected.
+    pub channel: Option<String>,
+    /// What is wrong.
+    pub cause: String,
+    /// What to do.
+    pub fix: String,
+}
+
+/// The kinds of [`Blocker`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum BlockerKind {
+    /// No agent reaches the coordinator.
+    CoordinatorUnreachable,
+    /// The coordinator answers, but refuses writes.
+    CoordinatorReadOnly,
+    /// A rollout's step has exceeded its progress deadline.
+    RolloutStalled,
+    /// No live agent has a `controller.key` that the key list authorises.
+    NoControllerKey,
+    /// The key list no longer authorises a channel's record.
+    RevokedRecord,
+    /// A node serves a higher generation than the channel's record has.
+    GenerationAhead,
+    /// This node's TLS certificate is near its expiry, or past it.
+    CertificateExpiring,
+    /// A value from a newer agent.
+    #[serde(other)]
+    Unknown,
+}
+
+impl BlockerKind {
+    /// Every known kind, with its name in JSON and in metrics.
+    pub const ALL: [(BlockerKind, &str); 7] = [
+        (BlockerKind::CoordinatorUnreachable, "coordinator_unreachable"),
+        (BlockerKind::CoordinatorReadOnly, "coordinator_read_only"),
+        (BlockerKind::RolloutStalled, "rollout_stalled"),
+        (BlockerKind::NoControllerKey, "no_controller_key"),
+        (BlockerKind::RevokedRecord, "revoked_record"),
+        (BlockerKind::GenerationAhead, "generation_ahead"),
+        (BlockerKind::CertificateExpiring, "certificate_expiring"),
+    ];
+}
