@@ -3,15 +3,21 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use cairn_chaos::proxy::Proxy;
 use cairn_harness::signal::{self, Signal};
 use tokio::process::{Child, Command};
 use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
 
 use crate::http::{self, Endpoint};
 use crate::launch::launch;
+
+/// Long enough that only a bug runs into it.
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How to start an agent.
 #[derive(Clone, Debug)]
@@ -154,6 +160,21 @@ impl Agent {
         self.child = Some(child);
         self.api.send_replace(Some(api.into()));
         Ok(())
+    }
+
+    /// Waits until it serves its channels. Without cached machine code it must compile them first.
+    ///
+    /// # Errors
+    /// If it is down, or not ready within a minute.
+    pub async fn ready(&self) -> Result<()> {
+        let ready = async {
+            while http::send(self.api()?, "GET", "/readyz", &[], "").await?.status != 200 {
+                sleep(POLL_INTERVAL).await;
+            }
+            Ok(())
+        };
+        let ready = timeout(READY_TIMEOUT, ready).await;
+        ready.with_context(|| format!("{} does not become ready", self.spec.name))?
     }
 
     /// kill -9: no goodbye, nothing flushed.

@@ -23,4 +23,5 @@ pub mod publisher;
 pub mod reader;
 pub mod recorder;
 pub mod rules;
+pub mod sample;
 pub mod seed;

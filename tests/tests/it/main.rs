@@ -11,5 +11,6 @@ mod hosts;
 mod kills;
 mod languages;
 mod released;
+mod released_control;
 mod releases;
 mod watchers;

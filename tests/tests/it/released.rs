@@ -5,26 +5,17 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail, ensure};
 use cairn_chaos::proxy::Proxy;
 use cairn_harness::deadline;
-use cairn_tests::agent::{Agent, Spec};
-use cairn_tests::etcd::EtcdServer;
-use cairn_tests::http;
-use etcd_client::DeleteOptions;
+use cairn_tests::agent::Agent;
+use cairn_tests::{http, sample};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::process::Command;
-use tokio::time::{sleep, timeout};
-
-/// Long enough that only a bug runs into it.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// Between two questions to an agent that cannot be waited for otherwise.
-const ASK_AGAIN: Duration = Duration::from_millis(50);
 
 /// `expected.json`, as far as a later version promises it. Ids of nodes are not promised.
 #[derive(Deserialize)]
@@ -126,14 +117,10 @@ async fn open(opened: &mut Opened) -> Result<()> {
         agent.start().await?;
         agent.kill().await?;
         agent.start().await?;
-        ready(agent).await?;
+        agent.ready().await?;
         serves(agent, &opened.expected).await?;
     }
-    let etcd = EtcdServer::start_from(&opened.directory.path().join("etcd")).await?;
-    // An agent that was killed is still registered, at a port that may be somebody else's by now.
-    let registered = Some(DeleteOptions::new().with_prefix());
-    etcd.client().await?.delete("/cairn/v1/node/", registered).await?;
-    opened.coordinator.retarget(etcd.address());
+    let _etcd = sample::start_etcd(opened.directory.path(), &opened.coordinator).await?;
 
     for agent in opened.agents.values() {
         remembers(agent, &opened.expected).await?;
@@ -147,41 +134,15 @@ async fn open(opened: &mut Opened) -> Result<()> {
 
 impl Opened {
     async fn unpack(release: &str) -> Result<Opened> {
-        let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("samples").join(release);
-        let expected = std::fs::read(sample.join("expected.json")).context("expected.json")?;
-        let expected: Expected = serde_json::from_slice(&expected).context("expected.json")?;
-        let directory = tempfile::Builder::new().prefix("cairn-released").tempdir()?;
-        let unpacked = Command::new("tar")
-            .arg("-xzf")
-            .arg(sample.join("data.tar.gz"))
-            .arg("-C")
-            .arg(directory.path())
-            .status()
-            .await?;
-        ensure!(unpacked.success(), "tar ended with {unpacked}");
-
+        let expected: Expected = sample::expected(release)?;
+        let directory = sample::unpack(release).await?;
         let coordinator = Proxy::start(None, 0).await?;
         let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
-        let mut agents = BTreeMap::new();
-        for Named { name } in &expected.agents {
-            let spec = Spec {
-                binary: binary.clone(),
-                name: name.clone(),
-                state: directory.path().join(name),
-                trust: directory.path().join("keys"),
-                seeds: Vec::new(),
-                coordinator: vec!["--etcd".to_owned(), format!("http://{}", coordinator.address())],
-                channels: vec![expected.channel.clone()],
-                environment: Vec::new(),
-            };
-            agents.insert(name.clone(), Agent::prepare(spec, 0).await?);
-        }
-        let seeds: Vec<_> = agents.values().map(Agent::gossip).collect();
-        for agent in agents.values_mut() {
-            let own = agent.gossip();
-            agent.seed_with(seeds.iter().copied().filter(|seed| *seed != own).collect());
-        }
-        let rules = sample.with_file_name("rules");
+        let names = expected.agents.iter().map(|agent| agent.name.as_str());
+        let channels = [expected.channel.clone()];
+        let agents =
+            sample::agents(&binary, directory.path(), names, &channels, &coordinator).await?;
+        let rules = sample::folder("rules");
         Ok(Opened { expected, agents, coordinator, rules, binary, directory })
     }
 
@@ -382,17 +343,6 @@ impl Session {
         }
         Ok(received)
     }
-}
-
-/// The sample is without machine code, which an agent makes before it serves.
-async fn ready(agent: &Agent) -> Result<()> {
-    let asked = async {
-        while http::send(agent.api()?, "GET", "/readyz", &[], "").await?.status != 200 {
-            sleep(ASK_AGAIN).await;
-        }
-        Ok(())
-    };
-    timeout(PATIENCE, asked).await.context("it never serves")?
 }
 
 /// What was live answers reads, as it did.
