@@ -89,6 +89,11 @@ impl Agent {
         self.spec.seeds = seeds;
     }
 
+    /// Sets the binary, as an upgrade does. Takes effect at the next start.
+    pub fn set_binary(&mut self, binary: PathBuf) {
+        self.spec.binary = binary;
+    }
+
     /// Where its API is, each time it moves; `None` while it is down.
     #[must_use]
     pub fn api_watch(&self) -> watch::Receiver<Option<Endpoint>> {

@@ -16,6 +16,7 @@ mod kube;
 mod lint;
 mod npm;
 mod package;
+mod previous;
 mod programs;
 mod shortcuts;
 mod step;
@@ -36,7 +37,8 @@ Usage: cargo xtask <command>
                   else on this branch, else in the last commit
   verify          format, lints, documentation and all tests but the long ones; writes only
                   below target/
-  verify --long   the same with the long tests
+  verify --long   the same with the long tests; builds the previous release for the upgrade
+                  tests, unless CAIRN_PREVIOUS names its binary
   verify --ci     the part of verify that `cargo test --workspace` does not cover; needs root
   fix             format and apply the lints' own suggestions
   tools           fetch what the tests need and this machine lacks (etcd, Node, Go, Mono, Chromium,

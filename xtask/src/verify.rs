@@ -7,7 +7,7 @@ use crate::ignored::{self, Class};
 use crate::programs::{self, is_root};
 use crate::step::{cargo, root, run};
 use crate::tools::{self, Programs};
-use crate::{lint, workspace};
+use crate::{lint, previous, workspace};
 
 /// Which tests `verify` runs.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -35,7 +35,10 @@ pub(crate) fn verify(mode: Mode) -> Result<(), String> {
         Class::Long => mode != Mode::Long,
         Class::Writes => true,
     });
-    let programs = lint_while_fetching()?;
+    let mut programs = lint_while_fetching()?;
+    if mode == Mode::Long {
+        programs.push((previous::VARIABLE, previous::binary()?));
+    }
 
     let mut tests = tools::nextest(tools::node_folder()?)?;
     tests.envs(programs).args(["-E", &ignored::all_except(left_out.iter())]);

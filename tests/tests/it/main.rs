@@ -13,4 +13,5 @@ mod languages;
 mod released;
 mod released_control;
 mod releases;
+mod upgrade;
 mod watchers;

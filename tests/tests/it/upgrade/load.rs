@@ -1,0 +1,142 @@
+//! Load during the upgrade: every host publishes events, consumes all events and evaluates rules.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
+use cairn_chaos::history::Happened;
+use cairn_chaos::invariant;
+use cairn_tests::consumer::Consumer;
+use cairn_tests::fleet::Fleet;
+use cairn_tests::http::{Connection, Endpoint};
+use cairn_tests::publisher::{Plan, publish};
+use cairn_tests::recorder::{Recorder, vector};
+use serde_json::Value;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use super::cluster::{REQUEST, TIMEOUT};
+
+/// Between two events of a host.
+const EVENT_INTERVAL: Duration = Duration::from_millis(100);
+/// Between two evaluations of a host.
+const EVALUATION_INTERVAL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+pub(super) struct Load {
+    recorder: Recorder,
+    consumers: Vec<Consumer>,
+    /// Publishers and evaluators. They run until they fail or are aborted.
+    clients: JoinSet<Result<()>>,
+    /// The successful requests of each client.
+    counters: Vec<Arc<AtomicUsize>>,
+}
+
+impl Load {
+    pub(super) fn start(fleet: &Fleet) -> Load {
+        let recorder = Recorder::default();
+        let (mut consumers, mut clients, mut counters) = (Vec::new(), JoinSet::new(), Vec::new());
+        for (node, agent) in (0..).zip(&fleet.agents) {
+            let consumer = Consumer::start(node, agent.api_watch(), recorder.clone());
+            let plan = Plan {
+                node,
+                event_count: usize::MAX,
+                gap: EVENT_INTERVAL,
+                filler_bytes: 100,
+                seen: consumer.effects.clone(),
+                recorder: recorder.clone(),
+            };
+            let (published, evaluated) = (Arc::default(), Arc::default());
+            clients.spawn(publish(plan, agent.api_watch(), Arc::clone(&published)));
+            clients.spawn(evaluate(node, agent.api_watch(), Arc::clone(&evaluated)));
+            counters.extend([published, evaluated]);
+            consumers.push(consumer);
+        }
+        Load { recorder, consumers, clients, counters }
+    }
+
+    /// Waits until every publisher, evaluator and consumer has made progress.
+    pub(super) async fn progresses(&mut self) -> Result<()> {
+        let before = self.counts();
+        let progress = async {
+            loop {
+                if let Some(ended) = self.clients.try_join_next() {
+                    ended??;
+                    bail!("a client ended");
+                }
+                if self.counts().iter().zip(&before).all(|(now, before)| now > before) {
+                    return Ok(());
+                }
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        timeout(TIMEOUT, progress).await.context("the load makes no progress")?
+    }
+
+    fn counts(&self) -> Vec<usize> {
+        let requests = self.counters.iter().map(|counter| counter.load(Ordering::Relaxed));
+        requests.chain(self.consumers.iter().map(|consumer| consumer.effects.count())).collect()
+    }
+
+    /// Stops the load and checks the simulation's invariants: no event was lost, duplicated or reordered.
+    pub(super) async fn verify(mut self, fleet: &Fleet) -> Result<()> {
+        self.progresses().await?;
+        self.clients.shutdown().await;
+        self.recorder.record(Happened::FaultsEnded);
+        // A request that was in flight may still add an event, so keep the statuses that agreed.
+        let agreed = std::cell::RefCell::new(Vec::new());
+        let agree = |statuses: &[(usize, Value)]| {
+            agreed.replace(statuses.to_vec());
+            let same = |field| statuses.iter().all(|(_, one)| one[field] == statuses[0].1[field]);
+            same("root") && same("vector")
+        };
+        fleet.until("all agents have the same events", agree).await?;
+        let statuses = agreed.into_inner();
+        for (node, (_, status)) in (0..).zip(&statuses) {
+            self.recorder.settle(node, status)?;
+        }
+        let events = vector(&statuses[0].1)?;
+        for consumer in &mut self.consumers {
+            timeout(TIMEOUT, consumer.covers(&events))
+                .await
+                .context("a consumer lacks events")??;
+        }
+        let violations = invariant::check(&self.recorder.history_until(&events));
+        let violations: Vec<_> = violations.iter().map(ToString::to_string).collect();
+        ensure!(violations.is_empty(), "{}", violations.join("\n"));
+        Ok(())
+    }
+}
+
+/// Evaluates continuously. From when an agent is ready until it is told to stop, no request may fail.
+async fn evaluate(
+    node: u32,
+    mut api: watch::Receiver<Option<Endpoint>>,
+    answered: Arc<AtomicUsize>,
+) -> Result<()> {
+    loop {
+        let endpoint = api.wait_for(Option::is_some).await?.clone().context("an endpoint")?;
+        let Err(error) = evaluate_at(Connection::new(endpoint), &answered).await;
+        if !api.has_changed()? {
+            return Err(error.context(format!("an evaluation at host {node}")));
+        }
+    }
+}
+
+async fn evaluate_at(
+    mut connection: Connection,
+    answered: &AtomicUsize,
+) -> Result<std::convert::Infallible> {
+    while connection.send("GET", "/readyz", &[], "").await?.status != 200 {
+        sleep(POLL_INTERVAL).await;
+    }
+    loop {
+        let answer = connection.send("POST", "/v1/evaluate", &[], REQUEST).await?.ok()?;
+        let fired = answer["results"][0]["fired"].as_array();
+        ensure!(fired.is_some_and(|rules| rules.contains(&"reward".into())), "{answer}");
+        answered.fetch_add(1, Ordering::Relaxed);
+        sleep(EVALUATION_INTERVAL).await;
+    }
+}

@@ -1,0 +1,141 @@
+//! Rolling upgrade: a fleet of the previous release is upgraded to the binary under test, host by host.
+//!
+//! `CAIRN_PREVIOUS` names the previous binary. `cargo xtask verify --long` builds it if that is not set.
+
+mod cluster;
+mod load;
+
+use anyhow::{Context, Result, ensure};
+use cairn_harness::deadline;
+
+use self::cluster::{Cluster, HOSTS, Release, Via};
+use self::load::Load;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: needs etcd and a build of the previous release"]
+async fn a_fleet_of_the_previous_release_upgrades_under_load() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = Cluster::start().await?;
+    let outcome = upgrade_under_load(&mut cluster).await;
+    outcome.inspect_err(|_| cluster.print_logs())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: needs etcd and a build of the previous release"]
+async fn new_rollout_options_are_refused_until_every_agent_is_upgraded() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = Cluster::start().await?;
+    let outcome = gate_new_options(&mut cluster).await;
+    outcome.inspect_err(|_| cluster.print_logs())
+}
+
+async fn upgrade_under_load(cluster: &mut Cluster) -> Result<()> {
+    let mut load = Load::start(&cluster.fleet);
+    load.progresses().await?;
+    // The leader goes last, so that a previous leader drives the rollouts of upgraded agents.
+    let leader = cluster.leader().await?;
+    for host in (0..HOSTS).filter(|host| *host != leader) {
+        upgrade_mid_rollout(cluster, host, leader).await?;
+        operate(cluster, &mut load, &[host, leader]).await?;
+    }
+    // Now an upgraded leader drives a previous agent, which restarts on records of the new binary.
+    let upgraded = (leader + 1) % HOSTS;
+    cluster.restart(leader, Release::Previous).await?;
+    ensure!(cluster.leader().await? != leader, "the previous agent is still the leader");
+    operate(cluster, &mut load, &[upgraded, leader]).await?;
+
+    upgrade_mid_rollout(cluster, leader, upgraded).await?;
+    operate(cluster, &mut load, &[leader]).await?;
+    load.verify(&cluster.fleet).await
+}
+
+/// Upgrades `host` while a kill switch is set and a staged rollout is paused with `canary` in its step.
+async fn upgrade_mid_rollout(cluster: &mut Cluster, host: usize, canary: usize) -> Result<()> {
+    let before = Via { cli: Release::Previous, host };
+    let after = Via { cli: Release::Current, host };
+    let baseline = cluster.served(host).await?;
+    let version = cluster.publish(before).await?;
+    let steps = format!("--steps label={},100% --bake 1s --manual", cluster.name(canary));
+    cluster.change(before, &format!("rollout {version} {steps}")).await?;
+    cluster.change(before, "kill bonus").await?;
+
+    cluster.restart(host, Release::Current).await?;
+    ensure!(cluster.served(host).await? == baseline, "host {host} left the baseline");
+    ensure!(cluster.served(canary).await? == version, "the canary left {version}");
+    cluster.all_fire(&["reward"]).await?;
+
+    cluster.change(after, "unkill bonus").await?;
+    cluster.change(after, "rollout resume").await?;
+    cluster.run(after, "rollout status --watch").await?;
+    cluster.all_serve(&version).await?;
+    cluster.all_fire(&["bonus", "reward"]).await
+}
+
+/// Runs every operation with both CLIs at each of `hosts`. The other CLI, at the next of `hosts`, undoes it.
+async fn operate(cluster: &mut Cluster, load: &mut Load, hosts: &[usize]) -> Result<()> {
+    for (index, &host) in hosts.iter().enumerate() {
+        for (cli, other) in
+            [(Release::Previous, Release::Current), (Release::Current, Release::Previous)]
+        {
+            let via = Via { cli, host };
+            let undo = Via { cli: other, host: hosts[(index + 1) % hosts.len()] };
+            let outcome = release_kill_and_roll_back(cluster, via, undo).await;
+            outcome.with_context(|| format!("{via:?}, undone by {undo:?}; {cluster}"))?;
+            load.progresses().await?;
+        }
+    }
+    Ok(())
+}
+
+async fn release_kill_and_roll_back(cluster: &mut Cluster, via: Via, undo: Via) -> Result<()> {
+    let good = cluster.release(via).await?;
+    cluster.change(via, "kill bonus").await?;
+    cluster.all_fire(&["reward"]).await?;
+
+    let bad = cluster.publish(via).await?;
+    cluster.change(via, &format!("rollout {bad} --steps 50%,100% --bake 500ms --watch")).await?;
+    cluster.all_serve(&bad).await?;
+    cluster.all_fire(&["reward"]).await?;
+
+    cluster.change(undo, "rollback").await?;
+    cluster.all_serve(&good).await?;
+    cluster.change(undo, "unkill bonus").await?;
+    cluster.all_fire(&["bonus", "reward"]).await
+}
+
+/// Options whose directives the previous release cannot read.
+const NEW_OPTIONS: [&str; 2] = ["--progress-deadline 5m", "--max-failing 50%"];
+
+async fn gate_new_options(cluster: &mut Cluster) -> Result<()> {
+    let via = |host| Via { cli: Release::Current, host };
+    let staged = |version: &str, option: &str| {
+        format!("rollout {version} --steps 50%,100% --bake 500ms --watch {option}")
+    };
+    for last_upgraded in 0..HOSTS - 1 {
+        cluster.restart(last_upgraded, Release::Current).await?;
+        let live = cluster.release(via(0)).await?;
+        let next = cluster.publish(via(0)).await?;
+        // At an upgraded agent and at a previous one.
+        for (host, option) in [0, HOSTS - 1].into_iter().flat_map(|h| NEW_OPTIONS.map(|o| (h, o))) {
+            let line = format!("{} --reason test", staged(&next, option));
+            let output = cluster.try_run(via(host), &line).await?;
+            let message = String::from_utf8_lossy(&output.stderr);
+            let names = |other| message.contains(cluster.name(other));
+            ensure!(
+                output.status.code() == Some(2)
+                    && (0..HOSTS).all(|other| names(other) == (other > last_upgraded)),
+                "{option} at host {host} must exit 2 and name exactly the previous agents; \
+                 {cluster}: {output:?}"
+            );
+        }
+        cluster.all_serve(&live).await?;
+    }
+    cluster.restart(HOSTS - 1, Release::Current).await?;
+    cluster.release(via(0)).await?;
+    for option in NEW_OPTIONS {
+        let version = cluster.publish(via(0)).await?;
+        cluster.change(via(0), &staged(&version, option)).await?;
+        cluster.all_serve(&version).await?;
+    }
+    Ok(())
+}
