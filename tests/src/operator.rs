@@ -10,7 +10,7 @@ use tokio::process::Command;
 use crate::http::Endpoint;
 
 /// How a command ends that finds no agent.
-const UNREACHABLE: i32 = 6;
+pub(crate) const UNREACHABLE: i32 = 6;
 /// Between two tries.
 const ASK_AGAIN: Duration = Duration::from_millis(500);
 

@@ -123,8 +123,15 @@ impl Fleet {
     /// # Errors
     /// It does not answer.
     pub async fn status(&self, number: u8) -> Result<Value> {
-        let socket = self.socket(number);
-        let answer = http::send(socket, "GET", "/v1/status", &[], "");
+        self.get(number, "/v1/status").await
+    }
+
+    /// An agent's response to `GET path`.
+    ///
+    /// # Errors
+    /// It does not answer, or answers with an error.
+    pub async fn get(&self, number: u8, path: &str) -> Result<Value> {
+        let answer = http::send(self.socket(number), "GET", path, &[], "");
         timeout(PATIENCE, answer).await.context("no answer")??.ok()
     }
 

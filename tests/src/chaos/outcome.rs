@@ -23,6 +23,9 @@ pub const PROMISES: [(&str, &str); 8] = [
 /// For what games and operators asked for in vain. No invariant: they may try again.
 pub const REQUESTS: (&str, &str) =
     ("requests", "every event and every command is accepted in the end");
+/// Checked in scenarios that have a staged rollout.
+pub const ROLLOUTS: (&str, &str) =
+    ("rollouts", "every staged rollout ends, and its exit code agrees with what every host serves");
 
 /// One run of a scenario.
 #[derive(Debug)]
@@ -63,7 +66,7 @@ pub struct Unfinished {
 pub struct Mark {
     /// What, in words.
     pub what: String,
-    /// To whom, where the seed drew the hosts.
+    /// To whom, where the seed drew the hosts or the step names a role.
     pub drawn: Vec<u8>,
     /// When it began.
     pub from: Duration,

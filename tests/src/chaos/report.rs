@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
-use super::outcome::{Mark, Outcome, PROMISES, REQUESTS, Spread, Unfinished, show};
+use super::outcome::{Mark, Outcome, PROMISES, REQUESTS, ROLLOUTS, Spread, Unfinished, show};
 
 const STYLE: &str = include_str!("report.css");
 /// Nothing is fetched, whatever somebody wrote into a scenario.
@@ -145,9 +145,10 @@ fn finished(outcome: &Outcome) -> Markup {
 }
 
 fn promises(outcome: &Outcome) -> Markup {
+    let rollouts = outcome.scenario.has_staged_rollout().then_some(ROLLOUTS);
     html! {
         table {
-            @for (name, promise) in PROMISES.into_iter().chain([REQUESTS]) {
+            @for (name, promise) in PROMISES.into_iter().chain([REQUESTS]).chain(rollouts) {
                 @let broken = outcome.findings.iter().filter(|found| found.promise == name);
                 @let broken: Vec<_> = broken.collect();
                 tr {

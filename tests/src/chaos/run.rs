@@ -17,25 +17,24 @@ use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
+use super::commands::{FIRST, Reported};
 use super::fleet::{ASK_AGAIN, Fleet};
-use super::outcome::{Finding, Mark, Outcome, REQUESTS, judge, show, spread};
-use super::scenario::{Action, Scenario, Step};
+use super::outcome::{Finding, Mark, Outcome, REQUESTS, ROLLOUTS, judge, show, spread};
+use super::roles;
+use super::rollout::{Ending, Observed, Rollout};
+use super::scenario::{Action, Scenario, Staged, Step};
 use crate::consumer::Consumer;
 use crate::fleet::CHANNEL;
 use crate::publisher::{Plan, publish};
 use crate::reader::{Served, read_versions};
 use crate::recorder::{Recorder, vector};
 
-/// The version that is live when the load begins.
-const FIRST: &str = "1.0.0";
-/// All hosts compile it, on the processors of one machine.
+/// All hosts compile the first version, on the processors of one machine.
 const FIRST_WITHIN: &str = "4m";
 /// What the fleet may need to agree once faults are over (I10).
 const AGREE_WITHIN: Duration = Duration::from_secs(30);
 /// After the last fault, for games and operators that still wait.
 const PATIENCE: Duration = Duration::from_secs(120);
-/// Of every command; it waits so long for the nodes that it knows of.
-const COMMAND: [&str; 6] = ["--channel", CHANNEL, "--reason", "chaos", "--timeout", "2m"];
 /// After the start, until the hosts know each other and nothing more comes of it.
 const SETTLE: Duration = Duration::from_secs(5);
 
@@ -78,14 +77,11 @@ struct Run<'a> {
     /// For each step, how many connections it ended.
     cut: Vec<usize>,
     /// For each command its step, when it ended, and how.
-    operators: JoinSet<(usize, Instant, Result<()>)>,
+    operators: JoinSet<(usize, Instant, Result<Ending>)>,
     /// Held by the command that runs: the next one wants to see what came of it.
-    turn: Arc<Mutex<()>>,
+    turn: Arc<Mutex<Reported>>,
     /// How many versions were published.
     versions: usize,
-    /// What operators last wanted live, and what was before.
-    now: String,
-    before: String,
     /// For each host, which node it is: a replaced one is another.
     nodes: Vec<Arc<AtomicU32>>,
     recorder: Recorder,
@@ -116,8 +112,6 @@ pub async fn run(scenario: &Scenario, settings: &Settings, tell: &dyn Fn(&str)) 
         operators: JoinSet::new(),
         turn: Arc::default(),
         versions: 0,
-        now: FIRST.to_owned(),
-        before: FIRST.to_owned(),
         nodes: (0..u32::from(fleet.count())).map(|node| Arc::new(AtomicU32::new(node))).collect(),
         recorder: Recorder::default(),
         fleet,
@@ -185,6 +179,9 @@ impl Run<'_> {
         self.recorder.record(Happened::FaultsEnded);
         (self.tell)("all is over: waiting until the hosts agree");
         let settled = self.settle(&mut consumers).await?;
+        if self.scenario.has_staged_rollout() {
+            findings.extend(self.rollouts().await);
+        }
 
         let history = self.recorder.history_until(&settled);
         findings.extend(judge(&history));
@@ -284,7 +281,10 @@ impl Run<'_> {
         let looks = (1..).map(|count| TELL_EVERY * count).take_while(|at| *at < scenario.end());
         times.extend(looks.chain([scenario.end()]).map(|at| (at, usize::MAX, Moment::Ends)));
         times.sort();
+        // Time spent waiting for roles postpones all later steps, so that faults keep their length.
+        let mut postponed = Duration::ZERO;
         for (at, number, moment) in times {
+            let at = at + postponed;
             sleep_until(self.began + at).await;
             let now = self.began.elapsed();
             let Some(step) = scenario.steps.get(number) else {
@@ -294,6 +294,9 @@ impl Run<'_> {
             };
             match moment {
                 Moment::Begins => {
+                    let waited = self.resolve_roles(number, step).await?;
+                    postponed += waited;
+                    let now = now + waited;
                     (self.tell)(&format!("{:5.1} s: {step}", now.as_secs_f64()));
                     self.marks[number].from = now;
                     self.begin(number, step).await?;
@@ -314,6 +317,22 @@ impl Run<'_> {
         self.chosen[step].iter().flatten().copied().collect()
     }
 
+    /// Adds the hosts that have the step's roles to those that it names. Returns how long that took.
+    async fn resolve_roles(&mut self, number: usize, step: &Step) -> Result<Duration> {
+        let (named, began) = (step.roles(), Instant::now());
+        if named.is_empty() {
+            return Ok(Duration::ZERO);
+        }
+        let hosts = roles::resolve(&self.fleet, &named, &self.latest_version()).await;
+        self.chosen[number][0].extend(hosts.with_context(|| step.to_string())?);
+        self.marks[number].drawn = self.hosts(number).into_iter().collect();
+        Ok(began.elapsed())
+    }
+
+    fn latest_version(&self) -> String {
+        format!("1.0.{}", self.versions)
+    }
+
     async fn begin(&mut self, number: usize, step: &Step) -> Result<()> {
         match step.action {
             Action::Partition { .. } | Action::Mute { .. } => {
@@ -321,7 +340,7 @@ impl Run<'_> {
                 self.lose()?;
             }
             Action::Cut { .. } => self.cut(number)?,
-            Action::Release { host } => self.release(number, host)?,
+            Action::Release { host, .. } => self.release(number, host, step.action.staged())?,
             Action::Back { host } => self.go_back(number, host),
             _ => {
                 for host in self.hosts(number) {
@@ -388,34 +407,22 @@ impl Run<'_> {
     }
 
     /// Operators wait for the nodes that they know of: faults go on meanwhile.
-    fn release(&mut self, number: usize, host: u8) -> Result<()> {
+    fn release(&mut self, number: usize, host: u8, staged: Option<Staged>) -> Result<()> {
         self.versions += 1;
-        let version = format!("1.0.{}", self.versions);
-        self.before = std::mem::replace(&mut self.now, version.clone());
+        let version = self.latest_version();
         let rules = self.fleet.rules.with_weight(400 + self.versions)?;
         let (operator, turn) = (self.fleet.operator(host), Arc::clone(&self.turn));
         self.operators.spawn(async move {
-            let _turn = turn.lock().await;
-            let release = async {
-                let folder = rules.folder().to_str().context("a path")?;
-                operator.insist(&["publish", folder, "--version", &version]).await?;
-                operator.insist(&[&["rollout", &version][..], &COMMAND].concat()).await
-            };
-            let outcome = release.await.map(drop);
+            let outcome = turn.lock().await.release(&operator, &rules, version, staged).await;
             (number, Instant::now(), outcome)
         });
         Ok(())
     }
 
-    /// The version is named: a command that is tried again goes back only once.
     fn go_back(&mut self, number: usize, host: u8) {
-        std::mem::swap(&mut self.before, &mut self.now);
-        let (to, operator) = (self.now.clone(), self.fleet.operator(host));
-        let turn = Arc::clone(&self.turn);
+        let (operator, turn) = (self.fleet.operator(host), Arc::clone(&self.turn));
         self.operators.spawn(async move {
-            let _turn = turn.lock().await;
-            let back = [&["rollback", "--to", &to][..], &COMMAND].concat();
-            let outcome = operator.insist(&back).await.map(drop);
+            let outcome = turn.lock().await.roll_back(&operator).await;
             (number, Instant::now(), outcome)
         });
     }
@@ -429,7 +436,8 @@ impl Run<'_> {
             mark.to = at - self.began;
             let took = show(mark.to.saturating_sub(mark.from));
             mark.came = match outcome {
-                Ok(()) => format!("live everywhere after {took}"),
+                Ok(Ending::Completed) => format!("live everywhere after {took}"),
+                Ok(Ending::RolledBack) => format!("rolled back after {took}"),
                 Err(failure) => {
                     findings.push(in_vain(format!("{}: {failure:#}", mark.what)));
                     format!("given up after {took}")
@@ -442,7 +450,23 @@ impl Run<'_> {
             mark.came = "never ended".to_owned();
             findings.push(in_vain(format!("{}: {STILL_WAITS}", mark.what)));
         }
+        self.operators.shutdown().await;
         findings
+    }
+
+    /// Compares the exit codes of staged rollouts with the scenario and with every host.
+    async fn rollouts(&self) -> Vec<Finding> {
+        let Reported { live, rollouts, .. } = &*self.turn.lock().await;
+        let mut found: Vec<_> = rollouts.iter().filter_map(Rollout::surprise).collect();
+        for host in 0..self.fleet.count() {
+            let contradictions = match Observed::read(&self.fleet, host).await {
+                Ok(observed) => observed.contradictions(live, rollouts),
+                Err(error) => vec![format!("{error:#}")],
+            };
+            found.extend(contradictions.iter().map(|message| format!("host {host}: {message}")));
+        }
+        let finding = |message| Finding { promise: ROLLOUTS.0.to_owned(), message };
+        found.into_iter().map(finding).collect()
     }
 
     /// Waits until all hosts are in one state, records what they are in, and lets consumers have all of
@@ -450,8 +474,9 @@ impl Run<'_> {
     async fn settle(&mut self, consumers: &mut [Consumer]) -> Result<VersionVector> {
         let end = Instant::now() + AGREE_WITHIN;
         let state = |status: &Value| {
-            let live = &status["channels"][0]["active_generation"];
-            [&status["root"], &status["vector"], live].map(ToString::to_string)
+            let channel = &status["channels"][0];
+            let (newest, live) = (&channel["generation"], &channel["active_generation"]);
+            [&status["root"], &status["vector"], newest, live].map(ToString::to_string)
         };
         let states = loop {
             let hosts = 0..self.fleet.count();

@@ -13,6 +13,8 @@ use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use toml::de::{DeTable, DeValue};
 
+use super::rollout::Ending;
+
 /// So many hosts fit the network of one scenario, the coordinator's beside them.
 pub const HOSTS_MAX: u8 = 250;
 /// A fleet has at least so many, or nobody is there to agree with.
@@ -133,6 +135,15 @@ pub enum Action {
         /// Where the operator sits.
         #[serde(default)]
         host: u8,
+        /// Makes it a staged rollout, as `--steps` does.
+        steps: Option<String>,
+        /// `--bake`; required with `steps`.
+        #[serde(default, deserialize_with = "length")]
+        bake: Duration,
+        /// `--max-failing`.
+        max_failing: Option<u16>,
+        /// How the staged rollout must end; by default either way is correct.
+        expect: Option<Ending>,
     },
     /// Goes back to the version before.
     Back {
@@ -140,6 +151,34 @@ pub enum Action {
         #[serde(default)]
         host: u8,
     },
+}
+
+/// The options of a staged rollout; see [`Action::Release`].
+#[derive(Clone, Debug)]
+pub(super) struct Staged {
+    pub(super) steps: String,
+    pub(super) bake: Duration,
+    pub(super) max_failing: u16,
+    pub(super) expect: Option<Ending>,
+}
+
+/// A host name that is resolved when its step begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    /// The agent that won the leader election.
+    Leader,
+    /// An agent that serves the new version in the latest release's staged rollout.
+    Canary,
+}
+
+impl Role {
+    fn named(name: &str) -> Option<Role> {
+        match name {
+            "leader" => Some(Role::Leader),
+            "canary" => Some(Role::Canary),
+            _ => None,
+        }
+    }
 }
 
 /// Names of hosts, as in `["0%-50%", "etcd"]`.
@@ -238,6 +277,12 @@ impl Scenario {
         steps.fold(self.load.length, Duration::max)
     }
 
+    /// Whether any release is staged.
+    #[must_use]
+    pub fn has_staged_rollout(&self) -> bool {
+        self.steps.iter().any(|step| step.action.staged().is_some())
+    }
+
     /// The same with few hosts and in a quarter of the time, to see whether it works.
     ///
     /// # Errors
@@ -253,8 +298,13 @@ impl Scenario {
         for step in &mut self.steps {
             step.at /= SMALL_TIMES;
             step.length /= SMALL_TIMES;
-            if let Action::Release { host } | Action::Back { host } = &mut step.action {
+            if let Action::Release { host, .. } | Action::Back { host } = &mut step.action {
                 *host = (*host).min(self.hosts - 1);
+            }
+            if let Action::Release { bake, expect, .. } = &mut step.action {
+                *bake /= SMALL_TIMES;
+                // Failure detection and leases do not shrink, so a shorter fault may go unnoticed.
+                *expect = None;
             }
         }
         self.check().context("in small")?;
@@ -265,7 +315,7 @@ impl Scenario {
 impl Step {
     fn check(&self, scenario: &Scenario) -> Result<()> {
         let hosts = scenario.hosts;
-        if let Action::Release { host } | Action::Back { host } = self.action {
+        if let Action::Release { host, .. } | Action::Back { host } = self.action {
             ensure!(host < hosts, "host = {host}: the last one is {}", hosts - 1);
         }
         if matches!(self.action, Action::Back { .. }) {
@@ -273,6 +323,8 @@ impl Step {
             let mut before = scenario.steps.iter().filter(|step| step.at <= self.at);
             ensure!(before.any(releases), "no release comes before this way back");
         }
+        self.check_rollout()?;
+        self.check_roles(scenario)?;
         let lasts = matches!(
             self.action,
             Action::Partition { .. }
@@ -285,7 +337,50 @@ impl Step {
         self.choose(scenario, &mut StdRng::seed_from_u64(0)).map(drop)
     }
 
-    /// The hosts of each group or list that it names, in order.
+    fn check_rollout(&self) -> Result<()> {
+        let Action::Release { steps, bake, max_failing, expect, .. } = &self.action else {
+            return Ok(());
+        };
+        let Some(steps) = steps else {
+            let has_options = !bake.is_zero() || max_failing.is_some() || expect.is_some();
+            ensure!(!has_options, "bake, max_failing and expect need steps = \"…\"");
+            return Ok(());
+        };
+        ensure!(!bake.is_zero(), "bake = \"…\" is missing: how long does each step bake?");
+        for step in steps.split(',') {
+            let is_share = matches!(step.parse(), Ok(cairn_gossip::Step::Part(_)));
+            ensure!(is_share, "steps: `{step}` is not a percentage; write them as in 10%,50%,100%");
+        }
+        Ok(())
+    }
+
+    fn check_roles(&self, scenario: &Scenario) -> Result<()> {
+        let roles = self.roles();
+        let takes_roles = matches!(
+            self.action,
+            Action::Kill { .. } | Action::Pause { .. } | Action::Mute { .. } | Action::Cut { .. }
+        );
+        ensure!(
+            takes_roles || roles.is_empty(),
+            "only kill, pause, mute and cut take leader and canary"
+        );
+        let releases = scenario.steps.iter().filter(|step| step.at < self.at);
+        let releases = releases.filter(|step| matches!(step.action, Action::Release { .. }));
+        let staged = releases.max_by_key(|step| step.at).and_then(|step| step.action.staged());
+        ensure!(
+            staged.is_some() || !roles.contains(&Role::Canary),
+            "there is no canary: the latest release before this step must have steps"
+        );
+        Ok(())
+    }
+
+    /// The roles that it names.
+    pub(super) fn roles(&self) -> Vec<Role> {
+        let names = self.action.hosts().iter().flat_map(|hosts| &hosts.0);
+        names.filter_map(|name| Role::named(name)).collect()
+    }
+
+    /// The hosts of each group or list that it names, in order. Roles are left out.
     ///
     /// Who publishes is never replaced: what only such a host had is lost, as it was promised.
     ///
@@ -332,7 +427,10 @@ impl fmt::Display for Step {
             Action::Kill { .. } => "kill",
             Action::Replace { .. } => "replace",
             Action::Fill { .. } => "full disk",
-            Action::Release { host } => return write!(f, "release at host {host}"),
+            Action::Release { host, steps: Some(steps), .. } => {
+                return write!(f, "staged rollout ({steps}) at host {host}");
+            }
+            Action::Release { host, .. } => return write!(f, "release at host {host}"),
             Action::Back { host } => return write!(f, "way back at host {host}"),
         };
         let groups = self.action.hosts().iter().map(|hosts| hosts.0.join(", "));
@@ -341,6 +439,13 @@ impl fmt::Display for Step {
 }
 
 impl Action {
+    /// The options of a release that is staged.
+    pub(super) fn staged(&self) -> Option<Staged> {
+        let Action::Release { steps, bake, max_failing, expect, .. } = self else { return None };
+        let max_failing = max_failing.unwrap_or(0);
+        Some(Staged { steps: steps.clone()?, bake: *bake, max_failing, expect: *expect })
+    }
+
     /// All that it names.
     fn hosts(&self) -> &[Hosts] {
         match self {
@@ -363,12 +468,12 @@ impl Hosts {
     /// A name that means none, with those that do.
     fn choose(&self, among: &Range<u8>, rng: &mut StdRng) -> Result<BTreeSet<u8>> {
         let mut chosen = BTreeSet::new();
-        for name in &self.0 {
+        for name in self.0.iter().filter(|name| Role::named(name).is_none()) {
             let more = one(name, among, rng);
             chosen.extend(more.with_context(|| {
                 format!(
                     "`{name}` names no host: write all, a number below {}, a part as 0%-50%, \
-                     any 3 or any 20%, or etcd",
+                     any 3 or any 20%, leader, canary, or etcd",
                     among.end
                 )
             })?);
@@ -472,6 +577,32 @@ host = 9
         assert!(refused("\"release\"", "\"back\"").contains("no release comes before"));
         let replace = "\"replace\"\nhosts = \"0%-30%\"";
         assert!(refused("\"release\"\nhost = 9", replace).contains("the first 3 publish"));
+    }
+
+    #[test]
+    fn staged_rollouts_and_roles_are_validated() {
+        let staged = "host = 9\nsteps = \"10%,100%\"\nbake = \"8s\"\nexpect = \"rolled_back\"";
+        let kill =
+            "\n[[step]]\nat = \"61s\"\ndo = \"kill\"\nhosts = [\"leader\", \"canary\", \"3\"]";
+        let whole = format!("{staged}{kill}");
+        let scenario =
+            Scenario::parse("it".to_owned(), &WHOLE.replace("host = 9", &whole)).unwrap();
+        assert_eq!(scenario.steps[1].action.staged().unwrap().expect, Some(Ending::RolledBack));
+        assert_eq!(scenario.steps[2].roles(), [Role::Leader, Role::Canary]);
+        let small = scenario.small().unwrap().steps[1].action.staged().unwrap();
+        assert_eq!((small.bake, small.expect), (Duration::from_secs(2), None));
+
+        for (old, new, message) in [
+            ("10%", "ten", "`ten` is not a percentage"),
+            ("bake = \"8s\"", "", "how long does each step bake"),
+            ("steps = \"10%,100%\"", "", "need steps"),
+            ("\"kill\"", "\"replace\"", "only kill, pause, mute and cut"),
+            ("61s", "59s", "there is no canary"),
+            (staged, "", "there is no canary"),
+        ] {
+            let error = refused("host = 9", &whole.replace(old, new));
+            assert!(error.contains(message), "{error}");
+        }
     }
 
     #[test]

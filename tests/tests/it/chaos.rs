@@ -42,9 +42,32 @@ do = "kill"
 hosts = ["1", "4"]
 "#;
 
-async fn run(dir: &Path, defect: Option<&str>) -> Result<(Output, String)> {
+/// A small version of `scenarios/canary.toml`: three of five hosts are canaries. `OPTIONS` and `DOWN` vary.
+const CANARY: &str = r#"
+about = "The leader and a canary are killed during a staged rollout"
+hosts = 5
+
+[load]
+events = 10
+publishers = 2
+for = "8s"
+
+[[step]]
+at = "500ms"
+do = "release"
+steps = "60%,100%"
+OPTIONS
+
+[[step]]
+at = "1s"
+for = "DOWN"
+do = "kill"
+hosts = ["leader", "canary"]
+"#;
+
+async fn run(dir: &Path, text: &str, defect: Option<&str>) -> Result<(Output, String)> {
     let (scenario, report) = (dir.join("small.toml"), dir.join("report.html"));
-    std::fs::write(&scenario, SCENARIO)?;
+    std::fs::write(&scenario, text)?;
     let mut command = Command::new(env!("CARGO_BIN_EXE_cairn-chaos"));
     command
         .arg("run")
@@ -68,7 +91,7 @@ fn said(output: &Output) -> String {
 async fn a_small_scenario_holds_and_its_report_says_so() -> Result<()> {
     let _serial = deadline::lock();
     let dir = TempDir::with_prefix("cairn-chaos-")?;
-    let (output, report) = run(dir.path(), None).await?;
+    let (output, report) = run(dir.path(), SCENARIO, None).await?;
     let said = said(&output);
     ensure!(output.status.code() == Some(0), "{said}");
     ensure!(said.contains("small: held; 320 events"), "{said}");
@@ -85,11 +108,39 @@ async fn a_small_scenario_holds_and_its_report_says_so() -> Result<()> {
 async fn a_planted_bug_is_found_by_a_scenario() -> Result<()> {
     let _serial = deadline::lock();
     let dir = TempDir::with_prefix("cairn-chaos-")?;
-    let (output, report) = run(dir.path(), Some("dedupe-per-connection")).await?;
+    let (output, report) = run(dir.path(), SCENARIO, Some("dedupe-per-connection")).await?;
     let said = said(&output);
     ensure!(output.status.code() == Some(3), "{said}");
     ensure!(said.contains("I1 at ") && said.contains("again: cairn-chaos run "), "{said}");
     ensure!(report.contains("Promises were broken"), "{report}");
+    Ok(())
+}
+
+#[tokio::test]
+#[ignore = "needs root, etcd and ip"]
+async fn a_staged_rollout_tolerates_the_loss_of_its_leader_and_a_canary() -> Result<()> {
+    let _serial = deadline::lock();
+    let options = "bake = \"3s\"\nmax_failing = 2\nexpect = \"completed\"";
+    canary_scenario_holds(options, "8s", "live everywhere after").await
+}
+
+/// The canary stays down until a new leader has noticed, and the bake time outlasts that.
+#[tokio::test]
+#[ignore = "needs root, etcd and ip"]
+async fn a_new_leader_rolls_back_when_a_canary_was_killed_with_the_old_one() -> Result<()> {
+    let _serial = deadline::lock();
+    let options = "bake = \"1m\"\nexpect = \"rolled_back\"";
+    canary_scenario_holds(options, "25s", "rolled back after").await
+}
+
+async fn canary_scenario_holds(options: &str, down: &str, ending: &str) -> Result<()> {
+    let dir = TempDir::with_prefix("cairn-chaos-")?;
+    let scenario = CANARY.replace("OPTIONS", options).replace("DOWN", down);
+    let (output, report) = run(dir.path(), &scenario, None).await?;
+    ensure!(output.status.code() == Some(0), "{}", said(&output));
+    for part in ["All promises held", "every staged rollout ends", "kill: leader, canary", ending] {
+        ensure!(report.contains(part), "no {part:?} in {report}");
+    }
     Ok(())
 }
 
