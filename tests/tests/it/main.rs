@@ -1,6 +1,7 @@
 //! The integration tests: one binary, because every further one is linked with all it depends on.
 
 mod chaos;
+mod control;
 mod coordinator_etcd;
 mod dropped;
 mod etcd_cluster;

@@ -1,0 +1,17 @@
+//! The control plane on real processes: rollouts, rollbacks, kill switches and keys.
+//!
+//! These tests use only the CLI, the HTTP API and the agents' logs.
+
+mod blockers;
+mod bridge_keys;
+mod canaries;
+mod channels;
+mod fixture;
+mod kills;
+mod progress;
+mod reporting;
+mod revocation;
+mod rollback;
+mod scoped_keys;
+mod steps;
+mod success;

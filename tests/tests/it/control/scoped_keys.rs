@@ -1,0 +1,85 @@
+//! `keys add --channel` limits an operator or bridge key to some channels.
+
+use anyhow::{Result, ensure};
+use cairn_harness::deadline;
+
+use super::fixture::{Cli, Cluster, PROD, exit, items};
+
+/// Starts an agent and makes 1.0.0, then 2.0.0, live on each channel. 3.0.0 is only published.
+async fn start(cluster: &mut Cluster, rulesets: &[&str], channels: &[&str]) -> Result<()> {
+    cluster.add_agent(channels, &[]).await?;
+    for ruleset in rulesets {
+        for version in ["1.0.0", "2.0.0", "3.0.0"] {
+            cluster.publish_files(ruleset, version, &[("rewards", "pay")]).await?;
+        }
+    }
+    for channel in channels {
+        cluster.release(channel, "1.0.0").await?;
+        cluster.release(channel, "2.0.0").await?;
+    }
+    Ok(())
+}
+
+async fn assert_can_release(cluster: &Cluster, cli: &Cli, channel: &str) -> Result<()> {
+    cli.channel(channel).ok("rollout 3.0.0 --reason test").await?;
+    cluster.assert_live(channel, "3.0.0").await?;
+    cli.channel(channel).ok("rollback --reason test").await?;
+    cluster.assert_live(channel, "2.0.0").await
+}
+
+async fn assert_out_of_scope(cluster: &Cluster, cli: &Cli, channel: &str) -> Result<()> {
+    let generation = cluster.generation(channel).await?;
+    for command in ["rollout 3.0.0", "rollback", "rollback --break-glass", "kill pay"] {
+        cli.channel(channel).exits(exit::USAGE, &format!("{command} --reason test")).await?;
+    }
+    ensure!(cluster.generation(channel).await? == generation, "{channel} was changed");
+    let ruleset = cluster.ruleset(0, channel).await?;
+    ensure!(ruleset["version"] == "2.0.0" && items(&ruleset["off"]).is_empty(), "{ruleset}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn operator_key_works_only_within_its_scope() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = Cluster::embedded().await?;
+    cluster.add_key("team", "operator", "--channel hunt/* --channel hunter/staging").await?;
+    // `hunter` starts with `hunt`, but `hunt/*` does not cover it.
+    start(&mut cluster, &["hunt", "hunter"], &[PROD, "hunter/staging", "hunter/prod"]).await?;
+    let team = cluster.cli(0)?.keys("team");
+
+    assert_out_of_scope(&cluster, &team, "hunter/prod").await?;
+    for channel in [PROD, "hunter/staging"] {
+        assert_can_release(&cluster, &team, channel).await?;
+        team.channel(channel).ok("kill pay --reason test").await?;
+        let ruleset = cluster.ruleset(0, channel).await?;
+        ensure!(items(&ruleset["off"]) == ["pay"], "{ruleset}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn bridge_key_works_only_within_its_scope() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = Cluster::embedded().await?;
+    cluster.add_bridge_key("bridge", "--channel hunt/staging").await?;
+    start(&mut cluster, &["hunt"], &[PROD, "hunt/staging"]).await?;
+    let bridge = cluster.cli(0)?.keys("bridge");
+
+    assert_out_of_scope(&cluster, &bridge, PROD).await?;
+    assert_can_release(&cluster, &bridge, "hunt/staging").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn scope_requires_the_operator_or_bridge_role() -> Result<()> {
+    let _serial = deadline::lock();
+    let cluster = Cluster::embedded().await?;
+    cluster.add_key("both", "publisher", "--role operator --channel hunt/*").await?;
+
+    let list = std::fs::read(cluster.path("keys/keys.list"))?;
+    for role in ["publisher", "controller"] {
+        let add = format!("keys add keys other --role {role} --channel hunt/* --out other/new.key");
+        cluster.offline_cli().exits(exit::USAGE, &add).await?;
+    }
+    ensure!(std::fs::read(cluster.path("keys/keys.list"))? == list, "the key list was changed");
+    Ok(())
+}

@@ -1,0 +1,81 @@
+//! A command exits with 0 only for its own version, and counts every node of the channel.
+
+use anyhow::{Result, ensure};
+use cairn_harness::deadline;
+
+use super::fixture::{Cluster, PROD, eventually, exit, items};
+
+/// Stays at its first step, on agent 0, until something else ends it.
+const CANARY: &str = "rollout 2.0.0 --steps label=node-0,100% --bake 10m --reason test";
+
+async fn baseline() -> Result<Cluster> {
+    let cluster = Cluster::of(1).await?;
+    cluster.publish(3).await?;
+    cluster.release(PROD, "1.0.0").await?;
+    Ok(cluster)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nodes_and_failures_are_counted_on_all_of_64_channels() -> Result<()> {
+    let _serial = deadline::lock();
+    let names: Vec<_> = (1..=64).map(|number| format!("hunt/region-{number:02}")).collect();
+    let channels: Vec<_> = names.iter().map(String::as_str).collect();
+    let mut cluster = Cluster::embedded().await?;
+    cluster.add_agent(&channels, &[]).await?;
+    cluster.add_agent(&channels, &[]).await?;
+    cluster.publish(2).await?;
+
+    for channel in &channels {
+        let report = cluster.cli(0)?.channel(channel).json("rollout 1.0.0 --reason test").await?;
+        ensure!(report["nodes"] == 2 && report["active"] == 2, "{report}");
+        cluster.assert_live(channel, "1.0.0").await?;
+    }
+    let report = cluster.cli(0)?.channel(channels[63]).json("kill pay --reason test").await?;
+    ensure!(report["nodes"] == 2 && report["confirmed"] == 2, "{report}");
+    eventually(async || {
+        let reported = items(&cluster.status(0).await?["members"][0]["channels"]).len();
+        ensure!(reported == channels.len(), "the member reports {reported} channels");
+        Ok(())
+    })
+    .await?;
+
+    // The canary is not the leader, so its failure has to travel by gossip.
+    let channel = channels[59];
+    let cli = cluster.cli(0)?.channel(channel);
+    let watch =
+        cli.spawn("rollout 2.0.0 --steps label=node-1,100% --bake 10m --watch --reason test")?;
+    cluster.await_version(1, channel, "2.0.0").await?;
+    cluster.signal_failure(1, channel).await?;
+    watch.exits(exit::ROLLED_BACK).await?;
+    cluster.await_live(channel, "1.0.0").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn watch_exits_with_a_conflict_when_another_rollout_replaces_its_own() -> Result<()> {
+    let _serial = deadline::lock();
+    let cluster = baseline().await?;
+    let cli = cluster.cli(0)?;
+    let watch = cli.spawn(&format!("{CANARY} --watch"))?;
+    cluster.await_version(0, PROD, "2.0.0").await?;
+
+    cli.ok("rollout 3.0.0 --steps label=node-0,100% --bake 500ms --watch --reason test").await?;
+    watch.exits(exit::CONFLICT).await?;
+    cluster.await_live(PROD, "3.0.0").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn repeating_a_rollout_command_follows_the_running_rollout() -> Result<()> {
+    let _serial = deadline::lock();
+    let cluster = baseline().await?;
+    let cli = cluster.cli(0)?;
+    cli.ok(CANARY).await?;
+    let generation = cluster.generation(PROD).await?;
+
+    cli.ok(CANARY).await?;
+    let mut watch = cli.spawn(&format!("{CANARY} --watch -o json"))?;
+    watch.first_output().await?;
+    ensure!(cluster.generation(PROD).await? == generation, "a new generation was written");
+
+    cli.ok("rollout abort --reason test").await?;
+    watch.exits(exit::ROLLED_BACK).await.map(drop)
+}
