@@ -2,6 +2,7 @@
 //!
 //! - [`history`] is what an observer outside the nodes saw; [`invariant`] judges it, one promise
 //!   a file. Both serve the simulation and tests over real processes.
+//! - [`timeline`] is the ground truth of a control-plane run, for the invariants C1 to C4 and C8.
 //! - [`sim`] runs the shipping cores in virtual time under seeded faults.
 //! - [`proxy`] stands between real processes and breaks their connections.
 //!
@@ -11,3 +12,4 @@ pub mod history;
 pub mod invariant;
 pub mod proxy;
 pub mod sim;
+pub mod timeline;

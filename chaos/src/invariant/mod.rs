@@ -1,7 +1,14 @@
 //! One invariant a file. Each is a pure function of a [`History`], so
 //! that the simulation and tests over real processes are judged alike; the three that look at
 //! structures instead of histories (Merkle diff, repeated traces, clocks) say so.
+//!
+//! The control-plane invariants (`c*`) are pure functions of a [`Timeline`].
 
+pub mod c1_honest_success;
+pub mod c2_rollback_works;
+pub mod c3_rollouts_end;
+pub mod c4_gates;
+pub mod c8_blocked_visible;
 pub mod i10_convergence;
 pub mod i11_kills;
 pub mod i12_vectors;
@@ -26,11 +33,12 @@ use std::fmt;
 use cairn_gossip::Time;
 
 use crate::history::History;
+use crate::timeline::Timeline;
 
 /// A broken promise.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// Which promise: `I1` to `I18`.
+    /// Which promise: `I1` to `I18`, `C1` to `C4`, or `C8`.
     pub invariant: &'static str,
     /// When it was broken, or when that was noticed.
     pub at: Time,
@@ -71,5 +79,17 @@ pub fn check(history: &History) -> Vec<Violation> {
     i13_memory::check(history, &mut found);
     i15_retries::check(history, &mut found);
     i16_no_crash::check(history, &mut found);
+    found
+}
+
+/// Checks a control-plane run against every control-plane invariant.
+#[must_use]
+pub fn check_control(timeline: &Timeline) -> Vec<Violation> {
+    let mut found = Vec::new();
+    c1_honest_success::check(timeline, &mut found);
+    c2_rollback_works::check(timeline, &mut found);
+    c3_rollouts_end::check(timeline, &mut found);
+    c4_gates::check(timeline, &mut found);
+    c8_blocked_visible::check(timeline, &mut found);
     found
 }

@@ -78,7 +78,7 @@ impl World {
     }
 
     /// Splits the fleet in two; connections across break within seconds.
-    fn partition(&mut self, dice: &mut Chance) -> bool {
+    pub(super) fn partition(&mut self, dice: &mut Chance) -> bool {
         if self.network.is_split() {
             return false;
         }

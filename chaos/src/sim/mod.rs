@@ -9,12 +9,15 @@
 //! What happens to a fleet is a schedule that is drawn before the run, so [`shrink()`] can leave parts of
 //! it out until only what breaks a promise is left. [`BUGS`] can be put back, to prove that the checkers
 //! see. [`spread()`] measures a large fleet in three regions instead of breaking it.
+//!
+//! [`control`] runs the control plane on the same cores, network and disks.
 
 mod bugs;
 mod bundle;
 mod chance;
 mod config;
 mod consumer;
+pub mod control;
 mod coordinator;
 mod disk;
 mod fault;
@@ -34,6 +37,7 @@ mod shell;
 mod shrink;
 mod size;
 mod spread;
+mod tap;
 mod trace;
 mod traffic;
 mod trust;

@@ -12,6 +12,7 @@ use super::bugs::Bug;
 use super::bundle;
 use super::disk::{Asked, Change};
 use super::schedule::Fault;
+use super::tap::Tapped;
 use super::trace::hash_bytes;
 use super::trust::read_kill;
 use super::world::{Given, Happening, World, persisted};
@@ -83,6 +84,9 @@ impl World {
     }
 
     fn perform(&mut self, index: usize, output: Output) {
+        if let Some(tap) = self.tap.as_mut().filter(|_| Tapped::takes(&output)) {
+            return tap.push_back((index, Tapped::Output(Box::new(output))));
+        }
         let life = self.nodes[index].life;
         match output {
             Output::Gossip(output) => self.perform_gossip(index, output),

@@ -10,6 +10,7 @@ use super::network::{Connection, End, State, WINDOW_BYTES};
 use super::node::{address, index_of};
 use super::outbox::{OUTBOX_BYTES_MAX, Packet};
 use super::regions;
+use super::tap::Tapped;
 use super::trace::hash_bytes;
 use super::world::{Happening, World};
 
@@ -302,6 +303,9 @@ impl World {
             if read.flat_map(|batch| batch.events).any(|event| event.time_ms > latest) {
                 return;
             }
+        }
+        if let Some(tap) = &mut self.tap {
+            tap.extend(Tapped::of(&input).map(|tapped| (index, tapped)));
         }
         self.tell(index, input);
     }

@@ -1,6 +1,6 @@
 //! The fleet, its clients and its fate, moved on one happening at a time.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use cairn_core::{Delivery, SessionId};
@@ -20,6 +20,7 @@ use super::publisher::Publisher;
 use super::queue::Queue;
 use super::schedule::{Strike, schedule};
 use super::size::Sizes;
+use super::tap::Tapped;
 use super::trace::Trace;
 use super::{Counts, Report};
 use crate::history::{Happened, History};
@@ -187,6 +188,8 @@ pub(super) struct World {
     pub(super) violations: Vec<Violation>,
     /// Reused between calls of a core.
     pub(super) outputs: Vec<cairn_core::Output>,
+    /// In the control-plane mode, the events that its shell has yet to handle, each with its node.
+    pub(super) tap: Option<VecDeque<(usize, Tapped)>>,
     happenings: u64,
 }
 
@@ -242,6 +245,7 @@ impl World {
             largest: Sizes::default(),
             violations: Vec::new(),
             outputs: Vec::new(),
+            tap: None,
             happenings: 0,
             chance,
         };

@@ -4,6 +4,8 @@
     reason = "a shell around the simulation: it measures how fast virtual time passes"
 )]
 
+mod control;
+
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -16,6 +18,8 @@ usage: sim --seed N [options]          replay one seed and tell everything that 
        sim --spread [--nodes N]        how fast news crosses 500 nodes in three regions, and its cost
        sim --bugs                      find every bug of the table again, and print it
 options:
+  --control       simulate the control plane (by default up to 8 nodes, for 3 minutes);
+                  not with --spread, --days or --only
   --jobs N        threads for --seeds (default 2)
   --nodes N       nodes of the fleet (default 5)
   --minutes N     virtual minutes with faults (default 10)
@@ -45,7 +49,10 @@ struct Options {
     is_quiet: bool,
     jobs: u64,
     defect: Option<&'static Planted>,
+    is_control: bool,
+    control_defect: Option<&'static sim::control::Planted>,
     nodes: Option<u32>,
+    duration: Option<Duration>,
     config: SimConfig,
 }
 
@@ -59,12 +66,20 @@ fn options() -> Result<Options, String> {
         is_quiet: false,
         jobs: 2,
         defect: None,
+        // Known first, because it decides which names `--defect` accepts.
+        is_control: std::env::args().any(|argument| argument == "--control"),
+        control_defect: None,
         nodes: None,
+        duration: None,
         config: SimConfig::default(),
     };
     let mut arguments = std::env::args().skip(1);
     while let Some(argument) = arguments.next() {
         match argument.as_str() {
+            "--spread" | "--days" | "--only" if options.is_control => {
+                return Err(format!("{argument} cannot be combined with --control"));
+            }
+            "--control" => {}
             "--quiet" => options.is_quiet = true,
             "--spread" => options.task = Task::Spread,
             "--bugs" => options.task = Task::Hunt,
@@ -108,7 +123,10 @@ fn option(
         }
         "--jobs" => options.jobs = number(value)?.clamp(1, 256),
         "--nodes" => options.nodes = Some(number(value)?.clamp(1, 1_000) as u32),
-        "--minutes" => options.config.duration = Duration::from_secs(number(value)? * 60),
+        "--minutes" => {
+            options.config.duration = Duration::from_secs(number(value)? * 60);
+            options.duration = Some(options.config.duration);
+        }
         "--days" => {
             let duration = DAY * number(value)?.clamp(1, 3_650) as u32;
             let SimConfig { bug, only, .. } = std::mem::take(&mut options.config);
@@ -119,6 +137,7 @@ fn option(
             let places = places.map(|place| Ok(number(place)? as usize));
             options.config.only = Some(places.collect::<Result<_, String>>()?);
         }
+        "--defect" if options.is_control => options.control_defect = Some(control::planted(value)?),
         "--defect" => {
             options.defect = BUGS.iter().find(|planted| planted.name == value);
             if !options.config.plant(value) {
@@ -189,6 +208,7 @@ fn main() -> ExitCode {
         }
     };
     match options.task {
+        _ if options.is_control => control::run(&options),
         Task::Judge => judge(&options),
         Task::Spread => {
             let spread = sim::spread(options.first, options.nodes.unwrap_or(500));

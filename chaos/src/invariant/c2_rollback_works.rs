@@ -1,0 +1,57 @@
+//! C2: any valid operator or bridge key can roll back, within its scope, to a retained version: during any
+//! rollout, after any revocation and after any number of changes; by break-glass while etcd refuses writes.
+//!
+//! Such a rollback is never refused as invalid. It must exit with 0 unless a fault or a concurrent change
+//! interferes.
+
+use cairn_types::exit::Exit;
+
+use super::Violation;
+use crate::timeline::{
+    Claim, Command, EtcdHealth, REPORT_LATENCY, Rollback, Timeline, Writer, before,
+};
+
+/// Adds a violation for every rollback that failed without a cause.
+pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
+    for command in timeline.commands.iter().filter(|command| command.exit != Exit::Ok) {
+        let Some(rollback) = command.rollback else { continue };
+        // An agent with an older key list may not know the key yet.
+        let knows_key =
+            timeline.always(command.agent, (command.started, command.ended), |fleet, agent| {
+                agent.key_serial == fleet.key_serial
+                    && timeline
+                        .at(command.started)
+                        .is_some_and(|at| at.key_serial == fleet.key_serial)
+            });
+        let problem = match command.exit {
+            _ if !knows_key => continue,
+            Exit::Usage | Exit::Internal => "its key is valid and its version is retained",
+            _ if is_unhindered(timeline, command, rollback) => "nothing interfered",
+            _ => continue,
+        };
+        let message = format!("{command}, although {problem}");
+        found.push(Violation { invariant: "C2", at: command.ended, message });
+    }
+}
+
+/// Whether the fleet was calm, etcd was writable if needed, and nobody else changed the channel.
+fn is_unhindered(timeline: &Timeline, command: &Command, rollback: Rollback) -> bool {
+    // The agent may not have received a change that is more recent.
+    let (from, to) = (before(command.started, REPORT_LATENCY), command.ended);
+    let is_ready = timeline.during(from, to).iter().all(|fleet| {
+        (rollback == Rollback::BreakGlass || fleet.etcd == EtcdHealth::Healthy)
+            && fleet.nodes.iter().all(|node| node.key_serial == fleet.key_serial)
+    });
+    let target = match &command.claim {
+        Some(Claim::Version { digest, .. }) => Some(*digest),
+        _ => None,
+    };
+    let own = timeline.writes.iter().find(|write| write.writer == Writer::Command(command.number));
+    let is_raced = timeline.writes.iter().any(|write| {
+        let is_earlier = own.is_none_or(|own| write.at < own.at);
+        write.directive.channel == command.channel
+            && (from..=to).contains(&write.at)
+            && (is_earlier || Some(write.directive.target.digest) != target)
+    });
+    is_ready && !is_raced && timeline.is_calm(from, to)
+}

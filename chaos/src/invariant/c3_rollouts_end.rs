@@ -1,0 +1,110 @@
+//! C3: every rollout completes, rolls back, is paused by a person, or is reported as stalled by its deadline.
+//!
+//! A report is not enough where the leader could act: in a calm fleet a step with a healthy canary advances,
+//! and a percentage step that has lost its canaries gets new ones.
+
+use std::time::Duration;
+
+use cairn_control::rollout::PROGRESS_DEADLINE;
+use cairn_gossip::{Directive, Rollout, Step, Time};
+use cairn_types::blocker::BlockerKind;
+
+use super::Violation;
+use crate::timeline::{EtcdHealth, NodeState, Snapshot, StatusCheck, Timeline, before};
+
+/// How late an agent may start to time a step: its idle poll period.
+const POLL_LATENCY: Duration = Duration::from_secs(1);
+/// How long a leader may take to act, beyond the bake time: its predecessor's lease (5 s), a change of the
+/// watchers (5 s), staging (2 s) and a report (3 s).
+const LEADER_LATENCY: Duration = Duration::from_secs(15);
+
+/// Adds a violation for every status check that finds a rollout overdue.
+pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
+    for check in &timeline.checks {
+        let Some(agent) = timeline.at(check.at).and_then(|fleet| fleet.node(check.agent)) else {
+            continue;
+        };
+        for channel in agent.channels.keys() {
+            let Some((directive, rollout)) = running(agent, channel) else { continue };
+            let problem = match () {
+                () if is_unreported(timeline, check, directive, rollout) => {
+                    "is past its deadline, and is not reported as stalled"
+                }
+                () if is_neglected(timeline, check.at, directive, rollout) => {
+                    "neither advances nor gets a new canary in a calm fleet"
+                }
+                () => continue,
+            };
+            let (step, version, name) = (rollout.step + 1, &directive.target.version, &agent.name);
+            let message = format!("at {name}, step {step} of {version} on {channel} {problem}");
+            found.push(Violation { invariant: "C3", at: check.at, message });
+        }
+    }
+}
+
+/// The rollout in a node's record, unless a person holds it or has revoked it. C8 covers the latter.
+fn running<'a>(node: &'a NodeState, channel: &str) -> Option<(&'a Directive, &'a Rollout)> {
+    let state = node.channels.get(channel).filter(|state| !state.is_revoked)?;
+    let directive = state.directive.as_deref().filter(|directive| !directive.freeze)?;
+    Some((directive, directive.rollout.as_ref().filter(|rollout| !rollout.paused)?))
+}
+
+fn millis(ms: u32) -> Duration {
+    Duration::from_millis(ms.into())
+}
+
+/// Whether the agent has known this step for longer than its bake time and deadline, and reports nothing.
+fn is_unreported(
+    timeline: &Timeline,
+    check: &StatusCheck,
+    directive: &Directive,
+    rollout: &Rollout,
+) -> bool {
+    let deadline = rollout.limits.progress_deadline_ms.map_or(PROGRESS_DEADLINE, millis);
+    let from = before(check.at, millis(rollout.bake_ms) + deadline + POLL_LATENCY * 2);
+    let is_same_step = |_: &Snapshot, agent: &NodeState| {
+        running(agent, &directive.channel).is_some_and(|(then, step)| {
+            then.target == directive.target
+                && (step.salt, step.step) == (rollout.salt, rollout.step)
+        })
+    };
+    let is_reported = check.blockers.iter().any(|blocker| {
+        blocker.kind == BlockerKind::RolloutStalled
+            && blocker.channel.as_ref() == Some(&directive.channel)
+    });
+    !is_reported && timeline.always(check.agent, (from, check.at), is_same_step)
+}
+
+/// Whether a leader could have advanced the step or replaced its canaries, and has written nothing.
+fn is_neglected(timeline: &Timeline, at: Time, directive: &Directive, rollout: &Rollout) -> bool {
+    let (channel, from) =
+        (&directive.channel, before(at, millis(rollout.bake_ms) + LEADER_LATENCY));
+    let has_percentage = rollout
+        .steps
+        .iter()
+        .take(usize::from(rollout.step) + 1)
+        .any(|step| matches!(step, Step::Part(_)));
+    let has_failed = |node: &NodeState| {
+        timeline
+            .failures
+            .iter()
+            .any(|failure| failure.node == node.id && failure.directive.target == directive.target)
+    };
+    let can_be_canary = |node: &NodeState| match node.is_canary(channel, rollout) {
+        true => !has_failed(node),
+        false => has_percentage && node.is_eligible(channel),
+    };
+    // A node that has served a higher generation ignores this one. C8 covers that.
+    let follows = |node: &NodeState| {
+        let serving = node.served(channel).and_then(|state| state.serving);
+        running(node, channel).is_some_and(|(known, _)| known == directive)
+            && serving.is_none_or(|(generation, _)| generation <= directive.generation)
+    };
+    let can_act = |fleet: &Snapshot| {
+        fleet.etcd == EtcdHealth::Healthy
+            && fleet.nodes.iter().all(|node| follows(node))
+            && fleet.nodes.iter().any(|node| node.has_controller_key)
+            && fleet.nodes.iter().any(|node| can_be_canary(node))
+    };
+    timeline.during(from, at).iter().all(can_act) && timeline.is_calm(from, at)
+}

@@ -1,0 +1,147 @@
+//! C4: a step passes only after eligible nodes served the version for the whole bake time, and a failure is
+//! never lost, truncated or overwritten.
+//!
+//! Only the leader's steps are checked: an operator may promote at any time.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use cairn_gossip::rollout::WHOLE;
+use cairn_gossip::{Directive, NodeId, Rollout, Time};
+
+use super::Violation;
+use crate::timeline::{
+    CanaryFailure, DETECTION_LATENCY, NodeState, ProcessId, REPORT_LATENCY, Timeline, Write,
+    Writer, before,
+};
+
+/// A step that a leader has passed.
+struct Passed<'a> {
+    timeline: &'a Timeline,
+    leader: ProcessId,
+    /// The step's last directive, and its rollout.
+    directive: &'a Directive,
+    rollout: &'a Rollout,
+    /// The step's first directive.
+    first: &'a Write,
+    at: Time,
+}
+
+/// Adds a violation for every step that passed too early or despite its failures.
+pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
+    for step in timeline.writes.iter().filter_map(|write| Passed::by(timeline, write)) {
+        let problems = [step.unbaked(), step.unbaked_canary(), step.lost_failures()];
+        let Directive { channel, target, .. } = step.directive;
+        let (number, version) = (step.rollout.step + 1, &target.version);
+        found.extend(problems.into_iter().flatten().map(|problem| Violation {
+            invariant: "C4",
+            at: step.at,
+            message: format!("step {number} of {version} on {channel} passed, but {problem}"),
+        }));
+    }
+}
+
+fn is_same_rollout(one: &Directive, other: &Directive) -> bool {
+    let salt = |directive: &Directive| directive.rollout.as_ref().map(|rollout| rollout.salt);
+    (&one.channel, &one.target, salt(one)) == (&other.channel, &other.target, salt(other))
+}
+
+impl<'a> Passed<'a> {
+    fn by(timeline: &'a Timeline, write: &'a Write) -> Option<Passed<'a>> {
+        let Writer::Controller(leader) = write.writer else { return None };
+        let (directive, next) = (write.base.as_ref()?, &write.directive);
+        let rollout = directive.rollout.as_ref()?;
+        let is_at_step =
+            |one: &Directive| one.rollout.as_ref().is_some_and(|one| one.step == rollout.step);
+        // A reapplied break-glass rollback freezes the channel.
+        if next.target != directive.target || is_at_step(next) || next.freeze {
+            return None;
+        }
+        let mut writes = timeline.writes.iter();
+        let first = writes
+            .find(|one| is_same_rollout(&one.directive, directive) && is_at_step(&one.directive))?;
+        Some(Passed { timeline, leader, directive, rollout, first, at: write.decided })
+    }
+
+    fn bake(&self) -> Duration {
+        Duration::from_millis(self.rollout.bake_ms.into())
+    }
+
+    /// For how long during the step a node that `counts` served the version. Each period in which one did is
+    /// extended by the `latency` at its end.
+    fn served(
+        &self,
+        counts: impl Fn(&NodeState) -> bool,
+        latency: impl Fn(Time) -> Duration,
+    ) -> Duration {
+        let Directive { channel, target, .. } = self.directive;
+        let snapshots = self.timeline.during(self.first.at, self.at);
+        let ends = snapshots.iter().skip(1).map(|next| next.at).chain([self.at]);
+        let (mut total, mut covered) = (Duration::ZERO, self.first.at);
+        for (fleet, end) in snapshots.iter().zip(ends) {
+            if fleet.nodes.iter().any(|node| counts(node) && node.serves(channel, &target.digest)) {
+                let end = end.plus(latency(end)).min(self.at).max(covered);
+                total += end.since(covered.max(fleet.at));
+                covered = end;
+            }
+        }
+        total
+    }
+
+    /// Checks that at every moment of the bake time some canary served, as far as a leader can know.
+    fn unbaked(&self) -> Option<String> {
+        let latency = |end: Time| match self
+            .timeline
+            .is_undisturbed(before(end, DETECTION_LATENCY), end.plus(REPORT_LATENCY))
+            && self.timeline.at(end).is_some_and(|fleet| fleet.partition.is_none())
+        {
+            true => REPORT_LATENCY,
+            false => DETECTION_LATENCY,
+        };
+        let (served, bake) = (self.served(|node| node.has_games, latency), self.bake());
+        (served < bake).then(|| format!("canaries served it for at most {served:?} of {bake:?}"))
+    }
+
+    /// Checks every canary that the leader could reach during the whole step. Report latency only delays the
+    /// start of the bake time, so there is no slack.
+    fn unbaked_canary(&self) -> Option<String> {
+        let planned = self.first.directive.rollout.as_ref()?;
+        self.timeline.at(self.at)?.nodes.iter().find_map(|node| {
+            let is_required = node.is_canary(&self.directive.channel, planned)
+                && self.failures().all(|failure| failure.node != node.id)
+                && self.timeline.is_reachable(self.leader, node.process, self.first.at, self.at);
+            let served = self.served(|other| other.id == node.id, |_| Duration::ZERO);
+            (is_required && served < self.bake())
+                .then(|| format!("{} served it for {served:?} of {:?}", node.name, self.bake()))
+        })
+    }
+
+    fn failures(&self) -> impl Iterator<Item = &CanaryFailure> {
+        let failures = self.timeline.failures.iter();
+        failures.filter(|one| one.at <= self.at && is_same_rollout(&one.directive, self.directive))
+    }
+
+    /// Checks the failures that had time to reach the leader against the limit.
+    fn lost_failures(&self) -> Option<String> {
+        let was_reported = |failure: &&CanaryFailure| {
+            let later = self.timeline.during(failure.at, self.at).iter();
+            later.map(|fleet| fleet.at.max(failure.at)).any(|from| {
+                let to = from.plus(REPORT_LATENCY);
+                to <= self.at && self.timeline.is_reachable(self.leader, failure.process, from, to)
+            })
+        };
+        let failed: BTreeSet<NodeId> =
+            self.failures().filter(was_reported).map(|one| one.node).collect();
+        // A share refers to the step's nodes, among which the leader still counts those that failed or died.
+        let recent = self.timeline.during(before(self.first.at, DETECTION_LATENCY), self.at);
+        let nodes = recent.iter().flat_map(|fleet| &fleet.nodes);
+        let canaries = nodes.filter(|node| node.is_canary(&self.directive.channel, self.rollout));
+        let canaries: BTreeSet<NodeId> =
+            canaries.map(|node| node.id).chain(self.failures().map(|one| one.node)).collect();
+        let share = usize::from(self.rollout.limits.failing_share.unwrap_or(0));
+        let limit = (canaries.len() * share / usize::from(WHOLE))
+            .max(self.rollout.gates.failing_max.into());
+        (failed.len() > limit)
+            .then(|| format!("the canaries {failed:?} failed, and the limit is {limit}"))
+    }
+}

@@ -1,0 +1,141 @@
+//! Planted control-plane bugs, which prove that the checkers detect them.
+//!
+//! Some are [`Defects`] of `cairn-control`. The others are in the simulated shell or client.
+
+use cairn_control::Defects;
+
+/// A bug that can be planted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "`BUGS` describes each one")]
+pub enum Bug {
+    TruncateReports,
+    SuccessByGeneration,
+    WatchFollowsAnyRelease,
+    UnkillSupersedesAll,
+    ExtendRevokedChain,
+    BridgeWritesFormat3,
+    WaitForever,
+    CanaryNotReplaced,
+    BakeWithoutCanary,
+    ForgetFailures,
+    NoWriteProbe,
+    RevokedKeyCountsAsUsable,
+}
+
+/// A bug, and how it is caught.
+#[derive(Clone, Copy, Debug)]
+pub struct Planted {
+    /// Which.
+    pub bug: Bug,
+    /// Its name on the command line.
+    pub name: &'static str,
+    /// The invariant that it must violate.
+    pub breaks: &'static str,
+    /// A seed that has caught it. The search starts there, because a change of a core changes every run.
+    pub seed: u64,
+    /// What the code does wrong.
+    pub what: &'static str,
+}
+
+const fn planted(
+    bug: Bug,
+    name: &'static str,
+    breaks: &'static str,
+    seed: u64,
+    what: &'static str,
+) -> Planted {
+    Planted { bug, name, breaks, seed, what }
+}
+
+/// Every planted bug.
+pub const BUGS: [Planted; 12] = [
+    planted(
+        Bug::TruncateReports,
+        "truncate-reports",
+        "C1",
+        0,
+        "a node reports only its first channel",
+    ),
+    planted(
+        Bug::SuccessByGeneration,
+        "success-by-generation",
+        "C1",
+        0,
+        "a command compares generations, not digests",
+    ),
+    planted(
+        Bug::WatchFollowsAnyRelease,
+        "watch-follows-any-release",
+        "C1",
+        0,
+        "--watch succeeds when any release completes",
+    ),
+    planted(
+        Bug::UnkillSupersedesAll,
+        "unkill-supersedes-all",
+        "C1",
+        0,
+        "an unkill ends kills that it never saw",
+    ),
+    planted(
+        Bug::ExtendRevokedChain,
+        "extend-revoked-chain",
+        "C2",
+        0,
+        "changes extend a revoked record",
+    ),
+    planted(
+        Bug::BridgeWritesFormat3,
+        "bridge-writes-format-3",
+        "C2",
+        0,
+        "a bridge never uses the extended format",
+    ),
+    planted(Bug::WaitForever, "wait-forever", "C3", 0, "steps have no deadline"),
+    planted(
+        Bug::CanaryNotReplaced,
+        "canary-not-replaced",
+        "C3",
+        0,
+        "the leader never replaces a lost canary",
+    ),
+    planted(
+        Bug::BakeWithoutCanary,
+        "bake-without-canary",
+        "C4",
+        0,
+        "a step bakes while no canary serves",
+    ),
+    planted(
+        Bug::ForgetFailures,
+        "forget-failures",
+        "C4",
+        0,
+        "a canary's restart erases its failure",
+    ),
+    planted(
+        Bug::NoWriteProbe,
+        "no-write-probe",
+        "C8",
+        0,
+        "nobody notices that etcd is out of space",
+    ),
+    planted(
+        Bug::RevokedKeyCountsAsUsable,
+        "revoked-key-counts-as-usable",
+        "C8",
+        0,
+        "a revoked controller.key is reported as usable",
+    ),
+];
+
+/// The part of a planted bug that is in `cairn-control`.
+pub(super) fn defects(bug: Option<Bug>) -> Defects {
+    Defects {
+        truncate_reports: bug == Some(Bug::TruncateReports),
+        bake_without_canary: bug == Some(Bug::BakeWithoutCanary),
+        forget_failures: bug == Some(Bug::ForgetFailures),
+        wait_forever: bug == Some(Bug::WaitForever),
+        extend_revoked_chain: bug == Some(Bug::ExtendRevokedChain),
+    }
+}

@@ -1,0 +1,143 @@
+//! The start of a command that changes a channel: decide, sign and propose.
+
+use std::time::Duration;
+
+use cairn_bundle::trust::Role;
+use cairn_control::bridge;
+use cairn_control::command::{self, Author, Change, Goal, Strategy, plan};
+use cairn_gossip::directive::MANDATED_FORMAT;
+use cairn_gossip::policy::POLICY_FORMAT;
+use cairn_gossip::{BundleRef, Mandate, Pace, Policy, Step};
+use cairn_types::channels::Channel;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::status::Status;
+
+use super::{Intent, Next, Phase, Request, wait};
+use crate::sim::control::Bug;
+use crate::sim::control::cluster::Cluster;
+use crate::sim::control::keys::Holder;
+use crate::timeline::{Claim, Command, Rollback, Writer};
+
+/// The steps that a bridge's policy prescribes.
+fn policy_pace(holder: Holder) -> Option<Pace> {
+    let pace = plan::pace(vec![Step::Part(2_000)], Duration::from_secs(4));
+    pace.ok().filter(|_| holder == Holder::StagedBridge)
+}
+
+impl Cluster {
+    pub(super) fn start_change(
+        &mut self,
+        slot: usize,
+        request: &Request,
+        author: &Author,
+        entry: &mut Command,
+    ) -> Next {
+        let seed = self.chance.next() as u32;
+        let mut node = self.node(slot).ok_or_else(|| Failure::internal("no agent"))?;
+        let (status, now) = (node.status(), node.channel(request.channel)?);
+        let target = match &request.intent {
+            Intent::Release { target, .. }
+            | Intent::Reconcile { target, .. }
+            | Intent::Rollback { to: Some(target), .. } => target.clone(),
+            Intent::Rollback { to: None, .. } => command::previous(&now)?,
+            Intent::Abort => command::abort(&now)?,
+            _ => now.versions.first().cloned().ok_or_else(|| Failure::usage("no version"))?,
+        };
+        entry.rollback = self.entitled_rollback(slot, request, &target);
+        let change = decide(request, target.clone(), (&now, &status), author, seed)?;
+        let step = match &change {
+            Some(change) => change.rollout.clone(),
+            None => now.rollout.as_ref().and_then(|rollout| rollout.planned().ok()),
+        };
+        let step = step.filter(|_| !request.intent.follows_rollout());
+        entry.claim = Some(Claim::Version { digest: target.digest, step });
+        let Some(change) = change else {
+            self.observer.coverage.count(format!("{} already on record", request.intent.name()));
+            let goal = Goal::current(&now).ok_or_else(|| Failure::internal("no goal"))?;
+            return Ok(Some(request.wait_for(goal)));
+        };
+        let mut directive =
+            change.directive(&now, author, self.mandate(request.holder, &target)?)?;
+        if self.has(Bug::BridgeWritesFormat3) && directive.format_min() == MANDATED_FORMAT {
+            directive.format = MANDATED_FORMAT;
+        }
+        let signed = self.keys.key(request.holder).sign_directive(&directive);
+        let signed = signed.map_err(|fault| Failure::usage(fault.to_string()))?;
+        self.propose(slot, Writer::Command(entry.number), None, signed, now.generation);
+        Ok(Some(Phase::Proposed(Goal::of(request.channel, &change, directive.generation))))
+    }
+
+    /// The delegation proof that a bridge needs to make `target` live.
+    fn mandate(&self, holder: Holder, target: &BundleRef) -> Result<Option<Mandate>, Failure> {
+        let head = self.versions.head(&target.digest).filter(|_| holder.role() == Role::Bridge);
+        let Some(head) = head.cloned() else { return Ok(None) };
+        let policy = Policy {
+            format: POLICY_FORMAT,
+            key: self.keys.key(holder).0,
+            channels: vec!["arena/*".to_owned(), "hunt/*".to_owned()],
+            publishers: Vec::new(),
+            pace: policy_pace(holder),
+        };
+        let body = policy.encode().map_err(|fault| Failure::internal(fault.to_string()))?;
+        Ok(Some(Mandate { policy: self.keys.key(Holder::Admin).sign(body), head }))
+    }
+
+    /// The kind of rollback that a request is, if C2 promises that it works.
+    fn entitled_rollback(
+        &self,
+        slot: usize,
+        request: &Request,
+        target: &BundleRef,
+    ) -> Option<Rollback> {
+        let kind = match request.intent {
+            Intent::Rollback { break_glass: true, .. } => Rollback::BreakGlass,
+            Intent::Rollback { .. } | Intent::Abort | Intent::Reconcile { .. } => Rollback::Ordered,
+            _ => return None,
+        };
+        let current = self.processes[slot].as_ref()?.truth.directive(request.channel)?;
+        let is_retained = current.standing().any(|version| version == target);
+        // Only an operator may release a version again that was itself rolled back.
+        let is_forbidden = request.holder.role() == Role::Bridge
+            && current.quarantined.iter().any(|one| one.version == *target);
+        let is_served =
+            self.processes.iter().flatten().any(|one| one.truth.served(request.channel).is_some());
+        let works = is_retained && is_served && self.versions.stages(&target.digest);
+        (works && !is_forbidden && request.holder.may_write(request.channel)).then_some(kind)
+    }
+}
+
+/// The change that a request makes; `None` if it is on record already.
+fn decide(
+    request: &Request,
+    target: BundleRef,
+    (now, status): (&Channel, &Status),
+    author: &Author,
+    seed: u32,
+) -> Result<Option<Change>, Failure> {
+    match request.intent.clone() {
+        Intent::Release { pace, .. } => {
+            command::release(now, target, pace.map(|pace| Strategy { pace, status, seed }), false)
+        }
+        Intent::Rollback { break_glass, .. } => command::rollback(now, target, None, break_glass),
+        Intent::Abort => command::rollback(now, target, None, false),
+        Intent::Promote { all } => command::promote(now, all).map(Some),
+        Intent::Pause(paused) => command::pause(now, paused).map(Some),
+        Intent::Freeze(frozen) => command::freeze(now, frozen).map(Some),
+        Intent::Reconcile { pace, .. } => {
+            let object = format!("[{:?}]", request.holder);
+            let asked = bridge::Request {
+                version: target.version.clone(),
+                reason: author.reason.clone(),
+                object,
+                is_override: false,
+                pace: pace.map(Ok),
+            };
+            let change = asked.change(now, status, target, policy_pace(request.holder), seed);
+            change.map_err(|report| wait::failure(&report))
+        }
+        Intent::Kill { .. } | Intent::Unkill { .. } => {
+            Err(Failure::new(Exit::Internal, "not a change"))
+        }
+    }
+}

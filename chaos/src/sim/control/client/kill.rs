@@ -1,0 +1,79 @@
+//! `cairn kill` and `cairn unkill`.
+
+use std::collections::BTreeMap;
+
+use cairn_control::authority;
+use cairn_control::command::{Author, kill};
+use cairn_control::kill::{Kill, Record};
+use cairn_merkle::Digest;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::kills::Kills;
+
+use super::{Intent, Next, Phase, Request};
+use crate::sim::control::Bug;
+use crate::sim::control::cluster::Cluster;
+use crate::sim::control::process::Node;
+use crate::timeline::{Claim, Command};
+
+/// The rules that every version has.
+pub(in crate::sim::control) const RULES: [&str; 2] = ["loot", "spawn"];
+
+/// `GET /v1/kills` for one channel.
+fn known(node: &mut Node<'_>, channel: &str) -> Kills {
+    let kills = node.process.control.kill_statuses(node.core, &node.process.host, Some(channel));
+    Kills { kills, names: RULES.map(str::to_owned).into(), fragments: BTreeMap::new() }
+}
+
+impl Cluster {
+    pub(super) fn start_kill(
+        &mut self,
+        slot: usize,
+        request: &Request,
+        author: &Author,
+        entry: &mut Command,
+    ) -> Next {
+        let (key, forgets_seen) =
+            (self.keys.key(request.holder), self.has(Bug::UnkillSupersedesAll));
+        let mut node = self.node(slot).ok_or_else(|| Failure::internal("no agent"))?;
+        let (channel, known) = (request.channel, known(&mut node, request.channel));
+        let kill = match request.intent {
+            Intent::Kill { rule, lasts_ms } => {
+                Kill { lasts_ms, ..kill::disable(&known, channel, rule, author, true)? }
+            }
+            Intent::Unkill { rule } => {
+                let unkill = kill::enable(&known, channel, rule, author)?;
+                Kill { seen: unkill.seen.clone().filter(|_| !forgets_seen), ..unkill }
+            }
+            _ => return Err(Failure::internal("not a kill")),
+        };
+        let refused = |fault: cairn_gossip::Fault| Failure::usage(fault.to_string());
+        let record = Record { signed: key.sign(kill.encode().map_err(refused)?), kill };
+        authority::kill(&*node.process.verifier.list(), &record.notice()).map_err(refused)?;
+        let id = Digest::of(&record.signed.body);
+        entry.claim =
+            Some(Claim::Kill { id, rule: record.kill.rule.clone(), off: record.kill.off });
+        let saw = self.machines[slot].as_ref().map(|machine| machine.kills_seen.clone());
+        self.submit_kill(slot, &record, saw.unwrap_or_default());
+        Ok(Some(Phase::Storing(Box::new(record))))
+    }
+}
+
+/// Waits until the agent has stored a record.
+pub(super) fn stored(node: &Node<'_>, record: Box<Record>) -> Next {
+    match node.process.control.kills().outcome(&record) {
+        None => Ok(Some(Phase::Storing(record))),
+        Some(Ok(())) => Ok(Some(Phase::Confirming(record))),
+        Some(Err(winner)) => {
+            Err(Failure::new(Exit::Conflict, format!("overtaken by {}", winner.reason)))
+        }
+    }
+}
+
+/// Waits until all nodes have confirmed a record.
+pub(super) fn confirmed(node: &mut Node<'_>, record: Box<Record>, entry: &mut Command) -> Next {
+    let known = known(node, &record.kill.channel);
+    let progress = kill::progress(&known, &record.kill)?;
+    entry.message = progress.behind.join(", ");
+    Ok((progress.confirmed < progress.nodes).then_some(Phase::Confirming(record)))
+}

@@ -1,0 +1,99 @@
+//! What a command asks for.
+
+use std::fmt;
+
+use cairn_control::command::Goal;
+use cairn_gossip::{BundleRef, Pace};
+
+use super::Phase;
+use crate::sim::control::keys::Holder;
+
+/// A command line, or one generation of a `RulesetRelease`.
+#[derive(Clone, Debug)]
+pub(in crate::sim::control) struct Request {
+    pub(in crate::sim::control) holder: Holder,
+    pub(in crate::sim::control) channel: &'static str,
+    pub(in crate::sim::control) intent: Intent,
+}
+
+/// A subcommand and its arguments.
+#[derive(Clone, Debug)]
+pub(in crate::sim::control) enum Intent {
+    Release {
+        target: BundleRef,
+        pace: Option<Pace>,
+        watch: bool,
+    },
+    Rollback {
+        to: Option<BundleRef>,
+        break_glass: bool,
+    },
+    Promote {
+        all: bool,
+    },
+    Pause(bool),
+    Abort,
+    Freeze(bool),
+    /// A bridge's request for a version, new or old.
+    Reconcile {
+        target: BundleRef,
+        pace: Option<Pace>,
+    },
+    Kill {
+        rule: &'static str,
+        lasts_ms: Option<u64>,
+    },
+    Unkill {
+        rule: &'static str,
+    },
+}
+
+impl Intent {
+    /// Its name in the coverage counts.
+    pub(super) fn name(&self) -> &'static str {
+        match self {
+            Intent::Release { watch: true, .. } => "rollout --watch",
+            Intent::Release { pace: Some(_), .. } => "rollout --steps",
+            Intent::Release { .. } => "rollout",
+            Intent::Rollback { break_glass: true, .. } => "rollback --break-glass",
+            Intent::Rollback { .. } => "rollback",
+            Intent::Promote { .. } => "promote",
+            Intent::Pause(true) => "pause",
+            Intent::Pause(false) => "resume",
+            Intent::Abort => "abort",
+            Intent::Freeze(true) => "freeze",
+            Intent::Freeze(false) => "unfreeze",
+            Intent::Reconcile { .. } => "bridge",
+            Intent::Kill { .. } => "kill",
+            Intent::Unkill { .. } => "unkill",
+        }
+    }
+
+    /// Whether it waits for the end of a staged rollout.
+    pub(super) fn follows_rollout(&self) -> bool {
+        matches!(self, Intent::Release { watch: true, .. } | Intent::Reconcile { .. })
+    }
+}
+
+impl Request {
+    /// The phase after its change is on record.
+    pub(super) fn wait_for(&self, goal: Goal) -> Phase {
+        match self.intent {
+            Intent::Reconcile { .. } => Phase::Reconciling(goal.version),
+            _ => Phase::Converging(goal),
+        }
+    }
+}
+
+impl fmt::Display for Request {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?}: {}", self.holder, self.intent.name())?;
+        match &self.intent {
+            Intent::Release { target, .. }
+            | Intent::Reconcile { target, .. }
+            | Intent::Rollback { to: Some(target), .. } => write!(f, " {}", target.version),
+            Intent::Kill { rule, .. } | Intent::Unkill { rule } => write!(f, " {rule}"),
+            _ => Ok(()),
+        }
+    }
+}

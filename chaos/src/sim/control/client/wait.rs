@@ -1,0 +1,103 @@
+//! One poll of a waiting command.
+
+use cairn_control::bridge;
+use cairn_control::command::{Goal, Tally};
+use cairn_types::channels::Channel;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::status::Status;
+
+use super::{Next, Phase, Request, kill};
+use crate::sim::control::Bug;
+use crate::sim::control::process::Node;
+use crate::timeline::Command;
+
+/// Polls the agent. What the command still waits for is left in `entry.message`.
+pub(super) fn poll(
+    node: &mut Node<'_>,
+    request: &Request,
+    phase: Phase,
+    entry: &mut Command,
+    bug: Option<Bug>,
+) -> Next {
+    let channel = request.channel;
+    Ok(match phase {
+        Phase::Proposed(_) => Some(phase),
+        Phase::Converging(goal) => match is_reached(node, &goal, entry, bug)? {
+            false => Some(Phase::Converging(goal)),
+            true => (goal.is_staged && request.intent.follows_rollout())
+                .then_some(Phase::Watching(goal)),
+        },
+        Phase::Watching(goal) => {
+            let now = node.channel(channel)?;
+            let completed = match bug {
+                Some(Bug::WatchFollowsAnyRelease) => {
+                    Goal::current(&now).filter(|goal| !goal.is_staged)
+                }
+                _ => goal.completed(&now)?,
+            };
+            let progress = node.process.control.progress(node.core, channel, node.now);
+            entry.message = progress.detail;
+            if progress.stalled {
+                return Err(Failure::new(Exit::Timeout, format!("stalled: {}", entry.message)));
+            }
+            Some(completed.map_or(Phase::Watching(goal), Phase::Completing))
+        }
+        Phase::Completing(goal) => {
+            (!is_reached(node, &goal, entry, bug)?).then_some(Phase::Completing(goal))
+        }
+        Phase::Reconciling(version) => {
+            let (status, now) = (node.status(), node.channel(channel)?);
+            let report = bridge::report(&now, &status, &version);
+            if report.is_stalled {
+                return Err(failure(&report));
+            }
+            Goal::current(&now).into_iter().for_each(|goal| count(&goal.tally(&status), entry));
+            entry.message.clone_from(&report.message);
+            (!report.is_settled()).then_some(Phase::Reconciling(version))
+        }
+        Phase::Storing(record) => kill::stored(node, record)?,
+        Phase::Confirming(record) => kill::confirmed(node, record, entry)?,
+    })
+}
+
+fn is_reached(
+    node: &mut Node<'_>,
+    goal: &Goal,
+    entry: &mut Command,
+    bug: Option<Bug>,
+) -> Result<bool, Failure> {
+    let (mut status, mut now) = (node.status(), node.channel(&goal.channel)?);
+    if bug == Some(Bug::SuccessByGeneration) {
+        ignore_digests(goal, &mut status, &mut now);
+    }
+    let tally = goal.check(&status, &now)?;
+    count(&tally, entry);
+    let pending = tally.pending();
+    entry.message = pending.join(", ");
+    Ok(pending.is_empty())
+}
+
+fn count(tally: &Tally, entry: &mut Command) {
+    entry.counted = tally.nodes.iter().filter_map(|node| node.node.parse().ok()).collect();
+}
+
+/// Makes every digest match, so that only generations decide.
+fn ignore_digests(goal: &Goal, status: &mut Status, now: &mut Channel) {
+    let own = status.channels.iter_mut().map(|served| &mut served.active_digest);
+    let others = status.members.iter_mut().flat_map(|member| &mut member.channels);
+    let digests =
+        own.chain(others.map(|served| &mut served.active_digest)).chain([&mut now.digest]);
+    digests.for_each(|digest| *digest = Some(goal.digest));
+}
+
+/// A bridge's condition as the exit code of an equivalent command.
+pub(super) fn failure(report: &bridge::Report) -> Failure {
+    let exit = match report.reason {
+        "Refused" => Exit::Usage,
+        "Rejected" | "WentBack" => Exit::Rollout,
+        "Blocked" => Exit::Timeout,
+        _ => Exit::Conflict,
+    };
+    Failure::new(exit, format!("{}: {}", report.reason, report.message))
+}

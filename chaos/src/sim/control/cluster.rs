@@ -1,0 +1,230 @@
+//! The state of a control-plane run, and its event loop.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cairn_gossip::Time;
+use cairn_merkle::Digest;
+
+use super::client::Client;
+use super::etcd::Etcd;
+use super::faults::{self, Fault};
+use super::keys::KeyList;
+use super::observer::Observer;
+use super::process::{Machine, Process};
+use super::proposal::InFlight;
+use super::versions::Versions;
+use super::workload::Workload;
+use super::{Bug, Config, Report};
+use crate::invariant::i16_no_crash;
+use crate::sim::SimConfig;
+use crate::sim::chance::Chance;
+use crate::sim::queue::Queue;
+use crate::sim::world::World;
+use crate::timeline::ProcessId;
+
+/// How long a run continues after its last fault: long enough for membership to settle and a step to pass.
+const CALM_PERIOD: Duration = Duration::from_secs(60);
+
+/// Something that will happen in the control plane.
+#[derive(Debug)]
+pub(super) enum Event {
+    /// The agent in a slot starts.
+    Start(usize),
+    /// Something happens to a process, if it still runs.
+    At(ProcessId, Local),
+    /// A proposal takes its next step.
+    Proposal(Box<InFlight>),
+    /// The command with this number polls its agent.
+    Client(u32),
+    /// Somebody runs a command.
+    Work,
+    /// Somebody runs `status --check`.
+    Check,
+    Fault(Fault),
+    RepairEtcd,
+    InstallControllerKey,
+}
+
+/// An event of one process.
+#[derive(Debug)]
+pub(super) enum Local {
+    /// The timer of `Control::poll`.
+    Poll,
+    /// The timer of `Control::decide`.
+    Tick,
+    /// Etcd has news for its watch.
+    Watch,
+    Staged {
+        channel: String,
+        generation: u64,
+        digest: Digest,
+    },
+    /// A version starts to fail its gate.
+    GateFails {
+        channel: String,
+        digest: Digest,
+    },
+    /// It has done so for long enough to be sampled.
+    GateFailed {
+        channel: String,
+        digest: Digest,
+    },
+    /// It starts a graceful stop.
+    Leave {
+        restarts: bool,
+    },
+    /// It completes that stop.
+    Exit {
+        restarts: bool,
+    },
+}
+
+/// A fleet with its control plane, etcd and clients.
+pub(super) struct Cluster {
+    /// The cores, the network and the disks.
+    pub(super) world: World,
+    pub(super) config: Config,
+    pub(super) chance: Chance,
+    queue: Queue<Event>,
+    /// The machine in each slot of the world, unless the slot is vacant.
+    pub(super) machines: Vec<Option<Machine>>,
+    /// The agent that runs in each slot.
+    pub(super) processes: Vec<Option<Process>>,
+    pub(super) etcd: Etcd,
+    /// The newest key list.
+    pub(super) keys: KeyList,
+    pub(super) versions: Versions,
+    pub(super) workload: Workload,
+    /// The running commands by number.
+    pub(super) clients: BTreeMap<u32, Client>,
+    pub(super) observer: Observer,
+}
+
+impl Cluster {
+    pub(super) fn new(seed: u64, config: &Config) -> Cluster {
+        let mut chance = Chance::new(seed, 31);
+        let nodes = config.nodes_max.max(1);
+        let sizes = SimConfig { nodes, ..SimConfig::default() };
+        let mut world =
+            World::of(seed, &sizes, faults::environment(&mut chance), Chance::new(seed, 1));
+        world.tap = Some(Default::default());
+        let mut cluster = Cluster {
+            world,
+            config: config.clone(),
+            queue: Queue::new(),
+            machines: (0..nodes).map(|_| None).collect(),
+            processes: (0..nodes).map(|_| None).collect(),
+            etcd: Etcd::default(),
+            keys: KeyList::default(),
+            versions: Versions::default(),
+            workload: Workload::draw(&mut chance),
+            clients: BTreeMap::new(),
+            observer: Observer::new(seed, config.verbose),
+            chance,
+        };
+        (0..(nodes as usize * 3).div_ceil(4)).for_each(|slot| cluster.provision(slot));
+        cluster.schedule_faults();
+        cluster.after(Duration::from_secs(3), Event::Work);
+        cluster.after(Duration::from_secs(3), Event::Check);
+        cluster
+    }
+
+    pub(super) fn run(mut self) -> Report {
+        let end = Time::ZERO.plus(self.config.duration + CALM_PERIOD);
+        while !self.world.done && self.world.now < end && self.step() {
+            while let Some((slot, tapped)) = self.world.tap.as_mut().and_then(|tap| tap.pop_front())
+            {
+                self.tapped(slot, tapped);
+            }
+            self.observe();
+        }
+        let mut violations = self.world.violations;
+        i16_no_crash::check(&self.world.history, &mut violations);
+        let Observer { timeline, coverage, trace, .. } = self.observer;
+        let trace_hash = trace.hash() ^ self.world.trace.hash().rotate_left(1);
+        Report { seed: self.world.seed, violations, trace_hash, coverage, timeline }
+    }
+
+    /// Runs the next event of the world or of the control plane. False if there is none.
+    fn step(&mut self) -> bool {
+        if self.world.queue.next_at().is_some_and(|at| Some(at) <= self.queue.next_at()) {
+            return self.world.step();
+        }
+        let Some((at, event)) = self.queue.pop() else { return false };
+        self.world.now = at;
+        match event {
+            Event::Start(slot) => self.start(slot),
+            Event::At(process, event) => {
+                if let Some(slot) = self.slot_of(process) {
+                    self.local(slot, event);
+                }
+            }
+            Event::Proposal(proposal) => self.advance(*proposal),
+            Event::Client(number) => self.poll_client(number),
+            Event::Work => self.work(),
+            Event::Check => self.check_status(),
+            Event::Fault(fault) => self.inject(fault),
+            Event::RepairEtcd => self.repair_etcd(),
+            Event::InstallControllerKey => self.install_controller_key(),
+        }
+        true
+    }
+
+    fn local(&mut self, slot: usize, event: Local) {
+        match event {
+            Local::Poll => self.poll(slot),
+            Local::Tick => self.tick(slot),
+            Local::Watch => self.watch(slot),
+            Local::Staged { channel, generation, digest } => {
+                self.staged(slot, channel, generation, digest)
+            }
+            Local::GateFails { channel, digest } => self.gate_fails(slot, channel, digest),
+            Local::GateFailed { channel, digest } => self.gate_failed(slot, &channel, digest),
+            Local::Leave { restarts } => self.leave(slot, restarts),
+            Local::Exit { restarts } => self.exit(slot, restarts),
+        }
+        self.arm_poll(slot);
+    }
+
+    pub(super) fn after(&mut self, delay: Duration, event: Event) {
+        self.queue.add(self.world.now.plus(delay), event);
+    }
+
+    /// Schedules an event for the process in a slot.
+    pub(super) fn after_at(&mut self, delay: Duration, slot: usize, event: Local) {
+        if let Some(process) = self.processes[slot].as_ref().map(Process::id) {
+            self.after(delay, Event::At(process, event));
+        }
+    }
+
+    pub(super) fn slot_of(&self, id: ProcessId) -> Option<usize> {
+        self.processes.iter().position(|process| process.as_ref().is_some_and(|one| one.id() == id))
+    }
+
+    /// The slots whose agents run and are not shutting down.
+    pub(super) fn running(&self) -> Vec<usize> {
+        let is_running =
+            |slot: &usize| self.processes[*slot].as_ref().is_some_and(|one| !one.host.is_leaving);
+        (0..self.processes.len()).filter(is_running).collect()
+    }
+
+    /// A random one of `items`.
+    pub(super) fn pick<T: Clone>(&mut self, items: &[T]) -> Option<T> {
+        items.get(self.chance.below(items.len())).cloned()
+    }
+
+    /// A random duration in a range of milliseconds.
+    pub(super) fn millis(&mut self, low: u64, high: u64) -> Duration {
+        Duration::from_millis(self.chance.between(low, high))
+    }
+
+    pub(super) fn has(&self, bug: Bug) -> bool {
+        self.config.bug == Some(bug)
+    }
+
+    /// Adds a line to the trace.
+    pub(super) fn log(&mut self, line: String) {
+        self.observer.log(self.world.now, line);
+    }
+}

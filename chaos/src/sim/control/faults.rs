@@ -1,0 +1,186 @@
+//! Fault injection. Each seed enables about half of the kinds, so that some runs are calm enough for the
+//! liveness checks and others are dominated by one kind.
+
+use std::time::Duration;
+
+use cairn_gossip::Input;
+use cairn_merkle::Digest;
+
+use super::CHANNELS;
+use super::cluster::{Cluster, Event};
+use super::keys::Holder;
+use crate::sim::chance::Chance;
+use crate::sim::config::Faults;
+use crate::timeline::{EtcdHealth, NodeState};
+
+/// The fewest machines that scale-in and lost hosts leave.
+const MACHINES_MIN: usize = 3;
+
+/// A kind of fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fault {
+    Crash,
+    CrashLeader,
+    /// A machine is lost without notice.
+    LoseHost,
+    /// An agent restarts gracefully.
+    Restart,
+    Partition,
+    /// A machine leaves gracefully; a canary if there is one.
+    ScaleIn,
+    ScaleOut,
+    EtcdUnreachable,
+    EtcdOutOfSpace,
+    /// The leader loses its lease.
+    LeaderChange,
+    Revoke,
+    RevokeKeepingLive,
+}
+
+/// Every kind, with the percentage of seeds that enable it and its mean period in seconds.
+const KINDS: [(Fault, u64, u64); 12] = [
+    (Fault::Crash, 35, 50),
+    (Fault::CrashLeader, 25, 70),
+    (Fault::LoseHost, 20, 90),
+    (Fault::Restart, 35, 50),
+    (Fault::Partition, 45, 60),
+    (Fault::ScaleIn, 60, 40),
+    (Fault::ScaleOut, 70, 40),
+    (Fault::EtcdUnreachable, 40, 70),
+    (Fault::EtcdOutOfSpace, 40, 70),
+    (Fault::LeaderChange, 40, 30),
+    (Fault::Revoke, 50, 45),
+    (Fault::RevokeKeepingLive, 40, 60),
+];
+
+/// The latencies of a run's network, disks and staging.
+pub(super) fn environment(chance: &mut Chance) -> Faults {
+    let latency = Duration::from_micros(chance.between(100, 10_000));
+    let disk = Duration::from_micros(chance.between(100, 3_000));
+    Faults {
+        regions: false,
+        latency: (latency, latency * 4),
+        disk_delay: (disk, disk * 8),
+        stage_delay: (Duration::from_millis(5), Duration::from_millis(chance.between(50, 2_000))),
+        partition_for: Duration::from_secs(chance.between(5, 35)),
+        view_max: chance.between(3, 8) as usize,
+        ..Faults::regions()
+    }
+}
+
+impl Cluster {
+    pub(super) fn schedule_faults(&mut self) {
+        for (fault, seeds_percent, period_s) in KINDS {
+            let (is_enabled, mut at) = (self.chance.percent(seeds_percent), Duration::from_secs(5));
+            loop {
+                at += self.millis(0, period_s * 2_000);
+                if !is_enabled || at >= self.config.duration {
+                    break;
+                }
+                self.after(at, Event::Fault(fault));
+            }
+        }
+    }
+
+    pub(super) fn inject(&mut self, fault: Fault) {
+        if self.apply(fault).is_some() {
+            self.observer.coverage.count(format!("fault {fault:?}"));
+            self.log(format!("fault {fault:?}; sides {:?}", self.world.network.side));
+        }
+    }
+
+    /// Applies a fault. `None` if it does not apply now.
+    fn apply(&mut self, fault: Fault) -> Option<()> {
+        let victim = self.pick(&self.running())?;
+        let can_shrink = self.machines.iter().flatten().count() > MACHINES_MIN;
+        match fault {
+            Fault::Crash => self.crash(victim, false),
+            Fault::CrashLeader => self.crash(self.slot_of(self.etcd.leader()?.0)?, false),
+            Fault::LoseHost if can_shrink => self.crash(victim, true),
+            Fault::Restart => self.leave(victim, true),
+            Fault::ScaleIn if can_shrink => {
+                let canary = self.pick(&self.canaries());
+                self.leave(canary.unwrap_or(victim), false);
+            }
+            Fault::ScaleOut => self.provision(self.machines.iter().position(Option::is_none)?),
+            Fault::Partition => {
+                self.world.partition(&mut self.chance).then_some(())?;
+                self.etcd.spans_partition = self.chance.percent(40);
+            }
+            Fault::EtcdUnreachable => self.break_etcd(EtcdHealth::Unreachable)?,
+            Fault::EtcdOutOfSpace => self.break_etcd(EtcdHealth::OutOfSpace)?,
+            Fault::LeaderChange => self.etcd.resign(self.etcd.leader()?.0),
+            Fault::Revoke => self.revoke(victim, &[])?,
+            Fault::RevokeKeepingLive => {
+                let live = self.live_documents(victim)?;
+                self.revoke(victim, &live)?;
+            }
+            Fault::LoseHost | Fault::ScaleIn => return None,
+        }
+        Some(())
+    }
+
+    /// The slots of the canaries of first steps.
+    fn canaries(&self) -> Vec<usize> {
+        let is_canary = |node: &NodeState, channel: &str| {
+            let rollout = node.directive(channel).and_then(|directive| directive.rollout.as_ref());
+            rollout.is_some_and(|rollout| rollout.step == 0 && node.is_canary(channel, rollout))
+        };
+        let mut slots = self.running();
+        slots.retain(|slot| {
+            let process = self.processes[*slot].as_ref();
+            process.is_some_and(|one| CHANNELS.iter().any(|channel| is_canary(&one.truth, channel)))
+        });
+        slots
+    }
+
+    fn break_etcd(&mut self, health: EtcdHealth) -> Option<()> {
+        (self.etcd.health == EtcdHealth::Healthy).then_some(())?;
+        self.etcd.health = health;
+        let outage = self.millis(2_000, 35_000);
+        self.after(outage, Event::RepairEtcd);
+        Some(())
+    }
+
+    pub(super) fn repair_etcd(&mut self) {
+        self.etcd.health = EtcdHealth::Healthy;
+        self.log("etcd is healthy".to_owned());
+    }
+
+    /// The documents that `keys revoke --keep-live` collects at an agent.
+    fn live_documents(&mut self, slot: usize) -> Option<Vec<Digest>> {
+        let mut node = self.node(slot)?;
+        let kills = node.process.control.kill_statuses(node.core, &node.process.host, None);
+        let mut digests: Vec<Digest> = kills.into_iter().flat_map(|kill| kill.signed).collect();
+        for channel in CHANNELS {
+            let chain = node.channel(channel).ok()?.chain.into_iter();
+            digests.extend(
+                chain.flat_map(|step| [Some(step.directive), step.plan, step.policy]).flatten(),
+            );
+        }
+        Some(digests)
+    }
+
+    /// Replaces a random key, and sends the new list to the agent in a slot.
+    fn revoke(&mut self, slot: usize, keep: &[Digest]) -> Option<()> {
+        let holder = self.pick(&Holder::ALL)?;
+        self.keys.revoke(holder, keep);
+        self.observer.revoked(self.world.now, &self.keys);
+        self.log(format!("key list {} revokes {holder:?}", self.keys.serial));
+        self.world.tell(slot, Input::Notice(self.keys.notice()));
+        if holder == Holder::Controller {
+            let delay = self.millis(5_000, 40_000);
+            self.after(delay, Event::InstallControllerKey);
+        }
+        Some(())
+    }
+
+    /// Replaces `controller.key` on the machines that have one.
+    pub(super) fn install_controller_key(&mut self) {
+        let current = self.keys.key(Holder::Controller);
+        for machine in self.machines.iter_mut().flatten() {
+            machine.controller_key = machine.controller_key.and(Some(current));
+        }
+        self.running().into_iter().for_each(|slot| self.refresh_keys(slot));
+    }
+}

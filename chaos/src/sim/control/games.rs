@@ -1,0 +1,124 @@
+//! Staging, activation and gates: what a node's games read, and how a version behaves there.
+
+use std::time::Duration;
+
+use cairn_core::{ActivationRecord, Input, StageFault};
+use cairn_gossip::Time;
+use cairn_merkle::Digest;
+
+use super::cluster::{Cluster, Local};
+use super::process::Node;
+use super::versions::Flaw;
+use crate::timeline::{CanaryFailure, REPORT_LATENCY};
+
+/// How long a gate must fail to count as a failure: gates are sampled every 200 ms.
+const GATE_SAMPLED: Duration = Duration::from_millis(250);
+/// How long a brief failure lasts.
+const BRIEFLY: Duration = Duration::from_millis(600);
+
+impl Cluster {
+    pub(super) fn stage(&mut self, slot: usize, channel: String, generation: u64, digest: Digest) {
+        let is_cached = self.world.nodes[slot].images.contains_key(&digest);
+        let (fastest, slowest) = self.world.faults.stage_delay;
+        let delay = self.chance.duration((fastest, if is_cached { fastest } else { slowest }));
+        self.after_at(delay, slot, Local::Staged { channel, generation, digest });
+    }
+
+    pub(super) fn staged(&mut self, slot: usize, channel: String, generation: u64, digest: Digest) {
+        self.world.nodes[slot].images.insert(digest, true);
+        let result = match self.flaw(slot, &digest) {
+            Some(Flaw::Rejected) => Err(StageFault {
+                code: "stage.smoke".to_owned(),
+                detail: "the smoke evaluation fails".to_owned(),
+            }),
+            _ => Ok(()),
+        };
+        let Some(Node { process, now, .. }) = self.node(slot) else { return };
+        let staged = Input::Staged { channel, generation, digest, result };
+        // Every simulated node has seeds, so it always has peers to wait for.
+        if let Some(staged) = process.barrier.pass(staged, true, now) {
+            self.world.handle(slot, staged);
+        }
+    }
+
+    fn flaw(&self, slot: usize, digest: &Digest) -> Option<Flaw> {
+        self.versions.flaw(digest, &self.world.nodes[slot].own.node)
+    }
+
+    pub(super) fn activate(&mut self, slot: usize, channel: String, record: ActivationRecord) {
+        let Some(process) = self.processes[slot].as_mut() else { return };
+        let ActivationRecord { generation, digest, .. } = record;
+        let line = format!(
+            "{} serves {} at {generation} on {channel}",
+            process.truth.name, record.version
+        );
+        if let Some(truth) = process.truth_of(&channel) {
+            truth.serving = Some((generation, digest));
+        }
+        let former = process.host.serving.insert(channel.clone(), record);
+        if former.is_none_or(|former| former.digest != digest) {
+            process.host.failing_until.remove(&channel);
+            let delay = self.millis(100, 3_000);
+            self.after_at(delay, slot, Local::GateFails { channel, digest });
+        }
+        self.log(line);
+    }
+
+    pub(super) fn rejected(&mut self, slot: usize, channel: &str, digest: Digest) {
+        self.record_failure(slot, channel, digest, Flaw::Rejected);
+    }
+
+    /// Starts the failure of a gate, if the version that is being served has such a flaw.
+    pub(super) fn gate_fails(&mut self, slot: usize, channel: String, digest: Digest) {
+        let (Some(flaw), Some(process), Some(machine)) =
+            (self.flaw(slot, &digest), &mut self.processes[slot], &mut self.machines[slot])
+        else {
+            return;
+        };
+        if !process.truth.serves(&channel, &digest)
+            || !(machine.has_failed.insert(digest) || flaw == Flaw::FailsGate)
+        {
+            return;
+        }
+        let until =
+            if flaw == Flaw::FailsBriefly { self.world.now.plus(BRIEFLY) } else { Time(u64::MAX) };
+        process.host.failing_until.insert(channel.clone(), until);
+        self.after_at(GATE_SAMPLED, slot, Local::GateFailed { channel, digest });
+    }
+
+    pub(super) fn gate_failed(&mut self, slot: usize, channel: &str, digest: Digest) {
+        let (Some(flaw), Some(process)) = (self.flaw(slot, &digest), &self.processes[slot]) else {
+            return;
+        };
+        if process.host.is_failing(channel, self.world.now)
+            && self.record_failure(slot, channel, digest, flaw)
+            && flaw == Flaw::FailsUntilRestart
+        {
+            let delay = self.chance.duration((REPORT_LATENCY / 2, REPORT_LATENCY * 2));
+            self.after_at(delay, slot, Local::Leave { restarts: true });
+        }
+    }
+
+    /// Records a failure if the node is a canary of this version, and returns whether it is.
+    fn record_failure(&mut self, slot: usize, channel: &str, digest: Digest, flaw: Flaw) -> bool {
+        let Some(node) = self.processes[slot].as_ref().map(|process| &process.truth) else {
+            return false;
+        };
+        let directive = node.served(channel).and_then(|state| state.directive.clone());
+        let Some(directive) = directive.filter(|directive| {
+            directive.target.digest == digest
+                && directive
+                    .rollout
+                    .as_ref()
+                    .is_some_and(|rollout| node.is_canary(channel, rollout))
+        }) else {
+            return false;
+        };
+        let at = self.world.now;
+        self.observer.log(at, format!("canary {} on {channel}: {flaw:?}", node.name));
+        self.observer.coverage.count(format!("canary {flaw:?}"));
+        let failure = CanaryFailure { at, process: node.process, node: node.id, directive };
+        self.observer.timeline.failures.push(failure);
+        true
+    }
+}

@@ -1,0 +1,219 @@
+//! Simulated keys: their holders, the key list, and a node's verifier.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, PoisonError, RwLock};
+
+use bytes::Bytes;
+use cairn_bundle::trust::Role;
+use cairn_control::authority::{self, Document, Keys};
+use cairn_control::kill::Register;
+use cairn_gossip::notice::Signed;
+use cairn_gossip::policy::covers;
+use cairn_gossip::{
+    Batch, BundleHead, ChannelRecord, Directive, Fault, Noted, Notice, SignedBatch,
+    SignedDirective, Verify,
+};
+use cairn_merkle::Digest;
+use serde::{Deserialize, Serialize};
+
+use crate::sim::trust;
+
+/// The holder of a key. After a revocation it gets a new one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Holder {
+    /// The operator who also signs the bridges' policies.
+    Admin,
+    Operator,
+    /// An operator whose key is scoped.
+    ScopedOperator,
+    /// A bridge whose policy prescribes steps.
+    StagedBridge,
+    /// A bridge that may release at once.
+    DirectBridge,
+    Controller,
+}
+
+impl Holder {
+    pub(super) const ALL: [Holder; 6] = [
+        Holder::Admin,
+        Holder::Operator,
+        Holder::ScopedOperator,
+        Holder::StagedBridge,
+        Holder::DirectBridge,
+        Holder::Controller,
+    ];
+
+    pub(super) fn role(self) -> Role {
+        match self {
+            Holder::Admin | Holder::Operator | Holder::ScopedOperator => Role::Operator,
+            Holder::StagedBridge | Holder::DirectBridge => Role::Bridge,
+            Holder::Controller => Role::Controller,
+        }
+    }
+
+    /// The channel patterns to which its key is limited.
+    fn scope(self) -> Option<Vec<String>> {
+        matches!(self, Holder::ScopedOperator | Holder::StagedBridge)
+            .then(|| vec!["hunt/*".to_owned()])
+    }
+
+    pub(super) fn may_write(self, channel: &str) -> bool {
+        self.scope().is_none_or(|scope| covers(&scope, channel))
+    }
+}
+
+/// A key: the index of its holder, the number of its rotation, and zeros.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Key(pub(super) [u8; 32]);
+
+impl Key {
+    fn holder(self) -> Option<Holder> {
+        Holder::ALL.get(usize::from(self.0[0])).copied()
+    }
+
+    pub(super) fn sign(self, body: Bytes) -> Signed {
+        Signed { signature: trust::sign(&self.0, &body), key: self.0, body }
+    }
+
+    pub(super) fn sign_directive(self, directive: &Directive) -> Result<SignedDirective, Fault> {
+        let Signed { body, key, signature } = self.sign(directive.encode()?);
+        Ok(SignedDirective { body, key, signature })
+    }
+}
+
+/// The cluster's key list. The root's signature is not modelled.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct KeyList {
+    pub(super) serial: u64,
+    /// The current rotation of each holder. Keys of earlier ones are revoked.
+    rotations: [u8; Holder::ALL.len()],
+    /// The documents that stay valid, each with its revoked key.
+    kept: BTreeSet<([u8; 32], Digest)>,
+}
+
+impl KeyList {
+    /// A holder's current key.
+    pub(super) fn key(&self, holder: Holder) -> Key {
+        let mut key = [0; 32];
+        (key[0], key[1]) = (holder as u8, self.rotations[holder as usize]);
+        Key(key)
+    }
+
+    /// Replaces a holder's key. The documents in `keep` stay valid.
+    pub(super) fn revoke(&mut self, holder: Holder, keep: &[Digest]) {
+        let Key(key) = self.key(holder);
+        self.kept.extend(keep.iter().map(|digest| (key, *digest)));
+        self.rotations[holder as usize] = key[1].wrapping_add(1);
+        self.serial += 1;
+    }
+
+    /// Whether a key's signature on a document counts.
+    pub(super) fn authorises(&self, key: &[u8; 32], digest: &Digest) -> bool {
+        Key(*key).holder().is_some_and(|holder| self.key(holder).0 == *key)
+            || self.kept.contains(&(*key, *digest))
+    }
+
+    /// Whether any signature in a record does not count. This is the checkers' ground truth, so it does not
+    /// use [`authority`].
+    pub(super) fn revokes(&self, record: &ChannelRecord) -> bool {
+        record.chain.iter().any(|signed| self.revokes_directive(signed))
+    }
+
+    fn revokes_directive(&self, signed: &SignedDirective) -> bool {
+        let Ok(Directive { plan, mandate, .. }) = Directive::decode(&signed.body) else {
+            return true;
+        };
+        !self.authorises(&signed.key, &signed.digest())
+            || plan.is_some_and(|plan| self.revokes_directive(&plan))
+            || mandate
+                .is_some_and(|one| !self.authorises(&one.policy.key, &Digest::of(&one.policy.body)))
+    }
+
+    pub(super) fn notice(&self) -> Notice {
+        Notice { kind: Notice::KEYS, body: postcard::to_stdvec(self).unwrap_or_default().into() }
+    }
+
+    /// The list in a notice, if it is one.
+    pub(super) fn of(notice: &Notice) -> Option<KeyList> {
+        (notice.kind == Notice::KEYS).then(|| postcard::from_bytes(&notice.body).ok())?
+    }
+}
+
+impl Keys for KeyList {
+    fn verify(
+        &self,
+        document: Document,
+        role: Role,
+        signed: &Signed,
+        digest: &Digest,
+    ) -> Result<(), Fault> {
+        let what = document.name();
+        let has_role = Key(signed.key).holder().is_some_and(|holder| holder.role() == role);
+        if !has_role || !self.authorises(&signed.key, digest) {
+            let reason = format!("key list {} has no such {role:?} key", self.serial);
+            return Err(Fault::KeyNotAllowed { what, reason });
+        }
+        match trust::sign(&signed.key, &signed.body) == signed.signature {
+            true => Ok(()),
+            false => Err(Fault::BadSignature { what }),
+        }
+    }
+
+    fn publisher(&self, head: &BundleHead) -> Result<(), Fault> {
+        trust::Verifier.head(head)
+    }
+
+    fn scope(&self, key: &[u8; 32]) -> Option<Vec<String>> {
+        Key(*key).holder()?.scope()
+    }
+
+    fn serial(&self) -> u64 {
+        self.serial
+    }
+}
+
+/// A node's verifier. Its core and its shell share one key list.
+#[derive(Clone, Debug)]
+pub(super) struct Verifier(Arc<RwLock<Arc<KeyList>>>);
+
+impl Verifier {
+    pub(super) fn new(list: KeyList) -> Verifier {
+        Verifier(Arc::new(RwLock::new(Arc::new(list))))
+    }
+
+    pub(super) fn list(&self) -> Arc<KeyList> {
+        Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    pub(super) fn replace(&self, list: KeyList) {
+        *self.0.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(list);
+    }
+}
+
+impl Verify for Verifier {
+    fn directive(&self, signed: &SignedDirective) -> Result<Directive, Fault> {
+        authority::directive(&*self.list(), signed)
+    }
+
+    fn head(&self, head: &BundleHead) -> Result<(), Fault> {
+        trust::Verifier.head(head)
+    }
+
+    fn batch(&self, signed: &SignedBatch) -> Result<Batch, Fault> {
+        trust::Verifier.batch(signed)
+    }
+
+    fn notice(&self, notice: &Notice) -> Result<Noted, Fault> {
+        match KeyList::of(notice) {
+            Some(list) => Ok(Noted { order: list.serial, ..Noted::default() }),
+            None if notice.kind == Notice::KILL => {
+                authority::kill(&*self.list(), notice).map(|register| Noted::from(&register))
+            }
+            None => trust::Verifier.notice(notice),
+        }
+    }
+
+    fn merge(&self, known: &Notice, offered: &Notice) -> Option<Notice> {
+        Register::merge_notices(known, offered)
+    }
+}

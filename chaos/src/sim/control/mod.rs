@@ -1,0 +1,121 @@
+//! The control-plane mode of the simulation: `cairn-control` on the simulated cores, network and disks.
+//!
+//! Operators and bridges release, roll back and kill on several channels while nodes crash, leave and join,
+//! keys are revoked and etcd fails. Every decision comes from `cairn-control`. The code here is only its
+//! shell: keys, etcd, games and client loops. It records a [`Timeline`], against which the invariants C1 to
+//! C4 and C8 are checked.
+
+mod bugs;
+mod client;
+mod cluster;
+mod etcd;
+mod faults;
+mod games;
+mod keys;
+mod lifecycle;
+mod observer;
+mod process;
+mod proposal;
+mod shell;
+mod versions;
+mod watch;
+mod workload;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+pub use self::bugs::{BUGS, Bug, Planted};
+use crate::invariant::{self, Violation};
+use crate::timeline::Timeline;
+
+/// The channels of the simulated cluster.
+const CHANNELS: [&str; 3] = ["arena/prod", "hunt/prod", "hunt/test"];
+
+/// What to simulate. The seed decides everything else.
+#[derive(Clone, Debug)]
+pub struct Config {
+    /// Most nodes at a time. The fleet starts with three quarters of them.
+    pub nodes_max: u32,
+    /// Virtual time with faults. A calm period follows.
+    pub duration: Duration,
+    /// The planted bug.
+    pub bug: Option<Bug>,
+    /// Whether to print the control plane's events to standard error.
+    pub verbose: bool,
+}
+
+impl Default for Config {
+    fn default() -> Config {
+        Config { nodes_max: 8, duration: Duration::from_secs(180), bug: None, verbose: false }
+    }
+}
+
+/// How often each fault, decision and command outcome occurred.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Coverage(BTreeMap<String, u64>);
+
+impl Coverage {
+    /// How often something occurred, such as `fault Crash` or `rollback exit 0`.
+    #[must_use]
+    pub fn of(&self, name: &str) -> u64 {
+        self.0.get(name).copied().unwrap_or(0)
+    }
+
+    /// Adds another run's counts.
+    pub fn add(&mut self, other: &Coverage) {
+        for (name, count) in &other.0 {
+            *self.0.entry(name.clone()).or_default() += count;
+        }
+    }
+
+    fn count(&mut self, name: impl Into<String>) {
+        *self.0.entry(name.into()).or_default() += 1;
+    }
+}
+
+impl fmt::Display for Coverage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.iter().try_for_each(|(name, count)| writeln!(f, "{count:>8}  {name}"))
+    }
+}
+
+/// The result of one run.
+#[derive(Clone, Debug)]
+pub struct Report {
+    /// Its seed.
+    pub seed: u64,
+    /// Every violation; empty is good.
+    pub violations: Vec<Violation>,
+    /// Equal for equal runs.
+    pub trace_hash: u64,
+    /// What occurred.
+    pub coverage: Coverage,
+    /// What was checked.
+    pub timeline: Timeline,
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        const SHOWN_MAX: usize = 5;
+        writeln!(f, "seed {}: {} violations", self.seed, self.violations.len())?;
+        self.violations.iter().take(SHOWN_MAX).try_for_each(|one| writeln!(f, "  {one}"))?;
+        write!(f, "repeat with: cargo xtask sim --control --seed {}", self.seed)
+    }
+}
+
+/// Simulates one seed and checks the invariants.
+#[must_use]
+pub fn run(seed: u64, config: &Config) -> Report {
+    let mut report = cluster::Cluster::new(seed, config).run();
+    report.violations.extend(invariant::check_control(&report.timeline));
+    report
+}
+
+/// Simulates one seed with a planted bug, and keeps the violations of the invariant that must catch it.
+#[must_use]
+pub fn hunt(seed: u64, planted: &Planted, config: &Config) -> Report {
+    let mut report = run(seed, &Config { bug: Some(planted.bug), ..config.clone() });
+    report.violations.retain(|violation| violation.invariant == planted.breaks);
+    report
+}

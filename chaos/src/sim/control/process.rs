@@ -1,0 +1,136 @@
+//! A machine, and the control-plane state of the agent that runs on it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use cairn_control::kill::Barrier;
+use cairn_control::{Control, Facts, Host};
+use cairn_core::{ActivationRecord, Agent, StageFault};
+use cairn_gossip::{Gates, Time};
+use cairn_merkle::Digest;
+use cairn_types::channels::Channel;
+use cairn_types::failure::Failure;
+use cairn_types::status::{Rejection, Status};
+
+use super::cluster::Cluster;
+use super::keys::{Key, Verifier};
+use super::watch::Watch;
+use crate::timeline::{ChannelState, NodeState, ProcessId};
+
+/// What survives a restart, besides the disk.
+#[derive(Debug)]
+pub(super) struct Machine {
+    pub(super) channels: Vec<String>,
+    pub(super) zone: &'static str,
+    pub(super) labels: Vec<String>,
+    pub(super) has_games: bool,
+    pub(super) controller_key: Option<Key>,
+    /// Whether it was provisioned with the newest key list, or with the first.
+    pub(super) has_newest_keys: bool,
+    /// The versions whose one-time flaw has occurred here.
+    pub(super) has_failed: BTreeSet<Digest>,
+    /// The kill records that it has ever stored.
+    pub(super) kills_seen: BTreeSet<Digest>,
+}
+
+/// The games and facts that the control plane reads.
+#[derive(Debug, Default)]
+pub(super) struct SimHost {
+    pub(super) serving: BTreeMap<String, ActivationRecord>,
+    /// For each channel, until when the version that it serves fails its gate.
+    pub(super) failing_until: BTreeMap<String, Time>,
+    pub(super) has_controller_key: bool,
+    pub(super) is_leaving: bool,
+    /// The simulation's time.
+    pub(super) now: Time,
+}
+
+impl SimHost {
+    pub(super) fn is_failing(&self, channel: &str, now: Time) -> bool {
+        self.failing_until.get(channel).is_some_and(|until| now < *until)
+    }
+}
+
+impl Host for SimHost {
+    fn serving(&self, channel: &str) -> Option<ActivationRecord> {
+        self.serving.get(channel).cloned()
+    }
+
+    fn fault(&self, _channel: &str, _generation: u64) -> Option<StageFault> {
+        None
+    }
+
+    fn failed_gate(&self, channel: &str, _gates: &Gates) -> Option<Rejection> {
+        self.is_failing(channel, self.now).then(|| Rejection {
+            code: "gate.refused".to_owned(),
+            reason: "too many evaluations fail".to_owned(),
+        })
+    }
+
+    fn facts(&self) -> Facts {
+        Facts {
+            has_controller_key: self.has_controller_key,
+            leaving: self.is_leaving,
+            time_ms: self.now.as_millis(),
+            ..Facts::default()
+        }
+    }
+}
+
+/// A running agent, without its core.
+pub(super) struct Process {
+    pub(super) control: Control,
+    pub(super) host: SimHost,
+    pub(super) verifier: Verifier,
+    pub(super) barrier: Barrier<cairn_core::Input>,
+    pub(super) watch: Option<Watch>,
+    /// The channels on which a decision of its own is in flight.
+    pub(super) proposing: BTreeSet<String>,
+    /// When its next poll is scheduled.
+    pub(super) poll_at: Option<Time>,
+    /// Its ground truth, shared with the timeline's snapshots.
+    pub(super) truth: Arc<NodeState>,
+}
+
+impl Process {
+    pub(super) fn id(&self) -> ProcessId {
+        self.truth.process
+    }
+
+    /// The ground truth of a channel, to update it.
+    pub(super) fn truth_of(&mut self, channel: &str) -> Option<&mut ChannelState> {
+        Arc::make_mut(&mut self.truth).channels.get_mut(channel)
+    }
+}
+
+/// A running agent with its core and its clock: the arguments of a call to [`Control`].
+pub(super) struct Node<'a> {
+    pub(super) process: &'a mut Process,
+    pub(super) core: &'a Agent,
+    /// Its monotonic clock.
+    pub(super) now: Time,
+}
+
+impl Node<'_> {
+    /// `GET /v1/status`.
+    pub(super) fn status(&mut self) -> Status {
+        let Process { control, host, .. } = self.process;
+        control.status(self.core, host, Status::default(), self.now)
+    }
+
+    /// `GET /v1/channels/{channel}`.
+    pub(super) fn channel(&mut self, channel: &str) -> Result<Channel, Failure> {
+        let known = self.process.control.known(self.core, [channel]).pop().unwrap_or_default();
+        let view = known.view().map_err(|problem| Failure::internal(format!("{problem:?}")))?;
+        Ok(Channel { has_bridge: true, ..view })
+    }
+}
+
+impl Cluster {
+    /// The agent in a slot, if one runs there.
+    pub(super) fn node(&mut self, slot: usize) -> Option<Node<'_>> {
+        let (machine, process) = (&self.world.nodes[slot], self.processes[slot].as_mut()?);
+        process.host.now = self.world.now;
+        Some(Node { process, core: machine.agent.as_ref()?, now: machine.clock(self.world.now) })
+    }
+}

@@ -1,0 +1,193 @@
+//! The agent's event loop around [`Control`](cairn_control::Control).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_control::election::Standing;
+use cairn_control::kill::{Record, Register};
+use cairn_control::rollout::Action;
+use cairn_control::{Effect, authority};
+use cairn_core::Output;
+use cairn_gossip::{Input, Notice};
+use cairn_merkle::Digest;
+
+use super::cluster::{Cluster, Local};
+use super::keys::{Holder, Key, KeyList};
+use super::process::Node;
+use super::watch::Watch;
+use super::{Bug, CHANNELS};
+use crate::sim::tap::Tapped;
+use crate::sim::trust::sign_epoch;
+use crate::timeline::Writer;
+
+/// The period of `Control::decide`.
+const TICK: Duration = Duration::from_millis(200);
+/// How long a new watch takes to connect, or to fail.
+const CONNECT: Duration = Duration::from_millis(30);
+
+impl Cluster {
+    /// Handles an event of a node's core or network.
+    pub(super) fn tapped(&mut self, slot: usize, tapped: Tapped) {
+        let Some(process) = self.processes[slot].as_mut() else { return };
+        match tapped {
+            Tapped::Link(peer) => process.barrier.reset(&peer),
+            Tapped::Pulse(peer) => {
+                process
+                    .barrier
+                    .synced(peer)
+                    .into_iter()
+                    .for_each(|held| self.world.handle(slot, held));
+            }
+            Tapped::Output(output) => self.output(slot, *output),
+        }
+        self.arm_poll(slot);
+    }
+
+    fn output(&mut self, slot: usize, output: Output) {
+        use cairn_gossip::Output::{ChannelChanged, NoticeRevoked, Noticed};
+        match output {
+            Output::Stage { channel, generation, digest } => {
+                return self.stage(slot, channel, generation, digest);
+            }
+            Output::Activate { channel, record } => self.activate(slot, channel, record),
+            Output::Rejected { channel, digest, .. } => self.rejected(slot, &channel, digest),
+            Output::Gossip(ChannelChanged { channel, .. }) => self.refresh_record(slot, &channel),
+            Output::Gossip(Noticed(notice)) => self.noticed(slot, &notice),
+            Output::Gossip(NoticeRevoked(notice)) => {
+                if let (Some(node), Ok(register)) = (self.node(slot), Register::decode(&notice)) {
+                    node.process.control.kills_mut().remove(&register);
+                    self.refresh_kills(slot);
+                }
+            }
+            _ => return,
+        }
+        self.report(slot);
+    }
+
+    fn noticed(&mut self, slot: usize, notice: &Notice) {
+        let Some(Node { process, now, .. }) = self.node(slot) else { return };
+        let known = process.verifier.list();
+        if let Some(list) = KeyList::of(notice).filter(|list| list.serial > known.serial) {
+            process.verifier.replace(list);
+            self.world.tell(slot, Input::KeysChanged);
+            self.refresh_keys(slot);
+        } else if notice.kind == Notice::KILL
+            && let Ok(register) = authority::kill(&*known, notice)
+        {
+            process.control.kills_mut().insert(register, now);
+            self.refresh_kills(slot);
+        }
+    }
+
+    /// Updates what depends on the key list or on `controller.key`.
+    pub(super) fn refresh_keys(&mut self, slot: usize) {
+        let (key, is_unchecked) =
+            (self.controller_key(slot), self.has(Bug::RevokedKeyCountsAsUsable));
+        let Some(process) = self.processes[slot].as_mut() else { return };
+        let list = process.verifier.list();
+        let is_valid = key == Some(list.key(Holder::Controller));
+        process.host.has_controller_key = is_valid || (is_unchecked && key.is_some());
+        let truth = Arc::make_mut(&mut process.truth);
+        (truth.key_serial, truth.has_controller_key) = (list.serial, is_valid);
+        let line =
+            format!("{} has key list {}, controller.key: {is_valid}", truth.name, list.serial);
+        self.log(line);
+        CHANNELS.into_iter().for_each(|channel| self.refresh_record(slot, channel));
+    }
+
+    fn controller_key(&self, slot: usize) -> Option<Key> {
+        self.machines[slot].as_ref()?.controller_key
+    }
+
+    pub(super) fn report(&mut self, slot: usize) {
+        let Some(Node { process, core, now }) = self.node(slot) else { return };
+        let effects = process.control.report(core, &process.host, now);
+        self.perform(slot, effects);
+    }
+
+    /// Schedules a poll, unless an early enough one is scheduled.
+    pub(super) fn arm_poll(&mut self, slot: usize) {
+        let Some(Node { process, now, .. }) = self.node(slot) else { return };
+        let due = process.control.next_poll().max(now);
+        if process.poll_at.is_none_or(|armed| due < armed) {
+            process.poll_at = Some(due);
+            self.after_at(due.since(now), slot, Local::Poll);
+        }
+    }
+
+    pub(super) fn poll(&mut self, slot: usize) {
+        let Some(Node { process, core, now }) = self.node(slot) else { return };
+        if process.poll_at.take_if(|armed| *armed <= now).is_some() {
+            let effects = process.control.poll(core, &process.host, now);
+            self.perform(slot, effects);
+        }
+    }
+
+    /// Serves the watch, releases overdue activations, and proposes the controller's decisions.
+    pub(super) fn tick(&mut self, slot: usize) {
+        self.after_at(TICK, slot, Local::Tick);
+        self.watch(slot);
+        let (key, replaces) = (self.controller_key(slot), !self.has(Bug::CanaryNotReplaced));
+        let Some(Node { process, core, now }) = self.node(slot) else { return };
+        let held = process.barrier.expire(now);
+        let mut decisions = process.control.decide(core, &process.host, now);
+        decisions.retain(|decision| {
+            (replaces || decision.action != Action::ReplaceCanary)
+                && process.proposing.insert(decision.directive.channel.clone())
+        });
+        let writer = Writer::Controller(process.id());
+        held.into_iter().for_each(|held| self.world.handle(slot, held));
+        for decision in decisions {
+            match key.map(|key| key.sign_directive(&decision.directive)) {
+                Some(Ok(signed)) => {
+                    self.propose(slot, writer, Some(decision.action), signed, decision.expected);
+                }
+                other => {
+                    self.world.violate("C3", format!("a decision cannot be signed: {other:?}"))
+                }
+            }
+        }
+    }
+
+    fn perform(&mut self, slot: usize, effects: Vec<Effect>) {
+        for effect in effects {
+            let Some(process) = self.processes[slot].as_mut() else { return };
+            match effect {
+                Effect::Gossip(input) => self.world.tell(slot, input),
+                Effect::Watch(watches) => {
+                    process.watch = watches.then(Watch::default);
+                    self.etcd.resign(process.id());
+                    self.after_at(CONNECT, slot, Local::Watch);
+                }
+                Effect::Stand(standing) => {
+                    let is_candidate = standing == Standing::Candidate;
+                    process.watch.iter_mut().for_each(|watch| watch.stand(is_candidate));
+                    if !is_candidate {
+                        self.etcd.resign(process.id());
+                    }
+                }
+                Effect::SignEpoch(epoch) => self.world.tell(slot, Input::Notice(sign_epoch(epoch))),
+                Effect::SignKill(kill) => {
+                    let signed = self.controller_key(slot).zip(kill.encode().ok());
+                    let Some((key, body)) = signed else { continue };
+                    let ended = kill.ends.clone().map(|body| Notice { kind: Notice::KILL, body });
+                    let ended = ended.and_then(|notice| Register::decode(&notice).ok());
+                    let saw = ended.map(|one| Digest::of(&one.latest().signed.body));
+                    self.observer.coverage.count("kill expired");
+                    self.submit_kill(slot, &Record { kill, signed: key.sign(body) }, saw);
+                }
+            }
+        }
+    }
+
+    /// Passes a kill record to a node's core. Its author has seen the records `saw`.
+    pub(super) fn submit_kill(
+        &mut self,
+        slot: usize,
+        record: &Record,
+        saw: impl IntoIterator<Item = Digest>,
+    ) {
+        self.observer.submitted(self.world.now, record, saw);
+        self.world.tell(slot, Input::Notice(record.notice()));
+    }
+}

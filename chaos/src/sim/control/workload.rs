@@ -1,0 +1,192 @@
+//! Which commands operators and bridges run, and when.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cairn_control::command::plan;
+use cairn_gossip::{BundleRef, Directive, Input, Pace, Step, Time};
+
+use super::CHANNELS;
+use super::client::{Intent, RULES, Request};
+use super::cluster::{Cluster, Event};
+use super::keys::Holder;
+use super::lifecycle::{LABEL, ZONES};
+use super::versions::Flaw;
+use crate::sim::chance::Chance;
+
+const OPERATORS: [Holder; 3] = [Holder::Admin, Holder::Operator, Holder::ScopedOperator];
+const BRIDGES: [Holder; 2] = [Holder::StagedBridge, Holder::DirectBridge];
+const FLAWS: [Flaw; 5] = [
+    Flaw::Rejected,
+    Flaw::FailsGate,
+    Flaw::FailsBriefly,
+    Flaw::FailsUntilRestart,
+    Flaw::FailsUntilRestart,
+];
+/// The only channel with kills in most seeds, so that they collide.
+const KILL_CHANNEL: &str = CHANNELS[1];
+
+/// The mix of commands in one run.
+#[derive(Debug)]
+pub(super) struct Workload {
+    /// The mean time between commands.
+    period: Duration,
+    kills_percent: u64,
+    bridges_percent: u64,
+    /// How often a command may interfere with a running rollout.
+    interference_percent: u64,
+    /// The last `cairn rollout` of each channel, to run it again.
+    last: BTreeMap<&'static str, Request>,
+}
+
+impl Workload {
+    pub(super) fn draw(chance: &mut Chance) -> Workload {
+        Workload {
+            period: Duration::from_millis(chance.between(1_500, 5_000)),
+            kills_percent: [10, 20, 60][chance.below(3)],
+            bridges_percent: [10, 30, 80][chance.below(3)],
+            interference_percent: [5, 20, 50][chance.below(3)],
+            last: BTreeMap::new(),
+        }
+    }
+}
+
+impl Cluster {
+    /// Starts a command, and sometimes a concurrent one on the same channel.
+    pub(super) fn work(&mut self) {
+        let is_over = self.world.now > Time::ZERO.plus(self.config.duration);
+        let delay = self.chance.around(self.workload.period);
+        self.after(delay, Event::Work);
+        let channel = CHANNELS[self.chance.below(CHANNELS.len())];
+        for _ in 0..if self.chance.percent(15) { 2 } else { 1 } {
+            let Some(slot) = self.pick(&self.running()) else { return };
+            if let Some(request) = self.request(slot, channel, is_over) {
+                self.run_command(slot, request);
+            }
+        }
+    }
+
+    /// Chooses a command. In the calm period there are only rollbacks, and rollouts are left to end.
+    fn request(&mut self, slot: usize, channel: &'static str, is_over: bool) -> Option<Request> {
+        let state = self.processes[slot].as_ref()?.truth.channels.get(channel)?.clone();
+        let is_bridge = self.chance.percent(self.workload.bridges_percent);
+        let operator = self.pick(&OPERATORS)?;
+        let holder = if is_bridge { self.pick(&BRIDGES)? } else { operator };
+        let by = |holder, intent| Some(Request { holder, channel, intent });
+        let Some(current) = state.directive else {
+            let target = self.publish(channel, None);
+            return by(holder, Intent::Release { target, pace: None, watch: false });
+        };
+        if is_over {
+            let rolls_back = current.rollout.is_none() && self.chance.percent(30);
+            return rolls_back
+                .then(|| self.rollback(&current, is_bridge))
+                .and_then(|intent| by(holder, intent?));
+        }
+        if self.chance.percent(self.workload.kills_percent) {
+            let channel = if self.chance.percent(80) { KILL_CHANNEL } else { channel };
+            return Some(Request { holder: operator, channel, intent: self.kill(slot, channel)? });
+        }
+        if current.freeze && self.chance.percent(60) {
+            return by(operator, Intent::Freeze(false));
+        }
+        if let Some(rollout) = &current.rollout {
+            if rollout.paused && self.chance.percent(60) {
+                return by(operator, Intent::Pause(false));
+            }
+            if !state.is_revoked && !self.chance.percent(self.workload.interference_percent) {
+                return self
+                    .workload
+                    .last
+                    .get(channel)
+                    .cloned()
+                    .filter(|_| self.chance.percent(15));
+            }
+            match self.chance.below(10) {
+                0 | 1 => return by(operator, Intent::Pause(true)),
+                2 => return by(operator, Intent::Promote { all: self.chance.percent(50) }),
+                3 => return by(operator, Intent::Abort),
+                4 => return self.workload.last.get(channel).cloned(),
+                _ => {}
+            }
+        }
+        match self.chance.below(20) {
+            0 => by(operator, Intent::Freeze(true)),
+            1..=7 => by(holder, self.rollback(&current, is_bridge)?),
+            _ => {
+                let flaw = self.pick(&FLAWS).filter(|_| self.chance.percent(40));
+                let (target, pace) = (self.publish(channel, flaw), self.pace());
+                let pace =
+                    pace.filter(|_| holder != Holder::StagedBridge && self.chance.percent(65));
+                if is_bridge {
+                    return by(holder, Intent::Reconcile { target, pace });
+                }
+                let watch = pace.is_some() && self.chance.percent(50);
+                let request = by(holder, Intent::Release { target, pace, watch })?;
+                self.workload.last.insert(channel, request.clone());
+                Some(request)
+            }
+        }
+    }
+
+    fn rollback(&mut self, current: &Directive, is_bridge: bool) -> Option<Intent> {
+        let retained: Vec<BundleRef> = current.standing().take(3).cloned().collect();
+        let target = self.pick(&retained)?;
+        let is_blocked = self.etcd.health != crate::timeline::EtcdHealth::Healthy;
+        let break_glass = self.chance.percent(if is_blocked { 70 } else { 10 });
+        if is_bridge && !break_glass && self.chance.percent(60) {
+            return Some(Intent::Reconcile { target, pace: None });
+        }
+        Some(Intent::Rollback { to: self.chance.percent(65).then_some(target), break_glass })
+    }
+
+    fn kill(&mut self, slot: usize, channel: &str) -> Option<Intent> {
+        let rule = RULES[usize::from(self.chance.percent(20))];
+        let is_off = self.processes[slot]
+            .as_ref()?
+            .truth
+            .channels
+            .get(channel)?
+            .disabled
+            .iter()
+            .any(|off| off == rule);
+        if is_off && self.chance.percent(65) {
+            return Some(Intent::Unkill { rule });
+        }
+        let lasts_ms = self.chance.percent(15).then(|| self.chance.between(3_000, 20_000));
+        Some(Intent::Kill { rule, lasts_ms })
+    }
+
+    fn pace(&mut self) -> Option<Pace> {
+        let mut steps = vec![match self.chance.below(6) {
+            0 => Step::Zone(self.pick(&ZONES)?.to_owned()),
+            1 => Step::Label(LABEL.to_owned()),
+            2 => Step::Part(3_000),
+            _ => Step::Part(100),
+        }];
+        steps.extend(self.chance.percent(40).then_some(Step::Part(5_000)));
+        let mut pace = plan::pace(steps, self.millis(2_000, 12_000)).ok()?;
+        pace.paused = self.chance.percent(5);
+        pace.limits.progress_deadline_ms =
+            self.chance.percent(75).then(|| self.chance.between(4_000, 15_000) as u32);
+        match self.chance.below(10) {
+            0..=2 => pace.gates.failing_max = 1,
+            3 => pace.limits.failing_share = Some(5_000),
+            _ => {}
+        }
+        Some(pace)
+    }
+
+    /// Uploads a new version to every running agent, so that it cannot be lost. Other nodes fetch it.
+    fn publish(&mut self, channel: &str, flaw: Option<Flaw>) -> BundleRef {
+        let bundle = self.versions.build(channel, flaw, &mut self.chance);
+        for slot in self.running() {
+            self.world.nodes[slot].disk.add_bundle(&bundle);
+            let blobs = bundle.blobs.iter().map(|(blob, _)| *blob).collect();
+            self.world
+                .tell(slot, Input::BundleAdded { head: bundle.head.clone(), blobs, trace: None });
+        }
+        self.log(format!("{} is published with the flaw {flaw:?}", bundle.head.bundle.version));
+        bundle.head.bundle
+    }
+}

@@ -1,0 +1,114 @@
+//! The ground truth of a control-plane run, which the invariants C1 to C4 and C8 are checked against.
+//!
+//! The simulated shell records it from what it does itself: which processes run, what their games read, and
+//! what reaches etcd. The control plane's own conclusions appear only as claims to check, in [`Command`] and
+//! [`StatusCheck`].
+
+mod records;
+mod snapshot;
+
+use std::time::Duration;
+
+use cairn_gossip::Time;
+
+pub use self::records::{
+    CanaryFailure, Claim, Command, KillRecord, Rollback, StatusCheck, Write, Writer,
+};
+pub use self::snapshot::{ChannelState, EtcdHealth, NodeState, ProcessId, Snapshot};
+
+/// How long a report may take between connected nodes. It usually takes under 0.5 s; when a relay has just
+/// failed, it waits for the next digest heartbeat (2 s) and the repair that follows.
+pub const REPORT_LATENCY: Duration = Duration::from_secs(3);
+/// How long a started node may be unknown to the members that it can reach. It dials its seeds in turn, and
+/// membership then spreads with SWIM's probes (2 s) and gossip (4 s).
+pub const JOIN_LATENCY: Duration = Duration::from_secs(6);
+/// How long membership may be wrong after a crash, or after a partition began or ended: a few probe periods
+/// (2 s), the suspicion timeout (7 s), and two rounds of gossip (4 s) to spread or refute the result.
+pub const DETECTION_LATENCY: Duration = Duration::from_secs(25);
+
+/// Everything that the checkers know about one run. All lists are in order of time.
+#[derive(Clone, Debug, Default)]
+pub struct Timeline {
+    /// The fleet after every change. The first is at time zero.
+    pub snapshots: Vec<Snapshot>,
+    /// When a process ended without announcing it.
+    pub crashes: Vec<Time>,
+    /// Every directive that was admitted.
+    pub writes: Vec<Write>,
+    /// Every kill, unkill and expiry that was submitted.
+    pub kills: Vec<KillRecord>,
+    /// Every rejection and failed gate of a canary.
+    pub failures: Vec<CanaryFailure>,
+    /// Every command that exited.
+    pub commands: Vec<Command>,
+    /// Every `status --check`.
+    pub checks: Vec<StatusCheck>,
+}
+
+/// The time `by` before `at`, or zero.
+#[must_use]
+pub fn before(at: Time, by: Duration) -> Time {
+    Time(at.0.saturating_sub(Time::ZERO.plus(by).0))
+}
+
+impl Timeline {
+    /// The snapshots that are current at some moment from `from` to `to`.
+    #[must_use]
+    pub fn during(&self, from: Time, to: Time) -> &[Snapshot] {
+        let after = |at| self.snapshots.partition_point(|snapshot| snapshot.at <= at);
+        self.snapshots.get(after(from).saturating_sub(1)..after(to)).unwrap_or_default()
+    }
+
+    /// The snapshot that is current at a time.
+    #[must_use]
+    pub fn at(&self, at: Time) -> Option<&Snapshot> {
+        self.during(at, at).last()
+    }
+
+    /// Whether a process runs and meets a condition at every moment from `from` to `to`.
+    pub fn always(
+        &self,
+        process: ProcessId,
+        (from, to): (Time, Time),
+        holds: impl Fn(&Snapshot, &NodeState) -> bool,
+    ) -> bool {
+        let holds = |fleet: &Snapshot| fleet.node(process).is_some_and(|node| holds(fleet, node));
+        self.during(from, to).iter().all(holds)
+    }
+
+    /// Whether no partition began or ended from `from` to `to`.
+    #[must_use]
+    pub fn is_network_steady(&self, from: Time, to: Time) -> bool {
+        self.during(from, to).windows(2).all(|pair| pair[0].partition == pair[1].partition)
+    }
+
+    /// Whether no process crashed, and no partition began or ended, from `from` to `to`.
+    #[must_use]
+    pub fn is_undisturbed(&self, from: Time, to: Time) -> bool {
+        self.is_network_steady(from, to) && !self.crashes.iter().any(|at| (from..=to).contains(at))
+    }
+
+    /// Whether every node can know the true membership of the whole fleet from `from` to `to`.
+    #[must_use]
+    pub fn is_calm(&self, from: Time, to: Time) -> bool {
+        let processes = |fleet: &Snapshot| fleet.nodes.iter().map(|node| node.process).collect();
+        let mut fleets = self.during(before(from, JOIN_LATENCY), to).iter().map(processes);
+        let first: Option<Vec<ProcessId>> = fleets.next();
+        self.is_undisturbed(before(from, DETECTION_LATENCY), to)
+            && self.at(to).is_some_and(|fleet| fleet.partition.is_none())
+            && fleets.all(|fleet| Some(fleet) == first)
+    }
+
+    /// Whether `node` is reachable from `observer` from `from` to `to`, and has been for long enough to be
+    /// known there as a live member.
+    #[must_use]
+    pub fn is_reachable(&self, observer: ProcessId, node: ProcessId, from: Time, to: Time) -> bool {
+        let is_connected = |fleet: &Snapshot, node: &NodeState| {
+            fleet.node(observer).is_some_and(|observer| observer.side == node.side)
+        };
+        self.always(node, (from, to), is_connected)
+            && (observer == node
+                || (self.always(node, (before(from, JOIN_LATENCY), to), |_, _| true)
+                    && self.is_network_steady(before(from, DETECTION_LATENCY), to)))
+    }
+}
