@@ -103,8 +103,9 @@ impl Election {
             return None;
         }
         self.joining = None;
+        // A stopped member stays live until it is declared down, but no longer watches or leads.
         let reports =
-            || fleet.live().filter_map(|member| Some((member.node, member.report.as_deref()?)));
+            || fleet.staying().filter_map(|member| Some((member.node, member.report.as_deref()?)));
         let others: Vec<(NodeId, Sight)> = reports()
             .filter_map(|(node, report)| {
                 Some((node, Sight { keyless: report.keyless, ..report.sight? }))
@@ -114,7 +115,7 @@ impl Election {
         let watches = self.watchers.decide(self.answers(), &others, now);
         self.watch = watches.then(|| self.watch.take().unwrap_or_default());
         self.others_reach = others.iter().any(|(_, sight)| sight.reaches);
-        let staying = || reports().map(|(_, report)| report).filter(|report| !report.leaves);
+        let staying = || reports().map(|(_, report)| report);
         self.others_read_only = staying().find_map(|report| report.read_only.clone());
         self.has_key = has_key || !all_reported || staying().any(|report| !report.keyless);
         if watches && self.watchers.stands(&others) {
