@@ -47,4 +47,9 @@ pub trait Verify {
     fn merge(&self, _known: &Notice, _offered: &Notice) -> Option<Notice> {
         None
     }
+
+    /// The part of a merged notice that still verifies after a revocation, if there is one.
+    fn valid_part(&self, _notice: &Notice) -> Option<Notice> {
+        None
+    }
 }

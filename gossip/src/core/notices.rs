@@ -44,6 +44,7 @@ pub(crate) struct Notices {
 impl Notices {
     /// Takes over what the store found; what is no longer believed is left out.
     pub(crate) fn recover(&mut self, notice: Notice, verify: &dyn Verify) -> Option<Recalled> {
+        let notice = verify.valid_part(&notice).unwrap_or(notice);
         let verified = verify.notice(&notice);
         let noted = match verified.or_else(|error| stored_epoch(&notice).ok_or(error)) {
             Ok(noted) => noted,
@@ -195,9 +196,13 @@ impl Core {
         let revoked = self.notices.registers.extract_if(.., |(kind, _), register| {
             *kind == Notice::KILL && self.verify.notice(&register.notice).is_err()
         });
-        for (name, register) in revoked {
+        for (name, register) in revoked.collect::<Vec<_>>() {
             self.content.remove(&ContentKey::Notice(name));
-            fx.out.push(Output::NoticeRevoked(register.notice));
+            match self.verify.valid_part(&register.notice) {
+                // The shell keeps the old notice until this one is durable, so the rule stays disabled.
+                Some(valid) => self.noticed(None, valid, None, fx),
+                None => fx.out.push(Output::NoticeRevoked(register.notice)),
+            }
         }
     }
 

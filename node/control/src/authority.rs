@@ -151,6 +151,17 @@ pub fn kill(keys: &impl Keys, notice: &Notice) -> Result<Register, Fault> {
     Ok(register)
 }
 
+/// A kill-switch notice without the records that the key list does not authorise, for
+/// [`cairn_gossip::Verify::valid_part`]. Revoking one key must not undo a concurrent kill by another.
+/// `None` if no record is left, and for other kinds of notices.
+pub fn valid_kills(keys: &impl Keys, notice: &Notice) -> Option<Notice> {
+    (notice.kind == Notice::KILL).then_some(())?;
+    let register = Register::decode(notice).ok()?;
+    let valid = register.records().filter(|record| kill_record(keys, record).is_ok());
+    let valid = valid.map(|record| Register::from(record.clone()));
+    valid.reduce(|merged, next| merged.merge(&next)).map(|merged| merged.notice())
+}
+
 fn kill_record(keys: &impl Keys, record: &Record) -> Result<(), Fault> {
     let verify = |role, signed: &Signed| {
         keys.verify(Document::Kill, role, signed, &Digest::of(&signed.body))

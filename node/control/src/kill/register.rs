@@ -71,7 +71,7 @@ impl Register {
         Some(Register::decode(known).ok()?.merge(&Register::decode(offered).ok()?).notice())
     }
 
-    fn merge(&self, other: &Register) -> Register {
+    pub(crate) fn merge(&self, other: &Register) -> Register {
         let rank = |record: &&Record| {
             (record.kill.order(), record.digest(), record.signed.key, record.signed.signature.0)
         };
