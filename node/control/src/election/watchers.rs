@@ -71,7 +71,7 @@ impl Watchers {
         } else if now.since(self.failed_at) >= REST && others.iter().any(|(_, at)| at.reaches) {
             self.failures = 0;
         }
-        self.watches = self.comes_first(others);
+        self.watches = self.comes_first(others) || self.is_needed_to_lead(others);
         if !self.watches {
             (self.reaches, self.silent_since) = (false, None);
         }
@@ -93,6 +93,18 @@ impl Watchers {
             self.failures = self.failures.saturating_add(1);
             self.failed_at = now;
         }
+    }
+
+    /// Whether the coordinator is back, only keyless members reach it, and this node is among the first with
+    /// `controller.key`. It must not rest then: no rollout advances or rolls back without it.
+    fn is_needed_to_lead(&self, others: &[(NodeId, Sight)]) -> bool {
+        let with_key = || others.iter().filter(|(_, sight)| !sight.keyless);
+        let own = (self.failures, rank(&self.node));
+        !self.keyless
+            && others.iter().any(|(_, sight)| sight.reaches)
+            && !with_key().any(|(_, sight)| sight.reaches)
+            && with_key().filter(|(node, sight)| (sight.failures, rank(node)) < own).count()
+                < WATCHERS
     }
 
     fn comes_first(&self, others: &[(NodeId, Sight)]) -> bool {
