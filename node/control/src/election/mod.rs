@@ -63,6 +63,8 @@ pub struct Election {
     leader: Option<String>,
     /// Whether other members report that they reach the coordinator.
     others_reach: bool,
+    /// Whether none does, and some have tried in vain.
+    others_fail: bool,
     /// Why it refuses the writes of the members that watch it.
     others_read_only: Option<String>,
     /// Whether a live member, this one included, has a usable `controller.key` or may have one.
@@ -78,6 +80,7 @@ impl Election {
             watch: None,
             leader: None,
             others_reach: false,
+            others_fail: false,
             others_read_only: None,
             has_key: true,
         }
@@ -115,9 +118,12 @@ impl Election {
         let watches = self.watchers.decide(self.answers(), &others, now);
         self.watch = watches.then(|| self.watch.take().unwrap_or_default());
         self.others_reach = others.iter().any(|(_, sight)| sight.reaches);
+        self.others_fail = !self.others_reach && others.iter().any(|(_, sight)| sight.failures > 0);
         let staying = || reports().map(|(_, report)| report);
         self.others_read_only = staying().find_map(|report| report.read_only.clone());
-        self.has_key = has_key || !all_reported || staying().any(|report| !report.keyless);
+        // A member that has not reported yet leaves the answer as it was.
+        let may_have_key = self.has_key && !all_reported;
+        self.has_key = has_key || may_have_key || staying().any(|report| !report.keyless);
         if watches && self.watchers.stands(&others) {
             return Some(Standing::Candidate);
         }
@@ -160,7 +166,7 @@ impl Election {
 
     /// Why the coordinator refuses writes, by this node's own probe or else by its members'.
     pub(crate) fn read_only(&self) -> Option<&String> {
-        if self.watches() { self.own_read_only() } else { self.others_read_only.as_ref() }
+        if self.answers() { self.own_read_only() } else { self.others_read_only.as_ref() }
     }
 
     pub(crate) fn sight(&self) -> Sight {
@@ -172,7 +178,10 @@ impl Election {
         let reachable = if self.watches() { self.answers() } else { self.others_reach };
         let why = || match &self.watch {
             Some(Watch { unreachable: Some(reason), .. }) => reason.clone(),
-            None if !self.is_joining() => "no member that watches it reaches it".to_owned(),
+            // Members take turns during an outage, and a new turn must not hide it.
+            watch if self.others_fail || (watch.is_none() && !self.is_joining()) => {
+                "no member that watches it reaches it".to_owned()
+            }
             _ => NO_ANSWER_YET.to_owned(),
         };
         CoordinatorStatus {
