@@ -2,12 +2,31 @@
 
 use cairn_chaos::sim::control::{BUGS, Config, Coverage, hunt, run};
 
-const SEEDS: u64 = 40;
+const SEEDS: u64 = 60;
 /// Seeds within which each planted bug must be found.
-const HUNT_SEEDS_MAX: u64 = 300;
+const HUNT_SEEDS_MAX: usize = 300;
 
-/// What the seeds must exercise: a run in which nothing happens proves nothing.
-const EXPECTED: &[&str] = &["fault Crash"];
+/// What the seeds must exercise, as prefixes and their endings: a run in which nothing happens proves nothing.
+const EXPECTED: &[(&str, &[&str])] = &[
+    ("fault", &["Crash", "CrashLeader", "LoseHost", "Restart", "Partition", "ScaleIn", "ScaleOut"]),
+    (
+        "fault",
+        &["EtcdUnreachable", "EtcdOutOfSpace", "LeaderChange", "Revoke", "RevokeKeepingLive"],
+    ),
+    ("canary", &["Rejected", "FailsGate", "FailsBriefly", "FailsUntilRestart"]),
+    ("controller", &["Advance", "Complete", "RollBack", "ReplaceCanary", "Confirm"]),
+    ("blocker", &["CoordinatorUnreachable", "CoordinatorReadOnly", "NoControllerKey"]),
+    ("blocker", &["RolloutStalled", "RevokedRecord", "GenerationAhead"]),
+    ("rollout", &["exit 0", "exit 4", "exit 6", "exit 7"]),
+    ("rollout --steps", &["exit 0", "exit 2", "already on record"]),
+    ("rollout --watch", &["exit 0", "exit 4", "exit 5", "exit 7", "already on record"]),
+    ("rollback", &["exit 0", "exit 7", "already on record", "--break-glass exit 0"]),
+    ("bridge", &["exit 0", "exit 4", "exit 7"]),
+    ("kill", &["exit 0", "expired"]),
+    ("unkill", &["exit 0", "exit 7"]),
+    ("", &["pause exit 0", "resume exit 0", "promote exit 0", "abort exit 0", "freeze exit 0"]),
+    ("", &["out of scope exit 2", "concurrent kills merged", "write-back"]),
+];
 
 #[test]
 fn seeds_have_no_violations_and_cover_every_fault_and_outcome() {
@@ -17,7 +36,10 @@ fn seeds_have_no_violations_and_cover_every_fault_and_outcome() {
         assert!(report.violations.is_empty(), "{report}");
         coverage.add(&report.coverage);
     }
-    let missing: Vec<_> = EXPECTED.iter().filter(|name| coverage.of(name) == 0).collect();
+    let names = EXPECTED.iter().flat_map(|(prefix, endings)| {
+        endings.iter().map(move |ending| format!("{prefix} {ending}"))
+    });
+    let missing: Vec<_> = names.filter(|name| coverage.of(name.trim()) == 0).collect();
     assert!(missing.is_empty(), "{missing:?} never occurred in:\n{coverage}");
 }
 
@@ -36,10 +58,10 @@ fn the_same_seed_gives_the_same_trace() {
 fn every_planted_bug_is_found() {
     let config = Config::default();
     for planted in &BUGS {
-        let mut seeds = (planted.seed..).take(HUNT_SEEDS_MAX as usize);
+        let mut seeds = (planted.seed..).take(HUNT_SEEDS_MAX);
         let seed = seeds.find(|seed| !hunt(*seed, planted, &config).violations.is_empty());
         let Some(seed) = seed else { panic!("{} was not found", planted.name) };
-        let control = run(seed, &config);
-        assert!(control.violations.is_empty(), "also without {}: {control}", planted.name);
+        let unplanted = run(seed, &config);
+        assert!(unplanted.violations.is_empty(), "also without {}: {unplanted}", planted.name);
     }
 }

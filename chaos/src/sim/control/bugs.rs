@@ -14,6 +14,7 @@ pub enum Bug {
     UnkillSupersedesAll,
     ExtendRevokedChain,
     BridgeWritesFormat3,
+    BreakGlassNeedsEtcd,
     WaitForever,
     CanaryNotReplaced,
     BakeWithoutCanary,
@@ -48,12 +49,12 @@ const fn planted(
 }
 
 /// Every planted bug.
-pub const BUGS: [Planted; 12] = [
+pub const BUGS: [Planted; 13] = [
     planted(
         Bug::TruncateReports,
         "truncate-reports",
         "C1",
-        0,
+        1,
         "a node reports only its first channel",
     ),
     planted(
@@ -74,7 +75,7 @@ pub const BUGS: [Planted; 12] = [
         Bug::UnkillSupersedesAll,
         "unkill-supersedes-all",
         "C1",
-        0,
+        6,
         "an unkill ends kills that it never saw",
     ),
     planted(
@@ -91,12 +92,19 @@ pub const BUGS: [Planted; 12] = [
         0,
         "a bridge never uses the extended format",
     ),
+    planted(
+        Bug::BreakGlassNeedsEtcd,
+        "break-glass-needs-etcd",
+        "C2",
+        0,
+        "break-glass is ordered by etcd",
+    ),
     planted(Bug::WaitForever, "wait-forever", "C3", 0, "steps have no deadline"),
     planted(
         Bug::CanaryNotReplaced,
         "canary-not-replaced",
         "C3",
-        0,
+        3,
         "the leader never replaces a lost canary",
     ),
     planted(
@@ -110,21 +118,21 @@ pub const BUGS: [Planted; 12] = [
         Bug::ForgetFailures,
         "forget-failures",
         "C4",
-        0,
+        21,
         "a canary's restart erases its failure",
     ),
     planted(
         Bug::NoWriteProbe,
         "no-write-probe",
         "C8",
-        0,
+        1,
         "nobody notices that etcd is out of space",
     ),
     planted(
         Bug::RevokedKeyCountsAsUsable,
         "revoked-key-counts-as-usable",
         "C8",
-        0,
+        1,
         "a revoked controller.key is reported as usable",
     ),
 ];

@@ -35,7 +35,7 @@ impl Cluster {
         };
         let Some(Node { process, now, .. }) = self.node(slot) else { return };
         let staged = Input::Staged { channel, generation, digest, result };
-        // Every simulated node has seeds, so it always has peers to wait for.
+        // A simulated fleet always has other machines to wait for.
         if let Some(staged) = process.barrier.pass(staged, true, now) {
             self.world.handle(slot, staged);
         }

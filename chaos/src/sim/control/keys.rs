@@ -216,4 +216,8 @@ impl Verify for Verifier {
     fn merge(&self, known: &Notice, offered: &Notice) -> Option<Notice> {
         Register::merge_notices(known, offered)
     }
+
+    fn valid_part(&self, notice: &Notice) -> Option<Notice> {
+        authority::valid_kills(&*self.list(), notice)
+    }
 }

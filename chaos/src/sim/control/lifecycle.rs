@@ -7,7 +7,7 @@ use std::time::Duration;
 use cairn_control::kill::Barrier;
 use cairn_control::{Control, Profile, authority, election};
 use cairn_core::Agent;
-use cairn_gossip::{Input, Peer};
+use cairn_gossip::{Input, NodeId, Peer};
 
 use super::cluster::{Cluster, Event, Local};
 use super::keys::{Holder, KeyList, Verifier};
@@ -16,7 +16,7 @@ use super::{CHANNELS, bugs};
 use crate::sim::disk::Disk;
 use crate::sim::node::address;
 use crate::sim::trust::{Signer, node_key};
-use crate::timeline::{ChannelState, NodeState};
+use crate::timeline::{ChannelState, NodeState, ProcessId};
 
 /// The zones of the fleet.
 pub(super) const ZONES: [&str; 2] = ["east", "west"];
@@ -52,9 +52,8 @@ impl Cluster {
     /// Starts the agent in a slot from what its disk holds.
     pub(super) fn start(&mut self, slot: usize) {
         let Some(machine) = &self.machines[slot] else { return };
-        let (now, slots_count) = (self.world.now, self.machines.len());
+        let now = self.world.now;
         let mut gossip = cairn_gossip::Config::new(address(slot));
-        gossip.seeds = (1..slots_count).map(|step| address((slot + step) % slots_count)).collect();
         gossip.active_view_max = self.world.faults.view_max;
         let config = cairn_core::Config {
             channels: machine.channels.clone(),
@@ -73,7 +72,8 @@ impl Cluster {
         let notices = &recovered.replica.notices;
         let provisioned = machine.has_newest_keys.then(|| self.keys.clone());
         let keys = notices.iter().find_map(KeyList::of).or(provisioned).unwrap_or_default();
-        let kills = notices.iter().filter_map(|notice| authority::kill(&keys, notice).ok());
+        let kills = notices.iter().filter_map(|notice| authority::valid_kills(&keys, notice));
+        let kills = kills.filter_map(|notice| authority::kill(&keys, &notice).ok());
 
         let (id, name) = (node.own.node, format!("n{}", node.host));
         let (channels, defects) = (machine.channels.clone(), bugs::defects(self.config.bug));
@@ -98,12 +98,21 @@ impl Cluster {
         self.log(line);
         self.world.tell(slot, Input::Start);
         self.world.tell(slot, Input::Notice(keys.notice()));
+        self.announce_seeds();
         self.refresh_keys(slot);
         self.refresh_kills(slot);
         if self.running() == [slot] && self.etcd.answers(self.world.network.side[slot]) {
             self.coordinator(slot, election::Event::Alone);
         }
         self.after_at(Duration::ZERO, slot, Local::Tick);
+    }
+
+    /// Gives every agent the addresses of the running ones, as a registry or a headless service would.
+    fn announce_seeds(&mut self) {
+        let running = self.running();
+        for slot in &running {
+            self.world.tell(*slot, Input::Seeds(running.iter().copied().map(address).collect()));
+        }
     }
 
     /// Cuts the power. The agent starts again later, unless the machine is lost.
@@ -134,6 +143,7 @@ impl Cluster {
         let Some(process) = self.processes[slot].take() else { return };
         self.log(format!("{} stops for {downtime:?}", process.truth.name));
         self.world.fail(slot);
+        self.announce_seeds();
         match downtime {
             Some(downtime) => self.after(downtime, Event::Start(slot)),
             None => self.machines[slot] = None,
@@ -142,12 +152,7 @@ impl Cluster {
 }
 
 /// The ground truth of an agent that has not loaded anything yet.
-fn initial_truth(
-    machine: &Machine,
-    process: crate::timeline::ProcessId,
-    id: cairn_gossip::NodeId,
-    name: String,
-) -> NodeState {
+fn initial_truth(machine: &Machine, process: ProcessId, id: NodeId, name: String) -> NodeState {
     let channel = |name: &'static str| {
         let is_served = machine.channels.iter().any(|served| served == name);
         (name, ChannelState { is_served, ..ChannelState::default() })

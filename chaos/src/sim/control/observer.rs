@@ -173,6 +173,12 @@ impl Cluster {
         for blocker in &blockers {
             self.observer.coverage.count(format!("blocker {:?}", blocker.kind));
         }
+        self.observer.trace.say(at, || {
+            let alive = status.members.iter().filter(|member| member.alive);
+            let alive: Vec<String> = alive.map(|member| member.label()).collect();
+            let kinds: Vec<_> = blockers.iter().map(|blocker| blocker.kind).collect();
+            format!("status at {}: members {alive:?}, blockers {kinds:?}", status.name)
+        });
         self.observer.timeline.checks.push(StatusCheck { at, agent, blockers });
     }
 }

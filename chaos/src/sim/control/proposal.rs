@@ -9,6 +9,7 @@ use cairn_gossip::{ChannelRecord, Directive, Input, SignedDirective, Time};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
+use super::Bug;
 use super::cluster::{Cluster, Event};
 use super::process::Node;
 use crate::timeline::{EtcdHealth, ProcessId, Write, Writer};
@@ -86,7 +87,8 @@ impl Cluster {
     }
 
     fn next_step(&mut self, slot: usize, proposal: &InFlight) -> Result<Option<Step>, Failure> {
-        let Directive { channel, break_glass, .. } = &proposal.directive;
+        let channel = &proposal.directive.channel;
+        let break_glass = proposal.directive.break_glass && !self.has(Bug::BreakGlassNeedsEtcd);
         let unreachable = |reason: &str| Err(Failure::new(Exit::Unreachable, reason));
         let Some(process) = &self.processes[slot] else { return unreachable("the agent is gone") };
         match &proposal.step {
@@ -101,7 +103,7 @@ impl Cluster {
                 let entry = self.etcd.entry(channel).filter(|_| !break_glass);
                 let stored = entry.map(|entry| &entry.record);
                 let record = known.admit(signed, stored, &process.verifier).map_err(refused)?;
-                if *break_glass {
+                if break_glass {
                     self.record_write(proposal, &record);
                     return Ok(Some(Step::Gossip(record)));
                 }

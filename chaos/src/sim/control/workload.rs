@@ -13,6 +13,7 @@ use super::keys::Holder;
 use super::lifecycle::{LABEL, ZONES};
 use super::versions::Flaw;
 use crate::sim::chance::Chance;
+use crate::timeline::EtcdHealth;
 
 const OPERATORS: [Holder; 3] = [Holder::Admin, Holder::Operator, Holder::ScopedOperator];
 const BRIDGES: [Holder; 2] = [Holder::StagedBridge, Holder::DirectBridge];
@@ -23,7 +24,7 @@ const FLAWS: [Flaw; 5] = [
     Flaw::FailsUntilRestart,
     Flaw::FailsUntilRestart,
 ];
-/// The only channel with kills in most seeds, so that they collide.
+/// The channel of most kills, so that they collide.
 const KILL_CHANNEL: &str = CHANNELS[1];
 
 /// The mix of commands in one run.
@@ -132,7 +133,7 @@ impl Cluster {
     fn rollback(&mut self, current: &Directive, is_bridge: bool) -> Option<Intent> {
         let retained: Vec<BundleRef> = current.standing().take(3).cloned().collect();
         let target = self.pick(&retained)?;
-        let is_blocked = self.etcd.health != crate::timeline::EtcdHealth::Healthy;
+        let is_blocked = self.etcd.health != EtcdHealth::Healthy;
         let break_glass = self.chance.percent(if is_blocked { 70 } else { 10 });
         if is_bridge && !break_glass && self.chance.percent(60) {
             return Some(Intent::Reconcile { target, pace: None });
