@@ -3,6 +3,7 @@
 //! The layout is append-only, behind a format byte. Agents before 0.2 read a prefix of the fields, and drop
 //! reports above 1 KiB. While one of them is a member, a node with many channels omits some and says so.
 
+use cairn_gossip::NodeId;
 use cairn_gossip::status::{LEGACY_STATUS_BYTES_MAX, STATUS_BYTES_MAX};
 use cairn_merkle::Digest;
 use cairn_types::status::{ChannelStatus, MemberChannel, Rejection, Trial};
@@ -49,6 +50,20 @@ pub(crate) struct Report {
     pub(crate) labels: Option<Vec<String>>,
     /// Why the coordinator refuses this node's writes.
     pub(crate) read_only: Option<String>,
+    /// The failures in running rollouts that it remembers, if it watches the coordinator.
+    pub(crate) witnessed: Vec<Witnessed>,
+}
+
+/// A canary's failure, repeated for a leader that started after the canary had restarted or left.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Witnessed {
+    pub(crate) channel: String,
+    /// A generation of the rollout, and its salt.
+    pub(crate) generation: u64,
+    pub(crate) salt: u64,
+    pub(crate) node: NodeId,
+    pub(crate) name: String,
+    pub(crate) reason: String,
 }
 
 /// One channel on a node.
@@ -140,7 +155,8 @@ impl Report {
         self.truncated || self.served(channel).is_some()
     }
 
-    /// Encodes it, within 1 KiB if `is_legacy`. Labels and the text of reasons go first, then channels;
+    /// Encodes it, within 1 KiB if `is_legacy`. Labels, the text of reasons and witnessed failures go
+    /// first, then channels;
     /// those with a failure or a rollout go last. The regular limit fits all 64 channels that a node may have.
     pub(crate) fn encode(mut self, is_legacy: bool) -> Vec<u8> {
         let bytes_max = if is_legacy { LEGACY_STATUS_BYTES_MAX } else { STATUS_BYTES_MAX };
@@ -160,6 +176,9 @@ impl Report {
         });
         loop {
             let bytes = self.bytes();
+            if bytes.len() > bytes_max && self.witnessed.pop().is_some() {
+                continue;
+            }
             let Some(omitted) = self.channels.pop().filter(|_| bytes.len() > bytes_max) else {
                 return bytes;
             };
@@ -171,7 +190,9 @@ impl Report {
     fn shorten_reasons(&mut self, chars_max: usize) {
         let rejected = self.channels.iter_mut().filter_map(|served| served.rejected.as_mut());
         let failed = self.rollouts.iter_mut().filter_map(|rollout| rollout.failed.as_mut());
-        for reason in rejected.chain(failed).map(|one| &mut one.reason).chain(&mut self.read_only) {
+        let others =
+            self.witnessed.iter_mut().map(|one| &mut one.reason).chain(&mut self.read_only);
+        for reason in rejected.chain(failed).map(|one| &mut one.reason).chain(others) {
             if let Some((end, _)) = reason.char_indices().nth(chars_max) {
                 reason.truncate(end);
             }
@@ -185,6 +206,7 @@ impl Report {
             (&self.name, &self.channels, self.sight, &self.rollouts, self.kills, &self.addr),
             (&self.root, self.keyless, self.leaves, added_by, self.disk_full, &self.zone),
             (self.level, self.truncated, self.no_games, &self.labels, steps, &self.read_only),
+            &self.witnessed,
         );
         // Serialising these types into memory cannot fail.
         postcard::to_extend(&fields, vec![FORMAT]).unwrap_or_default()
@@ -200,7 +222,7 @@ impl Report {
         let (leaves, added_by, disk_full) = (appended(rest), appended(rest), appended(rest));
         let (zone, level, truncated) = (appended(rest), appended(rest), appended(rest));
         let (no_games, labels, steps) = (appended(rest), appended(rest), appended(rest));
-        let read_only = appended(rest);
+        let (read_only, witnessed) = (appended(rest), appended(rest));
         let mut report = Report {
             name,
             channels,
@@ -218,6 +240,7 @@ impl Report {
             no_games,
             labels,
             read_only,
+            witnessed,
         };
         let [added_by, steps]: [Vec<Option<u8>>; 2] = [added_by, steps];
         for (index, rollout) in report.rollouts.iter_mut().enumerate() {
@@ -287,6 +310,14 @@ mod tests {
             no_games: true,
             labels: Some(vec!["canary".to_owned()]),
             read_only: Some("no space".to_owned()),
+            witnessed: vec![Witnessed {
+                channel: "h/p".to_owned(),
+                generation: 7,
+                salt: 3,
+                node: NodeId([1; 16]),
+                name: "game-2".to_owned(),
+                reason: "slow".to_owned(),
+            }],
         }
     }
 

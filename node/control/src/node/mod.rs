@@ -193,6 +193,11 @@ impl Control {
             no_games: !who.has_games,
             labels: Some(who.labels.to_vec()),
             read_only: self.election.own_read_only().cloned(),
+            // Leaders come from the watchers, and a failure must not change every node's report.
+            witnessed: match self.election.watches() && !self.profile.defects.forget_failures {
+                true => self.rollouts.witnessed(),
+                false => Vec::new(),
+            },
         };
         let becomes_canary = report.rollouts.iter().any(|part| {
             part.included

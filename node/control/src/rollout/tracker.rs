@@ -14,13 +14,15 @@ use super::assessment::{Health, Participant, Stage, assess, at, canaries_count, 
 use super::{Identity, identity};
 use crate::defects::Defects;
 use crate::fleet::Fleet;
-use crate::report::{Participation, Report};
+use crate::report::{Participation, Report, Witnessed};
 
 /// How long a step may spend not baking before it is stalled, unless its plan says otherwise. The default of
 /// Kubernetes Deployments.
 pub const PROGRESS_DEADLINE: Duration = Duration::from_secs(600);
 /// Most time that one observation adds. A node that was suspended knows nothing about the gap.
 const OBSERVATION_MAX: Duration = Duration::from_secs(2);
+/// Most failures that a report repeats. Of further ones, a new leader learns only from the canaries.
+const WITNESSED_MAX: usize = 64;
 
 /// The running rollouts of all channels, served here or not.
 #[derive(Debug, Default)]
@@ -31,6 +33,8 @@ struct Tracked {
     identity: Identity,
     /// The earliest generation known to belong to it. Older reports are about something else.
     first_generation: u64,
+    /// The generation at the last observation.
+    generation: u64,
     /// Name and verdict of every node that has reported a failure. They stay when the node restarts or leaves.
     failures: BTreeMap<NodeId, (String, String)>,
     step: StepClock,
@@ -155,6 +159,21 @@ impl Rollouts {
         }
     }
 
+    /// The failures that this node remembers, for its report.
+    pub(crate) fn witnessed(&self) -> Vec<Witnessed> {
+        let all = self.0.iter().flat_map(|(channel, tracked)| {
+            tracked.failures.iter().map(|(node, (name, reason))| Witnessed {
+                channel: channel.clone(),
+                generation: tracked.generation,
+                salt: tracked.identity.2,
+                node: *node,
+                name: name.clone(),
+                reason: reason.clone(),
+            })
+        });
+        all.take(WITNESSED_MAX).collect()
+    }
+
     /// The leader's next move on a channel, and its reason. `may_widen` allows replacing canaries.
     pub(super) fn next_move(
         &self,
@@ -225,6 +244,7 @@ impl Tracked {
         Tracked {
             identity,
             first_generation: generations.min().unwrap_or_default(),
+            generation: 0,
             failures: BTreeMap::new(),
             step: StepClock::new(0, now),
             nodes: Vec::new(),
@@ -235,6 +255,7 @@ impl Tracked {
 
     /// Determines the stage of every node that takes part, or may.
     fn collect(&mut self, directive: &Directive, own: (NodeId, &Report), fleet: &Fleet, now: Time) {
+        self.generation = directive.generation;
         let reports =
             fleet.all().filter_map(|member| Some((member.node, member.report.as_deref()?)));
         for (node, report) in reports.chain([own]) {
@@ -242,6 +263,14 @@ impl Tracked {
                 self.failures
                     .entry(node)
                     .or_insert_with(|| (report.name.clone(), format!("{reason} ({code})")));
+            }
+            for one in &report.witnessed {
+                if (&one.channel, one.salt) == (&directive.channel, self.identity.2)
+                    && (self.first_generation..=self.generation).contains(&one.generation)
+                {
+                    let verdict = || (one.name.clone(), one.reason.clone());
+                    self.failures.entry(one.node).or_insert_with(verdict);
+                }
             }
         }
         let participant = |node, name, report: Option<&Report>, stage| Participant {
