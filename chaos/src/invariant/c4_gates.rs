@@ -121,14 +121,27 @@ impl<'a> Passed<'a> {
         failures.filter(|one| one.at <= self.at && is_same_rollout(&one.directive, self.directive))
     }
 
-    /// Checks the failures that had time to reach the leader against the limit.
+    /// The earliest time at which `observer` has surely received what `source` has reported since `since`.
+    fn received(&self, observer: ProcessId, source: ProcessId, since: Time) -> Option<Time> {
+        let starts = self.timeline.during(since, self.at).iter().map(|fleet| fleet.at.max(since));
+        let periods = starts.map(|from| (from, from.plus(REPORT_LATENCY)));
+        let mut periods = periods.take_while(|(_, to)| *to <= self.at);
+        periods
+            .find(|(from, to)| self.timeline.is_reachable(observer, source, *from, *to))
+            .map(|(_, to)| to)
+    }
+
+    /// Checks against the limit the failures that had time to reach the leader, from the canary or through a
+    /// node that witnessed them.
     fn lost_failures(&self) -> Option<String> {
         let was_reported = |failure: &&CanaryFailure| {
-            let later = self.timeline.during(failure.at, self.at).iter();
-            later.map(|fleet| fleet.at.max(failure.at)).any(|from| {
-                let to = from.plus(REPORT_LATENCY);
-                to <= self.at && self.timeline.is_reachable(self.leader, failure.process, from, to)
-            })
+            let mut witnesses = self.timeline.at(failure.at).into_iter().flat_map(|at| &at.nodes);
+            self.received(self.leader, failure.process, failure.at).is_some()
+                || witnesses.any(|witness| {
+                    let seen = self.received(witness.process, failure.process, failure.at);
+                    seen.and_then(|seen| self.received(self.leader, witness.process, seen))
+                        .is_some()
+                })
         };
         let failed: BTreeSet<NodeId> =
             self.failures().filter(was_reported).map(|one| one.node).collect();

@@ -75,7 +75,7 @@ pub const BUGS: [Planted; 13] = [
         Bug::UnkillSupersedesAll,
         "unkill-supersedes-all",
         "C1",
-        6,
+        62,
         "an unkill ends kills that it never saw",
     ),
     planted(
@@ -96,7 +96,7 @@ pub const BUGS: [Planted; 13] = [
         Bug::BreakGlassNeedsEtcd,
         "break-glass-needs-etcd",
         "C2",
-        0,
+        11,
         "break-glass is ordered by etcd",
     ),
     planted(Bug::WaitForever, "wait-forever", "C3", 0, "steps have no deadline"),
