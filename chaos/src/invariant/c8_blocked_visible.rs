@@ -17,6 +17,9 @@ use crate::timeline::{
 const WATCH_LATENCY: Duration = Duration::from_secs(7);
 /// How long an agent tolerates a node that is ahead of its record (10 s), and a poll.
 const AHEAD_LATENCY: Duration = Duration::from_secs(11);
+/// How long the small side of a partition may take to declare all other nodes down. It probes them one by
+/// one: up to two rounds over seven members (2 s each), then the suspicion timeout (7 s).
+const ISOLATION_LATENCY: Duration = Duration::from_secs(35);
 
 /// Adds a violation for every cause that a status check does not name.
 pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
@@ -47,6 +50,7 @@ fn causes(
         let from = before(at, (latency + REPORT_LATENCY).max(JOIN_LATENCY));
         timeline.always(check.agent, (from, at), holds)
             && timeline.is_undisturbed(before(at, DETECTION_LATENCY), at)
+            && timeline.is_network_steady(before(at, ISOLATION_LATENCY), at)
     };
     let unreachable = has_lasted(WATCH_LATENCY, &|fleet, agent| {
         fleet.beside(agent).all(|node| !node.reaches_etcd)

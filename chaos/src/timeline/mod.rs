@@ -24,6 +24,7 @@ pub const REPORT_LATENCY: Duration = Duration::from_secs(3);
 pub const JOIN_LATENCY: Duration = Duration::from_secs(6);
 /// How long membership may be wrong after a crash, or after a partition began or ended: a few probe periods
 /// (2 s), the suspicion timeout (7 s), and two rounds of gossip (4 s) to spread or refute the result.
+/// Calibrated for the default fleet of up to eight nodes.
 pub const DETECTION_LATENCY: Duration = Duration::from_secs(25);
 
 /// Everything that the checkers know about one run. All lists are in order of time.

@@ -28,7 +28,7 @@ pub(super) struct InFlight {
 /// The next step of a proposal.
 #[derive(Debug)]
 enum Step {
-    Admit(Known, Proposal),
+    Admit(Box<Known>, Proposal),
     Swap { record: ChannelRecord, revision: Option<u64> },
     Gossip(ChannelRecord),
 }
@@ -52,7 +52,7 @@ impl Cluster {
         let known =
             process.control.known(core, [directive.channel.as_str()]).pop().unwrap_or_default();
         let is_scoped = authority::is_scoped(&*process.verifier.list(), &signed);
-        let step = Step::Admit(known, Proposal { signed, expected, is_scoped });
+        let step = Step::Admit(Box::new(known), Proposal { signed, expected, is_scoped });
         let agent = process.id();
         self.schedule(InFlight { agent, writer, action, decided, directive, step });
     }
