@@ -44,6 +44,11 @@ impl Cluster {
             Intent::Abort => command::abort(&now)?,
             _ => now.versions.first().cloned().ok_or_else(|| Failure::usage("no version"))?,
         };
+        // A rerun may name a version that has been garbage-collected since.
+        let is_stored = node.core.replica().bundle(&target.digest).is_some_and(|one| one.complete);
+        if matches!(request.intent, Intent::Release { .. }) && !is_stored {
+            return Err(Failure::usage(format!("the agent does not have {}", target.version)));
+        }
         entry.rollback = self.entitled_rollback(slot, request, &target);
         let change = decide(request, target.clone(), (&now, &status), author, seed)?;
         let step = match &change {
