@@ -96,25 +96,19 @@ impl KillSwitches {
         self.answer(kills);
     }
 
-    /// The replica has dropped a register because a key was revoked. Its records by other keys stay in effect.
+    /// The replica has dropped a register, because all its records are signed by revoked keys.
     pub(super) fn revoked(&mut self, notice: &Notice, kills: &mut Kills, fx: &mut Fx) {
         let Ok(register) = Register::decode(notice) else { return };
-        let valid =
-            register.records().map(Record::notice).filter(|part| self.verifier.kill(part).is_ok());
-        let valid: Vec<Notice> = valid.collect();
-        if valid.is_empty() {
-            let Kill { channel, rule, off, .. } = register.effective();
-            if *off {
-                tracing::warn!(
-                    channel,
-                    rule,
-                    "rule enabled again: its kill was signed by a revoked key"
-                );
-            }
-            kills.remove(&register);
-            self.apply(channel, kills, fx);
+        let Kill { channel, rule, off, .. } = register.effective();
+        if *off {
+            tracing::warn!(
+                channel,
+                rule,
+                "rule enabled again: its kill was signed by a revoked key"
+            );
         }
-        valid.into_iter().for_each(|part| fx.input(Input::Notice(part)));
+        kills.remove(&register);
+        self.apply(channel, kills, fx);
     }
 
     fn apply(&mut self, channel: &str, kills: &Kills, fx: &mut Fx) {

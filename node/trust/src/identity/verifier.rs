@@ -251,6 +251,10 @@ impl Verify for Verifier {
         Register::merge_notices(known, offered)
     }
 
+    fn valid_part(&self, notice: &Notice) -> Option<Notice> {
+        authority::valid_kills(self, notice)
+    }
+
     fn notice(&self, notice: &Notice) -> Result<Noted, Fault> {
         let what = "notice";
         match notice.kind {

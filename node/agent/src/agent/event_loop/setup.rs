@@ -7,8 +7,9 @@ use cairn_control::election::Standing;
 use cairn_control::kill::Barrier;
 use cairn_control::{Control, Profile};
 use cairn_coordinator::NodeRecord;
+use cairn_gossip::Verify as _;
 use cairn_gossip::frame::{PROTOCOL_MAX, PROTOCOL_MIN};
-use cairn_gossip::{Address, Hello, Input, Notice, Sign as _, Signature};
+use cairn_gossip::{Address, Hello, Input, Sign as _, Signature};
 use cairn_runtime::live::LiveTable;
 use cairn_runtime::stage::{Stager, Staging};
 use cairn_store::StateDir;
@@ -59,8 +60,8 @@ pub(in crate::agent) fn launch(
     let (node, boot, notices) =
         (identity.node(), recovered.replica.boot, &recovered.replica.notices);
     let keys = Keys::recover(verifier.clone(), store.clone(), config.controller.clone(), notices);
-    let kills = notices.iter().filter(|notice| notice.kind == Notice::KILL);
-    let kills: Vec<_> = kills.filter_map(|notice| verifier.kill(notice).ok()).collect();
+    let kills = notices.iter().filter_map(|notice| verifier.valid_part(notice));
+    let kills: Vec<_> = kills.filter_map(|notice| verifier.kill(&notice).ok()).collect();
 
     let (limits, metrics) = (&config.limits, config.metrics.clone().unwrap_or_default());
     let live = Arc::new(LiveTable::new(&config.channels, metrics.evaluation()));
