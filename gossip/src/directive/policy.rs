@@ -452,7 +452,7 @@ mod tests {
         let body = &bridged(9, Some(pace())).mandate.unwrap().policy.body;
         let longer = [&body[..], b"more"].concat();
         assert!(matches!(Policy::decode(&longer), Err(Fault::Trailing { .. })));
-        assert!(matches!(Policy::decode(&[2]), Err(Fault::UnknownFormat { actual: 2, .. })));
+        assert!(matches!(Policy::decode(&[3]), Err(Fault::UnknownFormat { actual: 3, .. })));
         for length in 0..body.len() {
             assert!(Policy::decode(&body[..length]).is_err());
         }

@@ -362,6 +362,28 @@ mod tests {
     }
 
     #[test]
+    fn a_scoped_key_has_a_golden_list_in_which_older_releases_see_no_operator() {
+        let root = SecretKey::from_seed([1; 32]);
+        let key = SecretKey::from_seed([2; 32]).public();
+        let roles = vec![Role::Publisher, Role::Operator];
+        let entry = KeyEntry { key, name: "team".to_owned(), roles: roles.clone() };
+        let mut draft = Draft::of(root.public(), KeyList::new(1, vec![entry]));
+        draft.limit(key.id(), vec!["hunt/*".to_owned()]).unwrap();
+        let bytes = draft.encode();
+        let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+        assert_eq!(hex, include_str!("scoped-key.hex").trim());
+
+        let list: List = postcard::from_bytes(&bytes).unwrap();
+        let as_before: Entry = postcard::from_bytes(&list.entries[0].fields).unwrap();
+        assert_eq!(as_before.roles, [Role::Publisher as u8]);
+
+        let signed = SignedKeyList::seal(KEYRING_FORMAT, &root, bytes).unwrap();
+        let keyring = Keyring::open(&root.public(), &signed).unwrap();
+        assert_eq!(keyring.list().entries[0].roles, roles);
+        assert_eq!(keyring.scope(key.id()).unwrap(), ["hunt/*"]);
+    }
+
+    #[test]
     fn a_part_of_a_later_format_is_refused_by_name() {
         let error = later(|list| list.entries[0].format = 2).unwrap_err().to_string();
         assert!(error.contains("a key has format 2, this build reads format 1"), "{error}");
