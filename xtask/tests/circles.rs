@@ -27,6 +27,14 @@ fn no_modules_go_in_circles() {
 }
 
 #[test]
+fn the_components_of_the_agent_have_no_import_cycle() {
+    let agent = Path::new(env!("CARGO_MANIFEST_DIR")).join("../node/agent/src/agent");
+    let needs = needs(&agent);
+    assert!(needs.len() > 10, "{needs:?}");
+    assert_eq!(circles(&needs).collect::<Vec<_>>(), [""; 0]);
+}
+
+#[test]
 fn a_circle_is_seen() {
     let folder = tempfile::tempdir().expect("a folder");
     let write = |name: &str, text: &str| {
@@ -86,7 +94,7 @@ fn way_back<'a>(needs: &'a Needs, module: &'a str) -> Option<Vec<&'a str>> {
 
 /// What the modules of a crate need of each other.
 fn needs(source: &Path) -> Needs {
-    let root = ["lib.rs", "main.rs"].map(|name| source.join(name));
+    let root = ["lib.rs", "main.rs", "mod.rs"].map(|name| source.join(name));
     let root = root.iter().find(|path| path.exists()).expect("a library or a program");
     let tokens = without_tests(read(root));
     let mut reading = Reading { names: exported(&tokens), needs: Needs::new() };

@@ -151,6 +151,14 @@ pub struct Who<'a> {
 }
 
 impl Rollout {
+    /// How many of a step's `nodes` may fail without an automatic rollback.
+    #[must_use]
+    pub fn failing_allowed(&self, nodes: usize) -> usize {
+        let by_share =
+            nodes * usize::from(self.limits.failing_share.unwrap_or(0)) / usize::from(WHOLE);
+        by_share.max(self.gates.failing_max.into())
+    }
+
     /// Whether a node takes part in the current step. A later step never removes a node.
     pub fn includes(&self, who: &Who<'_>) -> bool {
         self.added_by(who).is_some()

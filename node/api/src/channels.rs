@@ -16,7 +16,7 @@ use cairn_gossip::{Directive, SignedDirective};
 use cairn_merkle::Digest;
 use cairn_types::channels::{Channel, Channels, History, Proposed, Step};
 use cairn_types::problem::Problem;
-use cairn_types::query::Path;
+use cairn_types::query::{Path, Query};
 
 use crate::{Api, body};
 
@@ -107,15 +107,27 @@ fn name_signers(api: &Api, steps: &mut [Step]) {
     }
 }
 
+/// The query of the listing.
+#[derive(Debug, serde::Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Listing {
+    /// Whether deleted channels are included.
+    #[serde(default)]
+    deleted: bool,
+}
+
 /// `GET /v1/channels`: every channel of the cluster that has a version, served here or not.
 ///
 /// # Errors
 /// 503 while the agent stops.
-pub async fn list(State(api): State<Api>) -> Result<Response, Problem> {
+pub async fn list(
+    State(api): State<Api>,
+    Query(listing): Query<Listing>,
+) -> Result<Response, Problem> {
     let known = api.agent.all_known().await.map_err(Problem::stopped)?;
     let mut channels =
         known.iter().map(|known| view(&api, known)).collect::<Result<Vec<_>, _>>()?;
-    channels.retain(|channel| !channel.deleted);
+    channels.retain(|channel| listing.deleted || !channel.deleted);
     Ok(Json(Channels { channels }).into_response())
 }
 

@@ -33,6 +33,15 @@ fn on_channel(channel: &str, kind: BlockerKind, cause: &str, fix: &str) -> Block
 pub(crate) fn coordinator(election: &Election) -> impl Iterator<Item = Blocker> {
     let status = election.status();
     let unreachable = status.detail.filter(|why| why != NO_ANSWER_YET).map(|why| {
+        if election.others_reach() {
+            let cause =
+                format!("this agent does not reach the coordinator, though others do: {why}");
+            return blocker(
+                BlockerKind::CoordinatorUnreachable,
+                cause,
+                "check its connection to etcd; use another agent meanwhile",
+            );
+        }
         let cause = format!("no agent reaches the coordinator: {why}");
         blocker(
             BlockerKind::CoordinatorUnreachable,

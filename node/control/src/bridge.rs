@@ -12,7 +12,7 @@ use crate::command::plan::NO_CONTROLLER_KEY;
 use crate::command::{Change, Goal, State, Strategy};
 
 /// The writer of a bridge's directives.
-pub const WRITER: &str = "kubernetes";
+pub const WRITER: &str = crate::command::BRIDGE;
 
 /// One generation of a `RulesetRelease`.
 #[derive(Clone, Debug)]

@@ -113,7 +113,28 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
                 attempts += 1
             }
             Err(failure) => return Err(failure),
-            Ok(()) => return wait(&client, &kill, started, args.node.timeout, format).await,
+            Ok(()) => {
+                let is_permanent =
+                    |one: &&KillStatus| one.rule == *rule && one.off && one.lasts_ms.is_none();
+                if let Some(before) =
+                    known.kills.iter().find(is_permanent).filter(|_| lasts_ms.is_some())
+                {
+                    output::note(&format!(
+                        "warning: {} had killed `{rule}` without a time limit; kill it again without --for to keep it off",
+                        words(&before.actor)
+                    ));
+                }
+                if known
+                    .fragments
+                    .get(rule)
+                    .is_some_and(|all| all.iter().any(|one| !kill.rules.contains(one)))
+                {
+                    output::note(&format!(
+                        "warning: `{rule}` has too many rules to record; some are enabled again if its file is renamed"
+                    ));
+                }
+                return wait(&client, &kill, started, args.node.timeout, format).await;
+            }
         }
     }
 }

@@ -95,6 +95,7 @@ impl<'a> Operation<'a> {
             let Some(change) = decide(&self.now)? else {
                 let goal = Goal::current(&self.now)
                     .ok_or_else(|| Failure::internal("the channel has no version"))?;
+                goal.check_current(&self.client.read("/v1/status").await?)?;
                 return Ok((goal, None));
             };
             let prepared = directive::prepare(

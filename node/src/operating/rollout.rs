@@ -156,6 +156,12 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
         |now: &Channel| command::release(now, target.clone(), strategy.clone(), args.overrides);
     let (goal, change) = operation.record(Retry::Never, decide).await?;
     warn_without_leader(change.as_ref(), &status);
+    let before = &operation.now;
+    if let (Some(_), Some(version)) = (&before.rollout, &before.version)
+        && before.digest != Some(goal.digest)
+    {
+        output::note(&format!("warning: this ends the staged rollout of {version}"));
+    }
     operation.announce(&goal, change.as_ref());
     let exit = match args.watch && goal.is_staged {
         true => rollout_status::follow(&client, &goal, args.node.timeout, format).await?,

@@ -1,6 +1,6 @@
 //! `cairn rollout status` and `--watch`: the state of a staged rollout.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cairn_client::{Client, channel};
 use cairn_control::command::Goal;
@@ -16,6 +16,8 @@ use crate::output::{self, Format};
 
 /// How often a release is looked at while it is followed.
 const LOOK_PERIOD: Duration = Duration::from_millis(200);
+/// How long after the bake time the leader may take to record the next step.
+const LEADER_DELAY: Duration = Duration::from_secs(5);
 /// Most nodes that fail or are behind that are named in a table.
 const NAMED_MAX: usize = 10;
 
@@ -95,13 +97,14 @@ pub(super) async fn follow(
     timeout: Duration,
     format: Format,
 ) -> Result<Exit, Failure> {
-    let (mut last, mut tolerates_failures) = (String::new(), false);
+    let (mut last, mut plan) = (String::new(), None);
+    let mut healthy_since: Option<Instant> = None;
     loop {
         let progress = look(client, &goal.channel).await?;
         let now = channel::read(client, &goal.channel).await?;
         if let Some(completed) = goal.completed(&now)? {
             Wait::start(client.clone(), timeout, format)
-                .completed(&completed, tolerates_failures)
+                .completed(&completed, plan.as_ref())
                 .await?;
             match format {
                 Format::Json => output::json(&now)?,
@@ -114,9 +117,7 @@ pub(super) async fn follow(
         if let Some(rollout) =
             progress.rollout.as_ref().filter(|_| progress.generation >= goal.generation)
         {
-            let planned = rollout.planned().map_err(Failure::internal)?;
-            tolerates_failures =
-                planned.gates.failing_max > 0 || planned.limits.failing_share.is_some();
+            plan = Some(rollout.planned().map_err(Failure::internal)?);
             let shown = sentence(&progress);
             if shown != last {
                 match format {
@@ -125,7 +126,13 @@ pub(super) async fn follow(
                 }
                 last = shown;
             }
-            if progress.stalled {
+            // A step that has recovered after its deadline gets its bake time.
+            healthy_since =
+                (progress.state == "holds").then(|| healthy_since.unwrap_or_else(Instant::now));
+            let bake = Duration::from_millis(rollout.bake_ms.into());
+            let is_baking =
+                healthy_since.is_some_and(|since| since.elapsed() < bake + LEADER_DELAY);
+            if progress.stalled && !is_baking {
                 let message = format!(
                     "the rollout of {} is stalled at {}: {}",
                     goal.version,

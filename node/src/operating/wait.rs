@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use cairn_client::{Client, channel};
 use cairn_control::command::{Goal, State};
+use cairn_gossip::Rollout;
 use cairn_merkle::Digest;
 use cairn_types::duration;
 use cairn_types::exit::Exit;
@@ -63,25 +64,25 @@ impl Wait {
     /// # Errors
     /// Exit code 4 when a node rejects it or it is rolled back, 5 after the timeout, 7 when it is superseded.
     pub async fn active(self, goal: &Goal) -> Result<Exit, Failure> {
-        let report = self.poll(goal, self.format == Format::Table, false).await?;
+        let report = self.poll(goal, self.format == Format::Table, None).await?;
         self.report(&report)
     }
 
-    /// Waits for the nodes after a staged rollout. With `tolerates_failures`, its gates have accepted the nodes
-    /// that reject the version, so they only cause a warning.
+    /// Waits for the nodes after a staged rollout. Rejections within the `--max-failing` of `plan` only cause
+    /// a warning.
     pub(super) async fn completed(
         self,
         goal: &Goal,
-        tolerates_failures: bool,
+        plan: Option<&Rollout>,
     ) -> Result<(), Failure> {
-        self.poll(goal, false, tolerates_failures).await.map(drop)
+        self.poll(goal, false, plan).await.map(drop)
     }
 
     async fn poll(
         &self,
         goal: &Goal,
         is_verbose: bool,
-        tolerates_failures: bool,
+        plan: Option<&Rollout>,
     ) -> Result<Report, Failure> {
         let mut done: BTreeMap<String, Node> = BTreeMap::new();
         loop {
@@ -89,10 +90,13 @@ impl Wait {
             let now = channel::read(&self.client, &goal.channel).await?;
             let elapsed = self.started.elapsed();
             let elapsed_ms = elapsed.as_secs_f64() * 1_000.0;
-            let tally = match tolerates_failures {
-                true => goal.check_record(&now).map(|()| goal.tally(&status))?,
-                false => goal.check(&status, &now)?,
-            };
+            goal.check_record(&now)?;
+            let tally = goal.tally(&status);
+            let rejected =
+                tally.nodes.iter().filter(|one| matches!(one.state, State::Rejected(_))).count();
+            if rejected > plan.map_or(0, |plan| plan.failing_allowed(tally.nodes.len())) {
+                goal.check(&status, &now)?;
+            }
             let active = || tally.nodes.iter().filter(|one| one.state == State::Active);
             for one in active() {
                 done.entry(one.node.clone()).or_insert_with(|| {
@@ -107,8 +111,7 @@ impl Wait {
                 });
             }
             let (pending, version) = (tally.pending(), &goal.version);
-            let rejected = tally.nodes.iter().filter(|one| matches!(one.state, State::Rejected(_)));
-            if pending.len() == rejected.count() {
+            if pending.len() == rejected {
                 if !pending.is_empty() {
                     output::note(&format!(
                         "{version} is not live on {}, within --max-failing",

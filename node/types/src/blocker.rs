@@ -19,7 +19,7 @@ pub struct Blocker {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum BlockerKind {
-    /// No agent reaches the coordinator.
+    /// This agent, or the members that watch it for this one, cannot reach the coordinator.
     CoordinatorUnreachable,
     /// The coordinator answers, but refuses writes.
     CoordinatorReadOnly,

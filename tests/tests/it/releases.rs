@@ -159,7 +159,7 @@ async fn a_version_that_running_games_do_not_fit_goes_back_from_its_first_step()
         timeout(PATIENCE, fleet.cairn(2, &[&["rollout", "2.0.0"][..], &steps].concat())).await??;
     let said = String::from_utf8_lossy(&gone.stderr).into_owned();
     ensure!(gone.status.code() == Some(4), "it ended with {}: {said}", gone.status);
-    for part in ["2.0.0 went back to 1.0.0", "`luck` is missing", "step 1 of 3 (10%)"] {
+    for part in ["2.0.0 was rolled back to 1.0.0", "`luck` is missing", "step 1 of 3 (10%)"] {
         ensure!(said.contains(part), "no {part:?} in: {said}");
     }
     all_serve(&fleet, "1.0.0").await?;

@@ -68,7 +68,9 @@ impl Fx {
         let completions = self.completions();
         self.tasks.spawn(async move {
             // The receiver is gone only after the loop has stopped.
-            let _ = task.await.map(|completion| completions.send(completion));
+            if let Some(completion) = task.await {
+                let _ = completions.send(completion);
+            }
         });
     }
 

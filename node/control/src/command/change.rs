@@ -13,6 +13,8 @@ pub use cairn_gossip::directive::ROLLBACK;
 
 /// The writer of `cairn rollout`.
 pub const ROLLOUT: &str = "cli rollout";
+/// The writer of a bridge.
+pub const BRIDGE: &str = "kubernetes";
 /// The writer of `cairn channels delete`.
 pub const DELETE: &str = "cli delete";
 
@@ -207,6 +209,22 @@ mod tests {
         check(&[("1", out), ("2", steps)], Some("1"));
         check(&[("1", out), ("2", steps), ("3", steps)], Some("1"));
         check(&[("1", out), ("2", steps), ("3", out)], Some("1"));
+    }
+
+    #[test]
+    fn a_rollback_never_completes_a_rollout_that_began_during_a_staged_rollback() {
+        let (out, steps) = (ROLLOUT, "in steps");
+        let mut now = after(&[("1", out), ("2", out), ("1", steps)]);
+        let left = after(&[("1", out), ("2", out), ("1", ROLLBACK)]).quarantined;
+        now.quarantined.clone_from(&left);
+        assert_eq!(crate::command::previous(&now).unwrap_err().exit, Exit::Usage);
+        now.chain[0].writer = ROLLBACK.to_owned();
+        assert_eq!(crate::command::previous(&now).unwrap(), version("1"));
+
+        let mut now = after(&[("1", out), ("2", out), ("1", steps), ("3", steps)]);
+        now.quarantined = left;
+        now.chain[0].writer = ROLLOUT.to_owned();
+        assert!(crate::command::previous(&now).unwrap_err().hint.unwrap().contains("--to"));
     }
 
     #[test]

@@ -41,7 +41,14 @@ pub fn disable(
         known.fragments.get(rule).into_iter().flatten().chain(earlier).cloned().collect();
     rules.sort_unstable();
     rules.dedup();
-    Ok(Kill { off: true, rules, ..after(before, channel, rule, author) })
+    // The names only protect against a rename; the size limit must not block the kill itself. The longest
+    // `--for` leaves room for the caller's.
+    let mut kill =
+        Kill { off: true, rules, lasts_ms: Some(u64::MAX), ..after(before, channel, rule, author) };
+    while !kill.rules.is_empty() && kill.encode().is_err() {
+        kill.rules.truncate(kill.rules.len() * 7 / 8);
+    }
+    Ok(Kill { lasts_ms: None, ..kill })
 }
 
 /// The record that enables a rule or fragment again.
@@ -106,4 +113,19 @@ pub fn unmatched(known: &Kills) -> impl Iterator<Item = &KillStatus> {
         kill.rules.iter().chain([&kill.rule]).any(|name| known.names.contains(name))
     };
     known.kills.iter().filter(move |kill| kill.off && !known.names.is_empty() && !matches(kill))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fragment_whose_rule_names_exceed_the_record_can_be_killed() {
+        let rules = (0..4_096).map(|index| format!("a_long_rule_name_{index}")).collect();
+        let fragments = [("big".to_owned(), rules)].into();
+        let known = Kills { kills: Vec::new(), names: vec!["big".to_owned()], fragments };
+        let author = Author { actor: "ops".to_owned(), reason: "crashes".to_owned(), time_ms: 1 };
+        let kill = disable(&known, "hunt/prod", "big", &author, true).unwrap();
+        assert!(kill.off && kill.rules.len() > 100 && kill.encode().is_ok());
+    }
 }

@@ -8,6 +8,6 @@ mod outcome;
 pub mod plan;
 mod release;
 
-pub use change::{Author, Change, DELETE, ROLLBACK, ROLLOUT};
+pub use change::{Author, BRIDGE, Change, DELETE, ROLLBACK, ROLLOUT};
 pub use outcome::{Goal, NodeProgress, State, Tally};
 pub use release::{Strategy, abort, delete, freeze, pause, previous, promote, release, rollback};

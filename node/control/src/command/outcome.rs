@@ -116,6 +116,22 @@ impl Goal {
         })
     }
 
+    /// For a command that had nothing to record: checks that the agent's record can be trusted to be current.
+    ///
+    /// # Errors
+    /// Exit code 6 if the agent reaches neither the coordinator nor all nodes of the channel.
+    pub fn check_current(&self, status: &Status) -> Result<(), Failure> {
+        if status.coordinator.reachable || self.tally(status).down.is_empty() {
+            return Ok(());
+        }
+        let message = format!(
+            "{} is live here, but this agent reaches neither the coordinator nor all nodes, so its record may be outdated",
+            self.version
+        );
+        Err(Failure::new(Exit::Unreachable, message)
+            .hint("ask another agent, or use `cairn rollback --to VERSION --break-glass`"))
+    }
+
     /// Checks that the channel's record still names this version.
     ///
     /// # Errors

@@ -9,7 +9,7 @@ use cairn_types::failure::Failure;
 use cairn_types::status::Status;
 use cairn_types::text::words;
 
-use super::change::{Change, DELETE, ROLLBACK, ROLLOUT};
+use super::change::{BRIDGE, Change, DELETE, ROLLBACK, ROLLOUT};
 use super::plan;
 
 /// The steps that a command asks for, and what is needed to choose their nodes.
@@ -98,7 +98,8 @@ fn change(
         }
     };
     let freeze = change.freeze.or(Some(now.frozen));
-    Ok(now.needs_signing().then_some(Change { rollout, freeze, ..change }))
+    // Break-glass cannot know that the record is current, and must freeze the channel.
+    Ok((now.needs_signing() || change.break_glass).then_some(Change { rollout, freeze, ..change }))
 }
 
 /// Whether a running rollout is the one that `pace` asks for. It may have been paused or resumed since.
@@ -107,10 +108,18 @@ fn is_same(running: &Rollout, pace: &Pace) -> bool {
         == (&pace.steps, pace.bake_ms, pace.gates, pace.limits)
 }
 
-/// Whether the running rollout is a staged rollback.
+/// The writer that started the running rollout, while the chain still shows it.
+fn started_by(now: &Channel) -> Option<&str> {
+    now.rollout.as_ref()?;
+    let steps = now.chain.iter().take_while(|step| Some(step.digest) == now.digest);
+    steps
+        .map(|step| step.writer.as_str())
+        .find(|writer| [ROLLBACK, ROLLOUT, BRIDGE].contains(writer))
+}
+
+/// Whether the running rollout is known to be a staged rollback.
 fn is_rolling_back(now: &Channel) -> bool {
-    let baseline = now.rollout.as_ref().map(|rollout| rollout.from.digest);
-    now.quarantined.first().is_some_and(|left| Some(left.digest) == baseline)
+    started_by(now) == Some(ROLLBACK)
 }
 
 /// The target of `cairn rollback` without `--to`.
@@ -121,13 +130,22 @@ fn is_rolling_back(now: &Channel) -> bool {
 pub fn previous(now: &Channel) -> Result<BundleRef, Failure> {
     let Some(live) = now.versions.first() else {
         return Err(Failure::usage(format!(
-            "this agent knows no earlier version of {}",
+            "this agent knows no version of {} to roll back from",
             now.channel
         ))
         .hint("name one with --to"));
     };
     if is_rolling_back(now) {
         return Ok(live.clone());
+    }
+    let baseline = now.rollout.as_ref().map(|rollout| rollout.from.digest);
+    if started_by(now).is_none() && now.quarantined.iter().any(|one| Some(one.digest) == baseline) {
+        let message = format!(
+            "{} may be the target of a staged rollback that is still running",
+            live.version
+        );
+        return Err(Failure::usage(message)
+            .hint("`cairn rollout promote --all` completes it; name any other version with --to"));
     }
     // In the chain, the entry of an ended rollout names its baseline.
     if let [newest, ended, ..] = &now.chain[..]

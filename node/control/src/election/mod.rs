@@ -147,6 +147,11 @@ impl Election {
         self.watch.as_ref().is_some_and(|watch| watch.synced && watch.unreachable.is_none())
     }
 
+    /// Whether other members report that they reach the coordinator.
+    pub(crate) fn others_reach(&self) -> bool {
+        self.others_reach
+    }
+
     /// Whether this node is the elected leader.
     pub fn leads(&self) -> bool {
         self.watches()

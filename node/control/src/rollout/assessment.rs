@@ -83,9 +83,7 @@ pub(super) fn assess(
     };
     let failures: Vec<String> = nodes.iter().filter_map(failure).collect();
     let included = canaries_count(nodes) + failures.len();
-    let by_share =
-        included * usize::from(rollout.limits.failing_share.unwrap_or(0)) / usize::from(WHOLE);
-    if failures.len() > by_share.max(rollout.gates.failing_max.into()) {
+    if failures.len() > rollout.failing_allowed(included) {
         let first = failures.first().map_or("", String::as_str);
         return (Health::Failing, format!("{} of {included} nodes fail, {first}", failures.len()));
     }

@@ -187,7 +187,7 @@ async fn live(node: &NodeArgs, roles: &[Role]) -> Result<Vec<Digest>, Failure> {
 
 /// The record of every channel of the cluster.
 async fn all_channels(client: &Client) -> Result<Vec<Channel>, Failure> {
-    match client.read::<Channels>("/v1/channels").await {
+    match client.read::<Channels>("/v1/channels?deleted=true").await {
         Err(failure) if failure.exit == Exit::Usage => {}
         listed => return listed.map(|listed| listed.channels),
     }

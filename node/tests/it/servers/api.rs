@@ -29,6 +29,9 @@ fn config(home: &Path, name: &str, seeds: Vec<Address>) -> AgentConfig {
     let (state, channels) = (home.join(name.len().to_string()), vec!["hunt/prod".to_owned()]);
     AgentConfig {
         seeds,
+        controller: trust::secret(&keys, cairn_ruleset::trust::Role::Controller)
+            .ok()
+            .map(std::sync::Arc::new),
         compile: Compile::InProcess,
         ..AgentConfig::new(state, name.to_owned(), trusted, Embedded::in_memory(), channels)
     }

@@ -422,7 +422,7 @@ fn verbs_and_api_answer_like_their_contract() {
     let live = newest();
     assert_eq!((live["actor"].as_str(), live["reason"].as_str()), (Some("ann"), Some("r")));
     assert!(verb(&["rollback", "--reason", " ", "--to", "0.0.1"], 2).contains("empty"));
-    assert!(verb(&["rollback", "--reason", "r", "--to", "0.0.1"], 2).contains("already"));
+    assert!(verb(&["rollback", "--reason", "r", "--to", "0.0.1"], 0).contains("already"));
     assert!(verb(&["rollout", "0.0.1", "--reason", "r"], 0).contains("already"));
     assert_eq!(newest(), live);
 

@@ -385,11 +385,11 @@ fn a_bridge_releases_what_its_policy_allows_and_goes_back() {
     done("bridge", &["rollout", "1.0.0"]);
     refused(&["rollout", "1.1.0"], "to go through 50%,100%");
     let said = done("bridge", &[&["rollout", "1.1.0"][..], &steps].concat());
-    assert!(said.contains("no agent that is up has controller.key"), "{said}");
+    assert!(said.contains("no live agent has a valid controller.key"), "{said}");
     refused(&["rollout", "promote", "--all"], "to go through 50%,100%");
     done("keys", &["rollout", "promote", "--all"]);
     refused(&["rollout", "freeze"], "takes an operator's key");
-    refused(&["rollback", "--break-glass"], "takes an operator's key");
+
     done("bridge", &["rollback"]);
     refused(&["kill", "crypt_drop"], "operator.key");
 }

@@ -75,7 +75,14 @@ async fn missing_controller_key_is_a_blocker_only_when_no_agent_has_one() -> Res
     cluster.await_unblocked(0).await?;
     std::fs::rename(&installed, &removed)?;
     cluster.add_agent(&[PROD], &[]).await?;
-    cluster.await_unblocked(1).await
+    // Agent 1 has no etcd, which is its only blocker.
+    super::fixture::eventually(async || {
+        let blockers = cluster.status(1).await?["blockers"].clone();
+        let cause = blockers[0]["cause"].as_str().unwrap_or_default();
+        ensure!(cause.contains("though others do") && blockers[1].is_null(), "{blockers}");
+        Ok(())
+    })
+    .await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -121,10 +121,13 @@ async fn gate_new_options(cluster: &mut Cluster) -> Result<()> {
             let output = cluster.try_run(via(host), &line).await?;
             let message = String::from_utf8_lossy(&output.stderr);
             let names = |other| message.contains(cluster.name(other));
+            let says_why = match host {
+                0 => (0..HOSTS).all(|other| names(other) == (other > last_upgraded)),
+                _ => message.contains("update this node"),
+            };
             ensure!(
-                output.status.code() == Some(2)
-                    && (0..HOSTS).all(|other| names(other) == (other > last_upgraded)),
-                "{option} at host {host} must exit 2 and name exactly the previous agents; \
+                output.status.code() == Some(2) && says_why,
+                "{option} at host {host} must exit 2 and say which agents to upgrade; \
                  {cluster}: {output:?}"
             );
         }
