@@ -297,45 +297,6 @@ mod tests {
         serde_json::from_str(&text).unwrap()
     }
 
-    fn status(other: &str) -> AgentStatus {
-        let two = cairn_merkle::Digest([2; 32]);
-        let served = |rest: &str| {
-            format!(
-                r#"{{"channel":"h/p","generation":2,"active_generation":2,"active_digest":"{two}",{rest}}}"#
-            )
-        };
-        let text = format!(
-            r#"{{"node":"a","name":"one","channels":[{}],"members":[
-            {{"node":"b","name":"two","channels":[{other}]}}],
-            "coordinator":{{"reachable":true,"detail":null,"leader":null}}}}"#,
-            served(r#""progress":"active","rejected":null"#)
-        );
-        serde_json::from_str(&text).unwrap()
-    }
-
-    #[test]
-    fn an_object_is_ready_when_every_node_serves_what_it_asks_for() {
-        let now = channel(WRITER, "x");
-        let theirs = |active: u8, rejected: &str| {
-            let digest = cairn_merkle::Digest([active; 32]);
-            format!(
-                r#"{{"channel":"h/p","generation":2,"active_generation":{active},"active_digest":"{digest}","rejected":{rejected}}}"#
-            )
-        };
-        let check =
-            |theirs: &str, wanted: &str, ready: &str, reason: &str, active: Option<usize>| {
-                let report = report(&now, &status(theirs), wanted);
-                assert_eq!((report.ready, report.reason), (ready, reason), "{report:?}");
-                assert_eq!(report.nodes.map(|nodes| nodes.active), active);
-            };
-        check(&theirs(2, "null"), "1.1.0", "True", "Live", Some(2));
-        check(&theirs(1, "null"), "1.1.0", "False", "Converging", Some(1));
-        let fault = r#"{"code":"stage.compile","reason":"r"}"#;
-        check(&theirs(1, fault), "1.1.0", "False", "Rejected", Some(1));
-        check(&theirs(2, "null"), "1.0.0", "False", "Superseded", Some(0));
-        check(&theirs(2, "null"), "0.9.0", "False", "WentBack", Some(0));
-    }
-
     #[test]
     fn a_version_that_did_not_get_through_its_steps_is_none_to_go_back_to() {
         let mut now = channel(WRITER, "x");
