@@ -1,10 +1,13 @@
 //! Which bundles this node keeps, what it holds of them, and from whom to get the rest.
 //!
-//! Kept are the bundles that channels name and the newest ones by publication: a pure function of
-//! the merged state, so every node keeps the same.
+//! Retained are the bundles that channels name and the newest ones of each rule set: a pure function of
+//! the merged state, so every node retains the same heads. A node with [`Config::fetch_only`] fetches the
+//! content of only some of them. The others count as held in its content root, so that its root equals that
+//! of a node which holds everything.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::config::Config;
 use cairn_merkle::Digest;
 
 use crate::content::{Content, ContentKey};
@@ -38,6 +41,10 @@ pub struct BundleProgress {
     pub complete: bool,
     /// Why it could not be had so far.
     pub rejected: Option<String>,
+    /// This node fetches it.
+    pub wanted: bool,
+    /// No source is known, or the last one that was asked did not deliver.
+    pub starved: bool,
 }
 
 /// One kept bundle.
@@ -51,6 +58,10 @@ pub(crate) struct Bundle {
     pub(crate) missing: BTreeSet<BlobRef>,
     pub(crate) complete: bool,
     pub(crate) rejected: Option<String>,
+    pub(crate) wanted: bool,
+    pub(crate) starved: bool,
+    /// Peers that have confirmed their copy since it became complete here.
+    copies: BTreeSet<Peer>,
     /// Peers that hold it or are about to, in the order they said so.
     pub(crate) sources: Vec<Peer>,
     /// Those of them that said they hold it in full.
@@ -74,6 +85,9 @@ impl Bundle {
             missing: BTreeSet::new(),
             complete: false,
             rejected: None,
+            wanted: true,
+            starved: false,
+            copies: BTreeSet::new(),
             sources: Vec::new(),
             holders: BTreeSet::new(),
             bad: BTreeSet::new(),
@@ -145,27 +159,21 @@ impl Bundles {
         if self.kept.contains_key(&head.bundle.digest) {
             return true;
         }
-        let order = (head.published_ms, head.bundle.digest);
-        let newer = |other: &&BundleHead| (other.published_ms, other.bundle.digest) > order;
-        self.heads.values().filter(newer).count() < fx.config.bundles_newest_max
+        let others = self.heads.values().filter(|other| other.bundle.digest != head.bundle.digest);
+        newest(others.chain([head]), fx.config).contains(&head)
     }
 
     /// Fits what is kept to what channels name and which heads are known. O(bundles).
     pub(crate) fn retain(
         &mut self,
         named: &BTreeMap<Digest, BundleRef>,
+        is_wanted: impl Fn(&Digest) -> bool,
         content: &mut Content,
         fx: &mut Fx<'_>,
     ) {
-        let mut newest: Vec<_> =
-            self.heads.values().map(|head| (head.published_ms, head.bundle.digest)).collect();
-        newest.sort_unstable_by(|a, b| b.cmp(a));
-        newest.truncate(fx.config.bundles_newest_max);
         let mut kept: BTreeMap<Digest, BundleRef> = named.clone();
-        for (_, digest) in newest {
-            if let Some(head) = self.heads.get(&digest) {
-                kept.entry(digest).or_insert_with(|| head.bundle.clone());
-            }
+        for head in newest(self.heads.values(), fx.config) {
+            kept.entry(head.bundle.digest).or_insert_with(|| head.bundle.clone());
         }
         let news = std::mem::take(&mut self.news);
         for (digest, named) in &kept {
@@ -173,7 +181,10 @@ impl Bundles {
             if is_new {
                 self.keep(named.clone(), content, fx);
             }
-            if is_new || news.contains(digest) {
+            let wanted = is_wanted(digest);
+            let bundle = self.kept.get_mut(digest);
+            let was_wanted = bundle.map(|bundle| std::mem::replace(&mut bundle.wanted, wanted));
+            if is_new || news.contains(digest) || was_wanted != Some(wanted) {
                 self.publish_value(digest, content);
             }
         }
@@ -208,6 +219,7 @@ impl Bundles {
         let Some(bundle) = self.kept.get_mut(&digest) else { return };
         bundle.complete = true;
         bundle.rejected = None;
+        bundle.starved = false;
         bundle.sources.clear();
         bundle.holders.clear();
         let trace = bundle.trace.clone();
@@ -219,9 +231,11 @@ impl Bundles {
         if let Some(head) = self.heads.get(digest) {
             content.set(ContentKey::Head(*digest), head.digest());
         }
-        if self.kept.get(digest).is_some_and(|bundle| bundle.complete) {
+        if self.kept.get(digest).is_some_and(|bundle| bundle.complete || !bundle.wanted) {
             let value = Digest::derive("cairn 2026 bundle held v1", &[&digest.0]);
             content.set(ContentKey::Bundle(*digest), value);
+        } else {
+            content.remove(&ContentKey::Bundle(*digest));
         }
     }
 
@@ -327,7 +341,7 @@ impl Bundles {
             } else {
                 continue;
             }
-            if std::mem::take(&mut bundle.complete) {
+            if std::mem::take(&mut bundle.complete) && bundle.wanted {
                 content.remove(&ContentKey::Bundle(*id));
                 is_news = true;
             }
@@ -356,13 +370,29 @@ impl Bundles {
         true
     }
 
-    /// A peer said that it holds a bundle in full.
-    pub(crate) fn holder(&mut self, digest: &Digest, peer: Peer) {
-        if let Some(bundle) = self.kept.get_mut(digest).filter(|bundle| !bundle.complete)
-            && bundle.sources.contains(&peer)
-        {
-            bundle.holders.insert(peer);
+    /// A peer holds a bundle in full. It displaces another source if there are too many.
+    pub(crate) fn holder(&mut self, digest: &Digest, peer: Peer, sources_max: usize) {
+        let Some(bundle) = self.kept.get_mut(digest) else { return };
+        if bundle.complete {
+            if bundle.copies.len() >= sources_max {
+                bundle.copies.pop_first();
+            }
+            bundle.copies.insert(peer);
+            return;
         }
+        if !bundle.sources.contains(&peer) {
+            let Some(at) = bundle.sources.iter().rposition(|one| !bundle.holders.contains(one))
+            else {
+                return;
+            };
+            bundle.sources[at] = peer;
+        }
+        bundle.holders.insert(peer);
+    }
+
+    /// The peers that have confirmed their copy of a complete bundle.
+    pub(crate) fn copies(&self, digest: &Digest) -> impl Iterator<Item = &Peer> + use<'_> {
+        self.kept.get(digest).into_iter().flat_map(|bundle| &bundle.copies)
     }
 
     /// What a peer is told about a bundle that we hold.
@@ -380,10 +410,10 @@ impl Bundles {
             return Some(true);
         }
         if let Some(bundle) = self.kept.get(digest) {
-            return Some(bundle.envelope_durable);
+            return (bundle.wanted || bundle.envelope_durable).then_some(bundle.envelope_durable);
         }
         let coming = |bundle: &Bundle| {
-            let blobs = bundle.blobs.as_ref();
+            let blobs = bundle.blobs.as_ref().filter(|_| bundle.wanted);
             blobs.is_some_and(|blobs| blobs.iter().any(|blob| blob.digest == *digest))
         };
         self.kept.values().any(coming).then_some(false)
@@ -414,8 +444,26 @@ impl Bundles {
             blobs_total,
             complete: bundle.complete,
             rejected: bundle.rejected.clone(),
+            wanted: bundle.wanted,
+            starved: bundle.starved,
         })
     }
+}
+
+/// The newest heads of each rule set, for the rule sets that were published to most recently.
+fn newest<'a>(heads: impl Iterator<Item = &'a BundleHead>, config: &Config) -> Vec<&'a BundleHead> {
+    let mut heads: Vec<&BundleHead> = heads.collect();
+    heads.sort_unstable_by_key(|head| std::cmp::Reverse((head.published_ms, head.bundle.digest)));
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    heads.retain(|&head| {
+        if counts.len() >= config.channels_max && !counts.contains_key(head.ruleset.as_str()) {
+            return false;
+        }
+        let count = counts.entry(&head.ruleset).or_default();
+        *count += 1;
+        *count <= config.bundles_newest_max
+    });
+    heads
 }
 
 /// Checks the lengths that a head or a directive announces, before anything is fetched.

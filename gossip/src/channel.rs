@@ -351,10 +351,12 @@ impl Channels {
         durable.map(|(name, _)| name.as_str())
     }
 
-    /// Every bundle that a channel's directives name. A record that is being written counts too:
+    /// Every bundle that the directives of all channels name, or of `only` some. A record that is being written counts too:
     /// what it needs is fetched meanwhile, and what it drops is kept until it is durable.
-    pub(crate) fn named(&self) -> BTreeMap<Digest, BundleRef> {
-        let records = self.registers.values().flat_map(|register| {
+    pub(crate) fn named(&self, only: Option<&[String]>) -> BTreeMap<Digest, BundleRef> {
+        let registers =
+            self.registers.iter().filter(|(name, _)| only.is_none_or(|only| only.contains(name)));
+        let records = registers.flat_map(|(_, register)| {
             let later = [register.writing.as_ref(), register.next.as_ref()];
             let later = later.into_iter().flatten().map(|(checked, _)| checked);
             register.durable.iter().chain(later)

@@ -138,8 +138,10 @@ pub struct Config {
 
     /// Most channels. One more is refused, with an alarm when a peer sent it.
     pub channels_max: usize,
-    /// How many of the newest bundles every node keeps beside those that channels name.
+    /// How many of the newest bundles of each rule set are retained beside those that channels name.
     pub bundles_newest_max: usize,
+    /// Fetch only the content that these channels name. `None` fetches every retained bundle.
+    pub fetch_only: Option<Vec<String>>,
     /// Most bytes of content being put together. A further blob waits until there is room.
     pub assembly_bytes_max: u64,
     /// Most pieces of content asked for and not answered.
@@ -223,6 +225,7 @@ impl Config {
             seeds_follow: false,
             channels_max: 256,
             bundles_newest_max: 16,
+            fetch_only: None,
             assembly_bytes_max: 16 * 1024 * 1024,
             asks_max: 16,
             ask_timeout: Duration::from_millis(750),

@@ -9,7 +9,7 @@ use cairn_merkle::{Digest, Trie};
 pub(crate) enum ContentKey {
     /// The register of a channel; its value is the digest of the newest directive.
     Channel(String),
-    /// A bundle held in full.
+    /// A bundle that is held in full, or that this node does not fetch.
     Bundle(Digest),
     /// The head of a kept bundle, held or not; its value is the digest of the head. Heads decide
     /// which bundles are kept, so nodes must agree on them also while nobody holds the bundle.
@@ -19,7 +19,7 @@ pub(crate) enum ContentKey {
 }
 
 impl ContentKey {
-    fn digest(&self) -> Digest {
+    pub(crate) fn digest(&self) -> Digest {
         let (kind, name): (&[u8], &[u8]) = match self {
             ContentKey::Channel(name) => (&[1], name.as_bytes()),
             ContentKey::Bundle(digest) => (&[2], &digest.0),

@@ -223,6 +223,8 @@ impl Core {
             Input::Propose { record, trace } => self.propose(record, trace, fx),
             Input::Watched { record, trace } => drop(self.offer_locally(record, trace, fx)),
             Input::BundleAdded { head, blobs, trace } => self.bundle_added(head, blobs, trace, fx),
+            Input::Announced(head) => self.announced(head, fx),
+            Input::Locate { digest, at } => records::locate(digest, at, fx),
             Input::ContentLost { digest } => {
                 if self.bundles.lost(&digest, &mut self.content) {
                     self.changed(fx);

@@ -39,6 +39,9 @@ pub const MANDATED_BYTES_MAX: usize = PLAN_BYTES_MAX + 2 * 1024;
 /// Most directives in a channel record: the versions that nodes keep, so that going back to one
 /// of them needs no download.
 pub const CHAIN_MAX: usize = 4;
+/// How many generations of a channel's history are stored, about 1 MB. Older ones are deleted.
+pub const HISTORY_MAX: u64 = 1_000;
+
 /// Most versions in [`Directive::before`]. The oldest ones are left out beyond it.
 pub const BEFORE_MAX: usize = 8;
 /// Most versions in [`Directive::quarantined`]. The oldest ones are left out beyond it.

@@ -22,7 +22,7 @@ use crate::dropped::Dropped;
 use crate::element::Element;
 use crate::event::SignedBatch;
 use crate::head::{BundleHead, BundleRef};
-use crate::id::{NodeId, Peer};
+use crate::id::{FleetId, NodeId, Peer};
 use crate::notice::Notice;
 use crate::part::Part;
 use crate::signature::Signature;
@@ -124,6 +124,15 @@ pub struct Hello {
     pub addr: Address,
     /// The sender's name, for people; at most [`NAME_BYTES_MAX`].
     pub name: String,
+    /// The sender's fleet, once it has one; agents before 0.3 send none. A node that joins a fleet later
+    /// sends its hello again on every link, before anything of that fleet.
+    #[serde(deserialize_with = "appended", skip_serializing_if = "Option::is_none")]
+    pub fleet: Option<FleetId>,
+}
+
+/// The last field of a frame, which earlier releases do not send.
+fn appended<'de, D: serde::Deserializer<'de>>(fields: D) -> Result<Option<FleetId>, D::Error> {
+    Ok(Option::deserialize(fields).unwrap_or_default())
 }
 
 impl Hello {
@@ -596,6 +605,7 @@ mod tests {
         let spoken = |protocol_min, protocol_max| {
             Hello {
                 cluster: Digest::of(b"c"),
+                fleet: None,
                 protocol_min,
                 protocol_max,
                 key: [1; 32],

@@ -59,6 +59,12 @@ id16!(
     "a node id: 32 hexadecimal digits"
 );
 
+id16!(
+    /// Identifies a fleet: the nodes whose changes one coordinator orders. Fleets may share their keys.
+    FleetId,
+    "a fleet id: 32 hexadecimal digits"
+);
+
 impl NodeId {
     /// The node that owns `public_key`.
     pub fn of_key(public_key: &[u8; 32]) -> NodeId {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::membership::Member;
 use bytes::Bytes;
 use cairn_merkle::Digest;
 
@@ -114,6 +115,16 @@ pub enum Input {
         blobs: Vec<BlobRef>,
         /// W3C `traceparent` of the request.
         trace: Option<String>,
+    },
+    /// The coordinator stores this bundle. It is retained like one that a peer announced.
+    Announced(BundleHead),
+    /// Asks a member, in the view or not, whether it holds a bundle. If so it becomes a source, or counts
+    /// among [`crate::Replica::copies`].
+    Locate {
+        /// Which bundle.
+        digest: Digest,
+        /// Whom to ask.
+        at: Member,
     },
     /// An envelope or a blob that was durable here is gone or damaged: it is fetched again.
     ContentLost {

@@ -21,7 +21,7 @@
 //!   replicated database maintenance* (PODC 1987).
 //! - **Channels** are registers: the directive that is highest by (generation, break-glass,
 //!   digest) wins, whole. **Bundles** are kept when a channel's last directives name them or they
-//!   are among the newest; their content is pulled by digest from whoever has it, and checked
+//!   are among the newest of their rule set; their content is pulled by digest from whoever has it, and checked
 //!   before it is written, used or passed on.
 //!
 //! # State
@@ -108,7 +108,7 @@ pub use fault::Fault;
 pub use frame::{Body, Frame, FrameError, Hello};
 pub use head::{BlobRef, BundleHead, BundleRef};
 pub use header::BatchHeader;
-pub use id::{Dot, Life, NodeId, Peer, Stream};
+pub use id::{Dot, FleetId, Life, NodeId, Peer, Stream};
 pub use input::{Input, Level, Publish, Token};
 pub use lives::Lives;
 pub use log::Located;

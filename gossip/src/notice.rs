@@ -48,7 +48,8 @@ impl Notice {
         matches!(self.kind, Notice::KILL | Notice::TIMERS)
     }
 
-    pub(crate) fn digest(&self) -> Digest {
+    /// Breaks ties between notices of one order.
+    pub fn digest(&self) -> Digest {
         Digest::derive("cairn 2026 notice v1", &[&[self.kind], &self.body])
     }
 }

@@ -13,7 +13,7 @@ use crate::directive::{ChannelRecord, Directive, SignedDirective};
 use crate::event::EventKey;
 use crate::fault::Fault;
 use crate::fx::{Fx, Pending};
-use crate::head::BundleHead;
+use crate::head::{BlobRef, BundleHead, BundleRef};
 use crate::id::{Dot, NodeId, Peer, Stream};
 use crate::input::Input;
 use crate::lives::Lives;
@@ -171,6 +171,11 @@ impl Replica {
         self.core.notices.of(&(kind, name.to_owned()))
     }
 
+    /// The notices of a kind that are in effect, in order of their names.
+    pub fn notices(&self, kind: u8) -> impl Iterator<Item = &Notice> {
+        self.core.notices.of_kind(kind)
+    }
+
     /// Names of all channels with a durable register, in order.
     pub fn channels(&self) -> impl Iterator<Item = &str> {
         self.core.channels.names()
@@ -184,6 +189,17 @@ impl Replica {
     /// Every bundle that is kept or wanted, in order of digest.
     pub fn bundles(&self) -> impl Iterator<Item = &Digest> {
         self.core.bundles.kept.keys()
+    }
+
+    /// The name of a retained bundle, and its blobs if it is complete here.
+    pub fn retained(&self, digest: &Digest) -> Option<(&BundleRef, Option<&[BlobRef]>)> {
+        let bundle = self.core.bundles.kept.get(digest)?;
+        Some((&bundle.named, bundle.blobs.as_deref().filter(|_| bundle.complete)))
+    }
+
+    /// The peers that answered [`Input::Locate`] for a bundle that is complete here.
+    pub fn copies(&self, digest: &Digest) -> impl Iterator<Item = &Peer> + use<'_> {
+        self.core.bundles.copies(digest)
     }
 
     /// What its publisher signed of a bundle.

@@ -48,9 +48,12 @@ pub(crate) struct Transfer {
 impl Transfer {
     /// Starts whatever can be started.
     pub(crate) fn pump(&mut self, bundles: &mut Bundles, fx: &mut Fx<'_>) {
-        self.fetches.retain(|_, fetch| bundles.kept.contains_key(&fetch.bundle));
+        self.fetches
+            .retain(|_, fetch| bundles.kept.get(&fetch.bundle).is_some_and(|one| one.wanted));
         let mut blocked = false;
-        for (digest, bundle) in bundles.kept.iter_mut().filter(|(_, bundle)| !bundle.complete) {
+        for (digest, bundle) in
+            bundles.kept.iter_mut().filter(|(_, one)| one.wanted && !one.complete)
+        {
             if bundle.blobs.is_none() && !self.opening.contains_key(digest) {
                 let length_bytes = bundle.named.envelope_bytes;
                 let envelope = BlobRef { digest: *digest, length_bytes };
@@ -111,6 +114,7 @@ impl Transfer {
             return true;
         }
         let Some(source) = self.source(bundle, &blob.digest, fx) else {
+            bundle.starved = true;
             // Served wrongly by some, not at all by the rest: said once.
             if !bundle.bad.is_empty() {
                 self.reject(bundle, "no source is left that serves what was signed", fx);
@@ -186,6 +190,7 @@ impl Transfer {
             self.failover(digest, bundles, fx);
             return;
         }
+        bundle.starved = false;
         fx.stats.chunks_received += 1;
         self.retries = 0;
         if fetch.is_whole() {
@@ -366,6 +371,10 @@ impl Transfer {
         }
         let until = fx.now.plus(fx.config.retry_period);
         self.refused.insert((digest, fetch.source), until);
+        if let Some(bundle) = bundles.kept.get_mut(&fetch.bundle) {
+            bundle.holders.remove(&fetch.source);
+            bundle.starved = true;
+        }
         let bundle = bundles.kept.get(&fetch.bundle);
         if let Some(source) = bundle.and_then(|bundle| self.source(bundle, &digest, fx)) {
             self.nonce += 1;
@@ -478,7 +487,7 @@ mod tests {
         let named = BundleRef { digest: bundle, version: "1.0.0".into(), envelope_bytes: 10 };
         let mut bundles = Bundles::default();
         let mut fx = world.fx(Time::ZERO);
-        bundles.retain(&BTreeMap::from([(bundle, named)]), &mut Content::new(), &mut fx);
+        bundles.retain(&BTreeMap::from([(bundle, named)]), |_| true, &mut Content::new(), &mut fx);
         for n in [1, 2] {
             bundles.source(&bundle, peer(n), None, 16);
         }
@@ -537,7 +546,7 @@ mod tests {
         let asker = peer(3);
         transfer.asked_for(asker, ((digest, 0, 1_000), None), None, &bundles, &mut fx);
         assert!(fx.out.is_empty(), "it is on its way here");
-        bundles.retain(&BTreeMap::new(), &mut Content::new(), &mut fx);
+        bundles.retain(&BTreeMap::new(), |_| true, &mut Content::new(), &mut fx);
         transfer.refuse_unwanted(&bundles, &mut fx);
         let refused = world.out.iter().any(|output| {
             matches!(output, Output::Send { to, frame: Frame { body: Body::BlobNone { .. }, .. }, .. } if *to == asker)

@@ -116,6 +116,13 @@ impl Notices {
         epochs.next().map(|(_, register)| &register.notice)
     }
 
+    /// The durable notices of a kind, in order of their names.
+    pub(crate) fn of_kind(&self, kind: u8) -> impl Iterator<Item = &Notice> {
+        let registers =
+            self.registers.iter().filter(move |((of, _), one)| *of == kind && one.durable);
+        registers.map(|(_, register)| &register.notice)
+    }
+
     /// The notice in force of a kind and name.
     pub(crate) fn of(&self, name: &Name) -> Option<&Notice> {
         self.registers.get(name).filter(|register| register.durable).map(|r| &r.notice)
@@ -191,8 +198,11 @@ impl Core {
         }
     }
 
-    /// Removes the kill switches that no longer verify, as a restart would.
-    pub(crate) fn drop_revoked_kills(&mut self, fx: &mut Fx<'_>) {
+    /// Removes the kill switches and timer checkpoints that no longer verify, as a restart would.
+    pub(crate) fn drop_revoked_notices(&mut self, fx: &mut Fx<'_>) {
+        self.notices.registers.retain(|(kind, _), register| {
+            *kind != Notice::TIMERS || self.verify.notice(&register.notice).is_ok()
+        });
         let revoked = self.notices.registers.extract_if(.., |(kind, _), register| {
             *kind == Notice::KILL && self.verify.notice(&register.notice).is_err()
         });

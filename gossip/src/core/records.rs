@@ -1,5 +1,6 @@
 //! Channels and bundles through the core: from peers and operators into the registers, and out.
 
+use crate::membership::Member;
 use cairn_merkle::Digest;
 
 use super::Core;
@@ -9,7 +10,7 @@ use crate::channel::Offered;
 use crate::content::ContentKey;
 use crate::directive::{ChannelRecord, Directive, SignedDirective};
 use crate::fault::Fault;
-use crate::frame::{Body, Record};
+use crate::frame::{Body, Frame, Record};
 use crate::fx::{Done, Due, Fx};
 use crate::head::{BlobRef, BundleHead};
 use crate::id::{NodeId, Peer};
@@ -19,6 +20,12 @@ use crate::output::{Alarm, Class, Output, ProposeError};
 const RECORDS_BYTES_MAX: usize = 40 * 1024;
 /// Bytes that a record other than a channel takes, at most.
 const RECORD_BYTES_MAX: usize = 512;
+
+/// Asks a member whether it holds a bundle. If it does, it answers as in a comparison.
+pub(super) fn locate(digest: Digest, Member { peer, addr }: Member, fx: &mut Fx<'_>) {
+    let frame = Frame::new(Body::RecordAsk { keys: vec![ContentKey::Bundle(digest).digest()] });
+    fx.out.push(Output::Send { to: peer, at: Some(addr), frame, class: Class::Directive });
+}
 
 impl Core {
     /// An operator proposes a record. It is spread once it is durable, also when the coordinator's watch
@@ -158,7 +165,7 @@ impl Core {
         for name in self.channels.names() {
             self.channels.advertise(name, &mut self.content);
         }
-        self.drop_revoked_kills(fx);
+        self.drop_revoked_notices(fx);
         self.changed(fx);
     }
 
@@ -178,7 +185,10 @@ impl Core {
     /// Fits bundles to what is named and known, and starts fetching what is lacking.
     pub(crate) fn retain(&mut self, fx: &mut Fx<'_>) {
         let before = self.content.root();
-        self.bundles.retain(&self.channels.named(), &mut self.content, fx);
+        let wanted = fx.config.fetch_only.as_deref().map(|only| self.channels.named(Some(only)));
+        let is_wanted =
+            |digest: &Digest| wanted.as_ref().is_none_or(|wanted| wanted.contains_key(digest));
+        self.bundles.retain(&self.channels.named(None), is_wanted, &mut self.content, fx);
         if self.content.root() != before {
             self.changed(fx);
         }
@@ -217,6 +227,15 @@ impl Core {
         }
     }
 
+    /// Takes a head from the coordinator. Peers find it by comparing roots.
+    pub(crate) fn announced(&mut self, head: BundleHead, fx: &mut Fx<'_>) {
+        let checked =
+            check_named(&head.bundle, &head.ruleset).and_then(|()| self.verify.head(&head));
+        if checked.is_ok() && self.bundles.head(head, Done::Nothing, fx) {
+            self.retain(fx);
+        }
+    }
+
     /// A peer holds a bundle in full.
     pub(crate) fn have(
         &mut self,
@@ -226,7 +245,7 @@ impl Core {
         fx: &mut Fx<'_>,
     ) {
         self.bundles.source(&digest, peer, trace, fx.config.sources_max);
-        self.bundles.holder(&digest, peer);
+        self.bundles.holder(&digest, peer, fx.config.sources_max);
         if self.bundles.lacks(&digest) {
             self.transfer.willing(peer);
             self.transfer.pump(&mut self.bundles, fx);

@@ -273,6 +273,7 @@ fn frames_of_protocols_2_and_3() {
     let entries: VersionVector = [(stream(0xaa, 5, peer.boot), 17)].into_iter().collect();
     let hello = Hello {
         cluster: digest,
+        fleet: None,
         protocol_min: 2,
         protocol_max: 2,
         key,

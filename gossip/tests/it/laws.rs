@@ -63,7 +63,17 @@ fn body() -> impl Strategy<Value = Body> {
         |(cluster, protocol_max, key, boot, name)| {
             let proof = sign(&key, b"");
             let (protocol_min, addr) = (1, addr(3));
-            Body::Hello(Hello { cluster, protocol_min, protocol_max, key, proof, boot, addr, name })
+            Body::Hello(Hello {
+                cluster,
+                protocol_min,
+                protocol_max,
+                key,
+                proof,
+                boot,
+                addr,
+                name,
+                fleet: (boot % 2 == 0).then_some(cairn_gossip::FleetId([7; 16])),
+            })
         },
     );
     let page = (proptest::option::of(any::<u8>().prop_map(|n| NodeId([n; 16]))), vector())

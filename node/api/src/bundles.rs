@@ -14,7 +14,7 @@ use cairn_types::problem::Problem;
 use cairn_types::versions::UPLOAD_BYTES_MAX;
 use tokio::sync::Semaphore;
 
-use crate::{Api, body};
+use crate::{Api, body, versions};
 
 /// Uploads read at once; others wait. Each holds its bytes about three times until it is on disk.
 const UPLOADS_MAX: usize = 2;
@@ -63,6 +63,8 @@ fn refused(error: &AddBundleError) -> Problem {
             (StatusCode::UNPROCESSABLE_ENTITY, "bundle-rejected")
         }
         AddBundleError::VersionExists { .. } => (StatusCode::CONFLICT, "version-exists"),
+        AddBundleError::NoCoordinator(error) => return versions::no_coordinator(error),
+        AddBundleError::NotDurable { .. } => (StatusCode::SERVICE_UNAVAILABLE, "not-durable"),
         AddBundleError::DiskFull { .. } => (StatusCode::INSUFFICIENT_STORAGE, "disk-full"),
         AddBundleError::Unreachable { .. } => {
             (StatusCode::SERVICE_UNAVAILABLE, "coordinator-unreachable")

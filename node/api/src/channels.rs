@@ -18,7 +18,7 @@ use cairn_types::channels::{Channel, Channels, History, Proposed, Step};
 use cairn_types::problem::Problem;
 use cairn_types::query::{Path, Query};
 
-use crate::{Api, body};
+use crate::{Api, body, versions};
 
 const IF_MATCH_HINT: &str =
     "send If-Match: \"N\" with the generation that GET of this path answers";
@@ -35,7 +35,8 @@ pub async fn history(
     Path((ruleset, name)): Path<(String, String)>,
 ) -> Result<Response, Problem> {
     let named = format!("{ruleset}/{name}");
-    let channel = api.channel(Some(&named))?.to_owned();
+    let channel = api.operated(Some(&named)).await?.to_owned();
+    api.agent.restore_history(&channel).await;
     let record = api.agent.channel_record(&channel).await.map_err(Problem::stopped)?;
     let chain = record.map(|record| record.chain).unwrap_or_default();
     let (store, of) = (api.agent.store().clone(), channel.clone());
@@ -72,7 +73,7 @@ pub async fn rollout(
     Path((ruleset, name)): Path<(String, String)>,
 ) -> Result<Response, Problem> {
     let named = format!("{ruleset}/{name}");
-    let channel = api.channel(Some(&named))?.to_owned();
+    let channel = api.operated(Some(&named)).await?.to_owned();
     Ok(Json(api.agent.progress(&channel).await.map_err(Problem::stopped)?).into_response())
 }
 
@@ -80,7 +81,7 @@ pub async fn rollout(
 async fn known(api: &Api, channel: &str) -> Result<Known, Problem> {
     let known = api.agent.known(channel).await.map_err(Problem::stopped)?;
     if known.record.is_none() {
-        api.channel(Some(channel))?;
+        api.operated(Some(channel)).await?;
     }
     Ok(known)
 }
@@ -201,7 +202,7 @@ pub async fn propose(
         return Err(malformed(detail));
     }
     if !directive.deleted {
-        api.channel(Some(channel))?;
+        api.operated(Some(channel)).await?;
     }
     let generation = api.agent.propose(signed, expected).await.map_err(refused)?;
     Ok(Json(Proposed { channel: channel.to_owned(), generation }).into_response())
@@ -210,6 +211,8 @@ pub async fn propose(
 fn refused(error: ProposeError) -> Problem {
     let (status, code) = match &error {
         ProposeError::Conflict { .. } => (StatusCode::PRECONDITION_FAILED, "conflict"),
+        ProposeError::NoCoordinator(error) => return versions::no_coordinator(error),
+        ProposeError::NoContent(_) => (StatusCode::GONE, "content-missing"),
         ProposeError::InUse(_) => (StatusCode::CONFLICT, "conflict"),
         ProposeError::Refused { .. }
         | ProposeError::Outdated(_)

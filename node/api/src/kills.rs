@@ -30,7 +30,10 @@ pub struct Which {
 /// # Errors
 /// 404 for a channel that this agent does not serve.
 pub async fn list(State(api): State<Api>, Query(which): Query<Which>) -> Result<Response, Problem> {
-    let channel = which.channel.as_deref().map(|named| api.channel(Some(named))).transpose()?;
+    let channel = match which.channel.as_deref() {
+        None => None,
+        named => Some(api.operated(named).await?),
+    };
     let kills = api.agent.kills(channel).await.map_err(Problem::stopped)?;
     let live = channel.and_then(|channel| api.agent.live(channel));
     let fragments =
@@ -58,7 +61,7 @@ pub async fn switch(
         _ => Problem::bad("bad-kill", "the body is no signed record", fault.to_string())
             .hint("use `cairn kill` or `cairn unkill` of the agent's own version"),
     })?;
-    api.channel(Some(&register.effective().channel))?;
+    api.operated(Some(&register.effective().channel)).await?;
     let kill = api.agent.kill(signed).await.map_err(|error| refused(&error))?;
     let (channel, rule, off, counter) = (kill.channel, kill.rule, kill.off, kill.counter);
     Ok(Json(Switched { channel, rule, off, counter }).into_response())

@@ -93,6 +93,21 @@ impl Api {
         }
     }
 
+    /// The channel that an operator's request means. A controller also takes those that it does not serve, if
+    /// they have a record or another node serves them.
+    ///
+    /// # Errors
+    /// As [`Api::channel`].
+    pub async fn operated<'a>(&'a self, named: Option<&'a str>) -> Result<&'a str, Problem> {
+        let served = self.channel(named);
+        let Some(name) = named.filter(|_| served.is_err() && self.agent.is_controller()) else {
+            return served;
+        };
+        let status = self.agent.status().await.map_err(Problem::stopped)?;
+        let has_record = self.agent.channel_record(name).await.map_err(Problem::stopped)?.is_some();
+        if has_record || status.fleet_channels().contains(name) { Ok(name) } else { served }
+    }
+
     /// What answers reads on a channel.
     ///
     /// # Errors

@@ -4,6 +4,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
+use cairn_agent::agent::NoCoordinator;
 use cairn_coordinator::CoordinatorError;
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
@@ -28,11 +29,17 @@ pub async fn list(State(api): State<Api>, Query(which): Query<Which>) -> Result<
     let ruleset = match &which.ruleset {
         Some(ruleset) => ruleset.clone(),
         None => {
-            let channel = api.channel(which.channel.as_deref())?;
+            let channel = api.operated(which.channel.as_deref()).await?;
             channel.split('/').next().unwrap_or(channel).to_owned()
         }
     };
-    let records = api.agent.coordinator().versions(&ruleset).await;
+    let records = api
+        .agent
+        .coordinator()
+        .await
+        .map_err(|error| no_coordinator(&error))?
+        .versions(&ruleset)
+        .await;
     let mut versions: Vec<Version> = records
         .map_err(|error| coordinator(&error))?
         .into_iter()
@@ -45,6 +52,20 @@ pub async fn list(State(api): State<Api>, Query(which): Query<Which>) -> Result<
         .collect();
     versions.sort_by(|a, b| (a.published_ms, &a.version).cmp(&(b.published_ms, &b.version)));
     Ok(Json(Versions { ruleset, versions }).into_response())
+}
+
+/// The answer of a node that cannot use a coordinator.
+pub fn no_coordinator(error: &NoCoordinator) -> Problem {
+    let (status, code) = match error {
+        NoCoordinator::NotController { .. } => {
+            (StatusCode::MISDIRECTED_REQUEST, "not-a-controller")
+        }
+        NoCoordinator::Foreign(_) => (StatusCode::SERVICE_UNAVAILABLE, "foreign-fleet"),
+        NoCoordinator::Unreachable(_) => {
+            (StatusCode::SERVICE_UNAVAILABLE, "coordinator-unreachable")
+        }
+    };
+    Problem::of(status, code, "nothing was changed").detail(error.to_string()).hint(error.hint())
 }
 
 /// A coordinator's error as a problem.

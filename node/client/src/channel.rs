@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cairn_gossip::BundleRef;
-use cairn_types::channels::Channel;
+use cairn_types::channels::{Channel, Channels};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::status::Status;
@@ -24,6 +24,13 @@ const LOOK_PERIOD: Duration = Duration::from_millis(20);
 pub async fn resolve(client: &Client, named: Option<&str>) -> Result<String, Failure> {
     let known: Status = client.read("/v1/status").await?;
     let names: Vec<&str> = known.channels.iter().map(|known| known.channel.as_str()).collect();
+    // A controller operates every channel of the fleet. Agents before 0.3 report no durability, and do not.
+    if let Some(name) =
+        named.filter(|name| !names.contains(name) && known.controller && known.durability.is_some())
+        && (known.fleet_channels().contains(name) || is_recorded(client, name).await?)
+    {
+        return Ok(name.to_owned());
+    }
     match (named, names.as_slice()) {
         (Some(name), _) if names.contains(&name) => Ok(name.to_owned()),
         (Some(name), _) => Err(Failure::usage(format!(
@@ -39,6 +46,11 @@ pub async fn resolve(client: &Client, named: Option<&str>) -> Result<String, Fai
         ))
         .hint(format!("add --channel; {}", suggest::hint("", names.iter().copied())))),
     }
+}
+
+async fn is_recorded(client: &Client, name: &str) -> Result<bool, Failure> {
+    let Channels { channels } = client.read("/v1/channels").await?;
+    Ok(channels.iter().any(|channel| channel.channel == name))
 }
 
 /// What stands on a channel after somebody was faster than who had read `before`. The agent may hear

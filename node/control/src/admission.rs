@@ -3,6 +3,8 @@
 //! The agent that receives a proposal decides this before it writes to the coordinator, so nothing reaches
 //! the coordinator that nodes would reject.
 
+use std::collections::BTreeSet;
+
 use cairn_gossip::directive::{EXTENDED_FORMAT, ROLLBACK};
 use cairn_gossip::rollout::PLAN_REACH;
 use cairn_gossip::{ChannelRecord, Directive, SignedDirective, Verify};
@@ -27,6 +29,10 @@ pub struct Known {
     pub served_by: Vec<String>,
     /// The live nodes that run a release before 0.2.
     pub outdated: Vec<String>,
+    /// The versions that this node holds, or that a live node serves on the channel.
+    pub supplied: BTreeSet<Digest>,
+    /// The versions that this node is fetching, or has only just begun to search for.
+    pub coming: BTreeSet<Digest>,
 }
 
 /// A signed directive, and the generation that its author saw.
@@ -63,6 +69,14 @@ pub enum Refusal {
         /// Their names.
         nodes: Vec<String>,
     },
+    /// Nobody is known to have the version.
+    #[error("the content of {version} is gone: it is no longer retained, or was lost")]
+    NoContent {
+        /// Its name.
+        version: String,
+        /// Whether it may still arrive at this node.
+        is_coming: bool,
+    },
     /// The signature, the chain or the content is invalid.
     #[error("{0}")]
     Invalid(String),
@@ -80,10 +94,20 @@ pub fn order(record: Option<&ChannelRecord>) -> Order {
     record.and_then(ChannelRecord::newest).and_then(position).unwrap_or_default()
 }
 
-/// Whether a record from the coordinator is one that nodes accept for `channel`. Any other must not block
+/// The order of a record from the coordinator, if nodes accept it for `channel`. Any other must not block
 /// changes: the coordinator is trusted for order, never for content.
-pub fn is_valid(verify: &dyn Verify, channel: &str, record: &ChannelRecord) -> bool {
-    record.check(verify).is_ok_and(|directive| directive.channel == channel)
+///
+/// # Errors
+/// Why nodes do not accept it.
+pub fn checked(
+    verify: &dyn Verify,
+    channel: &str,
+    record: &ChannelRecord,
+) -> Result<Order, String> {
+    match record.check(verify).map_err(|fault| fault.to_string())? {
+        directive if directive.channel == channel => Ok(order(Some(record))),
+        directive => Err(format!("it is a record of {}", directive.channel)),
+    }
 }
 
 impl Known {
@@ -112,11 +136,12 @@ impl Known {
         // After a restore or a break-glass rollback the coordinator is behind the fleet.
         let stored = stored.filter(|stored| {
             order(Some(stored)) > order(self.record.as_ref())
-                && is_valid(verify, &directive.channel, stored)
+                && checked(verify, &directive.channel, stored).is_ok()
         });
         let base = stored.or(self.record.as_ref());
         self.check_generation(&directive, proposal.expected, order(base).0)?;
         self.check_fleet(&directive, proposal.is_scoped)?;
+        self.check_content(&directive, base)?;
         let base = predecessor(&directive, base, self.revoked && stored.is_none())?;
         let record = ChannelRecord::following(base, proposal.signed.clone());
         record.check(verify).map_err(invalid)?;
@@ -144,6 +169,24 @@ impl Known {
             return Err(Refusal::Conflict { actual: self.floor });
         }
         Ok(())
+    }
+
+    /// A change that keeps the version, and the leader's steps, must work whatever has been lost.
+    fn check_content(
+        &self,
+        directive: &Directive,
+        base: Option<&ChannelRecord>,
+    ) -> Result<(), Refusal> {
+        let (digest, versions) =
+            (directive.target.digest, base.map(ChannelRecord::versions).unwrap_or_default());
+        let is_current = versions.first().is_some_and(|current| current.digest == digest);
+        if is_current || directive.plan.is_some() || self.supplied.contains(&digest) {
+            return Ok(());
+        }
+        Err(Refusal::NoContent {
+            version: directive.target.version.clone(),
+            is_coming: self.coming.contains(&digest),
+        })
     }
 
     fn check_fleet(&self, directive: &Directive, is_scoped: bool) -> Result<(), Refusal> {

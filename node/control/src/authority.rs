@@ -3,10 +3,13 @@
 //! The rules depend on the key list and the record alone, so all nodes reach the same result. The
 //! cryptography is behind [`Keys`].
 
+use bytes::Bytes;
 use cairn_bundle::trust::Role;
 use cairn_gossip::notice::Signed;
 use cairn_gossip::policy::covers;
-use cairn_gossip::{BundleHead, Directive, Fault, Mandate, Notice, Policy, SignedDirective};
+use cairn_gossip::{
+    BundleHead, ChannelRecord, Directive, Fault, Mandate, Notice, Policy, SignedDirective,
+};
 use cairn_merkle::Digest;
 
 use crate::kill::{Record, Register};
@@ -132,6 +135,25 @@ fn in_scope(
         ))),
         _ => Ok(()),
     }
+}
+
+/// A record in which the directives of a revoked `controller.key` are signed again with `sign`; `None` if that
+/// does not make it valid. Digests do not cover signatures, so it is the same record to every node.
+///
+/// Only for a record that this node applied before the revocation: those decisions stand.
+pub fn countersign(
+    keys: &impl Keys,
+    record: &ChannelRecord,
+    sign: impl Fn(Bytes) -> SignedDirective,
+) -> Option<ChannelRecord> {
+    let valid = |signed: &SignedDirective| {
+        if directive(keys, signed).is_ok() {
+            return Some(signed.clone());
+        }
+        Directive::decode(&signed.body).ok()?.plan?;
+        Some(sign(signed.body.clone())).filter(|signed| directive(keys, signed).is_ok())
+    };
+    Some(ChannelRecord { chain: record.chain.iter().map(valid).collect::<Option<_>>()? })
 }
 
 /// Whether a directive depends on a scoped key, which agents before 0.2 do not accept.

@@ -2,8 +2,11 @@
 
 use std::time::Duration;
 
+use crate::archive::identity;
+use crate::supply::Supply;
 use cairn_bundle::value::instant_text;
-use cairn_gossip::Replica;
+use cairn_gossip::{BundleRef, Replica, Time};
+
 use cairn_types::blocker::{Blocker, BlockerKind};
 use cairn_types::status::NO_ANSWER_YET;
 
@@ -32,7 +35,15 @@ fn on_channel(channel: &str, kind: BlockerKind, cause: &str, fix: &str) -> Block
 /// Those of the coordinator and the leader.
 pub(crate) fn coordinator(election: &Election) -> impl Iterator<Item = Blocker> {
     let status = election.status();
-    let unreachable = status.detail.filter(|why| why != NO_ANSWER_YET).map(|why| {
+    let foreign = election.foreign().map(|why| {
+        let cause = format!("this controller does not use its etcd prefix, which {why}");
+        blocker(BlockerKind::ForeignFleet, cause, identity::FIX)
+    });
+    let unreachable = status.detail.filter(|why| why != NO_ANSWER_YET && foreign.is_none()).map(|why| {
+        if election.lacks_controller() {
+            let fix = format!("start a controller, or check --seed; live versions keep serving, and {BREAK_GLASS}");
+            return blocker(BlockerKind::CoordinatorUnreachable, why, fix);
+        }
         if election.others_reach() {
             let cause =
                 format!("this agent does not reach the coordinator, though others do: {why}");
@@ -55,12 +66,12 @@ pub(crate) fn coordinator(election: &Election) -> impl Iterator<Item = Blocker> 
         );
         blocker(BlockerKind::CoordinatorReadOnly, cause, BREAK_GLASS)
     });
-    let keyless = (!status.moves_releases).then(|| {
+    let keyless = (!status.moves_releases && !election.lacks_controller()).then(|| {
         let cause = "no live agent has a valid controller.key, so staged rollouts neither advance nor roll back";
-        let fix = "put a key with the role `controller` into the agents' trust directories as controller.key, and restart them";
+        let fix = "put a key with the role `controller` into the controllers' trust directories as controller.key; they load it within seconds";
         blocker(BlockerKind::NoControllerKey, cause.to_owned(), fix)
     });
-    [unreachable, read_only, keyless].into_iter().flatten()
+    [foreign, unreachable, read_only, keyless].into_iter().flatten()
 }
 
 /// Those of one channel's record.
@@ -74,6 +85,33 @@ pub(crate) fn channel(replica: &Replica, rollouts: &Rollouts, channel: &str) -> 
     let fix =
         "`cairn rollout status` lists its nodes; `cairn rollout promote` or `abort` ends the wait";
     Some(on_channel(channel, BlockerKind::RolloutStalled, &rollouts.stall(directive)?, fix))
+}
+
+/// The desired version of a channel, or the one that a rollback would return to, if nobody supplies it.
+pub(crate) fn content(
+    replica: &Replica,
+    supply: &Supply,
+    channel: &str,
+    now: Time,
+) -> Option<Blocker> {
+    let directive = crate::channel::directive(replica, channel)?;
+    let is_target = |version: &BundleRef| version.digest == directive.target.digest;
+    let is_quarantined = |version: &BundleRef| {
+        directive.quarantined.iter().any(|one| one.version.digest == version.digest)
+    };
+    let previous =
+        directive.standing().find(|version| !is_target(version) && !is_quarantined(version));
+    let mut needed = std::iter::once(&directive.target).chain(previous);
+    let missing = needed.find(|version| supply.is_missing(replica, &version.digest, now))?;
+    let (version, role) = (
+        &missing.version,
+        if is_target(missing) { "the desired version" } else { "the rollback target" },
+    );
+    let cause =
+        format!("the content of {version}, {role}, is missing: no reachable node supplies it");
+    let fix =
+        format!("publish it again from the same source: `cairn publish DIR --version {version}`");
+    Some(on_channel(channel, BlockerKind::ContentMissing, &cause, &fix))
 }
 
 /// Nodes that have used a generation above the record's `generation`, and ignore it.

@@ -1,4 +1,7 @@
 //! Event epochs: the leader starts one about once a day, and the oldest one expires with it.
+//!
+//! Each key list allows 2^16 more epoch numbers. The list that revokes a stolen `controller.key` therefore
+//! makes room above every epoch that the key could sign, and the leader continues there.
 
 use std::time::Duration;
 
@@ -11,6 +14,17 @@ const LASTS: Duration = Duration::from_secs(24 * 3_600);
 /// When the first one starts: soon, so that there is a time to count from.
 const FIRST_AFTER: Duration = Duration::from_secs(600);
 
+const BITS_PER_LIST: u32 = 16;
+
+/// The highest epoch number that the key list with this serial allows.
+pub fn epoch_max(serial: u64) -> u32 {
+    first_of_list(serial) | ((1 << BITS_PER_LIST) - 1)
+}
+
+fn first_of_list(serial: u64) -> u32 {
+    u32::from(u16::try_from(serial).unwrap_or(u16::MAX)) << BITS_PER_LIST
+}
+
 /// The next epoch, if it is due. `age` is how long this node has known the current one.
 ///
 /// Where hosts are replaced daily, no node knows an epoch for its whole length. Then `wall_age` decides,
@@ -18,13 +32,21 @@ const FIRST_AFTER: Duration = Duration::from_secs(600);
 pub(crate) fn due(current: Epoch, age: Duration, wall_age: Option<Duration>) -> Option<Epoch> {
     let lasts = if current.number == 0 { FIRST_AFTER } else { LASTS };
     let is_due = age >= lasts || wall_age.is_some_and(|age| age >= 2 * LASTS);
-    let floor = current.floor.max(current.number.saturating_sub(EPOCHS_KEPT - 1));
-    is_due.then_some(Epoch { floor, ..replacement(current) })
+    // After a jump, the epochs before it expire together, when the last of them would have.
+    let since_jump = current.number % (1 << BITS_PER_LIST);
+    let expired = if since_jump < EPOCHS_KEPT - 1 { 0 } else { current.number - (EPOCHS_KEPT - 1) };
+    is_due.then_some(Epoch {
+        number: current.number.saturating_add(1),
+        floor: current.floor.max(expired),
+    })
 }
 
-/// The epoch that replaces one whose signer was revoked. Nothing expires with it.
-pub(crate) fn replacement(current: Epoch) -> Epoch {
-    Epoch { number: current.number.saturating_add(1), floor: current.floor }
+/// The epoch after a `controller.key` was revoked by the key list `serial`. Nothing expires with it.
+pub(crate) fn replacement(current: Epoch, serial: u64) -> Epoch {
+    Epoch {
+        number: current.number.saturating_add(1).max(first_of_list(serial)),
+        floor: current.floor,
+    }
 }
 
 #[cfg(test)]
@@ -38,5 +60,17 @@ mod tests {
         assert_eq!(due(current, LASTS, None), Some(next));
         assert_eq!(due(current, Duration::ZERO, Some(2 * LASTS)), Some(next));
         assert_eq!(due(Epoch::default(), FIRST_AFTER, None), Some(Epoch { number: 1, floor: 0 }));
+    }
+
+    #[test]
+    fn a_replacement_outranks_every_epoch_of_earlier_lists_and_keeps_the_retention() {
+        let mut epoch = replacement(Epoch { number: 9, floor: 5 }, 3);
+        assert!(epoch.number > epoch_max(2) && epoch.number < epoch_max(3));
+        let first = epoch.number;
+        for _ in 1..EPOCHS_KEPT {
+            epoch = due(epoch, LASTS, None).unwrap();
+            assert_eq!(epoch.floor, 5);
+        }
+        assert_eq!(due(epoch, LASTS, None).unwrap().floor, first);
     }
 }

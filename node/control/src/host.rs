@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cairn_core::{ActivationRecord, StageFault};
-use cairn_gossip::Gates;
+use cairn_gossip::{Gates, Notice};
 use cairn_types::status::Rejection;
 
 /// The shell's state. All calls are cheap reads from memory.
@@ -16,6 +16,9 @@ pub trait Host {
 
     /// The first gate that the version being served on a channel fails.
     fn failed_gate(&self, channel: &str, gates: &Gates) -> Option<Rejection>;
+
+    /// The key list in effect.
+    fn key_list(&self) -> Notice;
 
     /// The facts that concern no single channel.
     fn facts(&self) -> Facts;
@@ -40,6 +43,10 @@ pub struct Facts {
     pub time_ms: u64,
     /// How long ago the current epoch began by the wall clock, if peers agree with that clock.
     pub epoch_age: Option<Duration>,
+    /// The serial of the key list, if a `controller.key` was revoked after the current epoch was signed.
+    pub epoch_revoked_by: Option<u64>,
+    /// Whether it belongs to a fleet.
+    pub has_fleet_id: bool,
 }
 
 /// The validity of a TLS certificate, in seconds since the Unix epoch.

@@ -5,20 +5,23 @@
 //! |---|---|---|
 //! | node | [`Control`] | the agent's event loop |
 //! | node | [`authority`], [`admission`] | the agent's verifier and API |
+//! | node | [`archive`], [`durability`] | the controller's tasks that reconcile etcd |
 //! | client | [`command`], [`bridge`] | the command line and the Kubernetes controller |
 //!
 //! Time and randomness are arguments, and effects are returned as data. The simulation in `cairn-chaos`
-//! runs both sides unchanged and checks the invariants C1 to C4 and C8 of `ARCHITECTURE.md`.
+//! runs both sides unchanged and checks the invariants C1 to C8 of `ARCHITECTURE.md`.
 //!
 //! This crate is internal to Cairn: its API can change in any release.
 
 pub mod admission;
+pub mod archive;
 pub mod authority;
 mod blockers;
 pub mod bridge;
 mod channel;
 pub mod command;
 mod defects;
+pub mod durability;
 pub mod election;
 mod epoch;
 mod fleet;
@@ -27,9 +30,10 @@ pub mod kill;
 mod node;
 mod report;
 pub mod rollout;
+mod supply;
 
 #[doc(hidden)]
 pub use defects::Defects;
-pub use epoch::EPOCHS_KEPT;
+pub use epoch::{EPOCHS_KEPT, epoch_max};
 pub use host::{Certificate, Facts, Host};
-pub use node::{Control, Effect, Profile};
+pub use node::{Control, Effect, NodeRole, Profile, Snapshot};

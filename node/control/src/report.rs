@@ -10,9 +10,14 @@ use cairn_types::status::{ChannelStatus, MemberChannel, Rejection, Trial};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::durability::Stored;
+
 const FORMAT: u8 = 1;
-/// The feature level of this release: directive format 4, scoped keys and long reports.
-pub(crate) const LEVEL: u8 = 1;
+/// The feature level of release 0.2: directive format 4, scoped keys and long reports.
+pub(crate) const LEVEL_EXTENDED: u8 = 1;
+
+/// The feature level of this release: the archive, and fleet identity.
+pub(crate) const LEVEL: u8 = 2;
 /// Most characters of a reason in a report; the rest is cut.
 const REASON_CHARS_MAX: usize = 160;
 /// An older agent's report with less room than this may have omitted channels. It does not say.
@@ -41,7 +46,7 @@ pub(crate) struct Report {
     pub(crate) disk_full: bool,
     /// Empty without one.
     pub(crate) zone: String,
-    /// 0 before release 0.2, else [`LEVEL`] or higher.
+    /// 0 before release 0.2; see [`LEVEL`].
     pub(crate) level: u8,
     /// Some of its channels may be missing from this report.
     pub(crate) truncated: bool,
@@ -52,6 +57,10 @@ pub(crate) struct Report {
     pub(crate) read_only: Option<String>,
     /// The failures in running rollouts that it remembers, if it watches the coordinator.
     pub(crate) witnessed: Vec<Witnessed>,
+    /// The URL of its API, if it is a controller.
+    pub(crate) api: Option<String>,
+    /// What it has found in the coordinator, while its watch is connected.
+    pub(crate) stored: Option<Stored>,
 }
 
 /// A canary's failure, repeated for a leader that started after the canary had restarted or left.
@@ -165,7 +174,10 @@ impl Report {
         if whole.len() <= bytes_max {
             return whole;
         }
-        self.labels = None;
+        (self.labels, self.api) = (None, None);
+        if let Some(stored) = &mut self.stored {
+            (stored.skipped, stored.error) = (Vec::new(), None);
+        }
         self.shorten_reasons(REASON_CHARS_MAX / 8);
         let rollouts = &self.rollouts;
         self.channels.sort_by_key(|served| {
@@ -206,7 +218,7 @@ impl Report {
             (&self.name, &self.channels, self.sight, &self.rollouts, self.kills, &self.addr),
             (&self.root, self.keyless, self.leaves, added_by, self.disk_full, &self.zone),
             (self.level, self.truncated, self.no_games, &self.labels, steps, &self.read_only),
-            &self.witnessed,
+            (&self.witnessed, &self.api, &self.stored),
         );
         // Serialising these types into memory cannot fail.
         postcard::to_extend(&fields, vec![FORMAT]).unwrap_or_default()
@@ -223,6 +235,7 @@ impl Report {
         let (zone, level, truncated) = (appended(rest), appended(rest), appended(rest));
         let (no_games, labels, steps) = (appended(rest), appended(rest), appended(rest));
         let (read_only, witnessed) = (appended(rest), appended(rest));
+        let (api, stored) = (appended(rest), appended(rest));
         let mut report = Report {
             name,
             channels,
@@ -241,6 +254,8 @@ impl Report {
             labels,
             read_only,
             witnessed,
+            api,
+            stored,
         };
         let [added_by, steps]: [Vec<Option<u8>>; 2] = [added_by, steps];
         for (index, rollout) in report.rollouts.iter_mut().enumerate() {
@@ -295,6 +310,8 @@ mod tests {
             Some(Rejection { code: "gate.slow".to_owned(), reason: "slow".to_owned() });
         Report {
             name: "game-1".to_owned(),
+            api: None,
+            stored: None,
             channels: names.map(served).collect(),
             sight: Some(Sight { reaches: true, leads: true, failures: 3, keyless: false }),
             rollouts,

@@ -37,7 +37,7 @@ pub use record::{
     Leadership, NodeRecord, Registered, Registration, Revision, VersionRecord, WatchEvent,
 };
 
-use cairn_gossip::ChannelRecord;
+use cairn_gossip::{ChannelRecord, FleetId};
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 
@@ -98,6 +98,13 @@ pub trait Coordinator: Send + Sync {
         expected: Option<Revision>,
         record: ChannelRecord,
     ) -> BoxFuture<'a, Result<Revision, CoordinatorError>>;
+
+    /// Where the rest of the fleet's state is stored. An embedded coordinator has no archive: it shares a disk
+    /// with its controller, which stores all of that already.
+    fn archive(&self) -> Option<etcd::Archive>;
+
+    /// An id for a fleet that has none yet.
+    fn new_fleet_id(&self) -> FleetId;
 
     /// Checks that a write would be accepted now, without changing anything.
     ///

@@ -129,6 +129,11 @@ pub enum WatchEvent {
         /// What is wrong with it.
         reason: String,
     },
+    /// A value that was reported as [`WatchEvent::Corrupt`] has been deleted or replaced.
+    Repaired {
+        /// Its key.
+        key: String,
+    },
     /// The connection is lost, or could not be made. The watch keeps trying.
     Unreachable {
         /// Why.

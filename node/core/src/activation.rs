@@ -13,6 +13,9 @@
 //!
 //! In a release in steps a node whose step has not come activates the version that it is on, at the
 //! new generation: the pointers say everywhere which directive is followed.
+//!
+//! A node that serves nothing and cannot get the desired version falls back to an earlier one, at the
+//! generation before. The desired version remains its candidate afterwards.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -54,6 +57,10 @@ struct Channel {
     /// The place of the newest directive in the order of its channel.
     newest: Option<(u64, bool, Digest)>,
     candidate: Option<Candidate>,
+    /// The desired version, while a fallback is the candidate.
+    deferred: Option<ActivationRecord>,
+    /// The fallbacks that were tried under the newest directive.
+    fallbacks: BTreeSet<Digest>,
     /// What went live, newest first, each bundle once; the first is live.
     kept: Vec<ActivationRecord>,
     live: bool,
@@ -181,6 +188,8 @@ impl Activation {
             return;
         }
         channel.newest = Some(place);
+        channel.deferred = None;
+        channel.fallbacks.clear();
         channel.pointers.heard = channel.pointers.heard.max(directive.generation);
         channel.pointers.assert_ordered();
         if channel.live && channel.kept.first() == Some(&record) {
@@ -199,6 +208,41 @@ impl Activation {
             out.push(Output::Activate { channel: directive.channel.clone(), record });
         }
         self.progress(&directive.channel, out);
+    }
+
+    /// Nobody supplies the version that `directive` wants here. If nothing is live, the latest earlier version
+    /// that is stored and not quarantined becomes the candidate.
+    pub(crate) fn fall_back(&mut self, directive: &Directive, out: &mut Vec<Output>) {
+        let Some(channel) = self.channels.get_mut(&directive.channel) else { return };
+        let is_usable = |version: &&BundleRef| {
+            self.content.get(&version.digest) == Some(&Content::Stored)
+                && !channel.fallbacks.contains(&version.digest)
+                && directive.quarantined.iter().all(|one| one.version.digest != version.digest)
+        };
+        let Some(version) = directive.standing().find(is_usable) else { return };
+        let is_stuck = |one: &&mut Candidate| {
+            !channel.live
+                && one.step == Step::Waiting
+                && one.record.generation == directive.generation
+        };
+        let Some(candidate) = channel.candidate.as_mut().filter(is_stuck) else { return };
+        let fallback = ActivationRecord {
+            generation: directive.generation.saturating_sub(1),
+            digest: version.digest,
+            version: version.version.clone(),
+        };
+        channel.fallbacks.insert(version.digest);
+        channel.deferred = Some(std::mem::replace(&mut candidate.record, fallback));
+        self.progress(&directive.channel, out);
+    }
+
+    /// After a fallback has gone live or failed, the desired version is the candidate again.
+    fn resume(&mut self, name: &str, out: &mut Vec<Output>) {
+        let Some(channel) = self.channels.get_mut(name) else { return };
+        if let Some(record) = channel.deferred.take() {
+            channel.candidate = Some(Candidate { record, step: Step::Waiting });
+            self.progress(name, out);
+        }
     }
 
     /// The manifest of a bundle arrived.
@@ -295,7 +339,7 @@ impl Activation {
             channel.candidate = None;
             channel.rejected = Some(Rejection { generation, digest, fault: fault.clone() });
             out.push(Output::Rejected { channel: name.to_owned(), generation, digest, fault });
-            return;
+            return self.resume(name, out);
         }
         channel.pointers.staged = channel.pointers.staged.max(generation);
         channel.pointers.assert_ordered();
@@ -328,7 +372,8 @@ impl Activation {
             channel.rejected = None;
             channel.pointers.active = channel.pointers.active.max(record.generation);
             channel.pointers.assert_ordered();
-            out.push(Output::Activate { channel: name, record });
+            out.push(Output::Activate { channel: name.clone(), record });
+            self.resume(&name, out);
         }
         true
     }

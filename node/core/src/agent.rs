@@ -166,6 +166,11 @@ impl Agent {
                     self.activation.persisted(ticket, out);
                 }
             }
+            Input::Unavailable { channel } => {
+                if let Some(directive) = self.replica.directive(&channel) {
+                    self.activation.fall_back(directive, out);
+                }
+            }
             Input::Prepared { digest } => self.activation.prepared(digest),
             Input::Staged { channel, generation, digest, result } => {
                 self.activation.staged(&channel, generation, digest, result, out)

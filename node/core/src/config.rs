@@ -9,7 +9,7 @@ pub struct Config {
     pub gossip: cairn_gossip::Config,
     /// Channels that this node makes live, as `<ruleset>/<name>`; empty means every channel.
     ///
-    /// Other channels are still replicated: a node carries what its neighbours need.
+    /// The records of other channels are still replicated.
     pub channels: Vec<String>,
     /// The zone and the labels of this node: they decide with its id in which step of a release it
     /// takes part.

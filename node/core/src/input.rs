@@ -62,6 +62,12 @@ pub enum Input {
         /// Which.
         digest: Digest,
     },
+    /// Nobody supplies the desired version of a channel. A node that serves nothing there falls back to an
+    /// earlier version.
+    Unavailable {
+        /// `<ruleset>/<name>`.
+        channel: String,
+    },
     /// The answer to an [`Output::Stage`](crate::Output::Stage).
     Staged {
         /// As asked.

@@ -6,6 +6,8 @@ use cairn_ruleset::value::instant_text;
 use cairn_types::channels::History;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
+use cairn_types::status::Status;
+use cairn_types::text::words;
 
 use crate::authoring::plan;
 use crate::authoring::version::Version;
@@ -53,6 +55,13 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         let (old, new) = (find(&client, &history, old).await?, find(&client, &history, new).await?);
         let (old, new) = (Version::held(&client, &old).await?, Version::held(&client, &new).await?);
         return plan::between(&old, &new, plan::instant(None)?, args.full, format);
+    }
+    let status: Status = client.read("/v1/status").await?;
+    if !status.controller {
+        output::note(&format!(
+            "this agent shows only what it has received; controllers have the whole history: {}",
+            words(&status.controllers().join(", "))
+        ));
     }
     let more = history.generations.len().saturating_sub(args.limit);
     history.generations.truncate(args.limit);

@@ -8,6 +8,7 @@ use cairn_control::kill::Kill;
 use cairn_ruleset::trust::Role;
 use cairn_ruleset::value::instant_text;
 use cairn_trust::directory;
+use cairn_types::durability::Decisions;
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -16,6 +17,7 @@ use cairn_types::text::words;
 use hyper::Method;
 use serde::Serialize;
 
+use super::durable;
 use super::operation::author;
 use crate::flags::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs, actor, said};
 use crate::output::{self, Format};
@@ -182,6 +184,8 @@ struct Report {
     confirmed: usize,
     nodes: usize,
     took_ms: f64,
+    /// Whether the coordinator has it; absent if the agent is too old to report that.
+    durable: Option<bool>,
 }
 
 async fn submit(client: &Client, key_args: &KeyArgs, kill: &Kill) -> Result<(), Failure> {
@@ -213,9 +217,18 @@ async fn wait(
         if now.confirmed >= now.nodes {
             let (confirmed, nodes) = (now.confirmed, now.nodes);
             let took_ms = took.as_secs_f64() * 1_000.0;
+            let durable = durable::confirm(client, Decisions::Kills).await;
             match format {
                 Format::Json => {
-                    output::json(&Report { channel, rule, off, confirmed, nodes, took_ms })?;
+                    output::json(&Report {
+                        channel,
+                        rule,
+                        off,
+                        confirmed,
+                        nodes,
+                        took_ms,
+                        durable,
+                    })?;
                 }
                 Format::Table => output::line(&format!(
                     "{channel}: {rule} is {word} on {confirmed}/{nodes} nodes in {}{}",

@@ -17,9 +17,11 @@ use cairn_ruleset::upload::Upload;
 use cairn_trust::directory;
 use cairn_trust::identity::{self, Package};
 use cairn_types::clock::wall_ms;
+use cairn_types::durability::Storage;
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
+use cairn_types::text::words;
 use cairn_types::versions::{Stored, UPLOAD_BYTES_MAX};
 use hyper::Method;
 
@@ -85,7 +87,22 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             duration::show(started.elapsed())
         )),
     }
+    if let Some(storage) = stored.storage.as_ref().filter(|_| format == Format::Table) {
+        output::note(&words(&location(storage)));
+    }
     Ok(Exit::Ok)
+}
+
+fn location(Storage { etcd, disks, reason }: &Storage) -> String {
+    let disks = match &disks[..] {
+        [only] => format!("the disk of {only}"),
+        several => format!("the disks of {}", several.join(" and ")),
+    };
+    match reason {
+        _ if *etcd => "stored in etcd".to_owned(),
+        Some(reason) => format!("warning: stored on {disks}, not in etcd: {reason}"),
+        None => format!("stored on {disks}"),
+    }
 }
 
 type Content = (Manifest, BTreeMap<Digest, Vec<u8>>);

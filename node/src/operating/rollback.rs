@@ -107,5 +107,9 @@ pub(super) async fn apply(
             }
         }
     }
-    wait.active(&goal).await
+    if break_glass {
+        wait.active_without_coordinator(&goal).await
+    } else {
+        wait.active(&goal).await
+    }
 }

@@ -57,7 +57,9 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
 }
 
 fn show(status: &Status) -> String {
-    let mut parts = vec![summary(status)];
+    let mut header = vec![summary(status)];
+    header.extend(fleet(status));
+    let mut parts = vec![header.join("\n")];
     if !status.problems.is_empty() {
         let shown = status.problems.iter().take(PROBLEMS_SHOWN_MAX);
         let mut shown: Vec<String> = shown.map(|one| format!("! {}", words(one))).collect();
@@ -170,6 +172,22 @@ fn summary(status: &Status) -> String {
         if down == 0 { String::new() } else { format!(", {down} DOWN") },
         short(&status.root.to_string()),
     )
+}
+
+/// The fleet, this node's role, and what is durable.
+fn fleet(status: &Status) -> Option<String> {
+    let durability = status.durability.as_ref()?;
+    let mut parts: Vec<String> =
+        status.fleet.iter().map(|fleet| format!("fleet {}", short(fleet))).collect();
+    parts.push(match (status.controller, status.controllers()) {
+        (true, _) => "this node is a controller".to_owned(),
+        (false, controllers) if controllers.is_empty() => "no live controller".to_owned(),
+        (false, controllers) => format!("controllers: {}", words(&controllers.join(", "))),
+    });
+    parts.extend(durability.content.map(|content| content.to_string()));
+    let pending: Vec<&str> = durability.pending.iter().map(|kind| kind.name()).collect();
+    parts.extend((!pending.is_empty()).then(|| format!("not durable yet: {}", pending.join(", "))));
+    Some(parts.join("; "))
 }
 
 /// The first 12 digits of an id or a digest.

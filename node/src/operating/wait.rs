@@ -7,6 +7,7 @@ use cairn_client::{Client, channel};
 use cairn_control::command::{Goal, State};
 use cairn_gossip::Rollout;
 use cairn_merkle::Digest;
+use cairn_types::durability::Decisions;
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -14,6 +15,7 @@ use cairn_types::status::Status;
 use cairn_types::text::words;
 use serde::Serialize;
 
+use super::durable;
 use crate::output::{self, Format};
 
 /// Pause between two questions to the agent while nodes converge: a millisecond a node, since every answer
@@ -36,6 +38,9 @@ struct Report {
     per_node: Vec<Node>,
     /// Nodes of the channel that are down: they catch up when they come back.
     down: Vec<String>,
+    /// For a break-glass rollback: whether the coordinator has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    durable: Option<bool>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -66,6 +71,13 @@ impl Wait {
     pub async fn active(self, goal: &Goal) -> Result<Exit, Failure> {
         let report = self.poll(goal, self.format == Format::Table, None).await?;
         self.report(&report)
+    }
+
+    /// The same for a change that bypassed the coordinator. Also reports whether the coordinator has it by now.
+    pub(super) async fn active_without_coordinator(self, goal: &Goal) -> Result<Exit, Failure> {
+        let report = self.poll(goal, self.format == Format::Table, None).await?;
+        let durable = durable::confirm(&self.client, Decisions::Channels).await;
+        self.report(&Report { durable, ..report })
     }
 
     /// Waits for the nodes after a staged rollout. Rejections within the `--max-failing` of `plan` only cause
@@ -130,6 +142,7 @@ impl Wait {
                     took_ms: elapsed_ms,
                     per_node: done.into_values().collect(),
                     down: tally.down,
+                    durable: None,
                 });
             }
             if elapsed >= self.timeout {
@@ -158,7 +171,7 @@ impl Wait {
                 report.active,
                 report.nodes,
                 if report.in_step { " of this step" } else { "" },
-                duration::show(self.started.elapsed()),
+                duration::show(Duration::from_secs_f64(report.took_ms / 1_000.0)),
                 match report.down.is_empty() {
                     true => String::new(),
                     false => format!("; DOWN, to catch up later: {}", report.down.join(", ")),

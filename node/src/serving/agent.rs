@@ -38,6 +38,7 @@ const EXAMPLES: &str = "Examples:
   cairn agent --state /var/lib/cairn --trust /etc/cairn/trust --channel treasure_hunt/prod \\
               --etcd http://127.0.0.1:2379 --seed 127.0.0.1:7601
   cairn agent --state state/ --trust keys/ --channel treasure_hunt/prod --embedded
+  cairn agent --state state/ --trust trust/ --channel treasure_hunt/prod --seed controller-1:7601
 
 Every setting can also come from the environment, as CAIRN_STATE, CAIRN_TRUST and so on, and from
 /etc/cairn/cairn.toml, as state, trust and so on: `cairn config` shows what counts. SIGHUP reads `log`,
@@ -366,6 +367,7 @@ pub struct Checked {
     trust: Keyring,
     credentials: CredentialFiles,
     controller: Option<Arc<SecretKey>>,
+    controller_file: Option<PathBuf>,
     channels: Vec<String>,
     coordinator: coordinator::Choice,
 }
@@ -398,7 +400,7 @@ pub fn check(args: &Args, settings: &Settings) -> Result<Checked, Failure> {
         let failure = keys::failed(&error);
         Failure { exit: Exit::Usage, ..failure }
     })?;
-    let controller = controller(trust_dir);
+
     let pki = args.pki.clone().files()?;
     if !args.gossip.ip().is_loopback() && pki.is_none() && !secret.exists() {
         let error = agent::StartError::NoSecret { addr: args.gossip, secret };
@@ -410,13 +412,32 @@ pub fn check(args: &Args, settings: &Settings) -> Result<Checked, Failure> {
     ])?;
     let credentials = CredentialFiles { secret, pki, cluster: trust.cluster() };
     let coordinator = args.coordinator.choose(settings)?;
-    Ok(Checked { state_dir, trust, credentials, controller, channels, coordinator })
+    let is_controller = !matches!(coordinator, coordinator::Choice::None);
+    let controller_file =
+        is_controller.then(|| trust_dir.join(directory::key_file(Role::Controller)));
+    let controller = controller_file.as_deref().and_then(controller);
+    Ok(Checked {
+        state_dir,
+        trust,
+        credentials,
+        controller,
+        controller_file,
+        channels,
+        coordinator,
+    })
 }
 
 fn agent_config(args: Args, settings: &Settings, defects: Defects) -> Result<AgentConfig, Failure> {
     let routes = args.coordinator.routes();
-    let Checked { state_dir, trust, credentials, controller, channels, coordinator } =
-        check(&args, settings)?;
+    let Checked {
+        state_dir,
+        trust,
+        credentials,
+        controller,
+        controller_file,
+        channels,
+        coordinator,
+    } = check(&args, settings)?;
     cairn_store::make_room(&state_dir);
     let coordinator = coordinator.open(&state_dir)?;
     Ok(AgentConfig {
@@ -431,6 +452,8 @@ fn agent_config(args: Args, settings: &Settings, defects: Defects) -> Result<Age
         trust,
         credentials,
         controller,
+        controller_file,
+        api: None,
         coordinator,
         channels,
         has_games: !args.no_games,
@@ -440,6 +463,7 @@ fn agent_config(args: Args, settings: &Settings, defects: Defects) -> Result<Age
         limits: Limits {
             log_age_max: args.keep_events,
             log_bytes_max: args.event_log,
+            etcd_budget_bytes: args.coordinator.etcd_budget,
             ..Limits::default()
         },
         metrics: None,
@@ -464,12 +488,12 @@ fn https(
 }
 
 /// The key that signs what a leader decides. Agents without it may lead as well; they sign nothing.
-fn controller(trust_dir: &Path) -> Option<Arc<SecretKey>> {
-    if !trust_dir.join(directory::key_file(Role::Controller)).exists() {
+fn controller(file: &Path) -> Option<Arc<SecretKey>> {
+    if !file.exists() {
         return None;
     }
     // The first release never read this file, so one that cannot be used stops no agent.
-    let key = directory::secret(trust_dir, Role::Controller);
+    let key = directory::read_key(file);
     key.inspect_err(|error| output::note(&format!("this agent signs no epochs: {error}")))
         .ok()
         .map(Arc::new)

@@ -13,11 +13,11 @@ use zeroize::Zeroizing;
 
 use crate::serving::settings::Settings;
 
-/// One of them is needed.
+/// With one of them this node is a controller.
 #[derive(Debug, clap::Args)]
 #[group(skip)]
 pub struct Args {
-    /// etcd endpoints; repeat it or separate by commas
+    /// etcd endpoints, which make this node a controller; repeat it or separate by commas
     #[arg(long = "etcd", env = "CAIRN_ETCD_ENDPOINTS", value_name = "URL", value_delimiter = ',')]
     etcd: Vec<String>,
     /// First part of every key in etcd; fleets that share an etcd differ here
@@ -41,13 +41,18 @@ pub struct Args {
     /// The key of that certificate, PEM
     #[arg(long, env = "CAIRN_ETCD_KEY_FILE", value_name = "FILE")]
     etcd_key_file: Option<PathBuf>,
-    /// A coordinator inside this process, kept in the state directory: for a fleet of one agent
+    /// How many bytes of versions etcd stores at most; use the same value on all controllers
+    #[arg(long, env = "CAIRN_ETCD_BUDGET", value_name = "SIZE", default_value = "64MiB", value_parser = cairn_types::size::parse)]
+    pub(super) etcd_budget: u64,
+    /// Be the fleet's only controller, with the coordinator in the state directory instead of etcd
     #[arg(long, env = "CAIRN_EMBEDDED", value_parser = BoolishValueParser::new())]
     embedded: bool,
 }
 
 /// Who orders directives, with settings that were checked.
 pub enum Choice {
+    /// Nobody here: this node is no controller, and joins through its seeds.
+    None,
     /// Inside this process.
     Embedded,
     /// A connection that opens on first use.
@@ -72,9 +77,17 @@ impl Args {
         let endpoints: Vec<String> =
             self.etcd.iter().filter(|url| !url.is_empty()).cloned().collect();
         if endpoints.is_empty() {
+            let credentials =
+                ["etcd_user", "etcd_password", "etcd_password_file", "etcd_cert_file"];
+            if settings.said("seeds").is_some()
+                && credentials.iter().all(|key| settings.said(key).is_none())
+            {
+                return Ok(Choice::None);
+            }
             return Err(super::agent::missing(
                 "--etcd (CAIRN_ETCD_ENDPOINTS)",
-                "the endpoints of the coordinator, or --embedded for a fleet of one agent",
+                "the endpoints of the coordinator; use --embedded for a controller without etcd, or --seed without \
+                 etcd credentials for an agent that is no controller",
             ));
         }
         let mut config = EtcdConfig::new(endpoints);
@@ -100,11 +113,13 @@ impl Choice {
     ///
     /// # Errors
     /// Exit code 2 when the embedded one cannot be kept in `state_dir`.
-    pub fn open(self, state_dir: &Path) -> Result<Arc<dyn Coordinator>, Failure> {
+    pub fn open(self, state_dir: &Path) -> Result<Option<Arc<dyn Coordinator>>, Failure> {
         use std::os::unix::fs::DirBuilderExt as _;
 
-        if let Choice::Etcd(etcd) = self {
-            return Ok(etcd);
+        match self {
+            Choice::None => return Ok(None),
+            Choice::Etcd(etcd) => return Ok(Some(etcd)),
+            Choice::Embedded => {}
         }
         // With the mode that the agent itself would give it.
         let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(state_dir);
@@ -117,7 +132,7 @@ impl Choice {
             Failure::usage(format!("the embedded coordinator cannot be opened: {error}"))
                 .hint(error.hint())
         })?;
-        Ok(coordinator)
+        Ok(Some(coordinator))
     }
 }
 

@@ -86,7 +86,7 @@ impl Node {
     pub async fn start(config: AgentConfig, api: ApiConfig) -> Result<Node, NodeError> {
         // Bound first: a wrong address is refused before anything is written.
         let bound = Bound::bind(api).await?;
-        let agent = match agent::start(config).await {
+        let agent = match agent::start(AgentConfig { api: Some(bound.addr()), ..config }).await {
             Ok(agent) => agent,
             Err(error) => {
                 bound.discard();

@@ -193,7 +193,7 @@ fn read(path: PathBuf) -> Result<Option<Bytes>, StoreError> {
     };
     let mut bytes = Vec::new();
     // Nothing we store is longer; a longer file fails its digest instead of filling memory.
-    file.take(u64::from(cairn_gossip::head::ENVELOPE_BYTES_MAX) + 1)
+    file.take(cairn_gossip::head::BUNDLE_BYTES_MAX + 1)
         .read_to_end(&mut bytes)
         .map_err(StoreError::io("read", &path))?;
     Ok(Some(Bytes::from(bytes)))

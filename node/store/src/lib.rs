@@ -223,6 +223,15 @@ impl Store {
         self.inner.journal.history(channel)
     }
 
+    /// Adds directives to the history of a channel, for the generations that it lacks. Waits for the disk.
+    pub fn restore_history(
+        &self,
+        channel: &str,
+        directives: &[SignedDirective],
+    ) -> Result<(), StoreError> {
+        self.inner.journal.commit(|tx| tx.restore_history(channel, directives))
+    }
+
     /// The heads of the bundles that are kept here.
     pub fn heads(&self) -> Result<Vec<BundleHead>, StoreError> {
         self.inner.journal.heads()

@@ -506,7 +506,7 @@ fn a_channels_history_is_longer_than_its_record_and_has_an_end() {
     let dir = tempfile::tempdir().unwrap();
     let opened = open(&dir.path().join("state")).unwrap();
     let version = BundleRef { digest: Digest([1; 32]), version: "1".to_owned(), envelope_bytes: 1 };
-    let last = journal::HISTORY_MAX + 10;
+    let last = cairn_gossip::directive::HISTORY_MAX + 10;
     let mut record: Option<ChannelRecord> = None;
     let mut writes = Vec::new();
     for generation in 1..=last {
@@ -537,7 +537,7 @@ fn a_channels_history_is_longer_than_its_record_and_has_an_end() {
     }
     opened.write(writes, vec![]);
     let history = opened.store.history("hunt/prod").unwrap();
-    assert_eq!(history.len() as u64, journal::HISTORY_MAX);
+    assert_eq!(history.len() as u64, cairn_gossip::directive::HISTORY_MAX);
     assert_eq!(history.first(), record.unwrap().newest());
     let oldest = Directive::decode(&history.last().unwrap().body).unwrap();
     assert_eq!(oldest.generation, 11);

@@ -33,6 +33,10 @@ pub enum BlockerKind {
     GenerationAhead,
     /// This node's TLS certificate is near its expiry, or past it.
     CertificateExpiring,
+    /// Nobody supplies the content of a channel's version, or of its rollback target.
+    ContentMissing,
+    /// The etcd prefix in this controller's settings belongs to another fleet.
+    ForeignFleet,
     /// A value from a newer agent.
     #[serde(other)]
     Unknown,
@@ -40,7 +44,7 @@ pub enum BlockerKind {
 
 impl BlockerKind {
     /// Every known kind, with its name in JSON and in metrics.
-    pub const ALL: [(BlockerKind, &str); 7] = [
+    pub const ALL: [(BlockerKind, &str); 9] = [
         (BlockerKind::CoordinatorUnreachable, "coordinator_unreachable"),
         (BlockerKind::CoordinatorReadOnly, "coordinator_read_only"),
         (BlockerKind::RolloutStalled, "rollout_stalled"),
@@ -48,5 +52,7 @@ impl BlockerKind {
         (BlockerKind::RevokedRecord, "revoked_record"),
         (BlockerKind::GenerationAhead, "generation_ahead"),
         (BlockerKind::CertificateExpiring, "certificate_expiring"),
+        (BlockerKind::ContentMissing, "content_missing"),
+        (BlockerKind::ForeignFleet, "foreign_fleet"),
     ];
 }

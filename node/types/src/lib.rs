@@ -6,7 +6,7 @@
 //!
 //! | modules | contents |
 //! |---|---|
-//! | [`status`], [`channels`], [`versions`], [`kills`], [`keys`] | bodies of the control plane |
+//! | [`status`], [`channels`], [`versions`], [`kills`], [`keys`], [`durability`] | bodies of the control plane |
 //! | [`events`], [`aside`], [`evaluate`], [`roll`], [`served`], [`number`], [`value`] | bodies of the data plane |
 //! | [`problem`], [`body`], [`query`], [`host`] | API errors, and the request checks that all our HTTP servers apply |
 //! | [`failure`], [`exit`], [`finding`] | errors and exit codes of commands |
@@ -19,6 +19,7 @@ pub mod blocker;
 pub mod body;
 pub mod channels;
 pub mod clock;
+pub mod durability;
 pub mod duration;
 pub mod evaluate;
 pub mod events;

@@ -10,6 +10,15 @@ const UNITS: [(&str, u64); 7] = [
     ("B", 1),
 ];
 
+/// A size for people, in the largest binary unit that it reaches.
+pub fn show(bytes: u64) -> String {
+    match UNITS[..3].iter().find(|(_, unit)| bytes >= *unit) {
+        Some((name, unit)) if bytes.is_multiple_of(*unit) => format!("{} {name}", bytes / unit),
+        Some((name, unit)) => format!("{}.{} {name}", bytes / unit, bytes % unit * 10 / unit),
+        None => format!("{bytes} B"),
+    }
+}
+
 /// Parses a whole number with a unit.
 ///
 /// # Errors

@@ -4,6 +4,7 @@ use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
 use crate::blocker::Blocker;
+use crate::durability::Durability;
 use crate::kills::KillStatus;
 
 /// What this node knows, at one moment.
@@ -20,6 +21,11 @@ pub struct Status {
     /// Whether games read from it. A node without games is never a canary.
     #[serde(default = "yes")]
     pub has_games: bool,
+    /// Whether it is a controller: it has a coordinator in its settings.
+    #[serde(default = "yes")]
+    pub controller: bool,
+    /// The id of its fleet; absent until the fleet's first release.
+    pub fleet: Option<String>,
     /// Whether it has just started and may not know all members yet.
     #[serde(default)]
     pub joining: bool,
@@ -60,6 +66,8 @@ pub struct Status {
     pub kills: Vec<KillStatus>,
     /// The coordinator from here.
     pub coordinator: CoordinatorStatus,
+    /// What the coordinator stores; absent if the agent is too old to report it.
+    pub durability: Option<Durability>,
     /// Whom this node believes.
     #[serde(default)]
     pub keys: KeysStatus,
@@ -81,6 +89,28 @@ pub struct Status {
     /// Milliseconds since this process started the agent.
     #[serde(default)]
     pub uptime_ms: u64,
+}
+
+/// Most controllers that a message names.
+const CONTROLLERS_SHOWN_MAX: usize = 5;
+
+impl Status {
+    /// The channels that this node or another one serves.
+    pub fn fleet_channels(&self) -> std::collections::BTreeSet<&str> {
+        let others =
+            self.members.iter().flat_map(|member| &member.channels).map(|one| one.channel.as_str());
+        self.channels.iter().map(|own| own.channel.as_str()).chain(others).collect()
+    }
+
+    /// Some of the other controllers that are alive, each with the address of its API if that is known.
+    pub fn controllers(&self) -> Vec<String> {
+        let controllers = self.members.iter().filter(|member| member.controller && member.alive);
+        let shown = |member: &MemberStatus| match &member.api {
+            Some(api) => format!("{} ({api})", member.label()),
+            None => member.label(),
+        };
+        controllers.take(CONTROLLERS_SHOWN_MAX).map(shown).collect()
+    }
 }
 
 /// One channel on this node.
@@ -241,6 +271,11 @@ pub struct MemberStatus {
     /// Whether games read from it.
     #[serde(default = "yes")]
     pub has_games: bool,
+    /// Whether it is a controller; false until it has reported.
+    #[serde(default = "yes")]
+    pub controller: bool,
+    /// The URL of its API, if it is a controller of release 0.3 or later.
+    pub api: Option<String>,
     /// Where it is dialled, or was. Empty when it is down and ran a release that did not say.
     #[serde(default)]
     pub addr: String,
@@ -346,6 +381,8 @@ pub struct KeysStatus {
     pub root: String,
     /// Serial of the key list in force.
     pub serial: u64,
+    /// The id of the `controller.key` that this node signs with, if the list authorises one that it has.
+    pub controller: Option<String>,
     /// Set when the last list that came is of another cluster or another root: this node and whoever
     /// sent it do not trust the same keys.
     pub refused: Option<String>,

@@ -3,6 +3,8 @@
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
+use crate::durability::Storage;
+
 /// Largest upload: a bundle of 64 MiB, its manifest and signatures.
 pub const UPLOAD_BYTES_MAX: usize = (64 << 20) + (2 << 20);
 
@@ -43,4 +45,6 @@ pub struct Stored {
     pub already: bool,
     /// The node that stored it.
     pub node: String,
+    /// Where it is stored; absent if the agent is too old to report it.
+    pub storage: Option<Storage>,
 }

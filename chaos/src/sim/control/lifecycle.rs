@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_control::kill::Barrier;
-use cairn_control::{Control, Profile, authority, election};
+use cairn_control::{Control, NodeRole, Profile, authority, election};
 use cairn_core::Agent;
 use cairn_gossip::{Input, NodeId, Peer};
 
@@ -77,7 +77,14 @@ impl Cluster {
 
         let (id, name) = (node.own.node, format!("n{}", node.host));
         let (channels, defects) = (machine.channels.clone(), bugs::defects(self.config.bug));
-        let profile = Profile { node: id, name: name.clone(), channels, defects };
+        let profile = Profile {
+            node: id,
+            name: name.clone(),
+            channels,
+            role: NodeRole::Embedded,
+            api: None,
+            defects,
+        };
         let control = Control::new(profile, kills, node.clock(now));
         let verifier = Verifier::new(keys.clone());
         let (verify, sign) = (Box::new(verifier.clone()), Box::new(Signer(node.disk.key)));

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use cairn_control::kill::Barrier;
 use cairn_control::{Control, Facts, Host};
 use cairn_core::{ActivationRecord, Agent, StageFault};
-use cairn_gossip::{Gates, Time};
+use cairn_gossip::{Gates, Notice, Time};
 use cairn_merkle::Digest;
 use cairn_types::channels::Channel;
 use cairn_types::failure::Failure;
 use cairn_types::status::{Rejection, Status};
 
 use super::cluster::Cluster;
-use super::keys::{Key, Verifier};
+use super::keys::{Key, KeyList, Verifier};
 use super::watch::Watch;
 use crate::timeline::{ChannelState, NodeState, ProcessId};
 
@@ -41,6 +41,7 @@ pub(super) struct SimHost {
     pub(super) failing_until: BTreeMap<String, Time>,
     pub(super) has_controller_key: bool,
     pub(super) is_leaving: bool,
+    pub(super) keys: Arc<KeyList>,
     /// The simulation's time.
     pub(super) now: Time,
 }
@@ -65,6 +66,10 @@ impl Host for SimHost {
             code: "gate.refused".to_owned(),
             reason: "too many evaluations fail".to_owned(),
         })
+    }
+
+    fn key_list(&self) -> Notice {
+        self.keys.notice()
     }
 
     fn facts(&self) -> Facts {
@@ -120,7 +125,8 @@ impl Node<'_> {
 
     /// `GET /v1/channels/{channel}`.
     pub(super) fn channel(&mut self, channel: &str) -> Result<Channel, Failure> {
-        let known = self.process.control.known(self.core, [channel]).pop().unwrap_or_default();
+        let known =
+            self.process.control.known(self.core, [channel], self.now).pop().unwrap_or_default();
         let view = known.view().map_err(|problem| Failure::internal(format!("{problem:?}")))?;
         Ok(Channel { has_bridge: true, ..view })
     }

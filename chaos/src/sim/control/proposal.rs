@@ -44,13 +44,16 @@ impl Cluster {
         expected: u64,
     ) {
         let decided = self.world.now;
-        let (Some(Node { process, core, .. }), Ok(directive)) =
+        let (Some(Node { process, core, now }), Ok(directive)) =
             (self.node(slot), Directive::decode(&signed.body))
         else {
             return;
         };
-        let known =
-            process.control.known(core, [directive.channel.as_str()]).pop().unwrap_or_default();
+        let known = process
+            .control
+            .known(core, [directive.channel.as_str()], now)
+            .pop()
+            .unwrap_or_default();
         let is_scoped = authority::is_scoped(&*process.verifier.list(), &signed);
         let step = Step::Admit(Box::new(known), Proposal { signed, expected, is_scoped });
         let agent = process.id();
@@ -149,7 +152,7 @@ impl Cluster {
 fn refused(refusal: Refusal) -> Failure {
     let exit = match refusal {
         Refusal::Conflict { .. } | Refusal::InUse { .. } => Exit::Conflict,
-        Refusal::Outdated { .. } | Refusal::Invalid(_) => Exit::Usage,
+        Refusal::Outdated { .. } | Refusal::NoContent { .. } | Refusal::Invalid(_) => Exit::Usage,
     };
     Failure::new(exit, refusal.to_string())
 }

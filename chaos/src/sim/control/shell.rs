@@ -87,6 +87,7 @@ impl Cluster {
         let list = process.verifier.list();
         let is_valid = key == Some(list.key(Holder::Controller));
         process.host.has_controller_key = is_valid || (is_unchecked && key.is_some());
+        process.host.keys = list.clone();
         let truth = Arc::make_mut(&mut process.truth);
         (truth.key_serial, truth.has_controller_key) = (list.serial, is_valid);
         let line =
@@ -166,6 +167,10 @@ impl Cluster {
                         self.etcd.resign(process.id());
                     }
                 }
+                Effect::FallBack(channel) => {
+                    self.world.handle(slot, cairn_core::Input::Unavailable { channel })
+                }
+                Effect::Countersign(_) | Effect::Restore(_) | Effect::FoundFleet => {}
                 Effect::SignEpoch(epoch) => self.world.tell(slot, Input::Notice(sign_epoch(epoch))),
                 Effect::SignKill(kill) => {
                     let signed = self.controller_key(slot).zip(kill.encode().ok());

@@ -12,8 +12,11 @@ use cairn_coordinator::{Registered, VersionRecord};
 use cairn_gossip::{BundleHead, Verify as _};
 use cairn_merkle::Digest;
 use cairn_trust::identity::{Verifier, blobs_of};
+use cairn_types::durability::Storage;
+use cairn_types::size;
 use cairn_types::versions::Stored;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use super::error::AddBundleError;
 use super::event::{Request, Upload};
@@ -24,8 +27,15 @@ use super::versions;
 /// worth keeping takes longer.
 const STORED_WITHIN: Duration = Duration::from_secs(30);
 
+/// How long a second controller may take to fetch a version, and to appear if none is live.
+const COPIED_WITHIN: Duration = Duration::from_secs(20);
+const CONTROLLER_WITHIN: Duration = Duration::from_secs(3);
+
+/// How often the controllers are asked for their copies.
+const COPY_POLL_PERIOD: Duration = Duration::from_millis(50);
+
 impl AgentHandle {
-    /// Take a bundle: limits → verify → register the version (create-only) → persist → announce.
+    /// Take a bundle: limits → verify → register the version (create-only) → persist → announce → make durable.
     ///
     /// `head` is the publisher's signed announcement (`cairn_trust::identity::seal_head`), `envelope` is
     /// an encoded `cairn_ruleset::Envelope`, `blobs` its fragments in any order.
@@ -36,6 +46,7 @@ impl AgentHandle {
         envelope: Vec<u8>,
         blobs: Vec<Vec<u8>>,
     ) -> Result<Stored, AddBundleError> {
+        let coordinator = self.coordinator().await?;
         let bytes = envelope.len() + blobs.iter().map(Vec::len).sum::<usize>();
         let room = self.store().room_for(bytes);
         room.map_err(|full| AddBundleError::DiskFull { reason: full.to_string() })?;
@@ -58,9 +69,10 @@ impl AgentHandle {
             envelope_bytes: head.bundle.envelope_bytes,
             already: false,
             node: self.node().to_string(),
+            storage: None,
         };
         // A coordinator that lost its data promises the same number again; the fleet remembers.
-        versions::complete(self).await?;
+        versions::complete(self, coordinator).await?;
         let known = versions::known(self, &stored.ruleset, &stored.version).await?;
         if let Some(existing) = known.filter(|known| *known != stored.digest) {
             let Stored { ruleset, version, digest: offered, .. } = stored;
@@ -68,7 +80,7 @@ impl AgentHandle {
         }
         // Create-only is the coordinator's promise, so it comes before anything is kept. A crash in
         // between leaves a registered version without content, which the same upload completes.
-        match self.coordinator().register_version(VersionRecord::from(&head)).await {
+        match coordinator.register_version(VersionRecord::from(&head)).await {
             Ok(Registered::Created) => {}
             Ok(Registered::AlreadySame) => stored.already = true,
             Ok(Registered::Conflict { existing }) => {
@@ -91,12 +103,38 @@ impl AgentHandle {
             Err(_) => {
                 let reason = format!(
                     "it is on disk but was not kept within {STORED_WITHIN:?}: is it older than the \
-                 newest bundles that every node keeps?"
+                 newest versions of its rule set that are retained?"
                 );
                 return Err(AddBundleError::Rejected { code: "bundle.not-kept".into(), reason });
             }
         }
+        stored.storage = Some(self.make_durable(stored.digest).await?);
         Ok(stored)
+    }
+
+    /// Stores a version in etcd. If that fails, waits until a second controller has it.
+    async fn make_durable(&self, digest: Digest) -> Result<Storage, AddBundleError> {
+        let here = Storage { disks: vec![self.name().to_owned()], ..Storage::default() };
+        let Some(archiver) = &self.shared.archiver else { return Ok(here) };
+        let reason = match archiver.reconcile_content().await {
+            Ok(stored) if stored.contains(&digest) => return Ok(Storage { etcd: true, ..here }),
+            Ok(_) => {
+                format!("it does not fit etcd's budget of {}", size::show(archiver.budget_bytes()))
+            }
+            Err(error) => format!("etcd does not store it ({error})"),
+        };
+        let started = Instant::now();
+        loop {
+            let timeout = match self.ask(|reply| Request::Copies { digest, reply }).await? {
+                Ok(disks) => return Ok(Storage { etcd: false, disks, reason: Some(reason) }),
+                Err(0) => CONTROLLER_WITHIN,
+                Err(_) => COPIED_WITHIN,
+            };
+            if started.elapsed() >= timeout {
+                return Err(AddBundleError::NotDurable { reason });
+            }
+            tokio::time::sleep(COPY_POLL_PERIOD).await;
+        }
     }
 }
 

@@ -49,8 +49,13 @@ pub struct AgentConfig {
     /// Signs epochs and the steps of releases while this node leads. Without one on any node nothing
     /// is ever forgotten, and a release stays at its first step.
     pub controller: Option<Arc<SecretKey>>,
-    /// Who orders directives and keeps versions create-only.
-    pub coordinator: Arc<dyn Coordinator>,
+    /// The file of that key. It is read again while the agent runs.
+    pub controller_file: Option<PathBuf>,
+    /// Who orders directives and keeps versions create-only. With one this node is a controller; without, it
+    /// joins through its seeds and fetches only the versions of its own channels.
+    pub coordinator: Option<Arc<dyn Coordinator>>,
+    /// Where its API listens. A controller reports it, so that other agents can refer operators to it.
+    pub api: Option<SocketAddr>,
     /// Channels to serve, each `<ruleset>/<name>`. At most 64.
     pub channels: Vec<String>,
     /// Where games of other users read the rules: a directory that everybody may enter. `None` without any.
@@ -97,7 +102,9 @@ impl AgentConfig {
             trust,
             credentials,
             controller: None,
-            coordinator,
+            controller_file: None,
+            coordinator: Some(coordinator),
+            api: None,
             channels,
             games: None,
             code_cache: None,
@@ -133,6 +140,8 @@ pub struct Limits {
     pub reads_count_max: usize,
     /// Bytes of the local event log. Beyond it the oldest events go.
     pub log_bytes_max: u64,
+    /// Bytes of versions in etcd. Beyond it, versions are stored only on disks.
+    pub etcd_budget_bytes: u64,
     /// How old events become there.
     pub log_age_max: Duration,
     /// Bytes queued for one peer over all classes. A peer beyond it is disconnected and catches
@@ -165,6 +174,7 @@ impl Default for Limits {
             persists_count_max: 256,
             reads_count_max: 512,
             log_bytes_max: 1 << 30,
+            etcd_budget_bytes: cairn_control::archive::content::BUDGET_BYTES,
             log_age_max: Duration::from_secs(3 * 24 * 3_600),
             peer_queue_bytes_max: 8 << 20,
             queue_bytes_max: 128 << 20,

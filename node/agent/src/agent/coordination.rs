@@ -1,13 +1,13 @@
 //! This node's watch of the coordinator, and writing the fleet's state back to it. Nothing here blocks.
 //!
-//! [`Election`] decides whether this node watches. Callers' requests go to the coordinator from every agent.
+//! [`Election`] decides whether this node watches. Callers' requests go to the coordinator from every controller.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 use cairn_control::Control;
-use cairn_control::admission::{Order, is_valid, order};
+use cairn_control::admission::{Order, checked, order};
+use cairn_control::durability;
 use cairn_control::election::{self, Election};
 use cairn_coordinator::{
     Coordinator, CoordinatorError, NodeRecord, Revision, VersionRecord, WatchEvent,
@@ -15,24 +15,27 @@ use cairn_coordinator::{
 use cairn_gossip::{Address, BundleHead, ChannelRecord, Input, NodeId, Replica, Verify as _};
 use cairn_store::Store;
 use cairn_trust::identity::Verifier;
-use futures::StreamExt;
+use cairn_types::durability::Skipped;
+
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 
+use super::archive::{ArchiveError, Archiver};
 use super::completion::Completion;
 use super::event::Event;
 use super::fx::Fx;
 use super::versions;
+use super::watcher::Watcher;
 use crate::telemetry::{carried, continued_from, of_directive};
 
-/// How often a watcher checks that the coordinator accepts writes.
-const PROBE_PERIOD: Duration = Duration::from_secs(5);
 /// The versions from the watch are stored in groups of at most this many.
 const VERSIONS_GROUP_MAX: usize = 1_024;
 
 /// See the [module](self).
 pub(super) struct Coordination {
-    coordinator: Arc<dyn Coordinator>,
+    /// `None` unless this node is a controller.
+    coordinator: Option<Arc<dyn Coordinator>>,
+    archiver: Option<Arc<Archiver>>,
     /// This node's entry in the registry while it watches.
     own: NodeRecord,
     /// Weak, because an agent without a handle stops.
@@ -44,6 +47,8 @@ pub(super) struct Coordination {
     watching: Option<AbortHandle>,
     /// The revision and order of each channel's record at the coordinator.
     stored: BTreeMap<String, (Revision, Order)>,
+    /// The records themselves, to verify them again under a new key list.
+    records: BTreeMap<String, ChannelRecord>,
     writing_back: BTreeSet<String>,
     /// Versions from the watch that are not stored yet.
     versions: Vec<BundleHead>,
@@ -51,50 +56,10 @@ pub(super) struct Coordination {
     seeds: BTreeMap<NodeId, Address>,
 }
 
-/// Forwards the coordinator's watch to the loop, probes it, and keeps this node in its registry, until the task
-/// is aborted. The queue is bounded, so a coordinator that sends more than the loop takes is read more slowly.
-async fn follow(
-    coordinator: Arc<dyn Coordinator>,
-    node: NodeRecord,
-    watch: u64,
-    events: mpsc::WeakSender<Event>,
-) {
-    let send = async |event| events.upgrade()?.send(event).await.ok();
-    let registered = async {
-        // Held until this task ends. Registration is retried while the coordinator is away or refuses.
-        let registered = coordinator.register_node(node).await;
-        if let Err(error) = &registered {
-            tracing::warn!(%error, hint = error.hint(), "this node cannot be in the registry");
-        }
-        std::future::pending::<()>().await;
-    };
-    let watched = async {
-        let mut news = coordinator.watch();
-        while let Some(event) = news.next().await
-            && send(Event::Coordinator { watch, event }).await.is_some()
-        {}
-    };
-    let probed = async {
-        loop {
-            tokio::time::sleep(PROBE_PERIOD).await;
-            let refusal = match coordinator.probe_write().await {
-                // The watch reports that.
-                Err(CoordinatorError::Unreachable { .. }) => continue,
-                probed => probed.err().map(|error| error.to_string()),
-            };
-            send(Event::Probed { watch, refusal }).await;
-        }
-    };
-    tokio::select! {
-        () = registered => {}
-        () = watched => {}
-        () = probed => {}
-    }
-}
-
 impl Coordination {
     pub(super) fn new(
-        coordinator: Arc<dyn Coordinator>,
+        coordinator: Option<Arc<dyn Coordinator>>,
+        archiver: Option<Arc<Archiver>>,
         own: NodeRecord,
         events: mpsc::WeakSender<Event>,
         store: Store,
@@ -102,6 +67,8 @@ impl Coordination {
     ) -> Coordination {
         Coordination {
             coordinator,
+            archiver,
+            records: BTreeMap::new(),
             own,
             events,
             store,
@@ -115,13 +82,27 @@ impl Coordination {
         }
     }
 
+    /// The archiver, while this node watches etcd.
+    pub(super) fn archiver(&self) -> Option<&Archiver> {
+        self.archiver.as_deref().filter(|_| self.watching.is_some())
+    }
+
     /// Reads the registry once, to join the cluster without configured seeds.
     pub(super) fn read_registry(&self, fx: &mut Fx) {
-        let coordinator = self.coordinator.clone();
+        let (Some(coordinator), archiver) = (self.coordinator.clone(), self.archiver.clone())
+        else {
+            return;
+        };
         fx.spawn(async move {
-            let nodes = coordinator.nodes().await;
-            let nodes =
-                nodes.inspect_err(|error| tracing::info!(%error, "the registry was not read"));
+            let nodes = async {
+                if let Some(archiver) = archiver {
+                    archiver.identify(false).await?;
+                }
+                Ok::<_, ArchiveError>(coordinator.nodes().await?)
+            };
+            let nodes = nodes
+                .await
+                .inspect_err(|error| tracing::info!(%error, "the registry was not read"));
             Some(Completion::Registry(nodes.unwrap_or_default()))
         });
     }
@@ -144,12 +125,14 @@ impl Coordination {
     }
 
     pub(super) fn start_watching(&mut self, fx: &mut Fx) {
+        let Some(coordinator) = self.coordinator.clone() else { return };
         tracing::info!("this node watches the coordinator");
         self.watch += 1;
         self.seeds.clear();
-        let following =
-            follow(self.coordinator.clone(), self.own.clone(), self.watch, self.events.clone());
-        self.watching = Some(fx.tasks().spawn(following));
+        let (archiver, node, events) =
+            (self.archiver.clone(), self.own.clone(), self.events.clone());
+        let watcher = Watcher { coordinator, archiver, node, watch: self.watch, events };
+        self.watching = Some(fx.tasks().spawn(watcher.run()));
     }
 
     pub(super) fn stop_watching(&mut self) {
@@ -157,7 +140,40 @@ impl Coordination {
         if let Some(watching) = self.watching.take() {
             watching.abort();
         }
+        self.forget_records();
+    }
+
+    /// Discards what the watch has delivered. It has ended, or starts over.
+    pub(super) fn forget_records(&mut self) {
         self.stored.clear();
+        self.records.clear();
+    }
+
+    /// Verifies the coordinator's records again after the key list has changed.
+    pub(super) fn keys_changed(&mut self, control: &mut Control, fx: &mut Fx) {
+        for (channel, record) in std::mem::take(&mut self.records) {
+            if let Some((revision, _)) = self.stored.get(&channel) {
+                self.received(channel, record, *revision, control, fx);
+            }
+        }
+    }
+
+    fn received(
+        &mut self,
+        channel: String,
+        record: ChannelRecord,
+        revision: Revision,
+        control: &mut Control,
+        fx: &mut Fx,
+    ) {
+        let stored = checked(&*self.verifier, &channel, &record);
+        // An invalid record must not keep ours from being written back.
+        self.stored.insert(channel.clone(), (revision, stored.clone().unwrap_or_default()));
+        if stored.is_ok() {
+            self.forward(record.clone(), fx);
+        }
+        self.records.insert(channel.clone(), record);
+        control.stored(durability::Event::Record { channel, stored: Some(stored) });
     }
 
     /// Whether `watch` is the number of the running watch.
@@ -175,14 +191,14 @@ impl Coordination {
     ) {
         match event {
             WatchEvent::Channel { channel, record, revision } => {
-                // An invalid record must not keep ours from being written back.
-                let valid = is_valid(&*self.verifier, &channel, &record).then_some(&record);
-                self.stored.insert(channel.clone(), (revision, order(valid)));
-                self.forward(record, fx);
+                self.received(channel.clone(), record, revision, control, fx);
                 self.write_back(&channel, replica, control.election(), fx);
             }
             WatchEvent::ChannelGone { channel } => {
                 self.stored.remove(&channel);
+                self.records.remove(&channel);
+                control
+                    .stored(durability::Event::Record { channel: channel.clone(), stored: None });
                 self.write_back(&channel, replica, control.election(), fx);
             }
             WatchEvent::Synced { restored } => {
@@ -191,6 +207,7 @@ impl Coordination {
                     tracing::warn!("the coordinator's history went back: the fleet's wins");
                 }
                 self.store_versions(fx);
+                self.archiver().into_iter().for_each(Archiver::all_changed);
                 self.write_back_all(replica, control.election(), fx);
             }
             WatchEvent::Unreachable { reason } => {
@@ -207,6 +224,11 @@ impl Coordination {
                     .channels()
                     .filter(|channel| key.ends_with(channel))
                     .for_each(|channel| self.read_revision(channel, fx));
+                let result = Ok(vec![Skipped { key: key.clone(), reason }]);
+                control.stored(durability::Event::Checked { part: key, result });
+            }
+            WatchEvent::Repaired { key } => {
+                control.stored(durability::Event::Checked { part: key, result: Ok(Vec::new()) })
             }
             WatchEvent::Node(node) => self.registered(&node, fx),
             WatchEvent::NodeGone { id } => {
@@ -234,7 +256,9 @@ impl Coordination {
 
     /// Reads the revision of a corrupt value, so that our record can replace it.
     fn read_revision(&self, channel: &str, fx: &mut Fx) {
-        let (coordinator, channel) = (self.coordinator.clone(), channel.to_owned());
+        let (Some(coordinator), channel) = (self.coordinator.clone(), channel.to_owned()) else {
+            return;
+        };
         fx.spawn(async move {
             match coordinator.channel(&channel).await {
                 Err(CoordinatorError::Corrupt { revision, .. }) => {
@@ -245,8 +269,10 @@ impl Coordination {
         });
     }
 
-    pub(super) fn corrupt_at(&mut self, channel: &str, revision: Revision) {
+    pub(super) fn corrupt_at(&mut self, channel: &str, revision: Revision, control: &mut Control) {
         self.stored.insert(channel.to_owned(), (revision, Order::default()));
+        self.records.remove(channel);
+        control.stored(durability::Event::Record { channel: channel.to_owned(), stored: None });
     }
 
     /// Stores the versions from the watch, in case the coordinator loses them.
@@ -277,7 +303,9 @@ impl Coordination {
             return;
         }
         self.write_back_channels(replica, election, fx);
-        let (coordinator, store) = (self.coordinator.clone(), self.store.clone());
+        let (Some(coordinator), store) = (self.coordinator.clone(), self.store.clone()) else {
+            return;
+        };
         fx.tasks().spawn(async move {
             match tokio::task::spawn_blocking(move || store.versions()).await {
                 // If the coordinator is away again, its next answer starts over.
@@ -315,8 +343,11 @@ impl Coordination {
         if !is_behind || !self.writing_back.insert(channel.to_owned()) {
             return;
         }
-        let (coordinator, channel, record) =
-            (self.coordinator.clone(), channel.to_owned(), record.clone());
+        let (Some(coordinator), channel, record) =
+            (self.coordinator.clone(), channel.to_owned(), record.clone())
+        else {
+            return;
+        };
         fx.spawn(async move {
             match coordinator.propose(&channel, expected, record).await {
                 Ok(_) => tracing::info!(channel, "wrote our generation back to the coordinator"),

@@ -1,14 +1,23 @@
 //! Taking a directive from a caller: admission, compare-and-swap at the coordinator, then gossip.
 
-use cairn_control::admission::{Proposal, Refusal};
-use cairn_control::authority;
-use cairn_coordinator::CoordinatorError;
-use cairn_gossip::{SignedDirective, Verify as _};
+use std::time::Duration;
 
-use super::error::ProposeError;
+use cairn_control::admission::{Known, Proposal, Refusal};
+use cairn_control::authority;
+use cairn_coordinator::{Coordinator, CoordinatorError};
+use cairn_gossip::{Directive, SignedDirective, Verify as _};
+use tokio::time::Instant;
+
+use super::error::{NoCoordinator, ProposeError};
 use super::event::Request;
 use super::handle::AgentHandle;
 use crate::telemetry::{carried, continued_from, of_directive};
+
+/// How long a proposal waits for its version to arrive at this node, and for its head: it may have been
+/// published at another controller a moment ago.
+const CONTENT_WITHIN: Duration = Duration::from_secs(20);
+const HEAD_WITHIN: Duration = Duration::from_secs(2);
+const POLL_PERIOD: Duration = Duration::from_millis(10);
 
 impl AgentHandle {
     /// Make a signed directive the newest of its channel, if the channel is at
@@ -22,15 +31,23 @@ impl AgentHandle {
         let refused = |reason: String| ProposeError::Refused { reason };
         self.store().room_for_record().map_err(|full| refused(full.to_string()))?;
         let verifier = self.verifier();
+        // First, because the coordinator may have a later key list. Garbage is refused without it.
+        let coordinator = match Directive::decode(&signed.body)
+            .map_err(|fault| refused(fault.to_string()))?
+            .break_glass
+        {
+            true => None,
+            false => Some(self.coordinator().await?),
+        };
         let directive = verifier.directive(&signed).map_err(|fault| refused(fault.to_string()))?;
         let (channel, generation) = (directive.channel, directive.generation);
         let span = tracing::info_span!("publish", channel, directive.generation);
         continued_from(&span, Some(&of_directive(&signed.digest())));
         let trace = carried(&span);
 
-        let known = self.known(&channel).await?;
         let proposal =
             Proposal { is_scoped: authority::is_scoped(verifier, &signed), signed, expected };
+        let known = self.known_with_content(&channel, &proposal).await?;
         let conflict =
             |actual| ProposeError::Conflict { channel: channel.clone(), expected, actual };
         let admit = |stored| {
@@ -38,26 +55,63 @@ impl AgentHandle {
                 Refusal::Conflict { actual } => conflict(actual),
                 Refusal::InUse { .. } => ProposeError::InUse(refusal),
                 Refusal::Outdated { .. } => ProposeError::Outdated(refusal),
+                Refusal::NoContent { .. } => ProposeError::NoContent(refusal),
                 Refusal::Invalid(reason) => refused(reason),
             })
         };
-        let record = if directive.break_glass {
-            admit(None)?
-        } else {
-            let (stored, revision) = match self.coordinator().channel(&channel).await {
+        let record = if let Some(coordinator) = coordinator {
+            let (stored, revision) = match coordinator.channel(&channel).await {
                 // A valid record replaces a corrupt one.
                 Err(CoordinatorError::Corrupt { revision, .. }) => (None, Some(revision)),
                 stored => stored?.unzip(),
             };
             let record = admit(stored.as_ref())?;
-            match self.coordinator().propose(&channel, revision, record.clone()).await {
+            self.found_fleet(coordinator).await?;
+            match coordinator.propose(&channel, revision, record.clone()).await {
                 Err(CoordinatorError::Conflict { .. }) => return Err(conflict(generation)),
                 proposed => proposed?,
             };
             record
+        } else {
+            admit(None)?
         };
         self.ask(|reply| Request::Propose { record, channel: channel.clone(), trace, reply })
             .await??;
         Ok(generation)
+    }
+
+    /// What this node knows about the channel, once the proposal's version is here or will not come.
+    async fn known_with_content(
+        &self,
+        channel: &str,
+        proposal: &Proposal,
+    ) -> Result<Known, ProposeError> {
+        let started = Instant::now();
+        loop {
+            let known = self.known(channel).await?;
+            let timeout = match known.admit(proposal, None, self.verifier()) {
+                Err(Refusal::NoContent { is_coming: true, .. }) => CONTENT_WITHIN,
+                Err(Refusal::NoContent { .. }) => HEAD_WITHIN,
+                _ => return Ok(known),
+            };
+            if started.elapsed() >= timeout {
+                return Ok(known);
+            }
+            tokio::time::sleep(POLL_PERIOD).await;
+        }
+    }
+
+    /// Gives the fleet its id before its first directive is recorded.
+    async fn found_fleet(&self, coordinator: &dyn Coordinator) -> Result<(), ProposeError> {
+        if self.ask(|reply| Request::JoinFleet { fleet: None, reply }).await? != Ok(None) {
+            return Ok(());
+        }
+        if let Some(archiver) = &self.shared.archiver {
+            return Ok(archiver.identify(true).await.map_err(NoCoordinator::from)?);
+        }
+        // If a peer has brought another id meanwhile, that one stays.
+        let fleet = Some(coordinator.new_fleet_id());
+        let _ = self.ask(|reply| Request::JoinFleet { fleet, reply }).await?;
+        Ok(())
     }
 }

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 
 /// One node's part in the election.
 struct Campaign {
-    coordinator: Arc<dyn Coordinator>,
+    coordinator: Option<Arc<dyn Coordinator>>,
     node: NodeId,
     standing: watch::Receiver<Standing>,
     /// While it stands. Dropping it resigns.
@@ -21,7 +21,7 @@ struct Campaign {
 
 /// Who leads, from now on. Ends with the agent.
 pub(super) fn campaign(
-    coordinator: Arc<dyn Coordinator>,
+    coordinator: Option<Arc<dyn Coordinator>>,
     node: NodeId,
     mut standing: watch::Receiver<Standing>,
 ) -> BoxStream<'static, Leadership> {
@@ -50,7 +50,8 @@ impl Campaign {
             match standing {
                 Standing::Candidate if self.running.is_some() => {}
                 Standing::Candidate => {
-                    self.running = Some(self.coordinator.campaign(self.node.to_string()));
+                    self.running =
+                        self.coordinator.as_ref().map(|one| one.campaign(self.node.to_string()));
                 }
                 Standing::Follower(leader) => {
                     self.running = None;
@@ -75,7 +76,7 @@ mod tests {
         let (own, other) = (NodeId([1; 16]), NodeId([2; 16]));
         let coordinator = Embedded::in_memory();
         let (tell, standing) = watch::channel(Standing::Follower(None));
-        let mut told = campaign(coordinator.clone(), own, standing);
+        let mut told = campaign(Some(coordinator.clone()), own, standing);
         assert!(matches!(told.next().await, Some(Leadership::Lost { .. })));
         tell.send_replace(Standing::Follower(Some(other)));
         let follows = Leadership::Follower { leader: other.to_string() };

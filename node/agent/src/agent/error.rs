@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use cairn_bundle::trust::Refusal;
 use cairn_control::admission;
+use cairn_control::archive::identity;
 use cairn_control::kill::Kill;
 use cairn_coordinator::CoordinatorError;
 use cairn_merkle::Digest;
@@ -116,6 +117,41 @@ pub struct Ended {
 pub struct Stopped {
     /// Why.
     pub reason: String,
+}
+
+/// A request needs the coordinator, and this node cannot use one. Nothing has changed.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+pub enum NoCoordinator {
+    /// It has none in its settings.
+    #[error("this agent is not a controller; {}", match controllers.is_empty() {
+        true => "it knows no live one".to_owned(),
+        false => format!("the controllers are {}", controllers.join(", ")),
+    })]
+    NotController {
+        /// The live controllers, with the addresses of their APIs.
+        controllers: Vec<String>,
+    },
+    /// Its etcd prefix is another fleet's.
+    #[error("this controller's etcd prefix {0}")]
+    Foreign(identity::Foreign),
+    /// It could not check whose prefix it is.
+    #[error("coordinator unreachable: {0}")]
+    Unreachable(String),
+}
+
+impl NoCoordinator {
+    /// What to do now.
+    pub fn hint(&self) -> &'static str {
+        match self {
+            NoCoordinator::NotController { .. } => {
+                "point --addr (CAIRN_ADDR) at a controller; `cairn kill` and `cairn rollback --break-glass` work at any agent"
+            }
+            NoCoordinator::Foreign(_) => identity::FIX,
+            NoCoordinator::Unreachable(_) => {
+                "try again when etcd is back; live versions keep serving, and `cairn rollback --break-glass` works meanwhile"
+            }
+        }
+    }
 }
 
 /// An event was not accepted.
@@ -264,6 +300,17 @@ pub enum AddBundleError {
         /// What is free, and what is needed.
         reason: String,
     },
+    /// The version is published, but only this controller's disk has it.
+    #[error(
+        "only this controller has the version: {reason}, and no second controller has confirmed a copy"
+    )]
+    NotDurable {
+        /// Why etcd does not have it.
+        reason: String,
+    },
+    /// This node cannot use a coordinator.
+    #[error(transparent)]
+    NoCoordinator(#[from] NoCoordinator),
     /// The coordinator cannot be reached, so create-only cannot be promised.
     #[error("coordinator unreachable: {reason}")]
     Unreachable {
@@ -290,6 +337,10 @@ impl AddBundleError {
     pub fn hint(&self) -> Option<&'static str> {
         match self {
             AddBundleError::DiskFull { .. } => Some(DISK_FULL_HINT),
+            AddBundleError::NotDurable { .. } => {
+                Some("start another controller or raise --etcd-budget, then publish again")
+            }
+            AddBundleError::NoCoordinator(error) => Some(error.hint()),
             AddBundleError::VersionExists { .. } => {
                 Some("choose the next version: a published version never changes")
             }
@@ -330,6 +381,12 @@ pub enum ProposeError {
     /// It deletes a channel that agents serve.
     #[error("the channel cannot be deleted: {0}")]
     InUse(admission::Refusal),
+    /// Nobody has the content of its version.
+    #[error(transparent)]
+    NoContent(admission::Refusal),
+    /// This node cannot use a coordinator, and the directive is not a break-glass one.
+    #[error(transparent)]
+    NoCoordinator(#[from] NoCoordinator),
     /// The coordinator refuses writes, and the directive is not a break-glass one.
     #[error("{reason}")]
     ReadOnly {
@@ -368,6 +425,10 @@ impl ProposeError {
             ProposeError::Outdated(_) => {
                 Some("upgrade these agents first, or leave the feature out")
             }
+            ProposeError::NoContent(_) => {
+                Some("publish it again from the same source, with the same --version")
+            }
+            ProposeError::NoCoordinator(error) => Some(error.hint()),
             ProposeError::InUse(_) => Some("remove the channel from these agents' --channel first"),
             ProposeError::Unreachable { .. } | ProposeError::ReadOnly { .. } => Some(
                 "a break-glass rollback does not need the coordinator: cairn rollback --break-glass",

@@ -1,11 +1,16 @@
 //! What callers and the coordinator send to the event loop.
 
+use cairn_control::archive::identity::Foreign;
+use cairn_control::{Snapshot, durability};
+use std::sync::Arc;
+
 use bytes::Bytes;
+use cairn_bundle::key::SecretKey;
 use cairn_control::admission::Known;
 use cairn_control::kill::Record;
 use cairn_control::rollout::Decision;
 use cairn_coordinator::WatchEvent;
-use cairn_gossip::{BlobRef, BundleHead, ChannelRecord, Cursor, Dot, EventKey};
+use cairn_gossip::{BlobRef, BundleHead, ChannelRecord, Cursor, Dot, EventKey, FleetId, Notice};
 use cairn_merkle::Digest;
 use cairn_types::channels::Progress;
 use cairn_types::keys::KeysRenewed;
@@ -80,8 +85,31 @@ pub(crate) enum Request {
         channel: String,
         reply: oneshot::Sender<Progress>,
     },
+    /// What to sign now, and with which key.
     Decisions {
-        reply: oneshot::Sender<Vec<Decision>>,
+        reply: oneshot::Sender<Option<(Arc<SecretKey>, Vec<Decision>)>>,
+    },
+    /// Adopts a fleet's id, unless this node has one. Answers with this node's id.
+    JoinFleet {
+        fleet: Option<FleetId>,
+        reply: oneshot::Sender<Result<Option<FleetId>, Foreign>>,
+    },
+    /// Why the coordinator is another fleet's, or that it is not.
+    Foreign(Option<String>),
+    /// Applies verified records from the archive.
+    Restore {
+        notices: Vec<Notice>,
+        heads: Vec<BundleHead>,
+        reply: oneshot::Sender<Snapshot>,
+    },
+    /// The result of a pass over the archive.
+    Stored(durability::Event),
+    /// An envelope or a fragment is not on the disk any more.
+    ContentLost(Digest),
+    /// The controllers whose disks make a version durable, or else how many are being asked.
+    Copies {
+        digest: Digest,
+        reply: oneshot::Sender<Result<Vec<String>, usize>>,
     },
     KnownKeys {
         keys: Vec<EventKey>,

@@ -24,9 +24,12 @@ use cairn_types::status::{Readiness, Status};
 use futures::stream::BoxStream;
 use tokio::sync::{mpsc, oneshot, watch};
 
+use super::archive::{ArchiveError, Archiver};
 use super::completion::Completion;
 use super::election;
-use super::error::{ConsumeError, Ended, KillError, PublishError, RenewKeysError, Stopped};
+use super::error::{
+    ConsumeError, Ended, KillError, NoCoordinator, PublishError, RenewKeysError, Stopped,
+};
 use super::event::{Event, Request};
 
 use super::request::{ConsumeRequest, Consumer, PublishEvent, Published};
@@ -56,12 +59,21 @@ pub(crate) struct Shared {
     pub(crate) completions: mpsc::UnboundedSender<Completion>,
     pub(crate) live: Arc<LiveTable>,
     pub(crate) metrics: Arc<Metrics>,
-    pub(crate) coordinator: Arc<dyn Coordinator>,
+    pub(crate) coordinator: Option<Arc<dyn Coordinator>>,
+    pub(crate) archiver: Option<Arc<Archiver>>,
     pub(crate) standing: watch::Receiver<Standing>,
     pub(crate) stopped: watch::Receiver<Option<Ended>>,
     pub(crate) verifier: Arc<Verifier>,
     pub(crate) store: Store,
-    pub(crate) controller: Option<Arc<SecretKey>>,
+}
+
+impl From<ArchiveError> for NoCoordinator {
+    fn from(error: ArchiveError) -> NoCoordinator {
+        match error {
+            ArchiveError::Foreign(foreign) => NoCoordinator::Foreign(foreign),
+            other => NoCoordinator::Unreachable(other.to_string()),
+        }
+    }
 }
 
 impl AgentHandle {
@@ -85,9 +97,43 @@ impl AgentHandle {
         &self.shared.channels
     }
 
-    /// The coordinator that this agent was started with.
-    pub fn coordinator(&self) -> &Arc<dyn Coordinator> {
-        &self.shared.coordinator
+    /// Whether this node is a controller: it has a coordinator in its settings.
+    pub fn is_controller(&self) -> bool {
+        self.shared.coordinator.is_some()
+    }
+
+    /// The coordinator, for an operator's request. It is this fleet's, and this node has its key list.
+    ///
+    /// # Errors
+    /// Why this node cannot use one.
+    pub async fn coordinator(&self) -> Result<&dyn Coordinator, NoCoordinator> {
+        let Some(coordinator) = &self.shared.coordinator else {
+            let controllers =
+                self.status().await.map(|status| status.controllers()).unwrap_or_default();
+            return Err(NoCoordinator::NotController { controllers });
+        };
+        if let Some(archiver) = &self.shared.archiver {
+            archiver.admit_change().await?;
+        }
+        Ok(&**coordinator)
+    }
+
+    /// Completes this node's history of a channel from etcd, if it is a controller that does not watch it.
+    pub async fn restore_history(&self, channel: &str) {
+        let Some(archiver) = &self.shared.archiver else { return };
+        if self
+            .status()
+            .await
+            .is_ok_and(|status| status.coordinator.reachable && !status.coordinator.watches)
+        {
+            let restored = async {
+                archiver.identify(false).await?;
+                archiver.reconcile_history(channel).await
+            };
+            if let Err(error) = restored.await {
+                tracing::info!(channel, %error, "the history was not read from etcd");
+            }
+        }
     }
 
     /// This agent's figures.
@@ -181,8 +227,10 @@ impl AgentHandle {
         self.ask(|reply| Request::Progress { channel: channel.to_owned(), reply }).await
     }
 
-    /// The directives that this node should sign with `controller.key` now.
-    pub(crate) async fn decisions(&self) -> Result<Vec<Decision>, Stopped> {
+    /// The directives that this node should sign now, and the `controller.key` to sign them with.
+    pub(crate) async fn decisions(
+        &self,
+    ) -> Result<Option<(Arc<SecretKey>, Vec<Decision>)>, Stopped> {
         self.ask(|reply| Request::Decisions { reply }).await
     }
 

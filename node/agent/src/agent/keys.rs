@@ -1,14 +1,19 @@
 //! The key list, and what this node signs with `controller.key`.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use cairn_bundle::key::SecretKey;
 use cairn_bundle::trust::Role;
+use cairn_control::authority;
 use cairn_control::kill::Kill;
-use cairn_gossip::{Epoch, Input, Notice, Verify as _};
+use cairn_gossip::{ChannelRecord, Epoch, Input, Notice, Time, Verify as _};
 use cairn_store::{KEYS_LIST, Store};
-use cairn_trust::identity::{Verifier, epoch_age, sign_epoch};
+use cairn_trust::directory;
+use cairn_trust::identity::{
+    Verifier, epoch_age, epoch_revocations, sign_directive_body, sign_epoch,
+};
 use cairn_trust::timer_checkpoint::Handled;
 use cairn_types::keys::{KeysRenewed, Renewed};
 use cairn_types::status::KeysStatus;
@@ -17,15 +22,23 @@ use cairn_types::text::with_sources;
 use super::error::RenewKeysError;
 use super::fx::Fx;
 
+/// How often `controller.key` is read again.
+const RELOAD_PERIOD: Duration = Duration::from_secs(2);
+
 /// See the [module](self).
 pub(super) struct Keys {
     verifier: Arc<Verifier>,
     store: Store,
-    controller: Option<Arc<SecretKey>>,
+    /// The key in `controller.key`, then the one that it replaced, which signs until the list has the new one.
+    controller: Vec<Arc<SecretKey>>,
+    controller_file: Option<PathBuf>,
+    reloaded_at: Time,
     /// The current key list is not in the state directory yet.
     is_unsaved: bool,
     /// The notice of the current epoch.
     epoch: Option<Notice>,
+    /// See [`cairn_control::Facts::epoch_revoked_by`].
+    epoch_revoked_by: Option<u64>,
 }
 
 impl Keys {
@@ -34,17 +47,44 @@ impl Keys {
         verifier: Arc<Verifier>,
         store: Store,
         controller: Option<Arc<SecretKey>>,
+        controller_file: Option<PathBuf>,
         stored: &[Notice],
     ) -> Keys {
         let of_kind = |kind| stored.iter().filter(move |notice| notice.kind == kind);
         let is_unsaved = of_kind(Notice::KEYS)
             .any(|list| matches!(verifier.renew(&list.body), Ok(Renewed::Taken)));
-        Keys {
+        let mut keys = Keys {
             verifier,
             store,
-            controller,
+            controller: controller.into_iter().collect(),
+            controller_file,
+            reloaded_at: Time::ZERO,
             is_unsaved,
             epoch: of_kind(Notice::EPOCH).next().cloned(),
+            epoch_revoked_by: None,
+        };
+        keys.check_epoch();
+        keys
+    }
+
+    /// Reads `controller.key` again when that is due.
+    pub(super) fn poll(&mut self, fx: &mut Fx) {
+        if fx.now().since(self.reloaded_at) >= RELOAD_PERIOD {
+            self.reload(fx);
+        }
+    }
+
+    /// Reads `controller.key` again. A file that is missing or being replaced changes nothing.
+    pub(super) fn reload(&mut self, fx: &mut Fx) {
+        self.reloaded_at = fx.now();
+        let Some(Ok(key)) = self.controller_file.as_deref().map(directory::read_key) else {
+            return;
+        };
+        if self.controller.first().is_none_or(|known| known.public() != key.public()) {
+            tracing::info!(key = %key.public().id(), "controller.key loaded");
+            self.controller =
+                std::iter::once(Arc::new(key)).chain(self.controller().cloned()).collect();
+            fx.report();
         }
     }
 
@@ -59,6 +99,8 @@ impl Keys {
         if result == Renewed::Taken {
             tracing::info!(serial, "key list in force");
             self.is_unsaved = true;
+            self.reload(fx);
+            self.check_epoch();
             self.gossip(fx);
             fx.input(Input::KeysChanged);
             fx.report();
@@ -75,7 +117,11 @@ impl Keys {
 
     /// Sends the key list to the peers. One that has a later list answers with it.
     pub(super) fn gossip(&self, fx: &mut Fx) {
-        fx.input(Input::Notice(Notice { kind: Notice::KEYS, body: self.verifier.list_bytes() }));
+        fx.input(Input::Notice(self.list()));
+    }
+
+    pub(super) fn list(&self) -> Notice {
+        Notice { kind: Notice::KEYS, body: self.verifier.list_bytes() }
     }
 
     pub(super) fn status(&self) -> KeysStatus {
@@ -85,27 +131,44 @@ impl Keys {
             root: keyring.root().id().to_string(),
             serial: keyring.list().serial,
             refused: self.verifier.refused(),
+            controller: self.controller().map(|key| key.public().id().to_string()),
         }
     }
 
-    /// `controller.key`, if this node has it and the key list authorises it.
-    pub(super) fn controller(&self) -> Option<&SecretKey> {
-        let key = self.controller.as_deref()?;
-        let (keyring, public) = (self.verifier.keyring(), key.public());
-        let mut entries = keyring.list().entries.iter();
-        entries
-            .any(|entry| entry.key == public && entry.roles.contains(&Role::Controller))
-            .then_some(key)
+    /// The newest `controller.key` of this node that the key list authorises.
+    pub(super) fn controller(&self) -> Option<&Arc<SecretKey>> {
+        let keyring = self.verifier.keyring();
+        self.controller.iter().find(|key| {
+            let (mut entries, public) = (keyring.list().entries.iter(), key.public());
+            entries.any(|entry| entry.key == public && entry.roles.contains(&Role::Controller))
+        })
+    }
+
+    /// Replaces the signatures of a revoked `controller.key` in a record that this node has applied.
+    pub(super) fn countersign(&self, record: &ChannelRecord, fx: &mut Fx) {
+        let Some(key) = self.controller() else { return };
+        if let Some(record) =
+            authority::countersign(&*self.verifier, record, |body| sign_directive_body(body, key))
+        {
+            fx.input(Input::Propose { record, trace: None });
+        }
     }
 
     pub(super) fn sign_epoch(&self, epoch: Epoch, fx: &mut Fx) {
         if let Some(key) = self.controller() {
-            fx.input(Input::Notice(sign_epoch(epoch, key, SystemTime::now())));
+            fx.input(Input::Notice(sign_epoch(
+                epoch,
+                self.verifier.revoked_controllers(),
+                key,
+                SystemTime::now(),
+            )));
         }
     }
 
     pub(super) fn sign_kill(&self, expiry: &Kill, fx: &mut Fx) {
         match self.controller().map(|key| cairn_trust::kill::sign(expiry, key)) {
+            // The kill that it ends may have been revoked.
+            Some(Ok(notice)) if self.verifier.kill(&notice).is_err() => {}
             Some(Ok(notice)) => fx.input(Input::Notice(notice)),
             Some(Err(error)) => tracing::error!(%error, "the end of a kill cannot be signed"),
             None => {}
@@ -121,6 +184,7 @@ impl Keys {
 
     pub(super) fn epoch_began(&mut self, notice: Notice) {
         self.epoch = Some(notice);
+        self.check_epoch();
     }
 
     /// How long ago the current epoch began, by the wall clock.
@@ -128,7 +192,14 @@ impl Keys {
         epoch_age(self.epoch.as_ref()?, SystemTime::now())
     }
 
-    pub(super) fn is_epoch_revoked(&self) -> bool {
-        self.epoch.as_ref().is_some_and(|notice| self.verifier.notice(notice).is_err())
+    fn check_epoch(&mut self) {
+        let is_revoked = self.epoch.as_ref().map_or(0, epoch_revocations)
+            < self.verifier.revoked_controllers()
+            || self.epoch.as_ref().is_some_and(|notice| self.verifier.notice(notice).is_err());
+        self.epoch_revoked_by = is_revoked.then(|| self.verifier.keyring().list().serial);
+    }
+
+    pub(super) fn epoch_revoked_by(&self) -> Option<u64> {
+        self.epoch_revoked_by
     }
 }

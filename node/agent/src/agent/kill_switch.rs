@@ -96,9 +96,15 @@ impl KillSwitches {
         self.answer(kills);
     }
 
-    /// The replica has dropped a register, because all its records are signed by revoked keys.
-    pub(super) fn revoked(&mut self, notice: &Notice, kills: &mut Kills, fx: &mut Fx) {
-        let Ok(register) = Register::decode(notice) else { return };
+    /// The replica has dropped a register, because all its records are signed by revoked keys. Returns its
+    /// latest record if that is an expiry.
+    pub(super) fn revoked(
+        &mut self,
+        notice: &Notice,
+        kills: &mut Kills,
+        fx: &mut Fx,
+    ) -> Option<Kill> {
+        let register = Register::decode(notice).ok()?;
         let Kill { channel, rule, off, .. } = register.effective();
         if *off {
             tracing::warn!(
@@ -109,6 +115,7 @@ impl KillSwitches {
         }
         kills.remove(&register);
         self.apply(channel, kills, fx);
+        Some(register.latest().kill.clone()).filter(|latest| latest.ends.is_some())
     }
 
     fn apply(&mut self, channel: &str, kills: &Kills, fx: &mut Fx) {

@@ -9,19 +9,21 @@
 //! | `event_loop` | the two cores, the timers, and the routing |
 //! | `fx`, `event`, `completion` | what components, callers and tasks send to the loop |
 //! | `disk` | writes in flight, and a full disk |
-//! | `peers`, `clock_skew` | links, credentials, and peers' clocks |
+//! | `peers`, `clock_skew`, `fleet_file` | links, credentials, peers' clocks, and the fleet's id |
 //! | `consumers`, `publishers`, `retention` | sessions, waiting publishes, and the event log's health |
 //! | `uploads`, `proposals` | bundles and directives whose callers wait |
 //! | `activation`, `prestaging`, `retry` | staged versions, and retries after local faults |
 //! | `kill_switch` | the kill switches that local games read |
 //! | `keys` | the key list and `controller.key` |
-//! | `coordination` | the watch of the coordinator, and write-backs |
+//! | `coordination`, `watcher` | the watch of the coordinator, and write-backs |
+//! | `archive` | the passes that reconcile etcd with this node |
 //! | `drain` | a graceful shutdown |
 //! | `bundle_intake`, `directive_intake`, `versions`, `aside`, `election` | the handle's work outside the loop |
 //! | `recovery`, `advertised`, `games` | the state directory, the gossip address, and the files for games |
 
 mod activation;
 mod advertised;
+mod archive;
 mod aside;
 mod bundle_intake;
 mod cache;
@@ -38,6 +40,7 @@ mod election;
 mod error;
 mod event;
 mod event_loop;
+mod fleet_file;
 mod fx;
 mod games;
 mod handle;
@@ -56,6 +59,7 @@ mod tests;
 mod timer_channels;
 mod uploads;
 mod versions;
+mod watcher;
 
 use std::net::SocketAddr;
 
@@ -69,8 +73,8 @@ pub use aside::AsideError;
 pub use config::Defects;
 pub use config::{AgentConfig, Limits};
 pub use error::{
-    AddBundleError, ConsumeError, Ended, KillError, ProposeError, PublishError, RenewKeysError,
-    StartError, Stopped,
+    AddBundleError, ConsumeError, Ended, KillError, NoCoordinator, ProposeError, PublishError,
+    RenewKeysError, StartError, Stopped,
 };
 pub use handle::AgentHandle;
 pub use request::{

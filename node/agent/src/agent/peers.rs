@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cairn_control::Certificate;
 use cairn_gossip::frame::pack_events;
-use cairn_gossip::{Address, Body, Class, Frame, Input, Peer, Replica, Time};
+use cairn_gossip::{Address, Body, Class, FleetId, Frame, Input, Peer, Replica, Time};
 use cairn_merkle::Digest;
 use cairn_store::Store;
 use cairn_trust::tls::Credentials;
@@ -13,8 +13,10 @@ use cairn_types::clock::wall_ms;
 use cairn_types::status::SeedStatus;
 
 use super::clock_skew::Clocks;
+use super::fleet_file::FleetFile;
 use super::fx::Fx;
-use crate::link::Links;
+use crate::link::{LinkEvent, Links};
+use cairn_control::archive::identity::Foreign;
 
 /// How often the credential files are checked for changes.
 const RELOAD_PERIOD: Duration = Duration::from_secs(30);
@@ -22,6 +24,7 @@ const RELOAD_PERIOD: Duration = Duration::from_secs(30);
 /// See the [module](self).
 pub(super) struct Peers {
     links: Links,
+    fleet: FleetFile,
     credentials: Arc<Credentials>,
     reloaded_at: Time,
     clocks: Clocks,
@@ -33,12 +36,14 @@ pub(super) struct Peers {
 impl Peers {
     pub(super) fn new(
         links: Links,
+        fleet: FleetFile,
         credentials: Arc<Credentials>,
         store: Store,
         reads_count_max: usize,
     ) -> Peers {
         Peers {
             links,
+            fleet,
             credentials,
             reloaded_at: Time::ZERO,
             clocks: Clocks::default(),
@@ -49,6 +54,33 @@ impl Peers {
 
     pub(super) fn links(&mut self) -> &mut Links {
         &mut self.links
+    }
+
+    /// Handles an event of the links, and appends the inputs for the core.
+    pub(super) fn happened(&mut self, event: LinkEvent, inputs: &mut Vec<Input>) {
+        let before = self.fleet();
+        self.links.happened(event, inputs);
+        if self.fleet() != before {
+            self.fleet.save(self.links.fleet());
+        }
+    }
+
+    /// The fleet that this node belongs to.
+    pub(super) fn fleet(&self) -> Option<FleetId> {
+        self.links.fleet()
+    }
+
+    /// Adopts a fleet's id, unless this node has one. Returns this node's id.
+    pub(super) fn join(
+        &mut self,
+        fleet: Option<FleetId>,
+        fx: &mut Fx,
+    ) -> Result<Option<FleetId>, Foreign> {
+        let mut inputs = Vec::new();
+        self.links.join(fleet, &mut inputs)?;
+        self.fleet.save(self.links.fleet());
+        inputs.into_iter().for_each(|input| fx.input(input));
+        Ok(self.fleet())
     }
 
     pub(super) fn clocks(&self) -> &Clocks {
@@ -118,6 +150,7 @@ impl Peers {
 
     /// Runs the periodic work that is due.
     pub(super) fn poll(&mut self, replica: &Replica, fx: &mut Fx) {
+        self.fleet.save(self.links.fleet());
         let now = fx.now();
         if now.since(self.reloaded_at) >= RELOAD_PERIOD {
             self.reload(now);

@@ -50,8 +50,10 @@ pub(super) async fn known(
 
 /// Returns once the coordinator has every version that the fleet knows. One that lost its data would
 /// take an old number for a new one.
-pub(super) async fn complete(agent: &AgentHandle) -> Result<(), AddBundleError> {
-    let coordinator = &**agent.coordinator();
+pub(super) async fn complete(
+    agent: &AgentHandle,
+    coordinator: &dyn Coordinator,
+) -> Result<(), AddBundleError> {
     let newest = read(agent, Store::heads).await?;
     if has_newest(coordinator, &newest).await? {
         return Ok(());

@@ -206,7 +206,10 @@ impl Host for AgentHost {
         async move {
             let Ok(status) = self.agent.status().await else { return false };
             let mut alive = status.members.iter().filter(|member| member.alive);
-            alive.all(|member| member.node > status.node)
+            // Controllers come first, because only they hold the versions of all channels.
+            alive.all(|member| {
+                (!member.controller, &member.node) > (!status.controller, &status.node)
+            })
         }
         .boxed()
     }

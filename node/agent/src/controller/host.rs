@@ -60,7 +60,7 @@ pub trait Host: Send + Sync + 'static {
     /// for it.
     fn handled(&self, channel: String, until_ms: i64) -> BoxFuture<'_, ()>;
 
-    /// Whether no live node has a lower id than this one.
+    /// Whether this node is the live controller with the lowest id, or without any, the live node.
     fn is_lowest(&self) -> BoxFuture<'_, bool>;
 
     /// The events of an instant.

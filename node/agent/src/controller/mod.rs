@@ -12,7 +12,7 @@
 //! | `versions` | the versions whose timers it evaluates |
 //!
 //! Every node runs one. Who leads is elected by the coordinator; while nobody is elected (etcd is
-//! away), the live node with the lowest id stands in. Two leaders at once are harmless: an
+//! away), the live controller with the lowest id stands in. Two leaders at once are harmless: an
 //! instant's events are a pure function of (digest, timer, instant) and carry a key, and the first
 //! copy at a node is the only one that is delivered there.
 //!

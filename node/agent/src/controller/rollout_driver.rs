@@ -16,13 +16,16 @@ const BACKOFF: Duration = Duration::from_secs(2);
 
 /// Runs until the agent stops.
 pub(super) async fn run(agent: AgentHandle) {
-    let Some(key) = agent.shared.controller.clone() else { return };
+    if !agent.is_controller() {
+        return;
+    }
     let mut polls = tokio::time::interval(POLL_PERIOD);
     polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut logged = Vec::new();
     loop {
         polls.tick().await;
         let Ok(decisions) = agent.decisions().await else { return };
+        let Some((key, decisions)) = decisions else { continue };
         let mut errors = Vec::new();
         for Decision { action, directive, expected } in decisions {
             let proposed = match sign_directive(&directive, &key) {

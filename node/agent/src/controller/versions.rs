@@ -1,6 +1,6 @@
 //! The versions whose timers whoever leads evaluates, on channels that it serves and on all others.
 //!
-//! Every node stores the bundles of every channel. What is live here is used as it is; any other version
+//! A controller stores the bundles of every channel. What is live here is used as it is; any other version
 //! is read from its bundle and interpreted: a few evaluations at each instant are not worth machine code.
 
 use std::collections::BTreeMap;

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use cairn_control::archive::identity::{self, Foreign};
 use cairn_gossip::{Address, FrameError, NodeId};
 use cairn_merkle::Digest;
 use cairn_trust::tls::HandshakeError;
@@ -28,6 +29,9 @@ pub enum LinkError {
         /// Ours.
         expected: Digest,
     },
+    /// It belongs to another fleet.
+    #[error("it {0}")]
+    OtherFleet(#[from] Foreign),
     /// No protocol is spoken by both.
     #[error("it speaks protocols {min} to {max}, this node {own_min} to {own_max}")]
     OtherProtocol {
@@ -109,6 +113,7 @@ impl LinkError {
             LinkError::Frame(_) => Some("frame"),
             LinkError::NoHello | LinkError::Forged { .. } => Some("hello"),
             LinkError::OtherCluster { .. } => Some("cluster"),
+            LinkError::OtherFleet(_) => Some("fleet"),
             LinkError::OtherProtocol { .. } => Some("protocol"),
             LinkError::Timeout { what: "greet" | "finish a frame", .. } => Some("slow"),
             LinkError::TooMany { .. } => Some("limit"),
@@ -127,6 +132,7 @@ impl LinkError {
             LinkError::OtherCluster { .. } => {
                 Some("check that both agents were given the same root.pub, and the seed addresses")
             }
+            LinkError::OtherFleet(_) => Some(identity::FIX),
             LinkError::OtherProtocol { .. } => Some("update the older of the two agents"),
             LinkError::NoAddress { .. } => Some("check the name, and this machine's DNS"),
             LinkError::NoSecret { .. } => {

@@ -3,20 +3,26 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_control::archive::identity;
 use cairn_gossip::frame::{PROTOCOL_MAX, PROTOCOL_MIN};
-use cairn_gossip::{Address, Body, Frame, Hello, Peer};
+use cairn_gossip::{Address, Body, FleetId, Frame, Hello, Peer};
 use cairn_trust::identity::{Identity, LinkSide, proves_link};
 use cairn_trust::tls::{Credentials, SecureStream};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{LinkError, reader};
 
 /// What this node says and asks first on every connection.
 pub(super) struct Greeter {
-    /// Without its proof: that is of one connection.
+    /// Without its proof, which is of one connection, and without its fleet.
     pub(super) hello: Hello,
+    /// This node's fleet.
+    pub(super) fleet: watch::Sender<Option<FleetId>>,
+    /// Until when a node without a fleet waits for etcd's answer before it accepts a peer that has one.
+    pub(super) etcd_first_until: Instant,
     pub(super) identity: Identity,
     pub(super) credentials: Arc<Credentials>,
     /// For TLS and hellos together.
@@ -32,6 +38,10 @@ pub struct Greeted {
     pub(super) addr: Address,
     /// The highest one that both sides speak.
     pub(super) protocol: u16,
+    /// Its fleet.
+    pub(super) fleet: Option<FleetId>,
+    /// The fleet that this node named in its hello.
+    pub(super) announced: Option<FleetId>,
     pub(super) stream: SecureStream,
 }
 
@@ -50,7 +60,10 @@ impl Greeter {
             };
             let binding = stream.binding();
             let proof = self.identity.prove_link(side, &binding);
-            let hello = Frame::new(Body::Hello(Hello { proof, ..self.hello.clone() })).encode()?;
+            let announced = *self.fleet.borrow();
+            let hello =
+                Frame::new(Body::Hello(Hello { proof, fleet: announced, ..self.hello.clone() }))
+                    .encode()?;
             let failed = |source| LinkError::Io { what: "greet", source };
             stream.write_all(&hello).await.map_err(failed)?;
             stream.flush().await.map_err(failed)?;
@@ -59,7 +72,23 @@ impl Greeter {
                 return Err(LinkError::NoHello);
             };
             let protocol = self.check(&hello, side.other(), &binding)?;
-            Ok(Greeted { peer: hello.peer(), addr: hello.addr, protocol, stream })
+            if hello.fleet.is_some() && Instant::now() < self.etcd_first_until {
+                let _ = timeout_at(
+                    self.etcd_first_until,
+                    self.fleet.subscribe().wait_for(Option::is_some),
+                )
+                .await
+                .map(drop);
+            }
+            identity::meet(*self.fleet.borrow(), hello.fleet)?;
+            Ok(Greeted {
+                peer: hello.peer(),
+                addr: hello.addr,
+                protocol,
+                fleet: hello.fleet,
+                announced,
+                stream,
+            })
         };
         let late = |_| LinkError::Timeout { what: "greet", limit: self.within };
         timeout(self.within, greeting).await.map_err(late)?

@@ -5,6 +5,7 @@
 //! | `dial`, `accept` | how a connection begins |
 //! | `greeting` | TLS, then a hello from each side that proves the node's key |
 //! | `connection`, `reader` | one connection that stands |
+//! | `fleet` | keeping out the nodes of other fleets |
 //! | `queue` | what waits for one peer |
 //! | `refusals` | who did what is not done, said once |
 //!
@@ -20,6 +21,7 @@ mod accept;
 mod connection;
 mod dial;
 mod error;
+mod fleet;
 mod handshake;
 mod queue;
 mod reader;
@@ -34,12 +36,12 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, SystemTime};
 
 use cairn_gossip::frame::PROTOCOL_MIN;
-use cairn_gossip::{Address, Class, Frame, Hello, Input, Peer};
+use cairn_gossip::{Address, Body, Class, Frame, Hello, Input, Peer};
 use cairn_trust::identity::Identity;
 use cairn_trust::tls::{Credentials, Proof};
 use handshake::Greeter;
 use tokio::net::TcpListener;
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinHandle;
 
 use crate::telemetry::Metrics;
@@ -112,6 +114,8 @@ pub struct LinkLimits {
     pub idle_timeout: Duration,
     /// Time to connect, to be greeted, and to write one portion.
     pub connect_timeout: Duration,
+    /// How long after the start a node without a fleet waits for its coordinator's before it adopts a peer's.
+    pub fleet_wait: Duration,
 }
 
 /// All links of one agent.
@@ -168,7 +172,10 @@ impl Links {
         metrics: Arc<Metrics>,
     ) -> Links {
         let (own, within) = (hello.peer(), limits.connect_timeout);
-        let greeter = Arc::new(Greeter { hello, identity, credentials, within });
+        let (fleet, etcd_first_until) =
+            (watch::Sender::new(hello.fleet), tokio::time::Instant::now() + limits.fleet_wait);
+        let greeter =
+            Arc::new(Greeter { hello, fleet, etcd_first_until, identity, credentials, within });
         let refusals = Arc::new(Refusals::new(metrics.clone()));
         let accepting = accept::accept(listener, greeter.clone(), refusals.clone(), events.clone());
         Links {
@@ -288,7 +295,10 @@ impl Links {
                 if link.connections.len() > 1 {
                     link.settle(connection, self.own < peer);
                 }
-                told.push(Input::Received { from: peer, frame });
+                match frame.body {
+                    Body::Hello(hello) => drop(self.meet(peer, hello.fleet, told)),
+                    _ => told.push(Input::Received { from: peer, frame }),
+                }
             }
             LinkEvent::Ended { peer, connection, reason } => {
                 let Some(link) = self.links.get_mut(&peer) else { return };
@@ -362,8 +372,8 @@ impl Links {
 
     /// A connection stands, and its other end is known.
     fn stands(&mut self, greeted: Greeted, told: &mut Vec<Input>) {
-        let Greeted { peer, addr, protocol, stream } = greeted;
-        if peer == self.own {
+        let Greeted { peer, addr, protocol, fleet, announced, stream } = greeted;
+        if peer == self.own || !self.meet(peer, fleet, told) {
             return;
         }
         let from = stream.tcp().peer_addr().ok();
@@ -400,6 +410,9 @@ impl Links {
         queue.hand_to(id);
         if first {
             told.push(Input::Connected { peer, addr });
+        }
+        if announced != self.fleet() {
+            self.announce(peer, told);
         }
     }
 

@@ -24,6 +24,7 @@ struct End {
 
 fn limits() -> LinkLimits {
     LinkLimits {
+        fleet_wait: Duration::ZERO,
         peer_queue_bytes_max: 1 << 20,
         queue_bytes_max: 1 << 30,
         links_count_max: 8,
@@ -42,6 +43,7 @@ fn credentials(cluster: u8) -> Arc<Credentials> {
 fn hello(identity: &Identity, cluster: u8, addr: &Address) -> Hello {
     Hello {
         cluster: Digest([cluster; 32]),
+        fleet: None,
         protocol_min: PROTOCOL_MIN,
         protocol_max: PROTOCOL_MAX,
         key: identity.key(),
@@ -237,6 +239,8 @@ async fn sending_dials_and_a_refused_dial_is_said() {
 #[tokio::test]
 async fn another_machine_is_not_dialled_without_a_secret() {
     let greeter = Greeter {
+        fleet: tokio::sync::watch::Sender::new(None),
+        etcd_first_until: tokio::time::Instant::now(),
         hello: hello(&Identity::from_seed([1; 32]), 1, &"127.0.0.1:1".parse().unwrap()),
         identity: Identity::from_seed([1; 32]),
         credentials: credentials(1),

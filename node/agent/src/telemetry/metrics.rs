@@ -6,6 +6,7 @@ use std::time::Duration;
 use cairn_gossip::frame::KIND_NAMES;
 use cairn_merkle::Digest;
 use cairn_types::blocker::{Blocker, BlockerKind};
+use cairn_types::durability::Durability;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -43,6 +44,9 @@ pub struct Metrics {
     disk_full: Gauge,
     blocked: Family<KindLabel, Gauge>,
     certificate_expiry: Gauge,
+    not_durable: Gauge,
+    etcd_content: Gauge,
+    etcd_budget: Gauge,
     generation: Family<ChannelLabel, Gauge>,
     root: Family<RootLabel, Gauge>,
 }
@@ -110,6 +114,9 @@ impl Metrics {
             disk_full: Gauge::default(),
             blocked: Family::default(),
             certificate_expiry: Gauge::default(),
+            not_durable: Gauge::default(),
+            etcd_content: Gauge::default(),
+            etcd_budget: Gauge::default(),
             generation: Family::default(),
             root: Family::default(),
             registry: Registry::default(),
@@ -197,6 +204,21 @@ impl Metrics {
             "certificate_expiry_timestamp_seconds",
             "When this node's TLS certificate expires; 0 if it does not",
             m.certificate_expiry.clone(),
+        );
+        registry.register(
+            "not_durable",
+            "1 while the coordinator has not confirmed a decision that is in effect here",
+            m.not_durable.clone(),
+        );
+        registry.register(
+            "etcd_content_bytes",
+            "Bytes of versions in etcd",
+            m.etcd_content.clone(),
+        );
+        registry.register(
+            "etcd_budget_bytes",
+            "The limit of cairn_etcd_content_bytes; 0 without etcd",
+            m.etcd_budget.clone(),
         );
         registry.register(
             "spans_lost",
@@ -347,6 +369,14 @@ impl Metrics {
             let is_blocked = blockers.iter().any(|blocker| blocker.kind == kind);
             self.blocked.get_or_create(&KindLabel { kind: name }).set(is_blocked.into());
         }
+    }
+
+    /// What the coordinator stores.
+    pub fn durability(&self, status: &Durability) {
+        let content = status.content.unwrap_or_default();
+        self.not_durable.set((!status.pending.is_empty()).into());
+        self.etcd_content.set(gauge(content.bytes));
+        self.etcd_budget.set(gauge(content.budget_bytes));
     }
 
     /// When this node's certificate expires, in seconds since the Unix epoch.

@@ -1,6 +1,6 @@
 //! This node's relation to the coordinator: whether it watches it, runs for leader, and can write to it.
 //!
-//! Only a few members watch the coordinator. The others learn its state and the leader from their reports.
+//! Only a few controllers watch the coordinator. The other nodes learn its state and the leader from their reports.
 
 mod watchers;
 
@@ -12,7 +12,7 @@ use cairn_types::status::{CoordinatorStatus, NO_ANSWER_YET};
 pub use self::watchers::WATCHERS;
 use self::watchers::Watchers;
 use crate::fleet::Fleet;
-use crate::report::Sight;
+use crate::report::{LEVEL, Sight};
 
 /// How long a starting node waits for the members that its seeds or the registry name, before it assumes
 /// that it is alone.
@@ -42,6 +42,8 @@ pub enum Event {
     ReadOnly(Option<String>),
     /// The election's result: the leader's node id, if there is one.
     Leader(Option<String>),
+    /// The result of checking whose etcd prefix it is: why this node must not use it, or `None`.
+    Foreign(Option<String>),
 }
 
 /// The state of this node's own watch.
@@ -56,7 +58,14 @@ struct Watch {
 #[derive(Debug)]
 pub struct Election {
     node: NodeId,
+    is_controller: bool,
     watchers: Watchers,
+    /// Why the coordinator belongs to another fleet.
+    foreign: Option<String>,
+    /// Whether another member leads that maintains the archive. Agents before 0.3 do not.
+    other_archivist: bool,
+    /// Whether no live member is a controller, and this node is none either.
+    lacks_controller: bool,
     /// Until when this node waits for other members.
     joining: Option<Time>,
     watch: Option<Watch>,
@@ -72,9 +81,13 @@ pub struct Election {
 }
 
 impl Election {
-    pub(crate) fn new(node: NodeId, now: Time) -> Election {
+    pub(crate) fn new(node: NodeId, is_controller: bool, now: Time) -> Election {
         Election {
             node,
+            is_controller,
+            foreign: None,
+            other_archivist: false,
+            lacks_controller: false,
             watchers: Watchers::new(node, false),
             joining: Some(now.plus(JOIN_TIMEOUT)),
             watch: None,
@@ -90,6 +103,12 @@ impl Election {
         match (event, &mut self.watch) {
             (Event::Alone, _) => self.joining = None,
             (Event::Leader(leader), _) => self.leader = leader,
+            (Event::Foreign(reason), watch) => {
+                if let Some(watch) = watch.as_mut().filter(|_| reason.is_some()) {
+                    *watch = Watch::default();
+                }
+                self.foreign = reason;
+            }
             (Event::Synced, Some(watch)) => watch.synced = true,
             (Event::Unreachable(reason), Some(watch)) => watch.unreachable = Some(reason),
             (Event::Reachable, Some(watch)) => watch.unreachable = None,
@@ -109,13 +128,20 @@ impl Election {
         // A stopped member stays live until it is declared down, but no longer watches or leads.
         let reports =
             || fleet.staying().filter_map(|member| Some((member.node, member.report.as_deref()?)));
-        let others: Vec<(NodeId, Sight)> = reports()
-            .filter_map(|(node, report)| {
-                Some((node, Sight { keyless: report.keyless, ..report.sight? }))
-            })
-            .collect();
+        let sights = |level: u8| -> Vec<(NodeId, Sight)> {
+            let reports = reports().filter(|(_, report)| report.level >= level);
+            reports
+                .filter_map(|(node, report)| {
+                    Some((node, Sight { keyless: report.keyless, ..report.sight? }))
+                })
+                .collect()
+        };
+        // Older watchers do not maintain the archive, so they take nobody's place.
+        let (others, upgraded) = (sights(0), sights(LEVEL));
+        self.other_archivist = upgraded.iter().any(|(_, sight)| sight.leads);
+        self.lacks_controller = !self.is_controller && others.is_empty();
         self.watchers.set_keyless(!has_key);
-        let watches = self.watchers.decide(self.answers(), &others, now);
+        let watches = self.is_controller && self.watchers.decide(self.answers(), &upgraded, now);
         self.watch = watches.then(|| self.watch.take().unwrap_or_default());
         self.others_reach = others.iter().any(|(_, sight)| sight.reaches);
         self.others_fail = !self.others_reach && others.iter().any(|(_, sight)| sight.failures > 0);
@@ -124,7 +150,8 @@ impl Election {
         // A member that has not reported yet leaves the answer as it was.
         let may_have_key = self.has_key && !all_reported;
         self.has_key = has_key || may_have_key || staying().any(|report| !report.keyless);
-        if watches && self.watchers.stands(&others) {
+        // A synchronised watch has checked that the coordinator is this fleet's.
+        if self.watch.as_ref().is_some_and(|watch| watch.synced) && self.watchers.stands(&others) {
             return Some(Standing::Candidate);
         }
         let leader = others.iter().find(|(_, sight)| sight.leads).map(|(node, _)| *node);
@@ -164,6 +191,22 @@ impl Election {
         self.answers() && (self.leader.is_none() || self.leads())
     }
 
+    /// Whether this node keeps the archive's content up to date: the leader, or every watcher while no node of
+    /// this release leads.
+    pub fn is_archivist(&self) -> bool {
+        self.answers() && (self.leads() || !self.other_archivist)
+    }
+
+    /// Why this node's coordinator belongs to another fleet, if it does.
+    pub fn foreign(&self) -> Option<&String> {
+        self.foreign.as_ref()
+    }
+
+    /// Whether this node knows no live controller.
+    pub(crate) fn lacks_controller(&self) -> bool {
+        self.lacks_controller
+    }
+
     /// Why the coordinator refuses this node's writes.
     pub(crate) fn own_read_only(&self) -> Option<&String> {
         self.watch.as_ref().filter(|_| self.answers())?.read_only.as_ref()
@@ -174,14 +217,16 @@ impl Election {
         if self.answers() { self.own_read_only() } else { self.others_read_only.as_ref() }
     }
 
-    pub(crate) fn sight(&self) -> Sight {
-        self.watchers.sight(self.leads())
+    pub(crate) fn sight(&self) -> Option<Sight> {
+        self.is_controller.then(|| self.watchers.sight(self.leads()))
     }
 
     /// The coordinator as this node sees it.
     pub fn status(&self) -> CoordinatorStatus {
         let reachable = if self.watches() { self.answers() } else { self.others_reach };
         let why = || match &self.watch {
+            _ if self.foreign.is_some() => "it belongs to another fleet".to_owned(),
+            _ if self.lacks_controller => "no live member is a controller".to_owned(),
             Some(Watch { unreachable: Some(reason), .. }) => reason.clone(),
             // Members take turns during an outage, and a new turn must not hide it.
             watch if self.others_fail || (watch.is_none() && !self.is_joining()) => {

@@ -24,7 +24,7 @@ pub(crate) fn statuses(
     let mut living = Living::default();
     living.add(&own.name, own.addr.clone());
     for member in fleet.staying() {
-        let addr = member.live.as_ref().map(|(_, addr)| addr.clone()).unwrap_or_default();
+        let addr = member.live.as_ref().map(|(_, addr)| addr.to_string()).unwrap_or_default();
         living.add(member.report.as_ref().map_or("", |report| &report.name), addr);
     }
     let is_replaced = |member: &Member| {
@@ -40,7 +40,7 @@ pub(crate) fn statuses(
                 .as_ref()
                 .map(|report| judge(report, &own.root, |channel| lag.due(channel, now)));
             (status.state, status.detail) = judged.unwrap_or_default();
-            status.addr.clone_from(addr);
+            status.addr = addr.to_string();
             status.alive = !member.leaves();
             status.connected = view.iter().any(|(other, is_up)| other.peer == *peer && *is_up);
             status.watches = member
@@ -77,6 +77,8 @@ fn reported(replica: &Replica, member: &Member) -> MemberStatus {
         zone: Some(report.zone.clone()).filter(|zone| !zone.is_empty()),
         labels: report.labels.clone(),
         has_games: !report.no_games,
+        controller: member.is_controller(),
+        api: report.api.clone(),
         addr: report.addr.clone(),
         channels: report.channels.iter().map(channel).collect(),
         channels_truncated: report.truncated,

@@ -7,10 +7,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cairn_gossip::status::Down;
-use cairn_gossip::{NodeId, NodeStatus, Peer, Replica};
+use cairn_gossip::{Address, Input, NodeId, NodeStatus, Peer, Replica};
+use cairn_merkle::Digest;
 
 pub(crate) use self::lag::Lag;
-use crate::report::{LEVEL, Report};
+use crate::report::{LEVEL_EXTENDED, Report};
 
 /// How far above a valid record a member's generation still raises the floor. Reports are not signed, so
 /// one member must not be able to use up a channel's generations.
@@ -21,7 +22,7 @@ const FLOOR_LEAD_MAX: u64 = 1 << 16;
 pub(crate) struct Member {
     pub(crate) node: NodeId,
     /// Its current run and address while it is live.
-    pub(crate) live: Option<(Peer, String)>,
+    pub(crate) live: Option<(Peer, Address)>,
     pub(crate) down: Option<Down>,
     /// `None` until its current run has reported.
     pub(crate) report: Option<Arc<Report>>,
@@ -34,6 +35,22 @@ impl Member {
     pub(crate) fn name(&self) -> String {
         let short_id = || self.node.to_string().chars().take(8).collect();
         self.report.as_ref().map_or_else(short_id, |report| report.name.clone())
+    }
+
+    /// Whether it has a coordinator in its settings. Before release 0.3 every node does.
+    pub(crate) fn is_controller(&self) -> bool {
+        self.report.as_ref().is_some_and(|report| report.sight.is_some())
+    }
+
+    /// The version that it serves on a channel.
+    pub(crate) fn active(&self, channel: &str) -> Option<Digest> {
+        self.report.as_ref()?.served(channel)?.active_digest
+    }
+
+    /// The input that asks it whether it holds a version, if it is live.
+    pub(crate) fn locate(&self, digest: Digest) -> Option<Input> {
+        let (peer, addr) = self.live.clone()?;
+        Some(Input::Locate { digest, at: cairn_gossip::Member { peer, addr } })
     }
 
     /// Whether it has announced its shutdown.
@@ -63,12 +80,7 @@ impl Fleet {
         for live in replica.members().into_iter().filter(|live| live.peer.node != own) {
             let status =
                 replica.status(&live.peer.node).filter(|status| status.boot >= live.peer.boot);
-            self.0.push(member(
-                live.peer.node,
-                status,
-                Some((live.peer, live.addr.to_string())),
-                None,
-            ));
+            self.0.push(member(live.peer.node, status, Some((live.peer, live.addr)), None));
         }
         for (status, down) in replica.down() {
             self.0.push(member(status.node, Some(status), None, Some(down)));
@@ -97,8 +109,9 @@ impl Fleet {
 
     /// The staying members that run a release before 0.2.
     pub(crate) fn outdated(&self) -> impl Iterator<Item = &Member> {
-        self.staying()
-            .filter(|member| member.report.as_ref().is_some_and(|report| report.level < LEVEL))
+        self.staying().filter(|member| {
+            member.report.as_ref().is_some_and(|report| report.level < LEVEL_EXTENDED)
+        })
     }
 
     /// Each member with the highest generation of a channel that it has used. `valid` is the generation of

@@ -1,20 +1,26 @@
 //! The control plane of one node.
 
 mod status;
+mod storage;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cairn_core::Agent;
-use cairn_gossip::{Epoch, Input, NodeId, Time};
+use cairn_gossip::{ChannelRecord, Epoch, Input, NodeId, Time};
+use cairn_merkle::Digest;
+use cairn_types::status::ChannelStatus;
 
+pub use self::storage::Snapshot;
 use crate::defects::Defects;
+use crate::durability;
 use crate::election::{self, Election, Standing};
 use crate::fleet::{Fleet, Lag};
-use crate::host::{Facts, Host};
+use crate::host::Host;
 use crate::kill::{Kill, Kills, Register};
 use crate::report::{LEVEL, Report, Served};
 use crate::rollout::{Decision, Gatekeeper, Leader, Rollouts};
+use crate::supply::Supply;
 use crate::{channel, epoch};
 
 /// The period of [`Control::poll`] when nothing happens.
@@ -26,6 +32,17 @@ const JOINING_PERIOD: Duration = Duration::from_millis(50);
 /// Most characters of a node's name in its report.
 const NAME_CHARS_MAX: usize = 64;
 
+/// What a node does for its fleet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NodeRole {
+    /// It has no coordinator, and holds only the versions of its own channels.
+    Agent,
+    /// It uses etcd, may lead, and holds every retained version.
+    Controller,
+    /// A controller whose coordinator is in its own state directory.
+    Embedded,
+}
+
 /// A node's settings, beyond those of its core.
 #[derive(Clone, Debug)]
 pub struct Profile {
@@ -35,6 +52,10 @@ pub struct Profile {
     pub name: String,
     /// The channels that it serves.
     pub channels: Vec<String>,
+    /// Its role.
+    pub role: NodeRole,
+    /// The URL of its API, if it has one.
+    pub api: Option<String>,
     /// Planted bugs.
     #[doc(hidden)]
     pub defects: Defects,
@@ -53,6 +74,14 @@ pub enum Effect {
     SignEpoch(Epoch),
     /// The same for the expiry of a kill.
     SignKill(Kill),
+    /// Pass this revoked record through [`crate::authority::countersign`], and propose the result to the core.
+    Countersign(ChannelRecord),
+    /// Read this version from the archive, if it is there.
+    Restore(Digest),
+    /// Pass [`cairn_core::Input::Unavailable`] for this channel to the core.
+    FallBack(String),
+    /// Give the fleet of an embedded coordinator its id.
+    FoundFleet,
 }
 
 /// The control plane of one node. It reads the node's core and [`Host`], and changes neither.
@@ -72,6 +101,10 @@ pub struct Control {
     standing: Standing,
     kills: Kills,
     lag: Lag,
+    supply: Supply,
+    durability: durability::Tracker,
+    /// Since when an embedded controller has had a release, but no fleet id.
+    anonymous_since: Option<Time>,
     /// For each channel, since when some node has been ahead of its record.
     ahead_since: BTreeMap<String, Time>,
     next_poll: Time,
@@ -83,7 +116,7 @@ impl Control {
         let mut kills = Kills::default();
         stored.into_iter().for_each(|register| kills.insert(register, now));
         Control {
-            election: Election::new(profile.node, now),
+            election: Election::new(profile.node, profile.role != NodeRole::Agent, now),
             profile,
             fleet: Fleet::default(),
             own: Report::default(),
@@ -93,6 +126,9 @@ impl Control {
             standing: Standing::Follower(None),
             kills,
             lag: Lag::default(),
+            supply: Supply::default(),
+            durability: durability::Tracker::default(),
+            anonymous_since: None,
             ahead_since: BTreeMap::new(),
             next_poll: now,
         }
@@ -105,6 +141,9 @@ impl Control {
 
     /// Records news about the coordinator. The next poll is due at once.
     pub fn coordinator(&mut self, event: election::Event) {
+        if matches!(event, election::Event::Foreign(Some(_))) {
+            self.durability.end_watch();
+        }
         self.election.handle(event);
         self.next_poll = Time::ZERO;
     }
@@ -131,7 +170,10 @@ impl Control {
         self.fleet.refresh(replica);
         let watched = self.election.watches();
         let standing = self.election.decide(&self.fleet, facts.has_controller_key, now);
-        effects.extend((self.election.watches() != watched).then_some(Effect::Watch(!watched)));
+        if self.election.watches() != watched {
+            self.durability.end_watch();
+            effects.push(Effect::Watch(!watched));
+        }
         if let Some(standing) = standing.filter(|standing| *standing != self.standing) {
             self.standing = standing;
             effects.push(Effect::Stand(standing));
@@ -139,32 +181,38 @@ impl Control {
         effects.extend(self.report(core, host, now));
         self.rollouts.observe(replica, &self.fleet, &self.own, self.profile.defects, now);
         self.track_generations(core, now);
-        if self.may_sign(&facts) {
+        effects.extend(self.search(core, host, now));
+        effects.extend(self.found_fleet(replica, &facts, now));
+        if facts.has_controller_key {
+            let revoked = replica.channels().filter(|name| replica.revoked(name).is_some());
+            effects.extend(
+                revoked.filter_map(|name| replica.channel(name)).cloned().map(Effect::Countersign),
+            );
+        }
+        if self.election.leads() && facts.has_controller_key {
             let expired = self.kills.take_expired(now).into_iter();
             effects.extend(
                 expired
                     .map(|kill| Effect::SignKill(kill.expiry(&self.profile.name, facts.time_ms))),
             );
             let (current, age) = replica.epoch(now);
-            effects.extend(epoch::due(current, age, facts.epoch_age).map(Effect::SignEpoch));
+            let due = epoch::due(current, age, facts.epoch_age);
+            let revoked_by = facts.epoch_revoked_by.filter(|_| current.number > 0 || due.is_some());
+            let replacement = revoked_by.map(|serial| epoch::replacement(current, serial));
+            effects.extend(replacement.or(due).map(Effect::SignEpoch));
         }
         let period = match () {
             () if self.election.is_joining() => JOINING_PERIOD,
-            () if !self.rollouts.is_empty() => ROLLOUT_PERIOD,
+            () if !self.rollouts.is_empty() || self.supply.is_fetching() => ROLLOUT_PERIOD,
             () => IDLE_PERIOD,
         };
-        self.next_poll = self.kills.next_expiry(now).into_iter().fold(now.plus(period), Time::min);
+        self.next_poll = self
+            .kills
+            .next_expiry(now)
+            .into_iter()
+            .chain(self.supply.next_round())
+            .fold(now.plus(period), Time::min);
         effects
-    }
-
-    fn may_sign(&self, facts: &Facts) -> bool {
-        self.election.leads() && facts.has_controller_key
-    }
-
-    /// Replaces an epoch whose signer was revoked, if this node leads: joining nodes cannot verify that epoch.
-    pub fn replace_epoch(&self, core: &Agent, host: &dyn Host, now: Time) -> Option<Effect> {
-        let (current, _) = core.replica().epoch(now);
-        self.may_sign(&host.facts()).then(|| Effect::SignEpoch(epoch::replacement(current)))
     }
 
     /// Updates the report that this node gossips about itself. The core ignores an unchanged one.
@@ -173,13 +221,23 @@ impl Control {
         for name in replica.channels() {
             self.lag.record(name, channel::directive(replica, name).map(|one| one.generation), now);
         }
-        let channels = channel::statuses(core, host, &self.profile.channels).into_iter();
+        self.observe_durability(replica, host, now);
+        let channels = channel::statuses(core, host, &self.profile.channels);
+        // An agent's neighbours may not hold its new version, and then the search must begin at once.
+        let is_new = |one: &ChannelStatus| {
+            self.own.served(&one.channel).is_some_and(|known| known.generation < one.generation)
+        };
+        if self.profile.role == NodeRole::Agent && channels.iter().any(is_new) {
+            self.next_poll = self.next_poll.min(now.plus(JOINING_PERIOD));
+        }
         let rollouts =
             self.profile.channels.iter().filter_map(|name| self.gatekeeper.check(core, host, name));
         let report = Report {
             name: self.profile.name.chars().take(NAME_CHARS_MAX).collect(),
-            channels: channels.map(Served::from).collect(),
-            sight: Some(self.election.sight()),
+            channels: channels.into_iter().map(Served::from).collect(),
+            sight: self.election.sight(),
+            api: self.profile.api.clone().filter(|_| self.profile.role != NodeRole::Agent),
+            stored: self.durability.report(),
             rollouts: rollouts.collect(),
             kills: if facts.kills_unwritten { 0 } else { self.kills.digest() },
             addr: replica.config().addr.to_string(),

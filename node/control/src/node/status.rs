@@ -1,15 +1,17 @@
 //! What a node's control plane answers to operators.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cairn_core::Agent;
-use cairn_gossip::Time;
+use cairn_gossip::{BundleProgress, Time};
+use cairn_merkle::Digest;
 use cairn_types::blocker::Blocker;
 use cairn_types::channels::Progress;
 use cairn_types::kills::KillStatus;
 use cairn_types::status::Status;
 
-use super::Control;
+use super::{Control, NodeRole};
 use crate::admission::Known;
 use crate::fleet::{Member, members};
 use crate::host::Host;
@@ -24,6 +26,9 @@ impl Control {
     /// Completes `base`, in which the shell has set what only it knows: keys, seeds and the event log.
     pub fn status(&mut self, core: &Agent, host: &dyn Host, base: Status, now: Time) -> Status {
         self.observe(core, now);
+        self.observe_durability(core.replica(), host, now);
+        let durability = self.durability();
+        let not_durable = self.durability.problems(&durability, now);
         let (facts, who) = (host.facts(), core.who());
         let kills = self.kill_progress(host, None).into_iter().filter(|kill| kill.off);
         let mut status = Status {
@@ -32,6 +37,8 @@ impl Control {
             zone: who.zone.map(str::to_owned),
             labels: Some(who.labels.to_vec()),
             has_games: who.has_games,
+            controller: self.profile.role != NodeRole::Agent,
+            durability: Some(durability),
             joining: self.election.is_joining(),
             members: members::statuses(core.replica(), &self.fleet, &self.own, &self.lag, now),
             channels: channel::statuses(core, host, &self.profile.channels),
@@ -42,6 +49,7 @@ impl Control {
             ..base
         };
         status.problems = members::problems(&status, facts.disk_low, &self.lag, now);
+        status.problems.extend(not_durable);
         status
     }
 
@@ -59,6 +67,11 @@ impl Control {
             facts.certificate.and_then(|own| blockers::certificate(own, facts.time_ms));
         blockers::coordinator(&self.election)
             .chain(of_channels)
+            .chain(
+                replica
+                    .channels()
+                    .filter_map(|name| blockers::content(replica, &self.supply, name, now)),
+            )
             .chain(ahead)
             .chain(certificate)
             .collect()
@@ -100,9 +113,21 @@ impl Control {
         &mut self,
         core: &Agent,
         channels: impl IntoIterator<Item = &'a str>,
+        now: Time,
     ) -> Vec<Known> {
         let replica = core.replica();
         self.fleet.refresh(replica);
+        let versions = |is_it: &dyn Fn(&Digest, BundleProgress) -> bool| -> BTreeSet<Digest> {
+            replica
+                .bundles()
+                .filter(|digest| replica.bundle(digest).is_some_and(|one| is_it(digest, one)))
+                .copied()
+                .collect()
+        };
+        let held = versions(&|_, bundle| bundle.complete);
+        let coming = versions(&|digest, bundle| {
+            bundle.wanted && !bundle.complete && !self.supply.is_missing(replica, digest, now)
+        });
         let known = |channel: &str| {
             let recorded = replica.directive(channel).map_or(0, |directive| directive.generation);
             let used = self.generations(core, channel).map(|(_, generation)| generation);
@@ -118,6 +143,12 @@ impl Control {
                     .chain(self.fleet.serving(channel).map(Member::name))
                     .collect(),
                 outdated: self.fleet.outdated().map(Member::name).collect(),
+                supplied: held
+                    .iter()
+                    .copied()
+                    .chain(self.fleet.staying().filter_map(|member| member.active(channel)))
+                    .collect(),
+                coming: coming.clone(),
             }
         };
         channels.into_iter().map(known).collect()

@@ -13,7 +13,8 @@ mod watch;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use cairn_gossip::ChannelRecord;
+use crate::etcd::Archive;
+use cairn_gossip::{ChannelRecord, FleetId};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
@@ -40,6 +41,8 @@ const ENDPOINT: &str = "embedded";
 /// See the [module](self). Clones of the `Arc` are handles on one store.
 pub struct Embedded {
     shared: Arc<Shared>,
+    /// The same for all agents that share this coordinator, so they cannot found two fleets.
+    fleet: FleetId,
 }
 
 struct Shared {
@@ -80,6 +83,7 @@ impl Embedded {
     fn with(state: State, file: Option<File>) -> Arc<Embedded> {
         let (changes, _) = signal::channel(0);
         Arc::new(Embedded {
+            fleet: FleetId(rand::random()),
             shared: Arc::new(Shared {
                 state: Mutex::new(state),
                 writer: Mutex::new(Writer { file, failed: None }),
@@ -248,6 +252,14 @@ impl Coordinator for Embedded {
             .await
         }
         .boxed()
+    }
+
+    fn archive(&self) -> Option<Archive> {
+        None
+    }
+
+    fn new_fleet_id(&self) -> FleetId {
+        self.fleet
     }
 
     fn probe_write(&self) -> BoxFuture<'_, Result<(), CoordinatorError>> {

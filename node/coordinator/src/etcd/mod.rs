@@ -1,10 +1,11 @@
 //! The coordinator of a fleet: etcd.
 //!
-//! Used for order alone: transactions that create or compare-and-swap, one watch, leases. No etcd
+//! Used for order and durability: transactions that create or compare-and-swap, one watch, leases. No etcd
 //! locks, and nothing that has to be kept secret. Losing etcd loses no service: agents go on with
 //! what they have. Losing its *content* loses nothing either: the fleet's signed records are
 //! written back (see `agent::coordination`).
 
+mod archive;
 mod backoff;
 mod cause;
 mod config;
@@ -17,7 +18,7 @@ mod watch;
 
 use std::sync::Arc;
 
-use cairn_gossip::ChannelRecord;
+use cairn_gossip::{ChannelRecord, FleetId};
 use etcd_client::{Compare, CompareOp, GetOptions, KeyValue, Txn, TxnOp};
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
@@ -34,6 +35,7 @@ use crate::{
     VersionRecord, WatchEvent,
 };
 
+pub use self::archive::{Archive, Fence};
 pub use self::config::EtcdConfig;
 
 /// Events that wait for a slow watcher before its watch stops reading.
@@ -245,6 +247,14 @@ impl Coordinator for Etcd {
             }
         }
         .boxed()
+    }
+
+    fn archive(&self) -> Option<Archive> {
+        Some(Archive::new(self.link.clone()))
+    }
+
+    fn new_fleet_id(&self) -> FleetId {
+        FleetId(rand::random())
     }
 
     fn probe_write(&self) -> BoxFuture<'_, Result<(), CoordinatorError>> {

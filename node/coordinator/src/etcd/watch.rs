@@ -6,7 +6,7 @@
 //! are told, and no case is special. The state is small (one record per channel, version and
 //! node), and breaks are rare.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -77,6 +77,8 @@ pub(super) struct Watch {
     link: Arc<Link>,
     tell: mpsc::Sender<WatchEvent>,
     told: BTreeMap<Vec<u8>, Told>,
+    /// The keys whose values were reported as corrupt.
+    corrupt: BTreeSet<Vec<u8>>,
     history: Option<History>,
     reachable: bool,
 }
@@ -92,7 +94,14 @@ impl From<mpsc::error::SendError<WatchEvent>> for Closed {
 
 impl Watch {
     pub(super) fn new(link: Arc<Link>, tell: mpsc::Sender<WatchEvent>) -> Watch {
-        Watch { link, tell, told: BTreeMap::new(), history: None, reachable: true }
+        Watch {
+            link,
+            tell,
+            told: BTreeMap::new(),
+            corrupt: BTreeSet::new(),
+            history: None,
+            reachable: true,
+        }
     }
 
     pub(super) async fn run(mut self) {
@@ -230,6 +239,10 @@ impl Watch {
             }),
             Place::Node(_) => decode(value).map(WatchEvent::Node),
         };
+        match event {
+            Ok(_) => self.repaired(kv.key()).await?,
+            Err(_) => drop(self.corrupt.insert(kv.key().to_vec())),
+        }
         let event = event.unwrap_or_else(|reason| {
             let key = shown(kv.key());
             tracing::warn!(key, reason, "value in etcd is not one of ours; skipped");
@@ -238,7 +251,15 @@ impl Watch {
         Ok(self.tell.send(event).await?)
     }
 
+    async fn repaired(&mut self, key: &[u8]) -> Result<(), Closed> {
+        if self.corrupt.remove(key) {
+            self.tell.send(WatchEvent::Repaired { key: shown(key) }).await?;
+        }
+        Ok(())
+    }
+
     async fn gone(&mut self, key: &[u8]) -> Result<(), Closed> {
+        self.repaired(key).await?;
         if self.told.remove(key).is_none() {
             return Ok(());
         }

@@ -152,7 +152,11 @@ pub(super) fn revoke(args: &RevokeArgs, format: Format) -> Result<Exit, Failure>
     let revoked = keyring.revoked().iter().find(|revoked| revoked.entry.key.id() == id);
     let Some(revoked) = revoked else { return Err(Failure::internal("the key is not revoked")) };
     done(&args.dir, &keyring, &revoked.entry, Some(&revoked.valid), format)?;
-    if format == Format::Table && revoked.valid.is_empty() {
+    if format == Format::Table && revoked.entry.roles == [Role::Controller] {
+        output::note(
+            "controllers with another valid controller.key sign again what this one has decided",
+        );
+    } else if format == Format::Table && revoked.valid.is_empty() {
         output::note(
             "nothing that it signed stays valid: if some of that is live, run this again with \
              --keep-live before you send the list",

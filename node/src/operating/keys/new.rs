@@ -42,8 +42,8 @@ pub(super) fn new(args: &NewArgs, format: Format) -> Result<Exit, Failure> {
             rows.extend(keys.iter().map(Key::row));
             output::line(&output::table(&["KEY", "ID", "MAY"], &rows));
             output::note(&format!(
-                "agents need root.pub, keys.list and cluster.key of {dir}, and {} where they may \
-                 lead;\nkeep root.key offline, and root-2.key, which can replace it, in another \
+                "agents need root.pub, keys.list and cluster.key of {dir}, and controllers also \
+                 {};\nkeep root.key offline, and root-2.key, which can replace it, in another \
                  place\n`cairn keys show {dir}` tells what a directory is good for",
                 directory::key_file(Role::Controller)
             ));

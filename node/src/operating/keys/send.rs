@@ -1,16 +1,20 @@
 //! `cairn keys send`: a new key list to running agents.
 
 use std::path::PathBuf;
+use std::time::{Duration, Instant};
 
+use crate::operating::durable;
 use bytes::Bytes;
 use cairn_client::Client;
 use cairn_client::keys::failed;
 use cairn_trust::directory;
-use cairn_types::channels::Channels;
+use cairn_types::channels::{Channel, Channels};
+use cairn_types::durability::Decisions;
 use cairn_types::keys::{KeysRenewed, Renewed};
 use cairn_types::kills::Kills;
 use cairn_types::text::words;
 use hyper::Method;
+use serde::Serialize;
 
 use super::{Exit, Failure, Format};
 use crate::executor::runtime;
@@ -19,6 +23,9 @@ use crate::output;
 
 const EXAMPLES: &str = "Example:
   cairn keys send keys/     one agent takes the list and tells the others";
+
+/// How long controllers get to sign a record again before it is reported as revoked.
+const COUNTERSIGNED_WITHIN: Duration = Duration::from_secs(3);
 
 /// Tell the running agents a new key list; one of them passes it on to all
 #[derive(Debug, clap::Args)]
@@ -30,17 +37,26 @@ pub(super) struct SendArgs {
     node: NodeArgs,
 }
 
+#[derive(Serialize)]
+struct Sent {
+    #[serde(flatten)]
+    renewed: KeysRenewed,
+    /// Whether the coordinator has the list; absent if the agent is too old to report that.
+    durable: Option<bool>,
+}
+
 pub(super) fn run(args: &SendArgs, format: Format) -> Result<Exit, Failure> {
     let keyring = directory::open_with(&args.dir, None).map_err(|error| failed(&error))?;
     let serial = keyring.list().serial;
     let list = Bytes::from(keyring.signed().encode());
     let client = args.node.client()?;
-    let renewed: KeysRenewed = runtime()?.block_on(async {
+    let Sent { renewed, durable } = runtime()?.block_on(async {
         let kills = client.read::<Kills>("/v1/kills").await.ok();
         let headers = [("content-type", "application/octet-stream".to_owned())];
         let renewed = client.send(Method::POST, "/v1/keys", &headers, list).await?.decode()?;
+        let durable = durable::confirm(&client, Decisions::Keys).await;
         warn_revoked(&client, kills).await;
-        Ok::<_, Failure>(renewed)
+        Ok::<_, Failure>(Sent { renewed, durable })
     })?;
     let said = match renewed.result {
         Renewed::Taken => "is in force and on its way to all agents",
@@ -60,7 +76,7 @@ pub(super) fn run(args: &SendArgs, format: Format) -> Result<Exit, Failure> {
         }
     };
     match format {
-        Format::Json => output::json(&renewed)?,
+        Format::Json => output::json(&Sent { renewed, durable })?,
         Format::Table => output::line(&format!("key list {serial} {said}")),
     }
     Ok(Exit::Ok)
@@ -69,7 +85,18 @@ pub(super) fn run(args: &SendArgs, format: Format) -> Result<Exit, Failure> {
 /// Warns about the records and kills that the new list no longer authorises. The list is in force by now, so an
 /// agent that cannot tell is not an error.
 async fn warn_revoked(client: &Client, before: Option<Kills>) {
-    let channels = client.read::<Channels>("/v1/channels").await.map(|all| all.channels);
+    let deadline = Instant::now() + COUNTERSIGNED_WITHIN;
+    let channels = loop {
+        let channels = client.read::<Channels>("/v1/channels").await.map(|all| all.channels);
+        // Controllers replace the signatures of a revoked controller.key by themselves.
+        let may_recover = |channel: &Channel| {
+            channel.revoked && channel.chain.iter().any(|step| step.plan.is_some())
+        };
+        if !channels.iter().flatten().any(may_recover) || Instant::now() >= deadline {
+            break channels;
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    };
     for channel in channels.iter().flatten().filter(|channel| channel.revoked) {
         output::note(&format!(
             "warning: {} is signed by a revoked key; new nodes get no version until `cairn rollout` or `cairn rollback` signs it again",

@@ -1,5 +1,6 @@
 //! What the agent knows of itself and its peers. Pure: its status in, checks out.
 
+use cairn_types::durability::{Durability, Skipped};
 use cairn_types::status::{
     ChannelStatus, CoordinatorStatus, FETCH_CODE, LogStatus, MemberState, MemberStatus,
     NO_ANSWER_YET, Rejection, Status, is_passing,
@@ -17,6 +18,7 @@ pub(super) fn look(status: &Status, seeds_count: usize) -> Vec<Check> {
     checks.push(clock(&status.members));
     checks.push(log(status));
     checks.extend(coordinator(&status.coordinator));
+    checks.extend(status.durability.iter().flat_map(durability));
     let blockers = status.blockers.iter();
     checks.extend(blockers.map(|one| Check::finding("blocked", &one.cause, &one.fix)));
     checks
@@ -118,6 +120,32 @@ fn clock(members: &[MemberStatus]) -> Check {
         format!("{seconds} s {way} the peers': schedules, timers and tokens go by it"),
         "let the system set it from the network: `timedatectl set-ntp true`",
     )
+}
+
+fn durability(status: &Durability) -> Vec<Check> {
+    const CHECK: &str = "durable";
+    let kinds: Vec<&str> = status.pending.iter().map(|kind| kind.name()).collect();
+    let mut checks = vec![match (&status.error, status.content) {
+        (Some(error), _) => Check::finding(
+            CHECK,
+            error,
+            "check etcd's quota, and that its user has readwrite on the whole prefix",
+        ),
+        _ if !kinds.is_empty() => Check::skipped(
+            CHECK,
+            format!("the coordinator has not confirmed the current {} yet", kinds.join(", ")),
+        ),
+        (None, Some(content)) => Check::ok(CHECK, content.to_string()),
+        (None, None) => Check::ok(CHECK, "the coordinator has every decision"),
+    }];
+    checks.extend(status.skipped.iter().map(|Skipped { key, reason }| {
+        Check::finding(
+            CHECK,
+            format!("etcd record {key} is skipped: {reason}"),
+            "find out who wrote it, then delete it",
+        )
+    }));
+    checks
 }
 
 fn log(status: &Status) -> Check {

@@ -22,7 +22,7 @@ const FREE_BYTES_MIN: u64 = 256 << 20;
 pub(super) fn look(args: &Args, settings: &Settings) -> Vec<Check> {
     let mut checks = vec![said(args, settings)];
     checks.extend(match &args.trust {
-        Some(dir) => trusted(dir),
+        Some(dir) => trusted(dir, !matches!(args.coordinator.choose(settings), Ok(Choice::None))),
         None => vec![Check::skipped("keys", "the settings name no trust directory")],
     });
     match args.state.as_deref().filter(|dir| dir.exists()) {
@@ -47,7 +47,7 @@ fn said(args: &Args, settings: &Settings) -> Check {
     }
 }
 
-fn trusted(dir: &Path) -> Vec<Check> {
+fn trusted(dir: &Path, is_controller: bool) -> Vec<Check> {
     const CHECK: &str = "keys";
     let problems = match keys::problems(dir) {
         Ok(problems) => problems,
@@ -56,7 +56,7 @@ fn trusted(dir: &Path) -> Vec<Check> {
     let mut checks: Vec<Check> =
         problems.into_iter().map(|one| Check::finding(CHECK, one.cause, one.fix)).collect();
     let controller = directory::key_file(Role::Controller);
-    if !dir.join(controller).exists() {
+    if is_controller && !dir.join(controller).exists() {
         checks.push(Check::finding(
             CHECK,
             format!(

@@ -11,6 +11,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use cairn_core::ActivationRecord;
+use cairn_gossip::directive::HISTORY_MAX;
 use cairn_gossip::event::format1::{OldSignedBatch, OldVector};
 use cairn_gossip::{
     BatchHeader, BundleHead, ChannelRecord, Cursor, Directive, Dropped, DroppedKeys, NodeId,
@@ -36,9 +37,6 @@ const ACTIVATIONS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("acti
 
 /// The directives of each channel that this node heard, by generation. Nothing is decided by them.
 const HISTORY: TableDefinition<'_, (&str, u64), &[u8]> = TableDefinition::new("history");
-
-/// Most generations of a channel's history that are kept; the oldest ones go. About 1 MB.
-pub(crate) const HISTORY_MAX: u64 = 1_000;
 
 /// What the tables held when they were opened.
 pub(crate) struct Recorded {
@@ -315,6 +313,30 @@ impl Writing<'_> {
         let kept = newest.saturating_sub(HISTORY_MAX) + 1;
         let dropped = table.retain_in((name, 0)..(name, kept), |_, _| false);
         dropped.map_err(StoreError::database("write history"))?;
+        Ok(())
+    }
+
+    /// Adds directives to the history of a channel. The first directive of each generation stays.
+    pub(crate) fn restore_history(
+        &mut self,
+        name: &str,
+        directives: &[SignedDirective],
+    ) -> Result<(), StoreError> {
+        let mut table =
+            self.tx.open_table(HISTORY).map_err(StoreError::database("open history"))?;
+        for signed in directives {
+            let Some((_, generation)) = Directive::peek(&signed.body) else { continue };
+            if table
+                .get((name, generation))
+                .map_err(StoreError::database("read history"))?
+                .is_none()
+            {
+                let value = encoded("history", &format!("{name} {generation}"), signed)?;
+                table
+                    .insert((name, generation), value.as_slice())
+                    .map_err(StoreError::database("write history"))?;
+            }
+        }
         Ok(())
     }
 

@@ -9,7 +9,7 @@
 //! | `root-2.key`, `root-3.key`, … | nobody, until it takes over as root: keep it elsewhere |
 //! | `publisher.key` | who publishes bundles |
 //! | `operator.key` | who rolls out and rolls back |
-//! | `controller.key` | agents that may lead |
+//! | `controller.key` | controllers |
 //! | `bridge.key`, `bridge.policy` | the bridge to Kubernetes, and what an operator lets it release |
 
 use std::fs;

@@ -107,11 +107,11 @@ impl Sign for Identity {
     }
 }
 
-/// An epoch that began now, signed by whoever leads.
-pub fn sign_epoch(epoch: Epoch, controller: &SecretKey, now: SystemTime) -> Notice {
+/// Signs an epoch that begins now. `revoked` is [`Verifier::revoked_controllers`].
+pub fn sign_epoch(epoch: Epoch, revoked: usize, controller: &SecretKey, now: SystemTime) -> Notice {
     let began_s = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     // Serialising into memory has no failure of its own left but running out of it.
-    let body = Bytes::from(postcard::to_stdvec(&(epoch, began_s)).unwrap_or_default());
+    let body = Bytes::from(postcard::to_stdvec(&(epoch, began_s, revoked)).unwrap_or_default());
     let signature = Signature(controller.sign(EPOCH_DOMAIN, &body).bytes);
     let signed = notice::Signed { body, key: controller.public().to_bytes(), signature };
     let body = Bytes::from(postcard::to_stdvec(&signed).unwrap_or_default());
@@ -123,6 +123,25 @@ pub fn epoch_age(notice: &Notice, now: SystemTime) -> Option<Duration> {
     let signed: notice::Signed = postcard::from_bytes(&notice.body).ok()?;
     let ((_, began_s), _) = postcard::take_from_bytes::<(Epoch, u64)>(&signed.body).ok()?;
     now.duration_since(UNIX_EPOCH + Duration::from_secs(began_s)).ok()
+}
+
+/// How many controller keys had been revoked when an epoch was signed; 0 for epochs from before release 0.3.
+pub fn epoch_revocations(notice: &Notice) -> usize {
+    let signed = postcard::from_bytes::<notice::Signed>(&notice.body).ok();
+    let fields = signed.and_then(|signed| {
+        Some(postcard::take_from_bytes::<(Epoch, u64, usize)>(&signed.body).ok()?.0)
+    });
+    fields.map_or(0, |(.., revoked)| revoked)
+}
+
+/// The digest and the fragments of an envelope, without verifying its signatures.
+///
+/// # Errors
+/// What is wrong with the bytes.
+pub fn read_envelope(bytes: &[u8]) -> Result<(Digest, Vec<BlobRef>), String> {
+    let envelope = Envelope::decode(bytes).map_err(|error| error.to_string())?;
+    let manifest = Manifest::decode(&envelope.manifest).map_err(|error| error.to_string())?;
+    Ok((envelope.digest(), blobs_of(&manifest)))
 }
 
 /// The fragments of a bundle as the replica fetches them: each content once.
@@ -167,9 +186,13 @@ pub fn seal_head(
 /// # Errors
 /// The directive's own limits.
 pub fn sign_directive(directive: &Directive, key: &SecretKey) -> Result<SignedDirective, Fault> {
-    let body = directive.encode()?;
+    Ok(sign_directive_body(directive.encode()?, key))
+}
+
+/// Signs an encoded directive.
+pub fn sign_directive_body(body: Bytes, key: &SecretKey) -> SignedDirective {
     let signature = Signature(key.sign(DIRECTIVE_DOMAIN, &body).bytes);
-    Ok(SignedDirective { body, key: key.public().to_bytes(), signature })
+    SignedDirective { body, key: key.public().to_bytes(), signature }
 }
 
 /// A policy, signed by an operator.
@@ -446,13 +469,13 @@ mod tests {
         let verifier = verifier(&publisher, &operator);
         let epoch = Epoch { number: 7, floor: 3 };
         let (began, day) = (UNIX_EPOCH + Duration::from_secs(99), Duration::from_secs(86_400));
-        let notice = sign_epoch(epoch, &controller(), began);
+        let notice = sign_epoch(epoch, 0, &controller(), began);
         assert_eq!(epoch_age(&notice, began + day), Some(day));
-        let noted = verifier.notice(&sign_epoch(epoch, &controller(), began)).unwrap();
+        let noted = verifier.notice(&sign_epoch(epoch, 0, &controller(), began)).unwrap();
         assert_eq!((noted.order, noted.epoch), (7, Some(epoch)));
         let greedy = Epoch { floor: 4, ..epoch };
-        assert!(verifier.notice(&sign_epoch(greedy, &controller(), began)).is_err());
-        let refused = verifier.notice(&sign_epoch(epoch, &operator, began));
+        assert!(verifier.notice(&sign_epoch(greedy, 0, &controller(), began)).is_err());
+        let refused = verifier.notice(&sign_epoch(epoch, 0, &operator, began));
         assert!(matches!(refused, Err(Fault::KeyNotAllowed { .. })), "{refused:?}");
     }
 

@@ -34,13 +34,43 @@ pub struct Verifier {
     /// Why the latest list of another root was refused, since the last one that was not.
     refused: Arc<ArcSwapOption<String>>,
     believed: Arc<Believed>,
+    /// Whether revoked keys count too: see [`Verifier::historic`].
+    accepts_revoked: bool,
 }
 
 impl Verifier {
     /// Believe a key list, until a later one comes.
     pub fn new(keyring: Keyring) -> Verifier {
         let keyring = Arc::new(ArcSwap::from_pointee(keyring));
-        Verifier { keyring, refused: Arc::default(), believed: Arc::default() }
+        Verifier {
+            keyring,
+            refused: Arc::default(),
+            believed: Arc::default(),
+            accepts_revoked: false,
+        }
+    }
+
+    /// A view of the same key list that also accepts revoked keys. It tells this cluster's records from foreign
+    /// ones, and must never decide what is applied.
+    #[must_use]
+    pub fn historic(&self) -> Verifier {
+        let keyring = self.keyring.clone();
+        Verifier {
+            keyring,
+            refused: Arc::default(),
+            believed: Arc::default(),
+            accepts_revoked: true,
+        }
+    }
+
+    /// How many keys with the role `controller` have been revoked.
+    pub fn revoked_controllers(&self) -> usize {
+        self.keyring
+            .load()
+            .revoked()
+            .iter()
+            .filter(|one| one.entry.roles.contains(&Role::Controller))
+            .count()
     }
 
     /// Why a key list that somebody follows is not believed here.
@@ -118,7 +148,17 @@ impl Verifier {
         }
         let key = PublicKey::from_bytes(signed.by).map_err(|error| denied(error.to_string()))?;
         let signature = [key::Signature { key: key.id(), bytes: signed.signature.0 }];
-        let verified = keyring.verify(role, signed.domain, signed.bytes, &signature, digest);
+        let is_revoked = || {
+            keyring
+                .revoked()
+                .iter()
+                .any(|one| one.entry.key == key && one.entry.roles.contains(&role))
+        };
+        let verified = match self.accepts_revoked && is_revoked() {
+            true if key.verify(signed.domain, signed.bytes, &signed.signature.0) => Ok(()),
+            true => Err(TrustError::BadSignature { key: key.id() }),
+            false => keyring.verify(role, signed.domain, signed.bytes, &signature, digest),
+        };
         verified.map_err(|error| match error {
             TrustError::BadSignature { .. } => Fault::BadSignature { what },
             other => denied(other.to_string()),
@@ -278,7 +318,13 @@ impl Verify for Verifier {
                     let (actual, max) = (u64::from(epoch.floor), u64::from(max));
                     return Err(Fault::OverLimit { what: "epoch floor", actual, max });
                 }
-                let order = u64::from(epoch.number);
+                let (order, max) =
+                    (u64::from(epoch.number), u64::from(cairn_control::epoch_max(self.serial())));
+                if order > max {
+                    let reason =
+                        format!("epoch {order} is too high for key list {}", self.serial());
+                    return Err(Fault::KeyNotAllowed { what: "epoch", reason });
+                }
                 Ok(Noted { name: String::new(), order, epoch: Some(epoch) })
             }
             Notice::KEYS => {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cairn_control::{Facts, Host};
 use cairn_core::{ActivationRecord, StageFault};
-use cairn_gossip::Gates;
+use cairn_gossip::{Gates, Notice};
 use cairn_runtime::live::LiveTable;
 use cairn_types::clock::wall_ms;
 use cairn_types::status::Rejection;
@@ -60,8 +60,14 @@ impl Host for Components {
         Some(Rejection { code: format!("gate.{}", failed.gate), reason: failed.reason })
     }
 
+    fn key_list(&self) -> Notice {
+        self.keys.list()
+    }
+
     fn facts(&self) -> Facts {
         Facts {
+            epoch_revoked_by: self.keys.epoch_revoked_by(),
+            has_fleet_id: self.peers.fleet().is_some(),
             root: self.keys.status().root,
             has_controller_key: self.keys.controller().is_some(),
             disk_low: self.disk.is_low(),

@@ -2,10 +2,11 @@
 
 use cairn_control::election;
 use cairn_coordinator::{Leadership, WatchEvent};
-use cairn_gossip::Input;
+use cairn_gossip::{BundleHead, Input, Notice};
 use cairn_trust::timer_checkpoint::Handled;
 
 use super::EventLoop;
+use crate::agent::archive::Archiver;
 use crate::agent::completion::Completion;
 use crate::agent::drain::Drain;
 use crate::agent::event::{Event, Request};
@@ -74,15 +75,42 @@ impl EventLoop {
                 drop(reply.send(replica.channel(&channel).cloned()))
             }
             Request::Known { channel: Some(channel), reply } => {
-                drop(reply.send(control.known(core, [channel.as_str()])))
+                drop(reply.send(control.known(core, [channel.as_str()], now)))
             }
             Request::Known { channel: None, reply } => {
-                drop(reply.send(control.known(core, replica.channels())))
+                drop(reply.send(control.known(core, replica.channels(), now)))
             }
             Request::Progress { channel, reply } => {
                 drop(reply.send(control.progress(core, &channel, now)))
             }
-            Request::Decisions { reply } => drop(reply.send(control.decide(core, io, now))),
+            Request::Decisions { reply } => {
+                drop(reply.send(
+                    io.keys.controller().map(|key| (key.clone(), control.decide(core, io, now))),
+                ));
+            }
+            Request::JoinFleet { fleet, reply } => drop(reply.send(io.peers.join(fleet, fx))),
+            Request::Foreign(reason) => {
+                if reason.is_some() {
+                    io.coordination.forget_records();
+                }
+                if control.election().foreign() != reason.as_ref() {
+                    control.coordinator(election::Event::Foreign(reason));
+                }
+            }
+            Request::Restore { notices, heads, reply } => {
+                self.restore(notices, heads);
+                drop(reply.send(self.control.snapshot(&self.core, &self.io, now)));
+            }
+            Request::Stored(event) => control.stored(event),
+            Request::ContentLost(digest) => fx.input(Input::ContentLost { digest }),
+            Request::Copies { digest, reply } => {
+                let copies = control.copies(core, &digest, now).map_err(|asks| {
+                    let count = asks.len();
+                    asks.into_iter().for_each(|ask| self.apply(ask));
+                    count
+                });
+                drop(reply.send(copies));
+            }
             Request::Timed { reply } => {
                 drop(reply.send(TimedChannels::of(
                     replica,
@@ -109,6 +137,20 @@ impl EventLoop {
             Request::Status { reply } => drop(reply.send(self.status())),
             Request::Readiness { reply } => drop(reply.send(self.readiness())),
         }
+    }
+
+    fn restore(&mut self, notices: Vec<Notice>, heads: Vec<BundleHead>) {
+        for notice in notices {
+            if notice.kind != Notice::KEYS {
+                self.fx.input(Input::Notice(notice));
+            } else if let Err(error) = self.renew_keys(&notice.body) {
+                tracing::error!(%error, "the key list from etcd is not in effect here");
+            }
+        }
+        let replica = self.core.replica();
+        let unknown = heads.into_iter().filter(|head| replica.head(&head.bundle.digest).is_none());
+        unknown.for_each(|head| self.fx.input(Input::Announced(head)));
+        self.drive();
     }
 
     pub(super) fn completed(&mut self, completion: Completion) {
@@ -148,7 +190,7 @@ impl EventLoop {
                 }
             }
             Completion::CorruptAt { channel, revision } => {
-                io.coordination.corrupt_at(&channel, revision);
+                io.coordination.corrupt_at(&channel, revision, control);
                 io.coordination.write_back(&channel, replica, control.election(), fx);
             }
             Completion::Leadership(leadership) => {
@@ -159,11 +201,14 @@ impl EventLoop {
                 }));
                 // A new leader takes over what the last one did not write back.
                 io.coordination.write_back_all(replica, control.election(), fx);
-                self.replace_revoked_epoch();
+                io.coordination.archiver().into_iter().for_each(Archiver::bundles_changed);
             }
             Completion::SessionDropped(session) => io.consumers.close(session, fx),
             Completion::SetAside(left) => io.retention.left_aside(left),
-            Completion::Reload => io.peers.reload(fx.now()),
+            Completion::Reload => {
+                io.peers.reload(fx.now());
+                io.keys.reload(fx);
+            }
         }
         self.drive();
     }

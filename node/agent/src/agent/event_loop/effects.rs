@@ -12,6 +12,7 @@ use cairn_types::clock::wall_ms;
 use cairn_types::keys::{KeysRenewed, Renewed};
 
 use super::EventLoop;
+use crate::agent::archive::Archiver;
 use crate::agent::completion::Completion;
 use crate::agent::error::{AddBundleError, Ended, RenewKeysError};
 
@@ -31,6 +32,16 @@ impl EventLoop {
             }
             Effect::SignEpoch(epoch) => io.keys.sign_epoch(epoch, fx),
             Effect::SignKill(expiry) => io.keys.sign_kill(&expiry, fx),
+            Effect::Countersign(record) => io.keys.countersign(&record, fx),
+            Effect::Restore(digest) => {
+                io.coordination.archiver().into_iter().for_each(|archiver| archiver.needs(digest))
+            }
+            Effect::FallBack(channel) => fx.input(cairn_core::Input::Unavailable { channel }),
+            Effect::FoundFleet => {
+                let fleet =
+                    self.shared.coordinator.as_ref().map(|coordinator| coordinator.new_fleet_id());
+                drop(io.peers.join(fleet, fx));
+            }
         }
     }
 
@@ -112,6 +123,10 @@ impl EventLoop {
                 io.proposals.answer(replica, &channel);
                 io.coordination.write_back(&channel, replica, control.election(), fx);
                 fx.report();
+                io.coordination
+                    .archiver()
+                    .into_iter()
+                    .for_each(|archiver| archiver.channel_changed(&channel));
             }
             // It arrived by another route first, or another directive beat it. Which of the two is known once
             // the higher one is durable.
@@ -135,6 +150,7 @@ impl EventLoop {
                 tracing::info!(%digest, "bundle stored");
                 io.activator.stored(digest, trace, core, fx);
                 io.uploads.finish(&digest, &Ok(()));
+                io.coordination.archiver().into_iter().for_each(Archiver::bundles_changed);
             }
             Output::BundleRejected { digest, reason } => {
                 tracing::error!(%digest, reason, "bundle rejected");
@@ -156,7 +172,10 @@ impl EventLoop {
             Output::SetAside { events } => io.retention.events_set_aside(events, fx.now()),
             Output::Noticed(notice) => self.noticed(notice),
             Output::NoticeRevoked(notice) => {
-                io.kill_switches.revoked(&notice, control.kills_mut(), fx)
+                // An expiry that a revoked `controller.key` signed stands.
+                if let Some(expiry) = io.kill_switches.revoked(&notice, control.kills_mut(), fx) {
+                    io.keys.sign_kill(&expiry, fx);
+                }
             }
             Output::NoticeRefused { kind, fault } => {
                 tracing::error!(kind, %fault, "an own notice was refused");
@@ -198,6 +217,9 @@ impl EventLoop {
     }
 
     fn noticed(&mut self, notice: Notice) {
+        if notice.kind != Notice::TIMERS {
+            self.io.coordination.archiver().into_iter().for_each(Archiver::notices_changed);
+        }
         match notice.kind {
             Notice::EPOCH => {
                 let (epoch, _) = self.core.replica().epoch(self.fx.now());
@@ -219,17 +241,9 @@ impl EventLoop {
     pub(super) fn renew_keys(&mut self, list: &[u8]) -> Result<KeysRenewed, RenewKeysError> {
         let renewed = self.io.keys.renew(list, &mut self.fx);
         if renewed.as_ref().is_ok_and(|renewed| renewed.result == Renewed::Taken) {
-            self.replace_revoked_epoch();
+            self.io.coordination.keys_changed(&mut self.control, &mut self.fx);
         }
         renewed
-    }
-
-    pub(super) fn replace_revoked_epoch(&mut self) {
-        if self.io.keys.is_epoch_revoked()
-            && let Some(effect) = self.control.replace_epoch(&self.core, &self.io, self.fx.now())
-        {
-            self.apply(effect);
-        }
     }
 
     /// Another node has this one's key: this is a copy of its directory. Take a new one and begin

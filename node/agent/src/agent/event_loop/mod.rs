@@ -133,6 +133,7 @@ impl EventLoop {
         io.activator.retry(&self.core, self.control.kills(), fx);
         io.kill_switches.poll(self.control.kills(), fx);
         io.peers.poll(self.core.replica(), fx);
+        io.keys.poll(fx);
         io.disk.check_space(fx);
         io.retention.poll(self.core.replica(), &io.disk, &mut io.publishers, fx);
         if now >= self.control.next_poll() {
@@ -219,7 +220,7 @@ impl EventLoop {
 
     fn linked(&mut self, event: LinkEvent) {
         let mut inputs = std::mem::take(&mut self.link_inputs);
-        self.io.peers.links().happened(event, &mut inputs);
+        self.io.peers.happened(event, &mut inputs);
         for input in inputs.drain(..) {
             match input {
                 cairn_gossip::Input::Received { from, frame } => self.received(from, frame),

@@ -2,10 +2,13 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
+use crate::agent::archive::Archiver;
+use crate::agent::fleet_file::FleetFile;
 use cairn_control::election::Standing;
 use cairn_control::kill::Barrier;
-use cairn_control::{Control, Profile};
+use cairn_control::{Control, NodeRole, Profile};
 use cairn_coordinator::NodeRecord;
 use cairn_gossip::Verify as _;
 use cairn_gossip::frame::{PROTOCOL_MAX, PROTOCOL_MIN};
@@ -45,6 +48,9 @@ use crate::link::{LinkLimits, Links};
 /// Link events between the connections and the loop: at most 64 KiB each.
 const LINK_EVENTS_MAX: usize = 256;
 
+/// How long a controller without a fleet waits for etcd's before it adopts a peer's.
+const FLEET_WAIT: Duration = Duration::from_millis(500);
+
 /// Recovers from the state directory, serves what was live, and spawns the loop. All work before that is
 /// bounded and local.
 pub(in crate::agent) fn launch(
@@ -59,7 +65,13 @@ pub(in crate::agent) fn launch(
     let Opened { identity, store, recovered } = recovery::open(&dir, &verifier, &config.channels)?;
     let (node, boot, notices) =
         (identity.node(), recovered.replica.boot, &recovered.replica.notices);
-    let keys = Keys::recover(verifier.clone(), store.clone(), config.controller.clone(), notices);
+    let keys = Keys::recover(
+        verifier.clone(),
+        store.clone(),
+        config.controller.clone(),
+        config.controller_file.clone(),
+        notices,
+    );
     let kills = notices.iter().filter_map(|notice| verifier.valid_part(notice));
     let kills: Vec<_> = kills.filter_map(|notice| verifier.kill(&notice).ok()).collect();
 
@@ -74,7 +86,24 @@ pub(in crate::agent) fn launch(
     // The loop waits for the writer before it ends, so a failed send loses nothing.
     let writer = store.writer(move |done| drop(written.send(Completion::Disk(done))))?;
     let retention = Retention::recover(store.clone(), metrics.clone())?;
+    let archiver = config.coordinator.as_ref().and_then(|coordinator| {
+        Archiver::new(
+            coordinator,
+            events.downgrade(),
+            store.clone(),
+            verifier.clone(),
+            limits.etcd_budget_bytes,
+        )
+    });
+    let role = match (&config.coordinator, &archiver) {
+        (None, _) => NodeRole::Agent,
+        (Some(_), None) => NodeRole::Embedded,
+        (Some(_), Some(_)) => NodeRole::Controller,
+    };
+    let (fleet, api) =
+        (FleetFile::open(store.clone()), config.api.map(|api| api_url(api, &advertised)));
     let hello = Hello {
+        fleet: fleet.id(),
         cluster: config.trust.cluster(),
         protocol_min: PROTOCOL_MIN,
         protocol_max: PROTOCOL_MAX,
@@ -89,7 +118,7 @@ pub(in crate::agent) fn launch(
         hello,
         identity.clone(),
         credentials.clone(),
-        link_limits(limits),
+        link_limits(limits, role),
         link_events,
         metrics.clone(),
     );
@@ -108,7 +137,7 @@ pub(in crate::agent) fn launch(
         clock,
         live: live.clone(),
         disk: Disk::new(store.clone(), writer, metrics.clone(), limits.persists_count_max),
-        peers: Peers::new(links, credentials, store.clone(), limits.reads_count_max),
+        peers: Peers::new(links, fleet, credentials, store.clone(), limits.reads_count_max),
         consumers: Consumers::new(store.clone(), limits.deliveries_count_max),
         publishers: Publishers::new(limits.requests_count_max),
         retention,
@@ -124,6 +153,7 @@ pub(in crate::agent) fn launch(
         keys,
         coordination: Coordination::new(
             config.coordinator.clone(),
+            archiver.clone(),
             registered,
             events.downgrade(),
             store.clone(),
@@ -132,11 +162,13 @@ pub(in crate::agent) fn launch(
         is_leaving: false,
     };
 
-    let AgentConfig { name, channels, coordinator, controller, games, .. } = config;
+    let AgentConfig { name, channels, coordinator, games, .. } = config;
     let profile = Profile {
         node,
         name: name.clone(),
         channels: channels.clone(),
+        role,
+        api,
         defects: Default::default(),
     };
     let games =
@@ -157,7 +189,7 @@ pub(in crate::agent) fn launch(
         stopped,
         verifier,
         store,
-        controller,
+        archiver,
     });
     let mut running = EventLoop {
         core,
@@ -200,6 +232,16 @@ impl EventLoop {
     }
 }
 
+/// Where operators reach an API that listens on `api`. Other machines must use TLS.
+fn api_url(api: SocketAddr, gossip: &Address) -> String {
+    let gossip = gossip.to_string();
+    match gossip.rsplit_once(':') {
+        _ if api.ip().is_loopback() => format!("http://{api}"),
+        Some((host, _)) if api.ip().is_unspecified() => format!("https://{host}:{}", api.port()),
+        _ => format!("https://{api}"),
+    }
+}
+
 fn staging(config: &AgentConfig) -> Staging {
     Staging {
         code_cache: config.code_cache.clone(),
@@ -215,6 +257,7 @@ fn core_config(config: &AgentConfig, advertised: Address) -> cairn_core::Config 
     gossip.seeds = seeds;
     // The registry of the coordinator tells them.
     gossip.seeds_follow = !config.routes.is_empty();
+    gossip.fetch_only = config.coordinator.is_none().then(|| config.channels.clone());
     gossip.log_bytes_max = config.limits.log_bytes_max;
     gossip.log_age_max = config.limits.log_age_max;
     gossip.defects = config.defects.gossip;
@@ -228,12 +271,13 @@ fn core_config(config: &AgentConfig, advertised: Address) -> cairn_core::Config 
     core
 }
 
-fn link_limits(limits: &Limits) -> LinkLimits {
+fn link_limits(limits: &Limits, role: NodeRole) -> LinkLimits {
     LinkLimits {
         peer_queue_bytes_max: limits.peer_queue_bytes_max,
         queue_bytes_max: limits.queue_bytes_max,
         links_count_max: crate::descriptors::share(limits.links_count_max),
         idle_timeout: limits.idle_timeout,
         connect_timeout: limits.connect_timeout,
+        fleet_wait: if role == NodeRole::Controller { FLEET_WAIT } else { Duration::ZERO },
     }
 }

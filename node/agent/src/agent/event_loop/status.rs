@@ -21,6 +21,7 @@ impl EventLoop {
                 .collect(),
             seeds: self.io.peers.unreached_seeds(replica),
             keys: self.io.keys.status(),
+            fleet: self.io.peers.fleet().map(|fleet| fleet.to_string()),
             delivered_count: self.io.retention.delivered_count(),
             duplicates_count: stats.duplicates + stats.suppressed,
             log_bytes: log.bytes,
@@ -104,6 +105,7 @@ impl EventLoop {
     pub(super) fn update_control_metrics(&self) {
         let metrics = &self.shared.metrics;
         metrics.coordinator(self.control.election().status().reachable);
+        metrics.durability(&self.control.durability());
         metrics.switched_off(self.control.kills().off_count());
         metrics.blocked(&self.control.blockers(&self.core, &self.io, self.fx.now()));
         metrics.certificate_expiry(self.io.peers.certificate().map(|own| own.not_after));

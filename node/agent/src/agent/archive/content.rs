@@ -1,0 +1,261 @@
+//! The passes over the content of versions.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use cairn_control::archive::content::{self, Bundle, Eviction, Inventory, Plan, Retained};
+use cairn_control::archive::identity::Foreign;
+use cairn_control::durability::Event;
+use cairn_coordinator::etcd::Fence;
+use cairn_gossip::BlobRef;
+use cairn_merkle::Digest;
+use cairn_trust::identity::read_envelope;
+use cairn_types::durability::Skipped;
+
+use super::{ArchiveError, Archiver};
+use crate::agent::event::{Request, Upload};
+
+/// The period of passes when nothing changes, and while one has left something to do.
+const IDLE_PERIOD: Duration = Duration::from_secs(60);
+const BUSY_PERIOD: Duration = Duration::from_secs(2);
+
+/// How long a version stays after its retention has ended. A directive that names it may be on its way.
+const GRACE: Duration = Duration::from_secs(10);
+
+/// How often a pass starts over because another controller wrote meanwhile. Each time, that one made progress.
+const ATTEMPTS_MAX: usize = 256;
+
+/// How many bytes of chunks are read from the disk before they are written.
+const BATCH_BYTES: usize = 1 << 20;
+
+/// What one pass leaves for the next.
+#[derive(Default)]
+pub(super) struct Memory {
+    /// Since when each stored version has not been retained.
+    unretained: BTreeMap<Digest, Instant>,
+    /// The fragments whose chunks did not verify. They are written again once this node has them.
+    damaged: BTreeMap<BlobRef, Skipped>,
+    is_settled: bool,
+}
+
+impl Memory {
+    fn expired(&mut self, inventory: &Inventory, retained: &[Retained]) -> BTreeSet<Digest> {
+        let retained: BTreeSet<&Digest> = retained.iter().map(|one| &one.version.digest).collect();
+        let unretained = inventory.bundles.keys().filter(|digest| !retained.contains(digest));
+        let since = |digest: &Digest| {
+            (*digest, self.unretained.get(digest).copied().unwrap_or_else(Instant::now))
+        };
+        self.unretained = unretained.map(since).collect();
+        self.unretained
+            .iter()
+            .filter(|(_, since)| since.elapsed() >= GRACE)
+            .map(|(digest, _)| *digest)
+            .collect()
+    }
+}
+
+impl Archiver {
+    pub(super) async fn maintain_content(&self) -> Foreign {
+        let mut period = BUSY_PERIOD;
+        loop {
+            let _ = tokio::time::timeout(period, self.content_changed.notified()).await;
+            period = BUSY_PERIOD;
+            if !self.snapshot().await.is_ok_and(|snapshot| snapshot.is_archivist) {
+                // What this node found as the archivist is another's to report now.
+                let _ = self.report("content", Ok(Vec::new())).await;
+                continue;
+            }
+            match self.reconcile_content().await {
+                Err(ArchiveError::Foreign(foreign)) => return foreign,
+                Ok(_) if self.content.lock().await.is_settled => period = IDLE_PERIOD,
+                _ => {}
+            }
+        }
+    }
+
+    /// Stores the retained versions that fit the budget, and evicts the others. Returns those that are stored.
+    pub(in crate::agent) async fn reconcile_content(
+        &self,
+    ) -> Result<BTreeSet<Digest>, ArchiveError> {
+        let mut memory = self.content.lock().await;
+        self.identify(false).await?;
+        let mut stored = BTreeSet::new();
+        let outcome = async {
+            for _ in 0..ATTEMPTS_MAX {
+                if let Some(skipped) = self.attempt(&mut memory, &mut stored).await? {
+                    return Ok(skipped);
+                }
+            }
+            Err(ArchiveError::Local(
+                "other controllers keep changing the content; compare their --etcd-budget"
+                    .to_owned(),
+            ))
+        };
+        self.report("content", outcome.await).await?;
+        Ok(stored)
+    }
+
+    /// `None` if something changed meanwhile.
+    async fn attempt(
+        &self,
+        memory: &mut Memory,
+        stored: &mut BTreeSet<Digest>,
+    ) -> Result<Option<Vec<Skipped>>, ArchiveError> {
+        let mut fence = self.archive.fence().await?;
+        let (entries, chunks) = tokio::try_join!(
+            self.archive.list(content::BUNDLES),
+            self.archive.keys(content::CHUNKS)
+        )?;
+        let mut inventory = Inventory::read(&entries, chunks, &self.historic, &read_envelope);
+        let snapshot = self.exchange(Vec::new(), inventory.heads()).await?;
+        memory
+            .damaged
+            .retain(|blob, _| inventory.bundles.values().any(|bundle| bundle.blobs.contains(blob)));
+        for key in memory.damaged.keys().flat_map(|blob| content::chunk_keys(*blob)) {
+            inventory.chunks.remove(&key);
+        }
+        let retained = self.with_heads(snapshot.retained).await?;
+        let expired = memory.expired(&inventory, &retained);
+        let eviction =
+            if snapshot.may_evict { Eviction::Expired(&expired) } else { Eviction::Nothing };
+        let plan = content::plan(&retained, &inventory, self.budget_bytes, eviction);
+        if !self.apply(&plan, &mut fence).await? {
+            return Ok(None);
+        }
+        memory
+            .damaged
+            .retain(|blob, _| plan.uploads.iter().all(|upload| !upload.blobs.contains(blob)));
+        memory.is_settled = snapshot.may_evict && memory.unretained.is_empty();
+        self.send(Request::Stored(Event::Content(plan.usage))).await?;
+        *stored = plan.stored;
+        Ok(Some(inventory.skipped.into_iter().chain(memory.damaged.values().cloned()).collect()))
+    }
+
+    /// Completes the heads from the list of versions. Without one, a version cannot be uploaded.
+    async fn with_heads(&self, mut retained: Vec<Retained>) -> Result<Vec<Retained>, ArchiveError> {
+        self.on_disk(move |store| {
+            for one in retained.iter_mut().filter(|one| one.head.is_none()) {
+                one.head = store
+                    .version(&one.ruleset, &one.version.version)?
+                    .filter(|head| head.bundle == one.version);
+                one.blobs.take_if(|_| one.head.is_none());
+            }
+            Ok(retained)
+        })
+        .await
+    }
+
+    /// False if another controller has written meanwhile, or if this node has dropped a version.
+    async fn apply(&self, plan: &Plan<'_>, fence: &mut Fence) -> Result<bool, ArchiveError> {
+        let (mut writes, mut bytes) = (plan.deletes.clone(), 0);
+        for upload in &plan.uploads {
+            let digest = upload.retained.version.digest;
+            if let Some(head) = upload.retained.head.as_ref().filter(|_| upload.is_new) {
+                let Some(envelope) = self.on_disk(move |store| store.envelope(&digest)).await?
+                else {
+                    return self.lost(digest).await;
+                };
+                writes.push(content::entry(head, &envelope));
+            }
+            for blob in upload.blobs.iter().copied() {
+                let Some(fragment) =
+                    self.on_disk(move |store| store.fragment(&blob.digest)).await?
+                else {
+                    return self.lost(blob.digest).await;
+                };
+                bytes += fragment.len();
+                writes.extend(content::chunks(blob, fragment));
+                if bytes >= BATCH_BYTES {
+                    if !self.archive.write_fenced(fence, &std::mem::take(&mut writes)).await? {
+                        return Ok(false);
+                    }
+                    bytes = 0;
+                }
+            }
+        }
+        Ok(self.archive.write_fenced(fence, &writes).await?)
+    }
+
+    async fn lost(&self, digest: Digest) -> Result<bool, ArchiveError> {
+        self.send(Request::ContentLost(digest)).await.map(|()| false)
+    }
+
+    pub(super) async fn restore_content(&self) -> Foreign {
+        loop {
+            self.content_needed.notified().await;
+            match self.restore_needed().await {
+                Err(ArchiveError::Foreign(foreign)) => return foreign,
+                // The search for the version asks again.
+                Err(error) => tracing::debug!(%error, "content was not restored"),
+                Ok(()) => {}
+            }
+        }
+    }
+
+    async fn restore_needed(&self) -> Result<(), ArchiveError> {
+        self.identify(false).await?;
+        loop {
+            let needed = self.work().restores.clone();
+            let retained = self.snapshot().await?.retained;
+            let mut lacking =
+                retained.iter().filter(|one| one.blobs.is_none()).map(|one| one.version.digest);
+            let Some(digest) = lacking.find(|digest| needed.contains(digest)) else {
+                self.work().restores.retain(|digest| !needed.contains(digest));
+                return Ok(());
+            };
+            let restored = self.restore(digest).await;
+            self.work().restores.remove(&digest);
+            restored?;
+        }
+    }
+
+    /// Reads a version from the archive, if it is there and verifies.
+    async fn restore(&self, digest: Digest) -> Result<(), ArchiveError> {
+        let key = content::key(&digest);
+        let Some(value) = self.archive.get(&key).await? else { return Ok(()) };
+        // The pass over the content reports an entry that is not ours.
+        let Ok(Bundle { head, envelope, blobs: refs }) =
+            Bundle::read(&(key, value), &*self.verifier, &read_envelope)
+        else {
+            return Ok(());
+        };
+        if let Err(reason) = self.verifier.open_envelope(&digest, &envelope) {
+            tracing::warn!(%digest, reason, "a version in etcd does not verify");
+            return Ok(());
+        }
+        let mut blobs = Vec::new();
+        for blob in &refs {
+            let Some(bytes) = self.fragment(*blob).await? else { return Ok(()) };
+            blobs.push((blob.digest, bytes));
+        }
+        let bytes = envelope.len() + blobs.iter().map(|(_, bytes)| bytes.len()).sum::<usize>();
+        self.store.room_for(bytes).map_err(|full| ArchiveError::Local(full.to_string()))?;
+        let (ruleset, version) = (head.ruleset.clone(), head.bundle.version.clone());
+        let upload = Box::new(Upload { head, envelope, blobs, refs, trace: None });
+        let added = self.ask(|reply| Request::AddBundle { upload, reply }).await?;
+        added.map_err(|error| ArchiveError::Local(error.to_string()))?;
+        tracing::info!(ruleset, version, "version restored from etcd");
+        Ok(())
+    }
+
+    /// A fragment from this node's disk, where another version may have it, or else from the archive.
+    async fn fragment(&self, blob: BlobRef) -> Result<Option<Bytes>, ArchiveError> {
+        if let Ok(Some(bytes)) = self.on_disk(move |store| store.fragment(&blob.digest)).await {
+            return Ok(Some(bytes));
+        }
+        let mut chunks = Vec::new();
+        for key in content::chunk_keys(blob) {
+            let Some(chunk) = self.archive.get(&key).await? else { return Ok(None) };
+            chunks.push(chunk);
+        }
+        match content::assemble(blob, &chunks) {
+            Ok(bytes) => Ok(Some(bytes)),
+            Err(skipped) => {
+                self.content.lock().await.damaged.insert(blob, skipped);
+                self.bundles_changed();
+                Ok(None)
+            }
+        }
+    }
+}

@@ -1,0 +1,251 @@
+//! Reconciles the archive in etcd with this controller's state. `cairn_control::archive` makes the decisions.
+//!
+//! Every pass reads etcd, compares, and applies the difference, so it can be interrupted and repeated at any
+//! time. Watchers run the passes after each change and periodically; other controllers only for a request.
+
+mod content;
+mod records;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use cairn_control::Snapshot;
+use cairn_control::archive::identity::{self, Claim, Foreign};
+use cairn_control::durability;
+use cairn_coordinator::etcd::Archive;
+use cairn_coordinator::{Coordinator, CoordinatorError};
+use cairn_gossip::{BundleHead, Notice};
+use cairn_merkle::Digest;
+use cairn_store::{Store, StoreError};
+use cairn_trust::identity::Verifier;
+use cairn_types::durability::Skipped;
+use cairn_types::text::with_sources;
+use tokio::sync::{Notify, mpsc, oneshot};
+
+use super::event::{Event, Request};
+
+/// Why a pass did not finish.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ArchiveError {
+    #[error("the etcd prefix {0}")]
+    Foreign(#[from] Foreign),
+    #[error(transparent)]
+    Coordinator(#[from] CoordinatorError),
+    #[error("{0}")]
+    Local(String),
+}
+
+/// The records that a pass skipped, or why it failed.
+type Outcome = Result<Vec<Skipped>, ArchiveError>;
+
+/// See the [module](self).
+pub(crate) struct Archiver {
+    archive: Archive,
+    coordinator: Arc<dyn Coordinator>,
+    /// Weak, because an agent without a handle stops.
+    events: mpsc::WeakSender<Event>,
+    store: Store,
+    verifier: Arc<Verifier>,
+    historic: Verifier,
+    budget_bytes: u64,
+    work: Mutex<Work>,
+    records_changed: Notify,
+    content_changed: Notify,
+    content_needed: Notify,
+    /// Held during a pass over the content.
+    content: tokio::sync::Mutex<content::Memory>,
+}
+
+#[derive(Default)]
+struct Work {
+    /// The channels whose history has been reconciled since it last changed.
+    histories: BTreeSet<String>,
+    /// The versions to read from etcd.
+    restores: BTreeSet<Digest>,
+    /// What was last logged about each part.
+    logged: BTreeMap<String, Result<Vec<Skipped>, String>>,
+}
+
+impl Archiver {
+    /// `None` for a coordinator without an archive.
+    pub(super) fn new(
+        coordinator: &Arc<dyn Coordinator>,
+        events: mpsc::WeakSender<Event>,
+        store: Store,
+        verifier: Arc<Verifier>,
+        budget_bytes: u64,
+    ) -> Option<Arc<Archiver>> {
+        Some(Arc::new(Archiver {
+            archive: coordinator.archive()?,
+            coordinator: coordinator.clone(),
+            events,
+            store,
+            historic: verifier.historic(),
+            verifier,
+            budget_bytes,
+            work: Mutex::default(),
+            records_changed: Notify::new(),
+            content_changed: Notify::new(),
+            content_needed: Notify::new(),
+            content: tokio::sync::Mutex::default(),
+        }))
+    }
+
+    pub(super) fn budget_bytes(&self) -> u64 {
+        self.budget_bytes
+    }
+
+    fn work(&self) -> MutexGuard<'_, Work> {
+        self.work.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Anything may differ: etcd is back or was emptied, or this node has become the leader.
+    pub(super) fn all_changed(&self) {
+        self.work().histories.clear();
+        self.notices_changed();
+        self.bundles_changed();
+    }
+
+    pub(super) fn notices_changed(&self) {
+        self.records_changed.notify_one();
+    }
+
+    pub(super) fn channel_changed(&self, channel: &str) {
+        self.work().histories.remove(channel);
+        self.records_changed.notify_one();
+        self.bundles_changed();
+    }
+
+    pub(super) fn bundles_changed(&self) {
+        self.content_changed.notify_one();
+    }
+
+    /// No peer supplies this version.
+    pub(super) fn needs(&self, digest: Digest) {
+        self.work().restores.insert(digest);
+        self.content_needed.notify_one();
+    }
+
+    /// Runs a watcher's passes, until the prefix turns out to be another fleet's.
+    pub(super) async fn run(&self) -> Foreign {
+        tokio::select! {
+            foreign = self.maintain_records() => foreign,
+            foreign = self.maintain_content() => foreign,
+            foreign = self.restore_content() => foreign,
+        }
+    }
+
+    /// Checks that the prefix is this fleet's, and claims it if it is nobody's. With `has_release`, a fleet
+    /// without an id gets one.
+    ///
+    /// If etcd refuses, that is reported and the fleet works as it did before it had an identity.
+    pub(super) async fn identify(&self, has_release: bool) -> Result<(), ArchiveError> {
+        let claimed = self.claim(has_release).await;
+        match &claimed {
+            Err(ArchiveError::Foreign(foreign)) => {
+                self.send(Request::Foreign(Some(foreign.to_string()))).await?
+            }
+            Ok(_) => self.send(Request::Foreign(None)).await?,
+            Err(_) => {}
+        }
+        match self.report("identity", claimed).await {
+            Err(ArchiveError::Coordinator(CoordinatorError::Refused { .. })) => Ok(()),
+            reported => reported,
+        }
+    }
+
+    async fn claim(&self, has_release: bool) -> Outcome {
+        let founding = has_release.then(|| self.coordinator.new_fleet_id());
+        loop {
+            let stored = self.archive.list(identity::PREFIX).await?;
+            let own = self.ask(|reply| Request::JoinFleet { fleet: None, reply }).await??;
+            let Claim { fleet, create, skipped } =
+                identity::claim(self.verifier.cluster(), own, founding, &stored)?;
+            if fleet != own {
+                self.ask(|reply| Request::JoinFleet { fleet, reply }).await??;
+            }
+            let Some((key, value)) = create else { return Ok(skipped) };
+            self.archive.create(&key, &value).await?;
+            self.all_changed();
+        }
+    }
+
+    /// Reports the outcome of a pass over a part of the archive, and returns its error.
+    async fn report(&self, part: &str, outcome: Outcome) -> Result<(), ArchiveError> {
+        let result = match &outcome {
+            Ok(skipped) => Ok(skipped.clone()),
+            // The watch reports both.
+            Err(
+                ArchiveError::Foreign(_)
+                | ArchiveError::Coordinator(CoordinatorError::Unreachable { .. }),
+            ) => {
+                return outcome.map(drop);
+            }
+            Err(error) => Err(error.to_string()),
+        };
+        self.log(part, &result);
+        self.send(Request::Stored(durability::Event::Checked { part: part.to_owned(), result }))
+            .await?;
+        outcome.map(drop)
+    }
+
+    fn log(&self, part: &str, result: &Result<Vec<Skipped>, String>) {
+        let logged = &mut self.work().logged;
+        if logged.remove(part).as_ref() != Some(result) {
+            match result.as_deref() {
+                Ok([]) => {}
+                Ok(all @ [Skipped { key, reason }, ..]) => {
+                    tracing::error!(key, reason, count = all.len(), "a record in etcd is skipped");
+                }
+                Err(error) => {
+                    tracing::error!(part, error, "the fleet's state cannot be stored in etcd")
+                }
+            }
+        }
+        if *result != Ok(Vec::new()) {
+            logged.insert(part.to_owned(), result.clone());
+        }
+    }
+
+    /// Applies records from the archive, and returns this node's state afterwards.
+    async fn exchange(
+        &self,
+        notices: Vec<Notice>,
+        heads: Vec<BundleHead>,
+    ) -> Result<Snapshot, ArchiveError> {
+        self.ask(|reply| Request::Restore { notices, heads, reply }).await
+    }
+
+    async fn snapshot(&self) -> Result<Snapshot, ArchiveError> {
+        self.exchange(Vec::new(), Vec::new()).await
+    }
+
+    async fn send(&self, request: Request) -> Result<(), ArchiveError> {
+        let events = self.events.upgrade().ok_or_else(stopped)?;
+        events.send(Event::Request(request)).await.map_err(|_| stopped())
+    }
+
+    async fn ask<T>(
+        &self,
+        request: impl FnOnce(oneshot::Sender<T>) -> Request,
+    ) -> Result<T, ArchiveError> {
+        let (reply, answer) = oneshot::channel();
+        self.send(request(reply)).await?;
+        answer.await.map_err(|_| stopped())
+    }
+
+    /// Uses the store, on a thread that may wait for the disk.
+    async fn on_disk<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, ArchiveError> {
+        let store = self.store.clone();
+        let done =
+            tokio::task::spawn_blocking(move || work(&store)).await.map_err(|_| stopped())?;
+        done.map_err(|error| ArchiveError::Local(with_sources(&error)))
+    }
+}
+
+fn stopped() -> ArchiveError {
+    ArchiveError::Local("the agent is stopping".to_owned())
+}

@@ -1,0 +1,46 @@
+//! `STATE/fleet`: the id of the fleet that a state directory belongs to, as text.
+
+use cairn_gossip::FleetId;
+use cairn_store::Store;
+use cairn_types::text::with_sources;
+
+const FILE: &str = "fleet";
+
+/// See the [module](self).
+pub(super) struct FleetFile {
+    store: Store,
+    saved: Option<FleetId>,
+    has_failed: bool,
+}
+
+impl FleetFile {
+    pub(super) fn open(store: Store) -> FleetFile {
+        let path = store.dir().path(FILE);
+        let saved = std::fs::read_to_string(&path).ok().and_then(|text| text.trim().parse().ok());
+        if saved.is_none() && path.exists() {
+            tracing::error!(path = %path.display(), "the fleet id is damaged; this node joins the first fleet that it meets");
+        }
+        FleetFile { store, saved, has_failed: false }
+    }
+
+    pub(super) fn id(&self) -> Option<FleetId> {
+        self.saved
+    }
+
+    /// Saves a new id. It must be called before anything of that fleet is written.
+    pub(super) fn save(&mut self, fleet: Option<FleetId>) {
+        let Some(id) = fleet.filter(|_| fleet != self.saved) else { return };
+        let dir = self.store.dir();
+        // Blocks on the disk, once in the life of a state directory.
+        match dir.write_durable(&dir.path(FILE), format!("{id}\n").as_bytes()) {
+            Ok(()) => {
+                tracing::info!(fleet = %id, "joined the fleet");
+                self.saved = fleet;
+            }
+            Err(_) if std::mem::replace(&mut self.has_failed, true) => {}
+            Err(error) => {
+                tracing::error!(reason = with_sources(&error), "cannot save the fleet id; retrying")
+            }
+        }
+    }
+}

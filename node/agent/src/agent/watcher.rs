@@ -1,0 +1,138 @@
+//! The task of a controller that watches the coordinator.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_control::archive::identity::{self, Foreign};
+use cairn_coordinator::{Coordinator, CoordinatorError, NodeRecord, WatchEvent};
+use futures::StreamExt;
+use tokio::sync::{Notify, mpsc};
+
+use super::archive::{ArchiveError, Archiver};
+use super::event::Event;
+
+/// How often a watcher checks that the coordinator accepts writes.
+const PROBE_PERIOD: Duration = Duration::from_secs(5);
+
+/// How often a prefix that belongs to another fleet is checked again.
+const FOREIGN_PERIOD: Duration = Duration::from_secs(2);
+
+/// Most watch events behind one check of the fleet's identity.
+const BATCH_MAX: usize = 256;
+
+/// See the [module](self).
+pub(super) struct Watcher {
+    pub(super) coordinator: Arc<dyn Coordinator>,
+    pub(super) archiver: Option<Arc<Archiver>>,
+    /// This node's entry in the registry.
+    pub(super) node: NodeRecord,
+    /// The number of this watch.
+    pub(super) watch: u64,
+    /// Bounded, so a coordinator that sends more than the loop takes is read more slowly.
+    pub(super) events: mpsc::WeakSender<Event>,
+}
+
+impl Watcher {
+    /// Runs until it is aborted. It does nothing but check while the coordinator is another fleet's.
+    pub(super) async fn run(self) {
+        let mut logged = None;
+        loop {
+            let identified = Notify::new();
+            let foreign = tokio::select! {
+                foreign = self.forward(&identified) => foreign,
+                foreign = self.maintain(&identified) => Some(foreign),
+            };
+            let Some(foreign) = foreign else { return };
+            if logged.as_ref() != Some(&foreign) {
+                tracing::error!(hint = identity::FIX, "etcd is not used: its prefix {foreign}");
+                logged = Some(foreign);
+            }
+            tokio::time::sleep(FOREIGN_PERIOD).await;
+        }
+    }
+
+    async fn send(&self, event: Event) -> Option<()> {
+        self.events.upgrade()?.send(event).await.ok()
+    }
+
+    async fn report(&self, event: WatchEvent) -> Option<()> {
+        self.send(Event::Coordinator { watch: self.watch, event }).await
+    }
+
+    /// Forwards the watch to the loop. `None` once the agent stops.
+    async fn forward(&self, identified: &Notify) -> Option<Foreign> {
+        let mut batches = self.coordinator.watch().ready_chunks(BATCH_MAX);
+        let mut is_restored = false;
+        loop {
+            let batch = batches.next().await?;
+            let is_link = |event: &WatchEvent| {
+                matches!(event, WatchEvent::Unreachable { .. } | WatchEvent::Reachable)
+            };
+            is_restored &= !batch
+                .iter()
+                .any(|event| is_link(event) || matches!(event, WatchEvent::Synced { .. }));
+            if !batch.iter().all(is_link) {
+                if let Err(foreign) = self.check(is_restored).await? {
+                    return Some(foreign);
+                }
+                is_restored = true;
+                identified.notify_one();
+            }
+            for event in batch {
+                self.report(event).await?;
+            }
+        }
+    }
+
+    /// What precedes every record from the watch: the prefix is this fleet's, and after a reconnection the key
+    /// list and the kill switches are restored. Otherwise a version could go live without them.
+    async fn check(&self, is_restored: bool) -> Option<Result<(), Foreign>> {
+        let Some(archiver) = &self.archiver else { return Some(Ok(())) };
+        let mut was_unreachable = false;
+        loop {
+            let checked = match archiver.identify(false).await {
+                Ok(()) if !is_restored => archiver.reconcile_notices().await,
+                identified => identified,
+            };
+            match checked {
+                Err(ArchiveError::Foreign(foreign)) => return Some(Err(foreign)),
+                Err(ArchiveError::Coordinator(error @ CoordinatorError::Unreachable { .. })) => {
+                    if !std::mem::replace(&mut was_unreachable, true) {
+                        self.report(WatchEvent::Unreachable { reason: error.to_string() }).await?;
+                    }
+                }
+                _ if was_unreachable => return self.report(WatchEvent::Reachable).await.map(Ok),
+                // A refusal has been reported, and must not keep releases from working.
+                _ => return Some(Ok(())),
+            }
+        }
+    }
+
+    /// Keeps this node in the registry, probes the coordinator, and maintains the archive.
+    async fn maintain(&self, identified: &Notify) -> Foreign {
+        identified.notified().await;
+        let probed = async {
+            // Held until this future is dropped. Registration is retried while the coordinator is away or refuses.
+            let registered = self.coordinator.register_node(self.node.clone()).await;
+            if let Err(error) = &registered {
+                tracing::warn!(%error, hint = error.hint(), "this node cannot be in the registry");
+            }
+            loop {
+                tokio::time::sleep(PROBE_PERIOD).await;
+                let refusal = match self.coordinator.probe_write().await {
+                    // The watch reports that.
+                    Err(CoordinatorError::Unreachable { .. }) => continue,
+                    probed => probed.err().map(|error| error.to_string()),
+                };
+                self.send(Event::Probed { watch: self.watch, refusal }).await;
+            }
+        };
+        match &self.archiver {
+            Some(archiver) => tokio::select! {
+                foreign = archiver.run() => foreign,
+                never = probed => never,
+            },
+            None => probed.await,
+        }
+    }
+}

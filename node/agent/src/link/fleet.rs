@@ -1,0 +1,53 @@
+//! Links stay within one fleet.
+//!
+//! The handshake refuses a peer of another fleet. A node that joins a fleet while it has links repeats its
+//! hello on each of them, ahead of anything of that fleet, so a node without a fleet cannot bridge two.
+
+use cairn_control::archive::identity::{self, Foreign};
+use cairn_gossip::{Body, Class, FleetId, Frame, Hello, Input, Peer};
+
+use super::Links;
+
+impl Links {
+    /// The fleet that this node belongs to.
+    pub fn fleet(&self) -> Option<FleetId> {
+        *self.greeter.fleet.borrow()
+    }
+
+    /// Adopts a fleet's id, unless this node has one.
+    ///
+    /// # Errors
+    /// If it has another.
+    pub fn join(&mut self, fleet: Option<FleetId>, inputs: &mut Vec<Input>) -> Result<(), Foreign> {
+        let fleet = identity::meet(self.fleet(), fleet)?;
+        if self.greeter.fleet.send_replace(fleet) != fleet {
+            for peer in self.links.keys().copied().collect::<Vec<_>>() {
+                self.announce(peer, inputs);
+            }
+        }
+        Ok(())
+    }
+
+    /// Tells a peer this node's fleet.
+    pub(super) fn announce(&mut self, peer: Peer, inputs: &mut Vec<Input>) {
+        let hello =
+            Frame::new(Body::Hello(Hello { fleet: self.fleet(), ..self.greeter.hello.clone() }));
+        if self.send(peer, None, Class::Directive, &hello).is_err() {
+            inputs.push(Input::Disconnected { peer });
+        }
+    }
+
+    /// Handles the fleet that a peer has named. Returns false after dropping a peer of another one.
+    pub(super) fn meet(
+        &mut self,
+        peer: Peer,
+        fleet: Option<FleetId>,
+        inputs: &mut Vec<Input>,
+    ) -> bool {
+        let Err(foreign) = self.join(fleet, inputs) else { return true };
+        tracing::warn!(%peer, hint = identity::FIX, "link dropped: the peer {foreign}");
+        self.give_up(&peer);
+        inputs.push(Input::Disconnected { peer });
+        false
+    }
+}

@@ -1,0 +1,410 @@
+//! The content of retained versions in the archive, within a budget.
+//!
+//! A version's entry is written before its chunks and deleted after them, so every chunk of ours belongs to an
+//! entry, and an interrupted write leaves no garbage. A version is stored once all its chunks are. Versions
+//! share the chunks of equal fragments. The shell must apply a [`Plan`] only while nobody else has changed the
+//! content since its [`Inventory`] was read.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use cairn_gossip::head::ENVELOPE_BYTES_MAX;
+use cairn_gossip::{BlobRef, BundleHead, BundleRef, Replica, Verify};
+use cairn_merkle::Digest;
+use cairn_types::durability::{ContentUsage, Skipped};
+
+use super::{Entry, Write, check_key, decode, encode, skipped};
+
+/// The common prefix of the versions' entries.
+pub const BUNDLES: &str = "bundle/";
+
+/// The common prefix of the chunks.
+pub const CHUNKS: &str = "chunk/";
+
+/// The default budget.
+pub const BUDGET_BYTES: u64 = 64 << 20;
+
+/// Most bytes of a chunk: a third of etcd's default limit for a request.
+const CHUNK_BYTES: usize = 512 << 10;
+
+/// How many versions of each channel come first in the budget: the desired one and the one before.
+const PINNED_PER_CHANNEL: usize = 2;
+
+/// Reads an envelope without verifying it. Returns its digest and its fragments.
+pub type ReadEnvelope<'a> = &'a dyn Fn(&[u8]) -> Result<(Digest, Vec<BlobRef>), String>;
+
+/// A version's entry.
+#[derive(Clone, Debug)]
+pub struct Bundle {
+    /// Its signed head.
+    pub head: BundleHead,
+    /// Its envelope, whose signatures are not verified yet.
+    pub envelope: Bytes,
+    /// Its fragments.
+    pub blobs: Vec<BlobRef>,
+}
+
+/// The key of a version's entry.
+pub fn key(digest: &Digest) -> String {
+    format!("{BUNDLES}{digest}")
+}
+
+/// A version's entry, to be written before its [`chunks`].
+pub fn entry(head: &BundleHead, envelope: &Bytes) -> Write {
+    (key(&head.bundle.digest), Some(encode(&(head, envelope))))
+}
+
+/// The keys of a fragment's chunks, in order.
+pub fn chunk_keys(blob: BlobRef) -> impl Iterator<Item = String> {
+    let count = (blob.length_bytes as usize).div_ceil(CHUNK_BYTES);
+    (0..count).map(move |index| format!("{CHUNKS}{}/{index}", blob.digest))
+}
+
+/// A fragment's chunks.
+pub fn chunks(blob: BlobRef, mut bytes: Bytes) -> impl Iterator<Item = Write> {
+    chunk_keys(blob).map(move |key| (key, Some(bytes.split_to(CHUNK_BYTES.min(bytes.len())))))
+}
+
+/// Joins the values of a fragment's [`chunk_keys`].
+///
+/// # Errors
+/// If they are not that fragment.
+pub fn assemble(blob: BlobRef, chunks: &[Bytes]) -> Result<Bytes, Skipped> {
+    let bytes = chunks.concat();
+    if Digest::of(&bytes) == blob.digest {
+        return Ok(bytes.into());
+    }
+    let reason = "its content does not match its key; publishing the version again repairs it";
+    Err(skipped(&format!("{CHUNKS}{}/", blob.digest), reason.to_owned()))
+}
+
+impl Bundle {
+    /// Decodes an entry, if a publisher of this cluster signed its head.
+    ///
+    /// # Errors
+    /// Why it is skipped.
+    pub fn read(
+        (stored_key, value): &Entry,
+        historic: &dyn Verify,
+        read: ReadEnvelope<'_>,
+    ) -> Result<Bundle, Skipped> {
+        let verified = || {
+            let (head, envelope): (BundleHead, Bytes) =
+                decode(value, ENVELOPE_BYTES_MAX as usize + 1_024)?;
+            historic.head(&head).map_err(|fault| fault.to_string())?;
+            let (digest, blobs) = read(&envelope)?;
+            if (digest, envelope.len()) != (head.bundle.digest, head.bundle.envelope_bytes as usize)
+            {
+                return Err("its envelope is not the one that its head names".to_owned());
+            }
+            check_key(stored_key, &key(&digest)).map(|()| Bundle { head, envelope, blobs })
+        };
+        verified().map_err(|reason| skipped(stored_key, reason))
+    }
+}
+
+/// The content that is in the archive.
+#[derive(Debug, Default)]
+pub struct Inventory {
+    /// The versions that have an entry.
+    pub bundles: BTreeMap<Digest, Bundle>,
+    /// The keys under [`CHUNKS`].
+    pub chunks: BTreeSet<String>,
+    /// The entries that are not this cluster's.
+    pub skipped: Vec<Skipped>,
+}
+
+impl Inventory {
+    /// Reads the entries under [`BUNDLES`], and the keys under [`CHUNKS`].
+    pub fn read(
+        entries: &[Entry],
+        chunks: Vec<String>,
+        historic: &dyn Verify,
+        read: ReadEnvelope<'_>,
+    ) -> Inventory {
+        let mut inventory =
+            Inventory { chunks: chunks.into_iter().collect(), ..Inventory::default() };
+        for entry in entries {
+            match Bundle::read(entry, historic, read) {
+                Ok(bundle) => drop(inventory.bundles.insert(bundle.head.bundle.digest, bundle)),
+                Err(skipped) => inventory.skipped.push(skipped),
+            }
+        }
+        inventory
+    }
+
+    fn has(&self, blob: &BlobRef) -> bool {
+        chunk_keys(*blob).all(|key| self.chunks.contains(&key))
+    }
+
+    /// The heads of the complete versions. They must be announced to the replica before [`retained`] is called.
+    pub fn heads(&self) -> Vec<BundleHead> {
+        let complete =
+            self.bundles.values().filter(|one| one.blobs.iter().all(|blob| self.has(blob)));
+        complete.map(|bundle| bundle.head.clone()).collect()
+    }
+}
+
+/// A version that the fleet retains.
+#[derive(Clone, Debug)]
+pub struct Retained {
+    /// Which.
+    pub version: BundleRef,
+    /// Its rule set.
+    pub ruleset: String,
+    /// Its head, if the replica has it.
+    pub head: Option<BundleHead>,
+    /// Its fragments, if this node has them all.
+    pub blobs: Option<Vec<BlobRef>>,
+}
+
+/// The retained versions in the order in which they get a share of the budget: the desired version of each
+/// channel, then the one before it, then all others, newest first.
+pub fn retained(replica: &Replica) -> Vec<Retained> {
+    let mut named: BTreeMap<Digest, (usize, &str)> = BTreeMap::new();
+    for channel in replica.channels() {
+        let ruleset = channel.split_once('/').map_or(channel, |(ruleset, _)| ruleset);
+        let versions = replica.channel(channel).map(|record| record.versions()).unwrap_or_default();
+        for (rank, version) in versions.iter().enumerate() {
+            let best = named.entry(version.digest).or_insert((rank, ruleset));
+            *best = (*best).min((rank, ruleset));
+        }
+    }
+    let one = |digest: &Digest| {
+        let ((version, blobs), head) = (replica.retained(digest)?, replica.head(digest));
+        let ruleset = head
+            .map(|head| head.ruleset.as_str())
+            .or(named.get(digest).map(|(_, ruleset)| *ruleset))?;
+        let (version, ruleset) = (version.clone(), ruleset.to_owned());
+        Some(Retained { version, ruleset, head: head.cloned(), blobs: blobs.map(<[_]>::to_vec) })
+    };
+    let mut all: Vec<Retained> = replica.bundles().filter_map(one).collect();
+    all.sort_by_key(|one| {
+        let rank = named.get(&one.version.digest).map_or(usize::MAX, |(rank, _)| *rank);
+        (rank.min(PINNED_PER_CHANNEL), Reverse(one.head.as_ref().map(|head| head.published_ms)))
+    });
+    all
+}
+
+/// What may be removed from the archive.
+#[derive(Clone, Copy)]
+pub enum Eviction<'a> {
+    /// Nothing: this node may not know every channel's record, and with it what the fleet needs.
+    Nothing,
+    /// What does not fit the budget, and these versions unless they are retained.
+    Expired(&'a BTreeSet<Digest>),
+}
+
+/// A version to add to the archive, or to complete.
+#[derive(Debug)]
+pub struct Upload<'a> {
+    /// Which.
+    pub retained: &'a Retained,
+    /// Whether it has no [`entry`] yet.
+    pub is_new: bool,
+    /// The fragments whose [`chunks`] are missing.
+    pub blobs: Vec<BlobRef>,
+}
+
+/// How to bring the archive's content up to date.
+#[derive(Debug, Default)]
+pub struct Plan<'a> {
+    /// To apply first.
+    pub deletes: Vec<Write>,
+    /// To apply afterwards.
+    pub uploads: Vec<Upload<'a>>,
+    /// The versions that are complete in the end.
+    pub stored: BTreeSet<Digest>,
+    /// The usage in the end.
+    pub usage: ContentUsage,
+}
+
+/// The versions that have a share of the budget.
+#[derive(Default)]
+struct Selection<'a> {
+    bundles: BTreeMap<Digest, &'a [BlobRef]>,
+    blobs: BTreeSet<BlobRef>,
+    bytes: u64,
+}
+
+impl<'a> Selection<'a> {
+    fn add(&mut self, version: &BundleRef, blobs: &'a [BlobRef], budget_bytes: u64) -> bool {
+        if self.bundles.contains_key(&version.digest) {
+            return true;
+        }
+        let new = blobs.iter().filter(|blob| !self.blobs.contains(blob));
+        let cost = new.map(|blob| blob.length_bytes).chain([version.envelope_bytes]);
+        let bytes = self.bytes + cost.map(u64::from).sum::<u64>();
+        if bytes <= budget_bytes {
+            self.bytes = bytes;
+            self.blobs.extend(blobs);
+            self.bundles.insert(version.digest, blobs);
+        }
+        bytes <= budget_bytes
+    }
+}
+
+/// Compares the [`retained`] versions with the archive.
+pub fn plan<'a>(
+    retained: &'a [Retained],
+    inventory: &Inventory,
+    budget_bytes: u64,
+    eviction: Eviction<'_>,
+) -> Plan<'a> {
+    let (mut plan, mut selection) = (Plan::default(), Selection::default());
+    if matches!(eviction, Eviction::Nothing) {
+        for bundle in inventory.bundles.values() {
+            selection.add(&bundle.head.bundle, &bundle.blobs, u64::MAX);
+        }
+    }
+    let mut uploaded = BTreeSet::new();
+    for one in retained {
+        let stored = inventory.bundles.get(&one.version.digest);
+        let Some(blobs) = one.blobs.as_ref().or(stored.map(|stored| &stored.blobs)) else {
+            continue;
+        };
+        if !selection.add(&one.version, blobs, budget_bytes) {
+            plan.usage.over_budget += 1;
+        } else if one.blobs.is_some() {
+            let missing =
+                blobs.iter().filter(|blob| !inventory.has(blob) && uploaded.insert(**blob));
+            let upload = Upload {
+                retained: one,
+                is_new: stored.is_none(),
+                blobs: missing.copied().collect(),
+            };
+            plan.uploads.extend((upload.is_new || !upload.blobs.is_empty()).then_some(upload));
+        }
+    }
+    if let Eviction::Expired(expired) = eviction {
+        for bundle in
+            inventory.bundles.values().filter(|one| !expired.contains(&one.head.bundle.digest))
+        {
+            selection.add(&bundle.head.bundle, &bundle.blobs, budget_bytes);
+        }
+    }
+    let evicted =
+        inventory.bundles.iter().filter(|(digest, _)| !selection.bundles.contains_key(digest));
+    let unused = evicted
+        .clone()
+        .flat_map(|(_, bundle)| &bundle.blobs)
+        .filter(|blob| !selection.blobs.contains(blob));
+    let chunks: BTreeSet<String> = unused.flat_map(|blob| chunk_keys(*blob)).collect();
+    plan.deletes = chunks
+        .into_iter()
+        .chain(evicted.map(|(digest, _)| key(digest)))
+        .map(|key| (key, None))
+        .collect();
+
+    let is_complete =
+        |blobs: &[BlobRef]| blobs.iter().all(|blob| inventory.has(blob) || uploaded.contains(blob));
+    plan.stored = selection
+        .bundles
+        .iter()
+        .filter(|(_, blobs)| is_complete(blobs))
+        .map(|(digest, _)| *digest)
+        .collect();
+    let versions = u32::try_from(plan.stored.len()).unwrap_or(u32::MAX);
+    plan.usage = ContentUsage { bytes: selection.bytes, budget_bytes, versions, ..plan.usage };
+    plan
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A version with an envelope of 10 bytes, and fragments of 100 bytes each.
+    fn version(number: u8, fragments: &[u8]) -> Retained {
+        let blob = |id: &u8| BlobRef { digest: Digest::of(&[*id; 100]), length_bytes: 100 };
+        let version = BundleRef {
+            digest: Digest::of(&[number]),
+            version: number.to_string(),
+            envelope_bytes: 10,
+        };
+        let (ruleset, signature) = ("hunt".to_owned(), Default::default());
+        let head = BundleHead {
+            bundle: version.clone(),
+            ruleset: ruleset.clone(),
+            published_ms: 0,
+            key: [0; 32],
+            signature,
+        };
+        Retained {
+            version,
+            ruleset,
+            head: Some(head),
+            blobs: Some(fragments.iter().map(blob).collect()),
+        }
+    }
+
+    fn storing(versions: &[&Retained]) -> Inventory {
+        let mut inventory = Inventory::default();
+        for one in versions {
+            let (head, blobs) = (one.head.clone().unwrap(), one.blobs.clone().unwrap());
+            inventory.chunks.extend(blobs.iter().flat_map(|blob| chunk_keys(*blob)));
+            inventory
+                .bundles
+                .insert(one.version.digest, Bundle { head, envelope: Bytes::new(), blobs });
+        }
+        inventory
+    }
+
+    #[test]
+    fn a_shared_fragment_is_uploaded_and_counted_once() {
+        let retained = [version(1, &[1, 2]), version(2, &[2, 3]), version(3, &[4])];
+        let plan = plan(&retained, &Inventory::default(), 400, Eviction::Nothing);
+        assert_eq!(plan.uploads.iter().map(|one| one.blobs.len()).collect::<Vec<_>>(), [2, 1]);
+        assert_eq!(
+            plan.usage,
+            ContentUsage { bytes: 320, budget_bytes: 400, versions: 2, over_budget: 1 }
+        );
+    }
+
+    #[test]
+    fn eviction_spares_shared_chunks_and_deletes_the_entry_last() {
+        let (old, new) = (version(1, &[1, 2]), [version(2, &[2, 3])]);
+        let plan = plan(&new, &storing(&[&old]), 250, Eviction::Expired(&BTreeSet::new()));
+        let only_old = chunk_keys(old.blobs.unwrap()[0]).chain([key(&old.version.digest)]);
+        assert_eq!(plan.deletes, only_old.map(|key| (key, None)).collect::<Vec<_>>());
+        assert_eq!(plan.stored, BTreeSet::from([new[0].version.digest]));
+    }
+
+    #[test]
+    fn a_node_that_may_be_behind_evicts_nothing() {
+        let (old, new) = (version(1, &[1, 2]), [version(2, &[3])]);
+        let plan = plan(&new, &storing(&[&old]), 250, Eviction::Nothing);
+        assert!(plan.deletes.is_empty() && plan.uploads.is_empty());
+        assert_eq!(plan.usage.over_budget, 1);
+    }
+
+    #[test]
+    fn an_unretained_version_stays_until_it_expires() {
+        let old = version(1, &[1]);
+        let (inventory, expired) = (storing(&[&old]), BTreeSet::from([old.version.digest]));
+        assert!(plan(&[], &inventory, 250, Eviction::Expired(&BTreeSet::new())).deletes.is_empty());
+        assert_eq!(plan(&[], &inventory, 250, Eviction::Expired(&expired)).deletes.len(), 2);
+    }
+
+    #[test]
+    fn an_interrupted_upload_is_completed() {
+        let retained = [version(1, &[1, 2])];
+        let mut inventory = storing(&[&retained[0]]);
+        inventory.chunks.pop_first();
+        assert!(inventory.heads().is_empty());
+        let plan = plan(&retained, &inventory, 250, Eviction::Nothing);
+        assert!(
+            matches!(&plan.uploads[..], [Upload { is_new: false, blobs, .. }] if blobs.len() == 1)
+        );
+    }
+
+    #[test]
+    fn a_large_fragment_is_split_and_verified_when_joined() {
+        let bytes = Bytes::from(vec![7; 2 * CHUNK_BYTES + 1]);
+        let blob = BlobRef { digest: Digest::of(&bytes), length_bytes: bytes.len() as u32 };
+        let values: Vec<Bytes> =
+            chunks(blob, bytes.clone()).filter_map(|(_, value)| value).collect();
+        assert_eq!((values.len(), assemble(blob, &values)), (3, Ok(bytes)));
+        assert!(assemble(blob, &values[1..]).is_err());
+    }
+}

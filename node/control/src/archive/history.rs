@@ -1,0 +1,66 @@
+//! The history of channels in the archive: one entry per directive, for the last [`HISTORY_MAX`] generations.
+//!
+//! History is only displayed, so directives of revoked keys are restored too.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use cairn_gossip::directive::{DIRECTIVE_BYTES_MAX, HISTORY_MAX};
+use cairn_gossip::{Directive, SignedDirective, Verify};
+
+use super::{Entry, Plan, check_key, decode, encode, skipped};
+
+/// The common prefix of a channel's keys.
+pub fn prefix(channel: &str) -> String {
+    format!("history/{channel}/")
+}
+
+fn key(signed: &SignedDirective) -> String {
+    let (channel, generation) = Directive::peek(&signed.body).unwrap_or_default();
+    format!("{}{generation:020}-{}", prefix(channel), signed.digest())
+}
+
+/// Those of a channel's stored keys whose values [`plan`] needs.
+pub fn unknown(own: &[SignedDirective], keys: &[String]) -> Vec<String> {
+    let own: BTreeSet<String> = own.iter().map(key).collect();
+    keys.iter().filter(|key| !own.contains(*key)).cloned().collect()
+}
+
+/// Compares a channel's history on this node, newest first, with its stored `keys` and the `unknown` entries.
+/// Among restored directives of one generation, the one that won comes first.
+pub fn plan(
+    own: &[SignedDirective],
+    keys: &[String],
+    unknown: &[Entry],
+    historic: &dyn Verify,
+) -> Plan<SignedDirective> {
+    let keys: BTreeSet<&String> = keys.iter().collect();
+    let absent = own.iter().map(|signed| (key(signed), signed));
+    let absent =
+        absent.filter(|(key, signed)| !keys.contains(key) && historic.directive(signed).is_ok());
+    let mut writes: Vec<_> = absent.map(|(key, signed)| (key, Some(encode(signed)))).collect();
+
+    let newest = own.first().and_then(|newest| Directive::peek(&newest.body));
+    let expired = newest.map_or(0, |(_, generation)| generation.saturating_sub(HISTORY_MAX));
+    let (mut restore, mut rejected) = (Vec::new(), Vec::new());
+    for (stored_key, value) in unknown {
+        let verified =
+            decode(value, DIRECTIVE_BYTES_MAX + 128).and_then(|signed: SignedDirective| {
+                check_key(stored_key, &key(&signed))?;
+                Ok((historic.directive(&signed).map_err(|fault| fault.to_string())?, signed))
+            });
+        match verified {
+            Ok((directive, _)) if directive.generation <= expired => {
+                writes.push((stored_key.clone(), None))
+            }
+            Ok((directive, signed)) => restore.push((directive.break_glass, signed)),
+            Err(reason) => rejected.push(skipped(stored_key, reason)),
+        }
+    }
+    restore.sort_by_cached_key(|(break_glass, signed)| Reverse((*break_glass, signed.digest())));
+    Plan {
+        restore: restore.into_iter().map(|(_, signed)| signed).collect(),
+        writes,
+        skipped: rejected,
+    }
+}

@@ -1,0 +1,133 @@
+//! Finding the content that a node's neighbours do not supply.
+//!
+//! Agents hold only the versions of their own channels, so a node's neighbours may not have what it needs. It
+//! then asks the controllers and the nodes of the same channels. If none has the version either, a watcher reads
+//! it from etcd. What is still unavailable after [`MISSING_AFTER`] is reported as missing.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cairn_gossip::{Input, Replica, Time};
+use cairn_merkle::Digest;
+
+use crate::fleet::{Fleet, Member};
+
+/// How long peers get to supply a version before it is read from etcd.
+const RESTORE_AFTER: Duration = Duration::from_secs(1);
+
+/// How long nobody must have supplied a version for it to count as missing.
+const MISSING_AFTER: Duration = Duration::from_secs(5);
+
+/// How many members are asked at a time.
+const ASKED_MAX: usize = 2;
+
+/// The bounds of the pause between two rounds of asking, which is a quarter of the search so far.
+const PAUSE_MIN: Duration = Duration::from_millis(250);
+const PAUSE_MAX: Duration = Duration::from_secs(10);
+
+/// What the node should do to get a version.
+#[derive(Debug)]
+pub(crate) enum Step {
+    Ask(Input),
+    Restore(Digest),
+}
+
+#[derive(Debug)]
+struct Search {
+    /// How much of the version the node had when the search began.
+    progress: (bool, usize),
+    since: Time,
+    next_round: Time,
+    rounds: usize,
+}
+
+/// The versions that this node needs, and for which it has no working source.
+#[derive(Debug, Default)]
+pub(crate) struct Supply {
+    searches: BTreeMap<Digest, Search>,
+    /// Whether a version is on its way, so that a search may have to begin at any moment.
+    is_fetching: bool,
+}
+
+impl Supply {
+    /// Starts, continues and ends searches. `may_restore` is whether this node reads content from etcd.
+    pub(crate) fn poll(
+        &mut self,
+        replica: &Replica,
+        fleet: &Fleet,
+        may_restore: bool,
+        now: Time,
+    ) -> Vec<Step> {
+        let (mut steps, mut before) = (Vec::new(), std::mem::take(&mut self.searches));
+        self.is_fetching = false;
+        for digest in replica.bundles() {
+            let Some(bundle) = replica.bundle(digest).filter(|one| one.wanted && !one.complete)
+            else {
+                continue;
+            };
+            if !bundle.starved {
+                self.is_fetching = true;
+                continue;
+            }
+            let progress = (bundle.envelope, bundle.blobs_held);
+            let search = before.remove(digest).filter(|search| search.progress == progress);
+            let mut search =
+                search.unwrap_or(Search { progress, since: now, next_round: now, rounds: 0 });
+            if search.next_round <= now {
+                let (age, suppliers) = (now.since(search.since), suppliers(replica, fleet, digest));
+                // Each node starts with another supplier.
+                let first = usize::from(replica.own().node.0[0]) + search.rounds * ASKED_MAX;
+                let asked = suppliers.iter().cycle().skip(first % suppliers.len().max(1));
+                let asked = asked.take(ASKED_MAX.min(suppliers.len()));
+                steps.extend(asked.filter_map(|member| member.locate(*digest)).map(Step::Ask));
+                if may_restore && (suppliers.is_empty() || age >= RESTORE_AFTER) {
+                    steps.push(Step::Restore(*digest));
+                }
+                search.rounds += 1;
+                search.next_round = now.plus((age / 4).clamp(PAUSE_MIN, PAUSE_MAX));
+            }
+            self.searches.insert(*digest, search);
+        }
+        steps
+    }
+
+    /// Whether a version is on its way.
+    pub(crate) fn is_fetching(&self) -> bool {
+        self.is_fetching
+    }
+
+    /// When the next round of asking is due.
+    pub(crate) fn next_round(&self) -> Option<Time> {
+        self.searches.values().map(|search| search.next_round).min()
+    }
+
+    /// Whether nobody has supplied a version that this node needs.
+    pub(crate) fn is_missing(&self, replica: &Replica, digest: &Digest, now: Time) -> bool {
+        self.searches.get(digest).is_some_and(|search| now.since(search.since) >= MISSING_AFTER)
+            && replica.bundle(digest).is_some_and(|bundle| bundle.starved)
+    }
+}
+
+/// The members that should hold a version: the controllers, and the nodes of the channels that name it.
+fn suppliers<'a>(replica: &Replica, fleet: &'a Fleet, digest: &Digest) -> Vec<&'a Member> {
+    let names_it = |channel: &&str| {
+        replica
+            .channel(channel)
+            .is_some_and(|record| record.versions().iter().any(|one| one.digest == *digest))
+    };
+    let channels: Vec<&str> = replica.channels().filter(names_it).collect();
+    let mut suppliers: Vec<&Member> = fleet
+        .staying()
+        .filter(|member| {
+            member.is_controller()
+                || channels.iter().any(|channel| member.active(channel).is_some())
+        })
+        .collect();
+    // Those that serve it certainly have it.
+    let serves =
+        |member: &&Member| channels.iter().any(|channel| member.active(channel) == Some(*digest));
+    if suppliers.iter().any(serves) {
+        suppliers.retain(|member| serves(member) || member.is_controller());
+    }
+    suppliers
+}

@@ -1,0 +1,205 @@
+//! Plain keys and values under `<prefix>/v2/`. `cairn_control::archive` defines their layout.
+//!
+//! Agents before 0.3 watch `<prefix>/v1/` and report every key there that they do not know.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use etcd_client::{Compare, CompareOp, GetOptions, KeyValue, Txn, TxnOp};
+
+use super::link::Link;
+use super::watch::{MESSAGE_BYTES_MAX, range_end};
+use crate::CoordinatorError;
+
+const READ: &str = "read the archive";
+const WRITE: &str = "write to the archive";
+
+/// The key that every fenced transaction compares and rewrites.
+const FENCE: &str = "fence";
+
+/// Entries per range request, with and without their values.
+const PAGE_VALUES: i64 = 32;
+const PAGE_KEYS: i64 = 4_096;
+
+/// The limits of one transaction, below etcd's defaults of 128 operations and 1.5 MiB.
+const TXN_WRITES_MAX: usize = 100;
+const TXN_BYTES_MAX: usize = 1 << 20;
+
+/// See the [module](self). Keys are relative to that prefix.
+#[derive(Clone)]
+pub struct Archive {
+    link: Arc<Link>,
+    root: String,
+}
+
+/// Optimistic concurrency control: writes under a fence fail once anybody else has written under one.
+#[derive(Debug)]
+pub struct Fence(i64);
+
+impl Archive {
+    pub(super) fn new(link: Arc<Link>) -> Archive {
+        Archive { root: format!("{}/v2/", link.config.prefix), link }
+    }
+
+    fn key(&self, key: &str) -> String {
+        format!("{}{key}", self.root)
+    }
+
+    async fn find(&self, key: &str) -> Result<Option<KeyValue>, CoordinatorError> {
+        let key = &self.key(key);
+        let response = self.link.request(READ, |client| async move {
+            client
+                .kv_client()
+                .max_decoding_message_size(MESSAGE_BYTES_MAX)
+                .get(key.as_str(), None)
+                .await
+        });
+        Ok(response.await?.take_kvs().pop())
+    }
+
+    /// The value of a key.
+    ///
+    /// # Errors
+    /// If etcd is unreachable or refuses, as for all methods here.
+    pub async fn get(&self, key: &str) -> Result<Option<Bytes>, CoordinatorError> {
+        Ok(self.find(key).await?.map(|kv| kv.into_key_value().1.into()))
+    }
+
+    /// The entries under a prefix that ends in `/`, at one revision.
+    ///
+    /// # Errors
+    /// See [`Archive::get`].
+    pub async fn list(&self, prefix: &str) -> Result<Vec<(String, Bytes)>, CoordinatorError> {
+        self.range(prefix, GetOptions::new().with_limit(PAGE_VALUES)).await
+    }
+
+    /// The same without the values.
+    ///
+    /// # Errors
+    /// See [`Archive::get`].
+    pub async fn keys(&self, prefix: &str) -> Result<Vec<String>, CoordinatorError> {
+        let entries =
+            self.range(prefix, GetOptions::new().with_limit(PAGE_KEYS).with_keys_only()).await?;
+        Ok(entries.into_iter().map(|(key, _)| key).collect())
+    }
+
+    async fn range(
+        &self,
+        prefix: &str,
+        options: GetOptions,
+    ) -> Result<Vec<(String, Bytes)>, CoordinatorError> {
+        let prefix = self.key(prefix);
+        let mut options = options.with_range(range_end(&prefix));
+        let (mut start, mut found) = (prefix.into_bytes(), Vec::new());
+        loop {
+            let page = self.link.request(READ, |client| {
+                let (start, options) = (start.clone(), options.clone());
+                async move {
+                    client
+                        .kv_client()
+                        .max_decoding_message_size(MESSAGE_BYTES_MAX)
+                        .get(start, Some(options))
+                        .await
+                }
+            });
+            let mut page = page.await?;
+            if found.is_empty() {
+                options =
+                    options.with_revision(page.header().map_or(0, |header| header.revision()));
+            }
+            for (key, value) in page.take_kvs().into_iter().map(KeyValue::into_key_value) {
+                let relative =
+                    String::from_utf8_lossy(key.get(self.root.len()..).unwrap_or_default());
+                found.push((relative.into_owned(), value.into()));
+                start = [&key[..], &[0]].concat();
+            }
+            if !page.more() {
+                return Ok(found);
+            }
+        }
+    }
+
+    /// Stores an entry unless its key exists.
+    ///
+    /// # Errors
+    /// See [`Archive::get`].
+    pub async fn create(&self, key: &str, value: &[u8]) -> Result<(), CoordinatorError> {
+        let key = self.key(key);
+        let absent = Compare::version(key.as_str(), CompareOp::Equal, 0);
+        self.commit(Txn::new().when([absent]).and_then([TxnOp::put(key, value, None)]))
+            .await
+            .map(drop)
+    }
+
+    /// Puts or deletes entries, in order. After an error the first few may have been applied.
+    ///
+    /// # Errors
+    /// See [`Archive::get`].
+    pub async fn write(&self, writes: &[(String, Option<Bytes>)]) -> Result<(), CoordinatorError> {
+        for operations in self.transactions(writes) {
+            self.commit(Txn::new().and_then(operations)).await?;
+        }
+        Ok(())
+    }
+
+    /// Takes a fence. Do so before reading what the writes depend on.
+    ///
+    /// # Errors
+    /// See [`Archive::get`].
+    pub async fn fence(&self) -> Result<Fence, CoordinatorError> {
+        Ok(Fence(self.find(FENCE).await?.map_or(0, |kv| kv.mod_revision())))
+    }
+
+    /// As [`Archive::write`], but returns false as soon as somebody else has written under a fence.
+    ///
+    /// # Errors
+    /// See [`Archive::get`].
+    pub async fn write_fenced(
+        &self,
+        fence: &mut Fence,
+        writes: &[(String, Option<Bytes>)],
+    ) -> Result<bool, CoordinatorError> {
+        for mut operations in self.transactions(writes) {
+            let unchanged = Compare::mod_revision(self.key(FENCE), CompareOp::Equal, fence.0);
+            operations.push(TxnOp::put(self.key(FENCE), [], None));
+            match self.commit(Txn::new().when([unchanged]).and_then(operations)).await? {
+                Some(revision) => *fence = Fence(revision),
+                None => return Ok(false),
+            }
+        }
+        Ok(true)
+    }
+
+    fn transactions(&self, writes: &[(String, Option<Bytes>)]) -> Vec<Vec<TxnOp>> {
+        let (mut all, mut bytes) = (Vec::<Vec<TxnOp>>::new(), 0);
+        for (key, value) in writes {
+            let (key, length) = (self.key(key), value.as_ref().map_or(0, Bytes::len));
+            let operation = match value {
+                Some(value) => TxnOp::put(key, value.to_vec(), None),
+                None => TxnOp::delete(key, None),
+            };
+            bytes += length;
+            match all
+                .last_mut()
+                .filter(|last| last.len() < TXN_WRITES_MAX && bytes <= TXN_BYTES_MAX)
+            {
+                Some(last) => last.push(operation),
+                None => {
+                    all.push(vec![operation]);
+                    bytes = length;
+                }
+            }
+        }
+        all
+    }
+
+    /// The revision after a transaction, if its condition held.
+    async fn commit(&self, transaction: Txn) -> Result<Option<i64>, CoordinatorError> {
+        let response = self.link.request(WRITE, |mut client| {
+            let transaction = transaction.clone();
+            async move { client.txn(transaction).await }
+        });
+        let response = response.await?;
+        Ok(response.succeeded().then(|| response.header().map_or(0, |header| header.revision())))
+    }
+}

@@ -1,0 +1,44 @@
+//! Waiting until the coordinator has a decision that took effect through gossip.
+
+use std::time::{Duration, Instant};
+
+use cairn_client::Client;
+use cairn_types::durability::Decisions;
+use cairn_types::status::Status;
+
+use crate::output;
+
+/// How long a reachable coordinator may take.
+const TIMEOUT: Duration = Duration::from_secs(3);
+const POLL_PERIOD: Duration = Duration::from_millis(20);
+
+/// Whether the coordinator has the agent's decisions of a kind; prints a warning if not. `None` if the agent is
+/// too old to report that. The decision is in effect either way, so this never fails a command.
+pub(super) async fn confirm(client: &Client, kind: Decisions) -> Option<bool> {
+    let started = Instant::now();
+    let cause = loop {
+        let Status { durability, coordinator, joining, .. } =
+            match client.within(TIMEOUT).read("/v1/status").await {
+                Ok(status) => status,
+                Err(failure) => break failure.message,
+            };
+        let durability = durability?;
+        if !durability.pending.contains(&kind) {
+            return Some(true);
+        }
+        if let Some(error) = durability.error {
+            break error;
+        } else if !coordinator.reachable && !joining {
+            break "the coordinator is unreachable".to_owned();
+        } else if started.elapsed() >= TIMEOUT {
+            break "the coordinator has not confirmed it".to_owned();
+        }
+        tokio::time::sleep(POLL_PERIOD).await;
+    };
+    output::note(&format!(
+        "warning: not durable yet: {}. It is in effect, but only on the agents' disks until the coordinator \
+         stores it; `cairn status` shows when",
+        cairn_types::text::words(&cause)
+    ));
+    Some(false)
+}

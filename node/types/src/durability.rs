@@ -1,0 +1,96 @@
+//! What would survive the loss of every agent's disk.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::size;
+use crate::text::plural;
+
+/// The part of `GET /v1/status` that describes the coordinator's copy of the fleet's state.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Durability {
+    /// The decisions in effect here that the coordinator is not known to have.
+    pub pending: Vec<Decisions>,
+    /// The content in etcd; absent with an embedded coordinator, and while no controller reports it.
+    pub content: Option<ContentUsage>,
+    /// Some of the records in etcd that are malformed, oversized or not signed by this cluster.
+    pub skipped: Vec<Skipped>,
+    /// Why etcd refuses to read or store the fleet's state.
+    pub error: Option<String>,
+}
+
+/// A kind of operators' decisions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Decisions {
+    /// Releases and rollbacks.
+    Channels,
+    /// Kill switches.
+    Kills,
+    /// The key list.
+    Keys,
+    /// A value from a newer agent.
+    #[serde(other)]
+    Unknown,
+}
+
+impl Decisions {
+    /// Its name in messages.
+    pub fn name(self) -> &'static str {
+        match self {
+            Decisions::Channels => "channel records",
+            Decisions::Kills => "kill switches",
+            Decisions::Keys => "key list",
+            Decisions::Unknown => "other decisions",
+        }
+    }
+}
+
+/// The content of versions in etcd. Also part of a node's report, so its layout is frozen.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ContentUsage {
+    /// Its bytes, each fragment counted once.
+    pub bytes: u64,
+    /// The limit of `bytes`.
+    pub budget_bytes: u64,
+    /// The versions that are stored.
+    pub versions: u32,
+    /// The retained versions that do not fit, and are only on agents' disks.
+    pub over_budget: u32,
+}
+
+impl fmt::Display for ContentUsage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (bytes, budget) = (size::show(self.bytes), size::show(self.budget_bytes));
+        write!(
+            f,
+            "etcd stores {} in {bytes} of {budget}",
+            plural(self.versions as usize, "version")
+        )?;
+        match self.over_budget {
+            0 => Ok(()),
+            count => write!(f, "; over budget and only on disks: {count}"),
+        }
+    }
+}
+
+/// A record in etcd that is not applied. Also part of a node's report, so its layout is frozen.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Skipped {
+    /// Its key.
+    pub key: String,
+    /// What is wrong with it.
+    pub reason: String,
+}
+
+/// Where a published version is stored.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Storage {
+    /// Whether etcd has its content.
+    pub etcd: bool,
+    /// The names of the controllers that have confirmed a copy on their disks.
+    pub disks: Vec<String>,
+    /// Why etcd does not have it; absent if it does, and with an embedded coordinator.
+    pub reason: Option<String>,
+}
