@@ -1,7 +1,7 @@
-//! What reading through the SDK costs, in nanoseconds and allocations: parameters, checked contexts,
-//! loot, images. Bare evaluation stands beside other engines in `benches/rivals`.
+//! Benchmarks SDK reads in nanoseconds and allocations: parameters, checked contexts, loot and
+//! images. `benches/rivals` compares bare evaluation with other engines.
 //!
-//! `cargo bench -p cairn-sdk`. Figures are the best of several rounds of many calls; the counting
+//! `cargo bench -p cairn-sdk`. Results are the best of several rounds of many calls; the counting
 //! allocator proves that the hot paths allocate nothing (the run fails otherwise).
 
 #![expect(clippy::disallowed_methods, reason = "a bench measures real time")]

@@ -1,4 +1,5 @@
-//! What a game pays for new versions: 500 of them go live under one that ticks 60 times a second.
+//! Benchmarks the cost of version changes: 500 activations under a game that ticks 60 times a
+//! second.
 //!
 //! `cargo xtask bench follow`. Prints the processor time that the game's thread spends in
 //! `tick()` and in the evaluation after it, for frames that bring a new version and for all others, and how

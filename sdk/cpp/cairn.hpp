@@ -1,7 +1,7 @@
 // Cairn for C++17: game rules from local memory. Linux on x86-64, glibc 2.28 or later.
 //
-// One header over cairn.h, without exceptions, RTTI or macros. It goes together with the types that
-// `cairn codegen --lang cpp` writes. The manual is docs/games.md.
+// A single-header wrapper for cairn.h, without exceptions, RTTI or macros. Use it with the types
+// that `cairn codegen --lang cpp` generates. See docs/games.md.
 #pragma once
 
 #include "cairn.h"
@@ -14,10 +14,10 @@
 #include <utility>
 #include <vector>
 
-// Names of rule sets are namespaces in here, and small: so everything of our own begins with a capital.
+// Rule sets become lowercase namespaces in here, so all SDK names start with a capital letter.
 namespace cairn {
 
-/// Things in a row, each made as it is asked for: for `for (const auto thing : things)`.
+/// A sequence whose elements are converted on access, for use in range-based for loops.
 template <typename Thing, typename Raw>
 class List {
 public:
@@ -48,7 +48,7 @@ private:
     std::size_t count_;
 };
 
-/// A text of the rules. Valid until the next call with the handle that gave it.
+/// A string from the rules. Valid until the next call on the handle that returned it.
 struct Text : std::string_view {
     explicit Text(const cairn_text& text) : std::string_view(text.length ? text.data : "", text.length) {}
 };
@@ -61,11 +61,11 @@ struct Value {
     std::string_view name;
     cairn_type type;
     std::int64_t raw;
-    /// The name of an enum's value, the text of a symbol; else empty.
+    /// The name of an enum value or the text of a symbol; otherwise empty.
     std::string_view text;
 };
 
-/// What fell out of a loot table.
+/// An item dropped by a loot table.
 struct Drop {
     explicit Drop(const cairn_drop& drop) : item(Text(drop.item)), count(drop.count) {}
 
@@ -73,7 +73,8 @@ struct Drop {
     std::uint32_t count;
 };
 
-/// What a rule that fired answers. Goes into `decode` of the generated type of its label.
+/// An outcome emitted by a rule that fired. Pass it to `decode` of the type generated for its
+/// label.
 class Outcome {
 public:
     explicit Outcome(const cairn_outcome& outcome)
@@ -85,12 +86,12 @@ public:
 
     std::string_view rule;
     std::string_view label;
-    /// Whether the rule says `broadcast`. Nothing is published by that.
+    /// Whether the rule uses `broadcast`. This publishes nothing.
     bool broadcast;
     List<Value, cairn_value> values;
     List<Drop, cairn_drop> drops;
 
-    /// A value by name, as a map has it, for generated code.
+    /// A map-style lookup result, for generated code.
     class Found {
     public:
         std::string_view first;
@@ -117,8 +118,8 @@ public:
     Found end() const { return Found(); }
 };
 
-/// How often entries of loot tables stayed away from one player. Keep it with the player, give it to every
-/// evaluation and roll: they change it.
+/// One player's pity counters. Store them with the player and pass them to every evaluation and roll,
+/// which update them.
 class Misses {
 public:
     struct Entry {
@@ -150,16 +151,16 @@ private:
     }
 };
 
-/// What an evaluation or a roll decided. True when it was made; else `Rules::error` has the reason.
-/// Valid until the next call with the same `Rules`.
+/// The result of an evaluation or a roll. Converts to true on success; otherwise `Rules::error` has
+/// the reason. Valid until the next call on the same `Rules`.
 class Answer {
 public:
     explicit operator bool() const { return made_; }
     List<Text, cairn_text> fired() const { return {raw_.fired, raw_.fired_count}; }
-    /// Rules that an operator has switched off.
+    /// Rules disabled by a kill switch.
     List<Text, cairn_text> off() const { return {raw_.off, raw_.off_count}; }
     List<Outcome, cairn_outcome> outcomes() const { return {raw_.outcomes, raw_.outcome_count}; }
-    /// Everything that fell, outcome by outcome.
+    /// All drops, in outcome order.
     List<Drop, cairn_drop> drops() const { return {raw_.drops, raw_.drop_count}; }
 
 private:
@@ -184,8 +185,8 @@ public:
     /// What the last call on this thread that failed has to say.
     static const char* error() { return cairn_error(); }
 
-    /// Opens `RULESET/NAME` as the agent with this state directory has it, for a game in a zone and a shard.
-    /// `bundle` is a file that the game brings along, for the time before the agent has anything live.
+    /// Opens `RULESET/NAME` in an agent's state directory, for a zone and shard. `bundle` is a fallback file
+    /// shipped with the game, used until the agent activates a version.
     cairn_status open(const char* state, const char* channel, const char* zone = nullptr,
                       const char* shard = nullptr, const char* bundle = nullptr) {
         cairn_close(std::exchange(rules_, nullptr));
@@ -193,15 +194,15 @@ public:
     }
     bool is_open() const { return rules_ != nullptr; }
 
-    /// Looks for a new version, once a frame or so. True when there is one, or other rules are switched off.
-    /// `status` is told when one cannot be read; the old one stays then.
+    /// Polls for a new version; call it about once a frame. Returns true if the version or the kill switches
+    /// changed. If a version cannot be read, `status` reports it and the old one stays in effect.
     bool tick(cairn_status* status = nullptr) {
         bool changed = false;
         const cairn_status ended = cairn_tick(rules_, &changed);
         if (status) *status = ended;
         return ended == CAIRN_OK && changed;
     }
-    /// The version that answers now.
+    /// The version in effect.
     std::optional<cairn_version> live() const {
         cairn_version version;
         return cairn_live(rules_, &version) == CAIRN_OK ? std::optional<cairn_version>(version) : std::nullopt;
@@ -230,7 +231,8 @@ public:
         });
     }
 
-    /// Begins an evaluation by names, of a trigger or of `timer.NAME`; then `set` every field and `decide`.
+    /// Begins an evaluation by name, of a trigger or of `timer.NAME`; then `set` every field and call
+    /// `decide`.
     bool begin(const char* on, std::int64_t now_ms, std::uint64_t seed, std::uint64_t player) {
         return cairn_begin(rules_, on, now_ms, seed, player) == CAIRN_OK;
     }
@@ -244,13 +246,13 @@ public:
         });
     }
 
-    /// Rolls a loot table; entries with conditions are left out.
+    /// Rolls a loot table; conditional entries are excluded.
     Answer roll(const char* table, std::uint32_t count, std::uint64_t seed, Misses* misses = nullptr) {
         return answer(misses, [&](const cairn_misses* kept, std::size_t kept_count, cairn_answer* into) {
             return cairn_roll(rules_, table, count, seed, kept, kept_count, into);
         });
     }
-    /// The same where entries with conditions take part as what was begun decides.
+    /// Rolls a loot table, evaluating conditional entries against the context started by `begin`.
     Answer roll_begun(const char* table, std::uint32_t count, Misses* misses = nullptr) {
         return answer(misses, [&](const cairn_misses* kept, std::size_t kept_count, cairn_answer* into) {
             return cairn_roll_begun(rules_, table, count, kept, kept_count, into);

@@ -1,7 +1,7 @@
 // Cairn for C#: game rules from local memory. Linux on x86-64, glibc 2.28 or later.
 //
-// One file over libcairn.so, for C# 7.2 on Mono, Unity and .NET; it goes together with the types that
-// `cairn codegen --lang csharp` writes. The manual is docs/games.md.
+// A single-file wrapper for libcairn.so, for C# 7.2 on Mono, Unity and .NET. Use it with the types
+// that `cairn codegen --lang csharp` generates. See docs/games.md.
 using System;
 using System.Collections.Generic;
 using System.Runtime.InteropServices;
@@ -9,27 +9,27 @@ using System.Text;
 
 namespace Cairn
 {
-    /// <summary>How a call ended.</summary>
+    /// <summary>The status of a call.</summary>
     public enum Status
     {
-        /// <summary>It did what it was asked for.</summary>
+        /// <summary>The call succeeded.</summary>
         Ok = 0,
-        /// <summary>Nothing is live on the channel yet. Worth another try.</summary>
+        /// <summary>The channel has no live version yet. The call can be retried.</summary>
         NotLive = 1,
-        /// <summary>What was given does not fit the rules.</summary>
+        /// <summary>The input is invalid for these rules.</summary>
         Refused = 2,
-        /// <summary>The agent's files cannot be read, or others could have written them.</summary>
+        /// <summary>The agent's files are unreadable, or writable by other users.</summary>
         Files = 3,
-        /// <summary>A rule failed, or the library did.</summary>
+        /// <summary>A rule failed, or the library had an internal error.</summary>
         Fault = 4,
     }
 
-    /// <summary>What a number means.</summary>
+    /// <summary>The type of a raw value.</summary>
     public enum Kind
     {
         /// <summary>0 or 1.</summary>
         Bool = 0,
-        /// <summary>A whole number.</summary>
+        /// <summary>An integer.</summary>
         Int = 1,
         /// <summary>A decimal, times 1,000,000.</summary>
         Decimal = 2,
@@ -37,17 +37,17 @@ namespace Cairn
         Duration = 3,
         /// <summary>Milliseconds since 1970.</summary>
         Instant = 4,
-        /// <summary>The index of one of an enum's values.</summary>
+        /// <summary>The index of an enum value.</summary>
         Enum = 5,
-        /// <summary>The index of a text of this version.</summary>
+        /// <summary>The index of a string in this version.</summary>
         Symbol = 6,
     }
 
-    /// <summary>A call did not do what it was asked for. The game goes on with what it had.</summary>
+    /// <summary>A call failed. The current version stays in effect.</summary>
     public sealed class CairnException : Exception
     {
         internal CairnException(Status status, string message) : base(message) { Status = status; }
-        /// <summary>How the call ended.</summary>
+        /// <summary>The status of the call.</summary>
         public Status Status { get; }
     }
 
@@ -61,17 +61,17 @@ namespace Cairn
             Raw = raw;
             Text = text;
         }
-        /// <summary>What it is called in the rules.</summary>
+        /// <summary>The name in the rules.</summary>
         public string Name { get; }
-        /// <summary>What the number means.</summary>
+        /// <summary>The type of the raw value.</summary>
         public Kind Kind { get; }
-        /// <summary>The number: a decimal times 1,000,000, milliseconds, an index.</summary>
+        /// <summary>The raw value: a decimal times 1,000,000, milliseconds or an index.</summary>
         public long Raw { get; }
-        /// <summary>The name of an enum's value, the text of a symbol; else empty.</summary>
+        /// <summary>The name of an enum value or the text of a symbol; otherwise empty.</summary>
         public string Text { get; }
     }
 
-    /// <summary>What fell out of a loot table.</summary>
+    /// <summary>An item dropped by a loot table.</summary>
     public struct Drop
     {
         internal Drop(string item, uint count)
@@ -79,13 +79,13 @@ namespace Cairn
             Item = item;
             Count = count;
         }
-        /// <summary>The item, as the game calls it.</summary>
+        /// <summary>The game's id for the item.</summary>
         public string Item { get; }
-        /// <summary>How many.</summary>
+        /// <summary>The quantity.</summary>
         public uint Count { get; }
     }
 
-    /// <summary>What a rule that fired answers.</summary>
+    /// <summary>An outcome emitted by a rule that fired.</summary>
     public sealed class Outcome
     {
         private Dictionary<string, long> raw;
@@ -99,15 +99,15 @@ namespace Cairn
         }
         /// <summary>The rule.</summary>
         public string Rule { get; }
-        /// <summary>What it answers: the label behind emit or broadcast.</summary>
+        /// <summary>The label after emit or broadcast.</summary>
         public string Label { get; }
-        /// <summary>Whether the rule says broadcast. Nothing is published by that.</summary>
+        /// <summary>Whether the rule uses broadcast. This publishes nothing.</summary>
         public bool Broadcast { get; }
         /// <summary>Its values.</summary>
         public IReadOnlyList<Value> Values { get; }
-        /// <summary>What fell for it.</summary>
+        /// <summary>The outcome's drops.</summary>
         public IReadOnlyList<Drop> Drops { get; }
-        /// <summary>The numbers by name, for TryDecode of generated types.</summary>
+        /// <summary>The raw values by name, for TryDecode of generated types.</summary>
         public IReadOnlyDictionary<string, long> Raw
         {
             get
@@ -122,7 +122,7 @@ namespace Cairn
         }
     }
 
-    /// <summary>What an evaluation or a roll decided.</summary>
+    /// <summary>The result of an evaluation or a roll.</summary>
     public sealed class Answer
     {
         internal Answer(string[] fired, string[] off, Outcome[] outcomes, Drop[] drops)
@@ -134,18 +134,19 @@ namespace Cairn
         }
         /// <summary>Rules that fired.</summary>
         public IReadOnlyList<string> Fired { get; }
-        /// <summary>Rules that an operator has switched off.</summary>
+        /// <summary>Rules disabled by a kill switch.</summary>
         public IReadOnlyList<string> Off { get; }
-        /// <summary>What the rules that fired answer.</summary>
+        /// <summary>Outcomes of the rules that fired.</summary>
         public IReadOnlyList<Outcome> Outcomes { get; }
-        /// <summary>Everything that fell, outcome by outcome.</summary>
+        /// <summary>All drops, in outcome order.</summary>
         public IReadOnlyList<Drop> Drops { get; }
     }
 
-    /// <summary>How often an entry of a loot table stayed away from a player.</summary>
+    /// <summary>A player's pity counter: the number of times a loot table entry did not
+    /// drop.</summary>
     public struct Miss
     {
-        /// <summary>As it was kept.</summary>
+        /// <summary>Restores a stored counter.</summary>
         public Miss(string table, string entry, uint count)
         {
             Table = table;
@@ -156,7 +157,7 @@ namespace Cairn
         public string Table { get; }
         /// <summary>The entry.</summary>
         public string Entry { get; }
-        /// <summary>How often.</summary>
+        /// <summary>The number of misses.</summary>
         public uint Count { get; }
     }
 
@@ -168,8 +169,8 @@ namespace Cairn
         private readonly Dictionary<long, string> texts = new Dictionary<long, string>();
         private readonly Dictionary<string, byte[]> names = new Dictionary<string, byte[]>();
 
-        /// <summary>Opens RULESET/NAME as the agent with this state directory has it, for a game in a zone and a shard.
-        /// The bundle is a file that the game brings along, for the time before the agent has anything live.</summary>
+        /// <summary>Opens RULESET/NAME in an agent's state directory, for a zone and shard. The bundle is a
+        /// fallback file shipped with the game, used until the agent activates a version.</summary>
         public Rules(string state, string channel, string zone = null, string shard = null, string bundle = null)
         {
             Check(Native.cairn_open(Bytes(state), Bytes(channel), Bytes(zone), Bytes(shard), Bytes(bundle), out handle));
@@ -178,7 +179,8 @@ namespace Cairn
         /// <summary>Closes the handle.</summary>
         public void Dispose() { handle.Dispose(); }
 
-        /// <summary>Looks for a new version, once a frame or so. True when there is one, or other rules are switched off.</summary>
+        /// <summary>Polls for a new version; call it about once a frame. Returns true if the version or the
+        /// kill switches changed.</summary>
         public bool Tick()
         {
             Check(Native.cairn_tick(handle, out bool changed));
@@ -186,14 +188,14 @@ namespace Cairn
             return changed;
         }
 
-        /// <summary>Grows with everything that becomes live, going back included.</summary>
+        /// <summary>Increases with every activation, including rollbacks.</summary>
         public ulong Generation { get { return Live().Generation; } }
         /// <summary>The number of the version that is live.</summary>
         public string Version { get { return Read(Live().Version); } }
         /// <summary>Equal to Schema.Hash of generated code that was made for this version.</summary>
         public string SchemaHash { get { return Read(Live().Schema); } }
 
-        /// <summary>Whether the agent runs; null while that is unknown.</summary>
+        /// <summary>Whether the agent is running; null if unknown.</summary>
         public bool? AgentRuns
         {
             get
@@ -202,7 +204,8 @@ namespace Cairn
                 return agent == 0 ? null : (bool?)(agent == 1);
             }
         }
-        /// <summary>How long ago others last told the agent what should be live.</summary>
+        /// <summary>Time since the coordinator or a peer last confirmed the desired state to the
+        /// agent.</summary>
         public TimeSpan Stale { get { return TimeSpan.FromMilliseconds(Live().StaleMs); } }
 
         private NativeVersion Live()
@@ -211,7 +214,7 @@ namespace Cairn
             return version;
         }
 
-        /// <summary>A parameter by name, as it is where the game runs.</summary>
+        /// <summary>Reads a parameter's value in the game's zone and shard.</summary>
         public Value Param(string name)
         {
             Check(Native.cairn_param(handle, Name(name), out NativeValue value));
@@ -240,8 +243,8 @@ namespace Cairn
             }
         }
 
-        /// <summary>Evaluates the rules on a context of generated code, given as its Bytes(), for a player whose misses are
-        /// kept in a list: it is read, and holds what is to be kept after.</summary>
+        /// <summary>Evaluates the rules on the Bytes() of a generated context. The list holds the player's
+        /// pity counters and is updated in place.</summary>
         public Answer Eval(byte[] context, IList<Miss> misses = null)
         {
             if (context == null) throw new CairnException(Status.Refused, "a field of the context is not set");
@@ -252,37 +255,40 @@ namespace Cairn
             }
         }
 
-        /// <summary>Begins an evaluation by names, of a trigger or of "timer.NAME"; then Set every field and Decide.</summary>
+        /// <summary>Begins an evaluation by name, of a trigger or of "timer.NAME"; then Set every field and
+        /// call Decide.</summary>
         public Rules Begin(string on, long nowMs, ulong seed, ulong player)
         {
             Check(Native.cairn_begin(handle, Name(on), nowMs, seed, player));
             return this;
         }
-        /// <summary>Sets a field as a number: a decimal times 1,000,000, milliseconds, an enum's index.</summary>
+        /// <summary>Sets a field to a raw value: a decimal times 1,000,000, milliseconds or an enum
+        /// index.</summary>
         public Rules Set(string field, long raw)
         {
             Check(Native.cairn_set(handle, Name(field), raw));
             return this;
         }
-        /// <summary>Sets a field as a text: 12, 1.25, true, 1m30s, crypt.</summary>
+        /// <summary>Sets a field from a string: 12, 1.25, true, 1m30s, crypt.</summary>
         public Rules Set(string field, string text)
         {
             Check(Native.cairn_set_text(handle, Name(field), Bytes(text)));
             return this;
         }
-        /// <summary>Says how often a counter's trigger happened to the player in its window.</summary>
+        /// <summary>Sets a counter: how often its trigger occurred for the player within its
+        /// window.</summary>
         public Rules Rate(string counter, uint count)
         {
             Check(Native.cairn_rate(handle, Name(counter), count));
             return this;
         }
-        /// <summary>Says whether a timer is active, whatever its schedule says.</summary>
+        /// <summary>Sets whether a timer is active, overriding its schedule.</summary>
         public Rules Active(string timer, bool active)
         {
             Check(Native.cairn_active(handle, Name(timer), active));
             return this;
         }
-        /// <summary>Evaluates the rules on what was begun.</summary>
+        /// <summary>Evaluates the rules on the context started by Begin.</summary>
         public Answer Decide(IList<Miss> misses = null)
         {
             using (var lent = new Lent(misses))
@@ -292,7 +298,7 @@ namespace Cairn
             }
         }
 
-        /// <summary>Rolls a loot table; entries with conditions are left out.</summary>
+        /// <summary>Rolls a loot table; conditional entries are excluded.</summary>
         public Answer Roll(string table, uint count, ulong seed, IList<Miss> misses = null)
         {
             using (var lent = new Lent(misses))
@@ -301,7 +307,8 @@ namespace Cairn
                 return Take(answer, misses);
             }
         }
-        /// <summary>The same where entries with conditions take part as what was begun decides.</summary>
+        /// <summary>Rolls a loot table, evaluating conditional entries against the context started by
+        /// Begin.</summary>
         public Answer RollBegun(string table, uint count, IList<Miss> misses = null)
         {
             using (var lent = new Lent(misses))

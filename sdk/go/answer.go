@@ -6,32 +6,32 @@ import (
 	"errors"
 )
 
-// Answer is what the rules decided of one context.
+// Answer is the result of evaluating one context.
 type Answer struct {
-	// Version decided.
+	// Version is the version that was evaluated.
 	Version *Version
-	// Err says why this context was refused; then there is nothing else.
+	// Err is the reason this context was rejected. If it is set, there are no results.
 	Err error
 	// Fired are the names of the rules that fired.
 	Fired []string
-	// Off are the rules on the same trigger that are switched off.
+	// Off are the rules on the same trigger that a kill switch disables.
 	Off      []string
 	Outcomes []Outcome
-	// Misses are to be kept with the player instead of what was given.
+	// Misses are the updated pity counters. Store them with the player in place of the previous ones.
 	Misses Misses
 }
 
-// Outcome is what a rule that fired answers.
+// Outcome is an outcome emitted by a rule that fired.
 type Outcome struct {
 	Rule  string
 	Label string
-	// Broadcast says that it is meant for everybody. Nothing is published by that.
+	// Broadcast reports whether the outcome is meant for everyone. This publishes nothing.
 	Broadcast bool
 	Values    []Value
 	Drops     []Drop
 }
 
-// Raw are the values by name, for the Decode functions of generated code.
+// Raw returns the raw values by name, for the Decode functions of generated code.
 func (outcome Outcome) Raw() map[string]int64 {
 	raw := make(map[string]int64, len(outcome.Values))
 	for _, value := range outcome.Values {
@@ -40,17 +40,17 @@ func (outcome Outcome) Raw() map[string]int64 {
 	return raw
 }
 
-// Drop is what fell out of a loot table.
+// Drop is an item dropped by a loot table.
 type Drop struct {
 	Item  string
 	Count uint32
 }
 
-// Rolled is what a roll gave.
+// Rolled is the result of a roll.
 type Rolled struct {
 	Version *Version
 	Drops   []Drop
-	// Misses are to be kept with the player instead of what was given.
+	// Misses are the updated pity counters. Store them with the player in place of the previous ones.
 	Misses Misses
 }
 

@@ -31,17 +31,17 @@ const (
 
 var errBroken = errors.New("the connection to the agent broke")
 
-// Problem is why the agent refuses something.
+// Problem is an error returned by the agent.
 type Problem struct {
 	Title  string `json:"title"`
 	Status int    `json:"status"`
-	// Detail says what happened this time, with the values.
+	// Detail describes this occurrence, with its values.
 	Detail string `json:"detail"`
-	// Code is for programs.
+	// Code is the machine-readable error code.
 	Code string `json:"code"`
-	// Hint says what to do about it.
+	// Hint suggests a fix.
 	Hint string `json:"hint"`
-	// Field is the place in what was asked.
+	// Field is the request field that caused the error.
 	Field string `json:"field"`
 }
 

@@ -10,39 +10,38 @@ import (
 	"time"
 )
 
-// Context is what happened: a context of generated code, or a Question.
+// Context is the input of an evaluation: a generated context type or a Question.
 type Context interface {
-	// Bytes are what rules read, nil while something is missing.
+	// Bytes returns the encoded context, or nil while a field is unset.
 	Bytes() []byte
 }
 
-// Question asks by name, without generated code.
+// Question is a context specified by name, without generated code.
 type Question struct {
 	// On is the trigger, or timer.NAME.
 	On string
-	// Fields are those of the trigger, all of them: bool, integers, float64, string (also for decimals, an
-	// enum's value and durations such as "90s"), time.Duration, time.Time, or Raw.
+	// Fields must hold every field of the trigger: bool, integers, float64, string (also for decimals,
+	// enum values and durations such as "90s"), time.Duration, time.Time, or Raw.
 	Fields map[string]any
-	// Seed is what chance is drawn from, and Player whom it is drawn for.
+	// Seed seeds the random draws, and Player identifies the player.
 	Seed, Player uint64
-	// Now is the time; the present one when it is zero.
+	// Now is the evaluation time; the zero value means the current time.
 	Now time.Time
 	// Rates are the hits in the windows of counters; 0 when left out.
 	Rates map[string]uint64
-	// Active says whether timers are active; the others follow their schedules.
+	// Active overrides whether timers are active; the others follow their schedules.
 	Active map[string]bool
-	// Misses are the player's so far.
+	// Misses are the player's current pity counters.
 	Misses Misses
 }
 
-// Raw is a number as contexts hold it: a decimal times 1,000,000, milliseconds, an index.
+// Raw is a value as encoded in a context: a decimal times 1,000,000, milliseconds or an index.
 type Raw int64
 
-// Bytes is nil: names become bytes once it is known which version is live.
+// Bytes returns nil: a Question is encoded once the live version is known.
 func (Question) Bytes() []byte { return nil }
 
-// Misses say how often entries of loot tables stayed away from one player: table, entry, count. Keep them
-// with the player.
+// Misses are one player's pity counters, by table and entry. Store them with the player.
 type Misses map[string]map[string]uint32
 
 func (misses Misses) count() int {
@@ -58,7 +57,7 @@ type missing struct {
 	misses Misses
 }
 
-// WithMisses asks for a player who has waited for something.
+// WithMisses attaches a player's pity counters to a context.
 func WithMisses(context Context, misses Misses) Context { return missing{context, misses} }
 
 // seedOnly is a context without a trigger.

@@ -1,7 +1,7 @@
 // Package cairn reads game rules from the Cairn agent on the same machine, without native code.
 //
-// One connection carries batches of evaluations as bytes; parameters lie in this process. When another
-// version goes live, or the agent starts again, everything goes on by itself. The manual is docs/games.md.
+// One connection carries binary batches of evaluations; parameters are cached in this process. The client
+// follows new versions and reconnects after an agent restart automatically. See docs/games.md.
 package cairn
 
 import (
@@ -13,25 +13,25 @@ import (
 	"time"
 )
 
-// Options say which rules to read, and where.
+// Options select the agent, the channel and the scope.
 type Options struct {
-	// Address is http://127.0.0.1:PORT, unix:PATH or, on another machine, https://HOST:PORT.
-	// Left out, it is that of CAIRN_ADDR, else http://127.0.0.1:7600.
+	// Address is http://127.0.0.1:PORT, unix:PATH or, on another machine, https://HOST:PORT. It
+	// defaults to CAIRN_ADDR, then to http://127.0.0.1:7600.
 	Address string
-	// Channel is RULESET/NAME. It may be left out where the agent serves one.
+	// Channel is RULESET/NAME. It is optional if the agent serves only one channel.
 	Channel string
-	// Zone and Shard are where the game runs, for parameters with overrides. Left out, they are the agent's own.
+	// Zone and Shard select parameter overrides. They default to the agent's own.
 	Zone, Shard *string
-	// Token is wanted on other machines: see `cairn token`.
+	// Token is the bearer token for a remote agent: see `cairn token`.
 	Token string
-	// TLS is for https.
+	// TLS configures https connections.
 	TLS *tls.Config
 }
 
-// Somewhere is a zone or a shard; the empty one stands for none.
+// Somewhere returns a value for Zone or Shard; the empty name means none.
 func Somewhere(name string) *string { return &name }
 
-// ErrClosed comes from rules that were closed.
+// ErrClosed is returned by calls on closed Rules.
 var ErrClosed = errors.New("the rules are closed")
 
 // How long to wait before the agent is tried again; it doubles up to the second.
@@ -40,7 +40,7 @@ const (
 	retryMax   = 2 * time.Second
 )
 
-// Rules are those that are live on one channel, as they are at one place. Goroutines may share them.
+// Rules are the live rules of one channel in one zone and shard. They are safe for concurrent use.
 type Rules struct {
 	options Options
 	closing chan struct{}
@@ -57,7 +57,7 @@ type Rules struct {
 	changed chan struct{}
 }
 
-// Open connects to the agent. What the agent refuses ends it, and so does the context.
+// Open connects to the agent. It fails if the agent rejects the request or the context ends.
 func Open(ctx context.Context, options Options) (*Rules, error) {
 	if options.Address == "" {
 		options.Address = os.Getenv("CAIRN_ADDR")
@@ -75,7 +75,7 @@ func Open(ctx context.Context, options Options) (*Rules, error) {
 	return rules, nil
 }
 
-// Close ends the connection. What is asked at that moment fails.
+// Close closes the connection. Requests in flight fail.
 func (rules *Rules) Close() error {
 	rules.once.Do(func() {
 		close(rules.closing)
@@ -88,31 +88,32 @@ func (rules *Rules) Close() error {
 	return nil
 }
 
-// Version is what is live at this moment. It does not change any more: ask for it once a frame.
+// Version returns an immutable snapshot of the live version. Call it once a frame.
 func (rules *Rules) Version() *Version {
 	rules.mutex.Lock()
 	defer rules.mutex.Unlock()
 	return rules.version
 }
 
-// Changed is closed as soon as another version is live, or a rule is switched off or on.
+// Changed returns a channel that is closed when the live version or a kill switch changes.
 func (rules *Rules) Changed() <-chan struct{} {
 	rules.mutex.Lock()
 	defer rules.mutex.Unlock()
 	return rules.changed
 }
 
-// Connected says whether the agent answers. While it does not, Version stays what it was, and Eval waits.
+// Connected reports whether the agent is reachable. While it is not, Version is unchanged and Eval
+// blocks.
 func (rules *Rules) Connected() bool {
 	rules.mutex.Lock()
 	defer rules.mutex.Unlock()
 	return rules.link != nil
 }
 
-// Eval asks for several decisions in one round trip, all on one version. It returns one answer for each
-// context, in order; one that does not fit has an Err, and the others are answered.
+// Eval evaluates several contexts in one round trip, all on the same version. It returns one answer per
+// context, in order. An invalid context gets an Err and does not affect the others.
 //
-// While the agent is gone it waits, until the context ends: give it a deadline.
+// While the agent is unreachable, Eval blocks until ctx ends, so set a deadline.
 func (rules *Rules) Eval(ctx context.Context, contexts ...Context) ([]Answer, error) {
 	for {
 		var asked *Version
@@ -133,16 +134,16 @@ func (rules *Rules) Eval(ctx context.Context, contexts ...Context) ([]Answer, er
 	}
 }
 
-// Roll is a request to roll a loot table that no rule asks for.
+// Roll is a request to roll a loot table outside any rule.
 type Roll struct {
-	// Table is what the game calls it, or its name in the rules.
+	// Table is the table's game id or its name in the rules.
 	Table string
 	Count uint32
 	Seed  uint64
-	// Misses are the player's so far.
+	// Misses are the player's current pity counters.
 	Misses Misses
-	// Context decides which entries with conditions take part; without one they are left out. Seed and
-	// Misses are then its own.
+	// Context is used to evaluate conditional entries; without one they are excluded. If it is set,
+	// its seed and misses are used instead of Seed and Misses.
 	Context Context
 }
 

@@ -28,14 +28,14 @@ type Value struct {
 	Kind Kind
 	// Raw is a decimal times 1,000,000, milliseconds, an index, 0 or 1.
 	Raw int64
-	// Text is the name of an enum's value or the text of a symbol.
+	// Text is the name of an enum value or the text of a symbol.
 	Text string
 }
 
-// Bool says whether the value is true.
+// Bool reports whether the value is true.
 func (value Value) Bool() bool { return value.Raw != 0 }
 
-// Float is a decimal or a whole number, as near as a float comes.
+// Float returns a decimal or an integer as the nearest float.
 func (value Value) Float() float64 {
 	if value.Kind == Decimal {
 		return float64(value.Raw) / 1e6
@@ -43,13 +43,13 @@ func (value Value) Float() float64 {
 	return float64(value.Raw)
 }
 
-// Duration is a duration.
+// Duration returns the value as a duration.
 func (value Value) Duration() time.Duration { return time.Duration(value.Raw) * time.Millisecond }
 
-// Time is an instant.
+// Time returns the value as an instant.
 func (value Value) Time() time.Time { return time.UnixMilli(value.Raw).UTC() }
 
-// String is the value as people write it; a decimal is exact.
+// String formats the value for display; decimals are exact.
 func (value Value) String() string {
 	switch value.Kind {
 	case Bool:
@@ -78,16 +78,16 @@ func (value Value) String() string {
 	}
 }
 
-// Version is one version of the rules at one place, as it is live. It never changes.
+// Version is an immutable snapshot of the live rules in one zone and shard.
 type Version struct {
 	Channel    string
 	Ruleset    string
 	Version    string
 	Generation uint64
 	Digest     string
-	// Schema is equal to the constant of generated code that knows all of this version.
+	// Schema equals the constant in code generated for this version's schema.
 	Schema string
-	// Off are the rules and fragments that are switched off.
+	// Off are the rules and fragments that a kill switch disables.
 	Off []string
 
 	about  about
@@ -177,7 +177,7 @@ func (version *Version) isSame(other *Version) bool {
 		strings.Join(version.Off, "\n") == strings.Join(other.Off, "\n")
 }
 
-// Param is a parameter by name, where the game runs.
+// Param returns a parameter's value in the game's zone and shard.
 func (version *Version) Param(name string) (Value, bool) {
 	at, ok := version.params[name]
 	if !ok {

@@ -1,4 +1,4 @@
-"""Says what the wheel runs on: any Python 3, on Linux with the glibc that the library wants."""
+"""Set the wheel's platform tag: any Python 3, on Linux with the glibc that the library needs."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 
 class Tag(BuildHookInterface):  # type: ignore[type-arg]
-    """The wheel holds no extension of Python's, but a library for one platform."""
+    """The wheel contains a platform-specific library but no Python extension module."""
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         """Set the tag."""

@@ -1,35 +1,35 @@
-//! What an agent says of itself to the games on its machine.
+//! The heartbeat file through which an agent reports its liveness to the games on its machine.
 //!
-//! `STATE/live/agent` holds four little-endian words, written in place every [`BEAT`]: the run of the
-//! agent, how many beats it had, how old what it knows is, and a check over the three. Agents of the first
-//! release write none.
+//! `STATE/live/agent` holds four little-endian words, rewritten in place every [`BEAT`]: the agent's run
+//! id, its heartbeat count, the staleness of its state, and a checksum over the three. Agents of release
+//! 0.1 do not write it.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Between two beats of an agent that runs.
+/// Interval between two heartbeats of a running agent.
 pub const BEAT: Duration = Duration::from_secs(5);
-/// How long an agent may be silent before it counts as gone.
+/// Time without a heartbeat after which an agent is considered down.
 pub const SILENCE_MAX: Duration = Duration::from_secs(15);
-/// Bytes of the file.
+/// Size of the heartbeat file.
 pub const BEAT_BYTES: usize = 32;
 
 /// The last word makes the file differ from one of zeros, and a half-written one from a whole.
 const CHECK: u64 = 0x6169_726e_2062_6561;
 
-/// What the file says.
+/// The contents of the heartbeat file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Beat {
-    /// Another number after each start.
+    /// Run id; changes each time the agent starts.
     pub run: u64,
-    /// Beats since then.
+    /// Heartbeats since the agent started.
     pub count: u64,
-    /// Milliseconds since coordinator or peers last spoke of what should be live.
+    /// Milliseconds since the coordinator or a peer last confirmed the desired state.
     pub stale_ms: u64,
 }
 
 impl Beat {
-    /// The file's bytes.
+    /// Encodes the heartbeat.
     #[must_use]
     pub fn encode(&self) -> [u8; BEAT_BYTES] {
         let words = [self.run, self.count, self.stale_ms, self.check()];
@@ -40,7 +40,7 @@ impl Beat {
         bytes
     }
 
-    /// Reads them; `None` for anything else.
+    /// Decodes a heartbeat; `None` if the bytes are invalid.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Beat> {
         let mut words = bytes.chunks_exact(8).filter_map(|word| word.try_into().ok());
@@ -60,20 +60,20 @@ pub fn beat_path(state: &Path) -> PathBuf {
     state.join("live").join("agent")
 }
 
-/// What a game knows of the agent whose rules it reads.
+/// Liveness of the local agent, as seen by a game.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Agent {
-    /// There was none yet, or one of the first release, which does not say.
+    /// No agent has run yet, or it is of release 0.1, which writes no heartbeat.
     #[default]
     Unknown,
-    /// It runs.
+    /// The agent is running.
     Running {
         /// Another number after each start: an agent that began anew has another one.
         run: u64,
         /// How long ago coordinator or peers last spoke of what should be live.
         stale: Duration,
     },
-    /// It has said nothing for [`SILENCE_MAX`] or longer. What it activated last stays live.
+    /// No heartbeat for [`SILENCE_MAX`] or longer. The last activated version stays live.
     Gone {
         /// As it was.
         run: u64,

@@ -1,8 +1,8 @@
 //! A module that calls several fragments one after the other.
 //!
-//! Entering the sandbox costs as much as a fragment of some rules does, and a call inside it next to
-//! nothing. The module is the same for every version. Where [`crate::Code`] has its machine code under
-//! [`digest`], an evaluator enters the sandbox once for up to eight fragments of a trigger.
+//! Entering the sandbox costs as much as running a fragment of a few rules, while a call inside it is
+//! almost free. The module is the same for every version. If [`crate::Code`] has its machine code
+//! under [`digest`], an evaluator enters the sandbox once for up to eight fragments of a trigger.
 
 use std::sync::LazyLock;
 
@@ -11,8 +11,8 @@ use cairn_merkle::Digest;
 /// Fragments that one instance calls at most.
 pub(crate) const LINKS: usize = 8;
 
-/// The module. It imports so many `eval(ctx, out)`, and exports `eval(ctx, out, count)`, which calls the first
-/// `count` of them.
+/// Builds the module. It imports a fixed number of `eval(ctx, out)` functions and exports
+/// `eval(ctx, out, count)`, which calls the first `count` of them.
 #[must_use]
 pub fn wasm() -> Vec<u8> {
     const LINKS_BYTE: u8 = LINKS as u8;
@@ -34,7 +34,7 @@ pub fn wasm() -> Vec<u8> {
     [b"\0asm\x01\0\0\0".to_vec(), types, imports, functions, exports, code].concat()
 }
 
-/// Of [`wasm`].
+/// The digest of [`wasm`].
 #[must_use]
 pub fn digest() -> Digest {
     static DIGEST: LazyLock<Digest> = LazyLock::new(|| Digest::of(&wasm()));

@@ -13,10 +13,10 @@ use cairn_bundle::value;
 
 use crate::{Error, Result, Version};
 
-/// What happened, to whom, when. Made once and filled again and again: setters by index do not
-/// allocate. Every value is checked against its slot's range when it is set; counters saturate at
-/// their limit, and are 0 when they are not set. Timers that are not set follow their schedule at
-/// [`Context::now_ms`].
+/// An evaluation's input: the trigger and its fields, the player and the time. Create it once and
+/// reuse it; setters by index do not allocate. Every value is checked against its slot's range when
+/// it is set. Counters saturate at their limit and default to 0. Timers that are not set follow
+/// their schedule at [`Context::now_ms`].
 #[derive(Clone, Debug)]
 pub struct Context {
     version: Arc<Version>,
@@ -94,7 +94,7 @@ impl Context {
         Ok(context)
     }
 
-    /// Forgets every slot, for the next evaluation. The time stays, and with it what the schedules say.
+    /// Resets every slot for the next evaluation. Keeps the time, and the timer states derived from it.
     pub fn clear(&mut self) {
         self.set.fill(false);
         self.unset = self.fields.len();
@@ -127,9 +127,9 @@ impl Context {
         self
     }
 
-    /// Sets the time, in milliseconds since the Unix epoch. Timers that [`Context::active`] says nothing
-    /// of are active as their schedules say: two comparisons, until one of them begins or ends. Where the time
-    /// jumps about, say what you know of timers before it: then nobody asks their schedules.
+    /// Sets the time, in milliseconds since the Unix epoch. Timers not overridden with [`Context::active`]
+    /// follow their schedules, which costs two comparisons until one of them starts or ends. If the time
+    /// jumps between calls, set the timers first to avoid evaluating their schedules.
     ///
     /// # Errors
     /// `OutOfRange` outside 1970 to 9999, which the compiler relies on.
@@ -162,7 +162,7 @@ impl Context {
         }
     }
 
-    /// Sets a field by index, in its representation. Does not allocate.
+    /// Sets a field by index to a raw value. Does not allocate.
     ///
     /// # Errors
     /// `OutOfRange` or, past the last field, `Unknown`.
@@ -200,7 +200,7 @@ impl Context {
             .ok_or_else(|| self.version.unknown("field", name))
     }
 
-    /// Sets a field by name, in its representation.
+    /// Sets a field by name to a raw value.
     ///
     /// # Errors
     /// `Unknown` or `OutOfRange`.
@@ -209,7 +209,7 @@ impl Context {
         self.set(index, value)
     }
 
-    /// Sets a field by name from a text: `true`, `12`, `1.25`, `1h30m`, an enum's value.
+    /// Sets a field by name from a string: `true`, `12`, `1.25`, `1h30m` or an enum value.
     ///
     /// # Errors
     /// `Unknown`, `Value` or `OutOfRange`.
@@ -250,7 +250,7 @@ impl Context {
         self.rate(index, count)
     }
 
-    /// Says whether a timer is active, whatever its schedule says, by index. Does not allocate.
+    /// Sets whether a timer is active, by index, overriding its schedule. Does not allocate.
     ///
     /// # Errors
     /// `Unknown` past the last timer.
@@ -265,7 +265,7 @@ impl Context {
         Ok(self)
     }
 
-    /// Says whether a timer is active, by name.
+    /// Sets whether a timer is active, by name.
     ///
     /// # Errors
     /// `Unknown`.
@@ -276,13 +276,13 @@ impl Context {
         }
     }
 
-    /// Takes over the bytes that a context of generated code holds, also one that was made for a version
-    /// with fewer or more counters and timers. They may come from anywhere: every value is held against its
-    /// slot's range, on which the compiler's proofs rest. Does not allocate.
+    /// Loads the bytes of a generated context type, including one generated for a version with fewer or
+    /// more counters and timers. The bytes may be untrusted: every value is checked against its slot's
+    /// range, on which the compiler's proofs depend. Does not allocate.
     ///
     /// # Errors
-    /// `RawContext` for another length or layout, `Unknown` for another trigger, `Shape` for other fields of
-    /// it, `OutOfRange`. The context is then to be filled anew.
+    /// `RawContext` for a wrong length or layout, `Unknown` for a different trigger, `Shape` if the
+    /// trigger's fields differ, or `OutOfRange`. After an error, fill the context again.
     pub fn load(&mut self, bytes: &[u8]) -> Result<&mut Context> {
         if let Err(error) = self.take_over(bytes) {
             self.clear();
@@ -399,13 +399,13 @@ impl Context {
         self.shape
     }
 
-    /// What the context is for.
+    /// The trigger or timer that the context is for.
     #[must_use]
     pub fn on(&self) -> On {
         self.on
     }
 
-    /// The version it was made for.
+    /// The version that the context was created for.
     #[must_use]
     pub fn version(&self) -> &Arc<Version> {
         &self.version

@@ -1,9 +1,9 @@
-//! A sliding window that counts, for `rate(counter)`.
+//! A sliding-window counter, for `rate(counter)`.
 //!
-//! Belongs to whoever owns the player: a game server or an evaluator. It is 16 sub-buckets of a
-//! sixteenth of the window each, so it costs the same however much is counted: adding and counting
-//! are O(1), and a hit is forgotten between 15/16 of a window and one window after it happened. It
-//! can be exported and imported, for a player who moves.
+//! The process that owns the player, a game server or an evaluator, owns the window. It has 16
+//! buckets of equal length, so its size is constant: adding and counting are O(1), and a hit
+//! expires between 15/16 of a window and one window after it happened. Export and import it when a
+//! player moves to another server.
 
 use crate::{Error, Result};
 
@@ -28,7 +28,7 @@ pub struct Window {
 const _: () = assert!(size_of::<Window>() as u64 == cairn_bundle::limits::COUNTER_PLAYER_BYTES);
 
 impl Window {
-    /// An empty window of so many milliseconds, at least 16.
+    /// Creates an empty window of `window_ms` milliseconds, at least 16.
     #[must_use]
     pub fn new(window_ms: u64) -> Window {
         let bucket_ms = window_ms.div_ceil(BUCKETS as u64).max(1);
@@ -79,10 +79,10 @@ impl Window {
         bytes
     }
 
-    /// Takes over an exported state.
+    /// Restores a window from exported state.
     ///
     /// # Errors
-    /// `Counter` when the bytes are of another version or length, or hold no window.
+    /// `Counter` if the bytes have the wrong format version or length, or are not a valid window.
     pub fn import(bytes: &[u8]) -> Result<Window> {
         let fail = |reason| Error::Counter { reason };
         if bytes.first() != Some(&FORMAT) {

@@ -1,4 +1,4 @@
-//! What an evaluation decided, read where the fragments wrote it.
+//! A zero-copy view of an evaluation's result, read from the fragments' output memory.
 
 use std::num::NonZeroU64;
 
@@ -9,8 +9,8 @@ use crate::runner::Sandbox;
 use crate::unit::{Record, Shape, Unit};
 use crate::{Pity, Result, Version};
 
-/// What an [`crate::Outcome`] holds, by index and without a copy: it lasts until its evaluator is asked
-/// again. Rules are (fragment, rule) in [`Version::fragments`].
+/// The data of an [`crate::Outcome`], by index and without a copy. Valid until the evaluator's next
+/// call. Rules are (fragment, rule) indices into [`Version::fragments`].
 pub struct Decision<'a> {
     pub(crate) sandbox: &'a Sandbox,
     pub(crate) units: &'a [Unit],
@@ -99,10 +99,10 @@ impl<'a> Decision<'a> {
         self.run.fired.iter().cloned().flatten()
     }
 
-    /// Hands over what they emit, in the same order.
+    /// Passes each outcome of the fired rules to `take`, in the same order.
     ///
     /// # Errors
-    /// The first one of `take`.
+    /// The first error that `take` returns.
     #[inline(always)]
     pub fn emit<E>(
         &self,
@@ -118,14 +118,14 @@ impl<'a> Decision<'a> {
         Ok(())
     }
 
-    /// The rules on this trigger or timer that are switched off.
+    /// The rules on this trigger or timer that a kill switch disables.
     #[must_use]
     #[inline]
     pub fn off(&self) -> &'a [(u16, u16)] {
         &self.run.off
     }
 
-    /// Fragments that failed and whose rules all say `on_fault = "skip"`.
+    /// Failed fragments whose rules all specify `on_fault = "skip"`.
     #[must_use]
     #[inline]
     pub fn faults(&self) -> &'a [u16] {
@@ -168,14 +168,14 @@ impl Output<'_> {
 }
 
 impl<'a> Emission<'a> {
-    /// Where it stands in [`Version::fragments`]: fragment, rule, outcome.
+    /// Indices into [`Version::fragments`]: fragment, rule, outcome.
     #[must_use]
     #[inline]
     pub fn place(self) -> (u16, u16, u8) {
         self.record.place
     }
 
-    /// The payload's values in their representation, each a little-endian `i64`.
+    /// The payload's raw values, each a little-endian `i64`.
     #[must_use]
     #[inline]
     pub fn payload(self) -> &'a [[u8; 8]] {
@@ -183,7 +183,7 @@ impl<'a> Emission<'a> {
         self.output.slots.get(slot as usize..slot as usize + values as usize).unwrap_or_default()
     }
 
-    /// Whether it asks for loot.
+    /// Whether the outcome requests a loot roll.
     #[must_use]
     #[inline]
     pub fn has_loot(self) -> bool {
@@ -201,10 +201,11 @@ impl<'a> Emission<'a> {
         Some(Asked { table: table as u16, count, rule_hash, draw_base: draw_base as u32 })
     }
 
-    /// Rolls its loot, if any, as [`Version::roll_request`] does, and hands over each thing as it falls.
+    /// Rolls the outcome's loot, if any, like [`Version::roll_request`], and passes each drop to the
+    /// callback.
     ///
     /// # Errors
-    /// As there.
+    /// As [`Version::roll_request`].
     #[inline(always)]
     pub fn roll<'v>(
         self,

@@ -1,4 +1,4 @@
-//! The sandbox's engine: its one configuration, and the name of the machine code it accepts.
+//! The sandbox engine: its configuration, and the cache key of the machine code it accepts.
 
 use wasmtime::{Inlining, WasmBacktraceDetails, WasmFeatures};
 
@@ -19,14 +19,14 @@ const OPTIONAL: WasmFeatures = WasmFeatures::GC_TYPES
 
 /// The one configuration that machine code is compiled for and run under.
 ///
-/// The compiling side (`cairn __compile`, a process of its own, because a compiler costs 10 MB)
-/// adds nothing but the compiler itself. No signal handlers, so a game's crash reporter is left
-/// alone; a reservation of 1 MiB instead of gigabytes of address space; fuel and epochs stay on
-/// although the whitelist already proves termination: they are belts.
+/// The compiler process (`cairn __compile`, separate because a compiler costs 10 MB) adds only the
+/// compiler to it. No signal handlers are installed, so a game's crash reporter is unaffected. An
+/// instance reserves 1 MiB of address space instead of gigabytes. Fuel and epochs stay enabled as
+/// defense in depth, although the whitelist already proves termination.
 ///
-/// wasmtime refuses code whose settings differ from its own, and takes some of them from its Cargo
-/// features, which a game may have others of, or from the environment. So each is said here, with the value
-/// that it had in the first release: games linked with that load what is compiled today.
+/// wasmtime rejects code compiled with different settings, and it derives some settings from the
+/// environment or from its Cargo features, which may differ in a game. Each is therefore set explicitly to
+/// its value in release 0.1, so that games linked with that release can load code compiled today.
 #[must_use]
 pub fn config() -> wasmtime::Config {
     let mut config = wasmtime::Config::new();
@@ -83,7 +83,7 @@ impl Engine {
     /// An engine with [`config`].
     ///
     /// # Errors
-    /// The machine lacks something that the configuration wants.
+    /// The machine does not support the configuration.
     pub fn new() -> Result<Engine> {
         let inner = wasmtime::Engine::new(&config()).map_err(|error| Error::Sandbox {
             what: "its configuration".to_owned(),
@@ -92,15 +92,15 @@ impl Engine {
         Ok(Engine { inner })
     }
 
-    /// Names the machine code that this engine accepts: a directory below `STATE/code`, for exactly one
-    /// release of wasmtime.
+    /// The cache key of the machine code that this engine accepts: a directory under `STATE/code`,
+    /// specific to one wasmtime release.
     #[must_use]
     pub fn key() -> String {
         let (arch, os) = (std::env::consts::ARCH, std::env::consts::OS);
         format!("wasmtime-{}-{arch}-{os}-{CONFIG_VERSION}", wasmtime_environ::VERSION)
     }
 
-    /// Where games look that are linked with the SDK of the first release. They load what
+    /// The cache key used by games linked with SDK 0.1. They load the same code that
     /// [`Engine::key`] names.
     #[must_use]
     pub fn first_key() -> String {
@@ -108,8 +108,8 @@ impl Engine {
         format!("wasmtime48-{arch}-{os}-1")
     }
 
-    /// Ends evaluations that run for two calls of this; a host may call it from a timer of some
-    /// milliseconds. Without such a timer the fuel alone bounds an evaluation.
+    /// Interrupts evaluations that span two calls of this method. A host may call it from a timer
+    /// every few milliseconds; otherwise only fuel bounds an evaluation.
     pub fn advance_epoch(&self) {
         self.inner.increment_epoch();
     }

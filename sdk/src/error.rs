@@ -1,4 +1,4 @@
-//! What can go wrong when a game reads its rules.
+//! Errors from reading and evaluating rules.
 
 use std::io;
 use std::path::PathBuf;
@@ -17,9 +17,9 @@ pub enum Error {
     /// A file of the agent's state cannot be read.
     #[error("cannot read {path}")]
     Read {
-        /// Which.
+        /// The file.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
     /// Nothing is live on the channel here: the agent has not activated any version yet.
@@ -32,70 +32,70 @@ pub enum Error {
         /// The state directory.
         state: PathBuf,
     },
-    /// A file or directory belongs to somebody else.
+    /// A file or directory is owned by another user.
     #[error(
         "{path} belongs to user {owner}, expected user {expected} or root; refusing to trust it"
     )]
     Owner {
-        /// Which.
+        /// The file or directory.
         path: PathBuf,
         /// Its owner.
         owner: u32,
-        /// Who we are.
+        /// The expected owner.
         expected: u32,
     },
-    /// A file or directory that others may write to.
+    /// A file or directory is writable by other users.
     #[error("{path} has mode {mode:o} and others may write to it; set it to {wanted:o}")]
     Mode {
-        /// Which.
+        /// The file or directory.
         path: PathBuf,
         /// Its mode.
         mode: u32,
-        /// What it should be.
+        /// The required mode.
         wanted: u32,
     },
-    /// The record of what is live does not decode.
+    /// The live record cannot be decoded.
     #[error("{path} is malformed: {reason}")]
     Live {
-        /// Which file.
+        /// The file.
         path: PathBuf,
-        /// Why.
+        /// The reason.
         reason: String,
     },
     /// The generation file is not eight bytes.
     #[error("{path} is {actual_bytes} bytes, must be 8")]
     Generation {
-        /// Which file.
+        /// The file.
         path: PathBuf,
         /// Its length.
         actual_bytes: u64,
     },
-    /// A bundle file is not one.
+    /// A bundle file is invalid.
     #[error("cannot use the bundle {path}")]
     Bundle {
-        /// Which.
+        /// The file.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: Box<BundleError>,
     },
-    /// The system has no thread to spare.
+    /// A thread cannot be spawned.
     #[error("cannot start the thread that follows the agent")]
     Thread {
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
     /// The image is not usable.
     #[error("the image is not usable")]
     Image {
-        /// Why.
+        /// The underlying error.
         source: Box<ImageError>,
     },
     /// The image is not the one that the live record names.
     #[error("image holds bundle {actual}, the channel runs {expected}")]
     WrongImage {
-        /// What the record names.
+        /// The digest in the record.
         expected: Digest,
-        /// What the image holds.
+        /// The digest of the image.
         actual: Digest,
     },
     /// No code is loaded for a fragment.
@@ -115,23 +115,23 @@ pub enum Error {
     BadCode {
         /// The fragment's digest.
         digest: Digest,
-        /// Why.
+        /// The reason.
         reason: String,
     },
-    /// A fragment's WebAssembly is not one of the compiler's; the interpreter did not load it.
+    /// A fragment's WebAssembly is not valid compiler output; the interpreter did not load it.
     #[error("fragment {digest} is refused: {reason}")]
     Refused {
         /// Its digest.
         digest: Digest,
-        /// Why.
+        /// The reason.
         reason: String,
     },
     /// The sandbox cannot be set up.
     #[error("the sandbox refused {what}: {reason}")]
     Sandbox {
-        /// What was tried.
+        /// The operation that failed.
         what: String,
-        /// The engine's words.
+        /// The engine's error message.
         reason: String,
     },
     /// A fragment trapped or ran over its budget; the fault of whoever built the bundle.
@@ -139,7 +139,7 @@ pub enum Error {
     Trap {
         /// The fragment.
         fragment: String,
-        /// The engine's words.
+        /// The engine's error message.
         reason: String,
     },
     /// A slot's value is outside its declared range.
@@ -147,14 +147,14 @@ pub enum Error {
     OutOfRange {
         /// The slot.
         name: String,
-        /// What was given, in the slot's representation.
+        /// The raw value given.
         value: i64,
         /// Smallest allowed.
         min: i64,
         /// Largest allowed.
         max: i64,
     },
-    /// A page has another number of values than the version has parameters.
+    /// A page's length differs from the version's number of parameters.
     #[error("{actual} values for {expected} parameters of {ruleset} {version}")]
     Page {
         /// Values given.
@@ -166,12 +166,12 @@ pub enum Error {
         /// The version.
         version: String,
     },
-    /// A text is not a value of its slot.
+    /// A string is not a valid value for its slot.
     #[error("`{name}`: {reason}")]
     Value {
         /// The slot.
         name: String,
-        /// Why.
+        /// The reason.
         reason: Box<ValueError>,
     },
     /// Fields of the trigger were not set.
@@ -181,13 +181,13 @@ pub enum Error {
         name: String,
         /// The trigger.
         on: String,
-        /// How many.
+        /// The number of unset fields.
         missing: usize,
     },
-    /// There is no such thing in this version.
+    /// A name or index does not exist in this version.
     #[error("no {what} `{name}` in {ruleset} {version}")]
     Unknown {
-        /// Kind of thing.
+        /// The kind of item.
         what: &'static str,
         /// Its name or index.
         name: String,
@@ -196,23 +196,23 @@ pub enum Error {
         /// The version.
         version: String,
     },
-    /// A context was made for another version than the evaluator.
+    /// A context and an evaluator belong to different versions.
     #[error("context was made for bundle {context}, the evaluator runs {evaluator}")]
     OtherVersion {
-        /// The context's.
+        /// The context's version.
         context: Digest,
-        /// The evaluator's.
+        /// The evaluator's version.
         evaluator: Digest,
     },
-    /// A player's misses were made for another version; see [`crate::Pity::carry`].
+    /// A player's pity counters belong to a different version; see [`crate::Pity::carry`].
     #[error("misses were made for bundle {pity}, the version is {version}")]
     OtherPity {
-        /// The misses'.
+        /// The version of the counters.
         pity: Digest,
-        /// The version's.
+        /// The version in use.
         version: Digest,
     },
-    /// A player's misses cannot be taken over.
+    /// A player's pity counters cannot be restored.
     #[error(transparent)]
     Pity(#[from] PityError),
     /// Raw context bytes have the wrong length or layout version.
@@ -229,7 +229,7 @@ pub enum Error {
         /// The layout version.
         abi: u32,
     },
-    /// Generated code was made for other fields of a trigger.
+    /// Generated code does not match the fields of a trigger.
     #[error(
         "`{on}` of {ruleset} {version} has other fields than the generated code; run `cairn codegen` again"
     )]
@@ -244,10 +244,10 @@ pub enum Error {
     /// A loot roll cannot be finished.
     #[error(transparent)]
     Loot(#[from] LootError),
-    /// Exported counter bytes that are not one.
+    /// Exported counter bytes are invalid.
     #[error("exported counter is malformed: {reason}")]
     Counter {
-        /// Why.
+        /// The reason.
         reason: &'static str,
     },
 }

@@ -52,21 +52,20 @@ impl std::fmt::Debug for Evaluator {
 }
 
 impl Evaluator {
-    /// Instantiates every fragment of a version and writes its parameter page, as it is where the
-    /// version was opened for. Fragments whose
-    /// code is interpreted need no engine and may stand beside compiled ones.
+    /// Instantiates every fragment of a version and writes the parameter page for the version's
+    /// scope. Interpreted fragments need no engine and can be mixed with compiled ones.
     ///
     /// # Errors
-    /// `NoCode` when `code` lacks a fragment; `Sandbox` when an instance cannot be made.
+    /// `NoCode` if a fragment is missing from `code`; `Sandbox` if an instance cannot be created.
     #[cfg(feature = "wasmtime")]
     pub fn new(engine: &Engine, version: &Arc<Version>, code: &Code) -> Result<Evaluator> {
         Evaluator::assemble(Sandbox::new(engine), version, code)
     }
 
-    /// An evaluator on the SDK's own interpreter alone, from nothing but the version's image.
+    /// Creates an evaluator that uses only the SDK's interpreter and the version's image.
     ///
     /// # Errors
-    /// `Refused` when a fragment is not one of the compiler's.
+    /// `Refused` if a fragment is not valid compiler output.
     pub fn interpreted(version: &Arc<Version>) -> Result<Evaluator> {
         Evaluator::without_engine(version, &Code::interpreted(version)?)
     }
@@ -137,8 +136,8 @@ impl Evaluator {
         Ok(made)
     }
 
-    /// Evaluates from now on as in another zone or shard. Costs three binary searches when the same
-    /// overrides apply there, else a copy of the parameter page into every fragment.
+    /// Switches to the parameter values of another zone or shard. Costs three binary searches if
+    /// the same overrides apply there, otherwise a copy of the parameter page into every fragment.
     pub fn relocate(&mut self, scope: &Scope) {
         let image = self.version.image();
         if self.page == Some(image.page_key(scope)) {
@@ -149,12 +148,12 @@ impl Evaluator {
         self.page = Some(page.key);
     }
 
-    /// Evaluates from now on with values of the caller's own, one per parameter in slot order: for
-    /// tests and what-ifs.
+    /// Replaces the parameter values with the caller's, one per parameter in slot order. Intended
+    /// for tests and what-if analysis.
     ///
     /// # Errors
-    /// `Page` for another number of them, `OutOfRange` for one that its declaration excludes, on
-    /// which no proof of the compiler would hold. Nothing is changed then.
+    /// `Page` for a wrong number of values; `OutOfRange` for a value outside its declared range,
+    /// which would invalidate the compiler's proofs. The evaluator is unchanged on error.
     pub fn set_params(&mut self, values: &[i64]) -> Result<()> {
         let image = self.version.image();
         let (actual, expected) = (values.len(), image.param_count());
@@ -189,8 +188,8 @@ impl Evaluator {
         &self.version
     }
 
-    /// Switches these rules and fragments off, and everything else on. Names that the version does
-    /// not have are left alone. Costs a comparison when they are off already.
+    /// Disables these rules and fragments and enables all others. Names unknown to the version are
+    /// ignored. Costs one comparison if the set is unchanged.
     pub fn set_kills(&mut self, kills: &Kills) {
         if self.kills.as_ref() == Some(kills) {
             return;
@@ -204,9 +203,9 @@ impl Evaluator {
         self.kills = Some(kills.clone());
     }
 
-    /// Switches a fragment or a rule off (or on again) by name; `false` when there is neither.
-    /// A fragment that is off is not called; a rule that is off never counts as fired. Holds until
-    /// the next call of [`Evaluator::set_kills`].
+    /// Disables or re-enables a fragment or rule by name; returns `false` if the name is unknown. A
+    /// disabled fragment is not called, and a disabled rule never fires. The change lasts until the
+    /// next call of [`Evaluator::set_kills`].
     pub fn kill(&mut self, name: &str, killed: bool) -> bool {
         self.kills = None;
         let mut found = false;
@@ -243,7 +242,8 @@ impl Evaluator {
         Ok(())
     }
 
-    /// The same without a copy and without names, for a host that hands the decision on.
+    /// Like [`Evaluator::eval`], without copying or name lookups, for a host that forwards the
+    /// decision.
     ///
     /// # Errors
     /// As [`Evaluator::eval`].
@@ -300,10 +300,11 @@ impl Evaluator {
         Err(Error::OtherVersion { context, evaluator })
     }
 
-    /// Rolls of a loot table that no rule asks for, under the game's id or its name, to be made with
-    /// [`Version::roll_request`]: entries with conditions take part as the context's trigger decides.
-    /// Where the table is not `on` that trigger, and no rule of it rolls the table, they are left out.
-    /// Rules and fragments that are switched off change nothing here. Draws are those of [`Version::roll`]. Allocates nothing after the first few calls.
+    /// Builds a request to roll a loot table outside any rule, for [`Version::roll_request`]. The table is
+    /// identified by its game id or its name. Conditional entries are evaluated against the context; they are
+    /// excluded if the table is not `on` the context's trigger and no rule of that trigger rolls it. Kill
+    /// switches have no effect here. Draws are the same as in [`Version::roll`]. Allocates nothing after the
+    /// first few calls.
     ///
     /// # Errors
     /// `Unknown` table, `OtherVersion`, `Unset`, `Trap`.
@@ -360,9 +361,9 @@ impl Evaluator {
         })
     }
 
-    /// Runs one fragment on a context's bytes and returns its output as
-    /// [`cairn_bundle::layout`] describes it. The hot path: no allocation, no system call. A
-    /// killed fragment answers with an empty slice, killed rules have their bit cleared.
+    /// Runs one fragment on a context's bytes and returns its output as [`cairn_bundle::layout`]
+    /// describes it. The hot path: no allocation, no system call. A disabled fragment returns an
+    /// empty slice, and disabled rules have their bit cleared.
     ///
     /// # Errors
     /// `RawContext` when the bytes are too few; `Unknown` past the last fragment; `Trap`.

@@ -1,5 +1,5 @@
-//! The SDK's own thread: it looks after a channel and makes its versions ready, so that a game never
-//! loads, maps or frees anything in a frame.
+//! The SDK's background thread. It watches a channel and prepares new versions, so that a game never
+//! loads, maps or frees anything during a frame.
 
 #![expect(clippy::disallowed_methods, reason = "how long an agent is silent is real time")]
 

@@ -1,8 +1,9 @@
-//! What is switched off on a channel: rules and fragments by name, whatever version is live.
+//! Kill switches: the rules and fragments disabled on a channel, by name, for every version.
 //!
-//! The agent keeps them in `STATE/live/<channel>.kills`, replaced by renaming, and changes the word
-//! in `STATE/live/<channel>.gen`, which makes readers look. Where nothing was ever switched off there
-//! is no such file. Readers from before there were any look, find the same version and go on.
+//! The agent stores them in `STATE/live/<channel>.kills`, replaces that file by renaming, and then
+//! changes the word in `STATE/live/<channel>.gen` so that readers reload. The file does not exist
+//! until the first kill switch is set. Readers that predate kill switches reload, find the same
+//! version and continue.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,16 +16,15 @@ use crate::{Error, Result};
 
 /// Version of the record.
 pub const KILLS_FORMAT: u8 = 1;
-/// Longest record read: as many names as a cluster keeps, each as long as it may be.
+/// Maximum record size: the cluster's maximum number of names, each of maximum length.
 pub const KILLS_BYTES_MAX: u64 = 256 << 10;
 
-/// Names of rules and fragments that are switched off, in order. Cheap to clone, and to compare with
-/// a clone.
+/// Sorted names of disabled rules and fragments. Cheap to clone, and to compare with a clone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Kills(Option<Arc<[String]>>);
 
 impl Kills {
-    /// These, in any order.
+    /// Creates a set from names in any order.
     #[must_use]
     pub fn new(names: impl IntoIterator<Item = String>) -> Kills {
         let mut names: Vec<String> = names.into_iter().collect();
@@ -39,13 +39,13 @@ impl Kills {
         self.0.as_deref().unwrap_or_default()
     }
 
-    /// Whether nothing is switched off.
+    /// Whether nothing is disabled.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_none()
     }
 
-    /// Whether this name is switched off. A rule is off, too, when its fragment is.
+    /// Whether this name is disabled. A rule is also disabled when its fragment is.
     #[must_use]
     pub fn contains(&self, name: &str) -> bool {
         self.names().binary_search_by(|known| known.as_str().cmp(name)).is_ok()
@@ -74,10 +74,10 @@ pub fn encode(channel: &str, kills: &Kills) -> Vec<u8> {
     postcard::to_extend(&record, vec![KILLS_FORMAT]).unwrap_or_default()
 }
 
-/// Reads what [`encode`] wrote for this channel. What a later release added at the end is skipped.
+/// Decodes what [`encode`] wrote for this channel. Trailing data from a later release is ignored.
 ///
 /// # Errors
-/// Says what is wrong with the bytes.
+/// Describes why the bytes are invalid.
 pub fn decode(channel: &str, bytes: &[u8]) -> std::result::Result<Kills, String> {
     let record: Record = match bytes.split_first() {
         Some((&KILLS_FORMAT, rest)) => {

@@ -1,12 +1,12 @@
-//! How a game reads its rules: a mapped image, pinned versions, in-process evaluation.
+//! The game SDK: memory-mapped rule images, pinned versions and in-process evaluation.
 //!
-//! No tokio, no compiler, no network. [`Reader`] maps what the agent on the same machine activated;
-//! [`Reader::tick`], called once a frame, is two atomic loads while nothing changed, and a swap of pointers
-//! when something did: a thread of the reader's own loads, maps, warms and frees. [`Reader::pin`] hands out
-//! one [`Version`], which stays whole and mapped for as long as it is held. [`Evaluator`] runs a version's
-//! rules in a sandbox: one per thread, about 20 ns a crossing and no allocation on
-//! [`Evaluator::eval_raw`]. Fragments that are shorter than such a crossing run on the SDK's own
-//! interpreter, see [`Code::open`].
+//! The crate links no tokio, compiler or network code. [`Reader`] maps the version that the local agent
+//! activated. [`Reader::tick`], called once a frame, costs two atomic loads when nothing changed and a
+//! pointer swap otherwise; a background thread loads, maps, warms and frees versions. [`Reader::pin`]
+//! returns a [`Version`], which stays consistent and mapped while it is held. [`Evaluator`] runs a
+//! version's rules in a sandbox. Use one per thread; entering the sandbox takes about 20 ns, and
+//! [`Evaluator::eval_raw`] does not allocate. Fragments that take less time than that run on the SDK's
+//! interpreter; see [`Code::open`].
 //!
 //! ```no_run
 //! use cairn_sdk::{Context, Outcome, Pity, Reader};
@@ -48,35 +48,36 @@
 //! # }
 //! ```
 //!
-//! # With an agent, before there is one, and without
-//! An agent's files are data: they may belong to another user, as long as nobody but their owner can write
-//! them. Its machine code runs only when this user or root wrote it, for this very release of wasmtime;
-//! whatever else there is to run is interpreted, with the same outcomes. [`Reader::agent`] says whether the
-//! agent runs, whether it began anew, and how old the rules may be.
+//! # Running with or without an agent
+//! The agent's data files may belong to another user, provided that only their owner can write them. Its
+//! machine code runs only if the current user or root wrote it for the same wasmtime release; everything
+//! else is interpreted, with the same results. [`Reader::agent`] reports whether the agent is running,
+//! whether it restarted, and how stale the rules may be.
 //!
 //! [`Reader::open_within`] waits for an agent that starts later. [`Version::shipped`] reads a bundle file
-//! that the game brings along, and [`Reader::starting_with`] begins with it until an agent has something live.
+//! shipped with the game, and [`Reader::starting_with`] serves it until an agent activates a version.
 //!
-//! # Where games run
-//! A rule set may give a parameter other values by zone and shard. [`Reader::open_at`] and
-//! [`Version::open_at`] take a [`Scope`]; the values are resolved once, when a version is loaded, so
-//! [`Version::param_raw`] stays an index into a page and an evaluation costs what it did.
-//! [`Evaluator::relocate`] moves an evaluator to another place, for a host of several shards.
+//! # Zones and shards
+//! A rule set can override a parameter by zone and shard. [`Reader::open_at`] and
+//! [`Version::open_at`] take a [`Scope`]. Values are resolved once, when a version is loaded, so
+//! [`Version::param_raw`] remains an index into a page and overrides add no evaluation cost.
+//! [`Evaluator::relocate`] changes an evaluator's scope, for a host that serves several shards.
 //!
-//! # What is switched off
-//! An operator can switch a rule or a fragment off on a channel (`cairn kill`), whatever version is
-//! live. [`Reader::tick`] says that something changed, [`Version::kills`] names what is off, and an
-//! evaluator of that version obeys: a rule that is off never fires, and [`Outcome::off`] says so. To
-//! keep an evaluator when only that changed, give the new version's to [`Evaluator::set_kills`].
+//! # Kill switches
+//! An operator can disable a rule or fragment on a channel (`cairn kill`), regardless of the live
+//! version. [`Reader::tick`] reports the change, [`Version::kills`] lists the disabled names, and
+//! evaluators of that version apply them: a disabled rule never fires and is listed in
+//! [`Outcome::off`]. To reuse an evaluator when only the kill switches changed, pass the new set to
+//! [`Evaluator::set_kills`].
 //!
 //! # Without a code generator
-//! [`Evaluator::interpreted`] runs a version on the SDK's own interpreter: no agent, no machine
-//! code, no engine, the same outcomes bit for bit, at the price of some ten nanoseconds a condition.
-//! [`Code::open`] uses it for whatever the agent has no machine code for. Leave out the default feature
-//! `wasmtime` for a host that cannot map executable memory.
+//! [`Evaluator::interpreted`] runs a version on the SDK's interpreter, without an agent, machine code
+//! or engine. Results are bit-identical, at a cost of roughly ten nanoseconds per condition.
+//! [`Code::open`] falls back to it for fragments without cached machine code. Disable the default
+//! feature `wasmtime` on a host that cannot map executable memory.
 //!
-//! `unsafe` stands in `map.rs` (mapping files), `code/machine.rs` (loading machine code) and
-//! `runner.rs` (where an instance's memory lies) alone.
+//! `unsafe` is confined to `map.rs` (mapping files), `code/machine.rs` (loading machine code) and
+//! `runner.rs` (the address of an instance's memory).
 
 pub mod agent;
 #[cfg(feature = "wasmtime")]
@@ -130,5 +131,5 @@ pub use pity::Pity;
 pub use reader::Reader;
 pub use version::Version;
 
-/// What calls of this crate return.
+/// The result type of this crate.
 pub type Result<T> = std::result::Result<T, Error>;

@@ -1,14 +1,14 @@
-//! The record of what is live on a channel, and where it lies.
+//! The record of a channel's live version, and its paths.
 //!
 //! `STATE/live/<channel>.live` names the version and its image; it is replaced by renaming.
 //! `STATE/live/<channel>.gen` holds the generation as eight little-endian bytes, written in place
-//! after the rename; readers map it. The word only tells a reader to look: what counts is the
-//! record, so a torn or late word does no harm. Above its low [`GENERATION_BITS`] the word counts the
-//! changes of what is switched off, see [`crate::kills`].
+//! after the rename; readers map it. The word only signals readers to reload. The record is
+//! authoritative, so a torn or late word is harmless. The bits above the low [`GENERATION_BITS`]
+//! count kill switch changes; see [`crate::kills`].
 //!
-//! A version whose image an older SDK cannot read stands in `STATE/live/<channel>.live4` instead: a game
-//! that is linked with one stays on the last version that it can read, and the later generation of the two
-//! counts for all others.
+//! A version whose image an older SDK cannot read is recorded in `STATE/live/<channel>.live4` instead.
+//! Games linked with an older SDK stay on the last version they can read; all others use the record with
+//! the higher generation.
 
 use std::path::{Path, PathBuf};
 
@@ -23,13 +23,14 @@ pub const LIVE_BYTES_MAX: u64 = 4 << 10;
 /// Bits of the word for the generation.
 pub const GENERATION_BITS: u32 = 40;
 
-/// The word of a generation after `changes` of what is switched off: each change gives another one.
+/// The word for a generation after `changes` kill switch changes; each change yields a different
+/// word.
 #[must_use]
 pub fn word(generation: u64, changes: u64) -> u64 {
     generation.wrapping_add(changes << GENERATION_BITS)
 }
 
-/// What is live.
+/// The live version of a channel.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LiveRecord {
     /// `<ruleset>/<name>`.
@@ -52,10 +53,10 @@ impl LiveRecord {
         postcard::to_extend(self, vec![LIVE_FORMAT]).unwrap_or_default()
     }
 
-    /// Reads all of the bytes.
+    /// Decodes a record, consuming all of the bytes.
     ///
     /// # Errors
-    /// Says what is wrong with them.
+    /// Describes why the bytes are invalid.
     pub fn decode(bytes: &[u8]) -> Result<LiveRecord, String> {
         let record = match bytes.split_first() {
             Some((&LIVE_FORMAT, rest)) => match postcard::take_from_bytes::<LiveRecord>(rest) {

@@ -36,7 +36,7 @@ impl From<Vec<u8>> for ImageBytes {
 }
 
 impl ImageBytes {
-    /// Maps an image file after checking that nobody but its owner may write to it.
+    /// Maps an image file after checking that only its owner can write to it.
     ///
     /// # Errors
     /// `Read` or `Mode`.

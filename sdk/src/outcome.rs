@@ -1,4 +1,4 @@
-//! What an evaluation decided.
+//! The result of an evaluation.
 
 use cairn_bundle::ir::Audience;
 use cairn_bundle::value::Value;
@@ -6,8 +6,8 @@ use cairn_bundle::value::Value;
 use crate::decision::Asked;
 use crate::{Decision, Version};
 
-/// The rules that fired and what they emit. Made once and filled again and again; after the first
-/// few evaluations it allocates nothing more.
+/// The rules that fired and the outcomes they emit. Create it once and reuse it; it stops
+/// allocating after the first few evaluations.
 #[derive(Clone, Debug, Default)]
 pub struct Outcome {
     seed: u64,
@@ -32,9 +32,9 @@ struct RecordRef {
 /// One outcome of a rule that fired, by index alone.
 #[derive(Clone, Copy, Debug)]
 pub struct EmittedRaw<'a> {
-    /// Where it stands in [`Version::fragments`]: fragment, rule, outcome.
+    /// Indices into [`Version::fragments`]: fragment, rule, outcome.
     pub place: (u16, u16, u8),
-    /// The payload's values in their representation.
+    /// The payload's raw values.
     pub payload: &'a [i64],
     /// Loot to be rolled with [`Version::roll_request`].
     pub loot: Option<LootRequest<'a>>,
@@ -43,13 +43,13 @@ pub struct EmittedRaw<'a> {
 /// One outcome of a rule that fired.
 #[derive(Clone, Debug)]
 pub struct Emitted<'a> {
-    /// Where it stands in [`Version::fragments`]: fragment, rule, outcome.
+    /// Indices into [`Version::fragments`]: fragment, rule, outcome.
     pub place: (u16, u16, u8),
     /// Name of the rule.
     pub rule: &'a str,
     /// Label of the outcome.
     pub name: &'a str,
-    /// Who gets it.
+    /// The recipients.
     pub audience: Audience,
     /// Loot to be rolled with [`Version::roll_request`].
     pub loot: Option<LootRequest<'a>>,
@@ -63,7 +63,7 @@ pub struct Emitted<'a> {
 pub struct LootRequest<'a> {
     /// Index of the table.
     pub table: u16,
-    /// How often.
+    /// Number of rolls.
     pub count: u32,
     /// Seed of the evaluation.
     pub seed: u64,
@@ -85,7 +85,7 @@ impl<'a> Emitted<'a> {
             .map(move |(meta, raw)| (meta.name.as_str(), Value::from_raw(meta.ty, *raw, image)))
     }
 
-    /// The payload's values in their representation.
+    /// The payload's raw values.
     #[must_use]
     #[inline]
     pub fn raw(&self) -> &'a [i64] {
@@ -94,7 +94,7 @@ impl<'a> Emitted<'a> {
 }
 
 impl Outcome {
-    /// Nothing decided yet.
+    /// Creates an empty result.
     #[must_use]
     pub fn new() -> Outcome {
         Outcome::default()
@@ -142,8 +142,8 @@ impl Outcome {
         names(&self.fired, version)
     }
 
-    /// Names of the rules on this trigger or timer that are switched off: they did not fire, whatever
-    /// their conditions say.
+    /// Names of the disabled rules on this trigger or timer. They did not fire, regardless of their
+    /// conditions.
     pub fn off<'a>(&'a self, version: &'a Version) -> impl Iterator<Item = &'a str> {
         names(&self.off, version)
     }
@@ -155,20 +155,20 @@ impl Outcome {
         &self.fired
     }
 
-    /// (fragment, rule) of those that are switched off.
+    /// (fragment, rule) of the disabled rules.
     #[must_use]
     #[inline]
     pub fn off_raw(&self) -> &[(u16, u16)] {
         &self.off
     }
 
-    /// Fragments that failed and whose rules all say `on_fault = "skip"`.
+    /// Failed fragments whose rules all specify `on_fault = "skip"`.
     #[must_use]
     pub fn faults(&self) -> &[u16] {
         &self.faults
     }
 
-    /// What the rules that fired emit.
+    /// The outcomes emitted by the rules that fired.
     #[inline]
     pub fn emitted<'a>(&'a self, version: &'a Version) -> impl Iterator<Item = Emitted<'a>> {
         self.emitted_raw().filter_map(move |EmittedRaw { place, payload, loot }| {
@@ -188,7 +188,7 @@ impl Outcome {
         })
     }
 
-    /// The same without names, of which none is looked up.
+    /// The emitted outcomes by index, without name lookups.
     #[inline]
     pub fn emitted_raw(&self) -> impl ExactSizeIterator<Item = EmittedRaw<'_>> {
         self.records.iter().map(|record| EmittedRaw {

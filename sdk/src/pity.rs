@@ -1,15 +1,16 @@
-//! How long one player has waited for what the loot tables owe.
+//! A player's pity counters for loot tables.
 
 use cairn_bundle::pity::Misses;
 use cairn_merkle::Digest;
 
 use crate::{Error, Result, Version};
 
-/// One player's misses under one version: for each `pity`, how often its entry stayed away.
+/// One player's misses under one version: for each `pity`, the number of times its entry did not
+/// drop.
 ///
-/// Keep it with the player's record, as (table, entry) → misses: [`Pity::restore`] takes it in,
-/// [`Pity::iter`] gives it out. In memory it is one count per pity; a roll changes it in place and
-/// allocates nothing.
+/// Store it with the player's record, as (table, entry) → misses: [`Pity::restore`] imports it and
+/// [`Pity::iter`] exports it. In memory it is one counter per pity; a roll updates it in place
+/// without allocating.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pity {
     bundle: Digest,
@@ -17,17 +18,16 @@ pub struct Pity {
 }
 
 impl Pity {
-    /// A player who has not waited for anything. Allocates once; not at all when the version's
-    /// tables have no pity.
+    /// Creates zeroed counters. Allocates once, or not at all if the version's tables have no pity.
     #[must_use]
     pub fn new(version: &Version) -> Pity {
         Pity { bundle: version.digest, misses: Misses::new(version.image()) }
     }
 
-    /// Takes over one count. Linear in the version's pities.
+    /// Sets one counter. Linear in the version's number of pities.
     ///
     /// # Errors
-    /// `OtherVersion`; `Pity` names what this version does not have, or a count over its limit.
+    /// `OtherVersion`; `Pity` for a name unknown to this version or a count over its limit.
     pub fn set(
         &mut self,
         version: &Version,
@@ -40,14 +40,14 @@ impl Pity {
         Ok(self)
     }
 
-    /// Takes over what is kept of a player, whichever version it was kept under, and returns what
-    /// this version does not know, in the order given. Keep that as it is: after a rollback it is
-    /// what the newer version counted. One pass over the version's pities, then logarithmic for
-    /// each count.
+    /// Restores a player's stored counters, saved under any version, and returns those unknown to
+    /// this version in the order given. Store those unchanged: after a rollback they are the newer
+    /// version's counts. Costs one pass over the version's pities, then logarithmic time per
+    /// counter.
     ///
     /// # Errors
-    /// `OtherVersion`; `Pity` names the first count over its limit, known or not. Nothing is changed
-    /// then.
+    /// `OtherVersion`; `Pity` names the first count over its limit, known or not. The counters are
+    /// unchanged on error.
     pub fn restore<'n>(
         &mut self,
         version: &Version,
@@ -73,8 +73,8 @@ impl Pity {
         self.misses.counts()
     }
 
-    /// The same player under another version: what has its name there keeps its count, what is
-    /// gone is forgotten. Allocates once.
+    /// Converts the counters to another version. Pities with the same name keep their counts, and
+    /// removed ones are dropped. Allocates once.
     #[must_use]
     pub fn carry(&self, from: &Version, to: &Version) -> Pity {
         if self.bundle != from.digest {
@@ -83,7 +83,7 @@ impl Pity {
         Pity { bundle: to.digest, misses: self.misses.carry(from.image(), to.image()) }
     }
 
-    /// Forgets everything, keeping the memory.
+    /// Resets all counters, keeping the allocation.
     pub fn clear(&mut self) {
         self.misses.clear();
     }

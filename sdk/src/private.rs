@@ -1,7 +1,7 @@
-//! Checks before trust: who owns a file, who may write to it.
+//! Ownership and permission checks on the agent's files.
 //!
-//! What is read as data may belong to whoever runs the agent, as long as nobody else can write it. Machine
-//! code runs only when this user or root wrote it.
+//! Data files may belong to the agent's user, provided that no other user can write them. Machine code
+//! runs only if the current user or root wrote it.
 
 use std::fs::{File, Metadata};
 use std::io::Read;

@@ -20,9 +20,9 @@ const LOOK: Duration = Duration::from_millis(50);
 
 /// A reader of one channel: two atomic loads per [`Reader::tick`] while nothing changes.
 ///
-/// A thread of the reader's own loads, maps and warms what goes live, and frees what was live before.
-/// [`Reader::tick`] swaps it in. So a game is some milliseconds behind its agent, and no frame is longer for
-/// a new version. A process that forks opens its reader after that: threads stay with the parent.
+/// A background thread loads, maps and warms each new version and frees the previous one; [`Reader::tick`]
+/// swaps it in. A game therefore lags its agent by a few milliseconds, and a new version never lengthens a
+/// frame. A process that forks must open its reader after the fork, because threads are not inherited.
 #[derive(Debug)]
 pub struct Reader {
     channel: String,
@@ -39,19 +39,18 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// Opens a channel, `<ruleset>/<name>`, of the agent with this state directory, for games that
-    /// run nowhere in particular: parameters have their defaults.
+    /// Opens the channel `<ruleset>/<name>` in an agent's state directory, without a zone or shard:
+    /// parameters have their defaults.
     ///
     /// # Errors
-    /// `NotLive` before the first activation; `Mode` for files that others could have written; `Live`,
-    /// `Image` or `WrongImage` for damaged ones.
+    /// `NotLive` before the first activation; `Mode` for files writable by other users; `Live`,
+    /// `Image` or `WrongImage` for corrupt files.
     pub fn open(state_dir: &Path, channel: &str) -> Result<Reader> {
         Reader::open_at(state_dir, channel, Scope::default())
     }
 
-    /// The same for games that run in a zone or a shard: every version that it hands out has the
-    /// parameters that hold there. The agent's own zone is not taken over: one machine may serve
-    /// games of several shards.
+    /// Opens a channel for a zone or shard: every version has that scope's parameter values. The
+    /// agent's own zone is not inherited, because one machine may serve games of several shards.
     ///
     /// # Errors
     /// As [`Reader::open`].
@@ -62,10 +61,11 @@ impl Reader {
         Reader::start(follower, Arc::clone(&ready.version), Some(ready))
     }
 
-    /// The same where the agent may start later than the game: waits for its first activation.
+    /// Opens a channel and waits for its first activation, for an agent that may start after the
+    /// game.
     ///
     /// # Errors
-    /// As [`Reader::open`], once the time is over; `Mode` at once.
+    /// As [`Reader::open`], after the timeout; `Mode` immediately.
     pub fn open_within(
         state_dir: &Path,
         channel: &str,
@@ -83,12 +83,12 @@ impl Reader {
         }
     }
 
-    /// Begins with a version that the game brings along, such as [`Version::shipped`], and goes over to what
-    /// the agent with this state directory has live as soon as there is one. Where none ever is, the game
-    /// stays on its own version.
+    /// Starts with a version supplied by the game, such as [`Version::shipped`], and switches to the live
+    /// version in this state directory as soon as there is one. Until then the game stays on its own
+    /// version.
     ///
     /// # Errors
-    /// `Thread` where the system has none to spare.
+    /// `Thread` if the background thread cannot be spawned.
     pub fn starting_with(version: Version, state_dir: &Path, channel: &str) -> Result<Reader> {
         let mut follower = follower(state_dir, channel, version.scope().clone());
         let version = Arc::new(version);
@@ -114,12 +114,12 @@ impl Reader {
         Ok(Reader { channel, scope, word, asked, live, evaluator, workshop, meeting, thread })
     }
 
-    /// Looks for a new version, once a frame or so; `true` when [`Reader::pin`] now hands out
-    /// another one: another generation, or the same with other rules switched off.
+    /// Polls for a new version; call it about once a frame. Returns `true` if [`Reader::pin`] now
+    /// returns a different one: a new generation, or the same one with different kill switches.
     ///
     /// # Errors
-    /// As [`Reader::open`], once for each time that a new version could not be made ready. The version
-    /// pinned so far stays, and the thread tries again.
+    /// As [`Reader::open`], once per failed attempt to load a new version. The pinned version stays in
+    /// effect, and the background thread retries.
     #[inline]
     pub fn tick(&mut self) -> Result<bool> {
         let word = self.word.as_ref().map_or(0, |word| word.load());
@@ -150,17 +150,18 @@ impl Reader {
         let _ = self.thread.send(ask);
     }
 
-    /// The version of the last [`Reader::tick`], whole and mapped for as long as it is held.
+    /// The version as of the last [`Reader::tick`]. It stays consistent and mapped while it is
+    /// held.
     #[must_use]
     pub fn pin(&self) -> Arc<Version> {
         Arc::clone(&self.live)
     }
 
-    /// What runs the rules of that version. The first call makes it; from then on the thread has the next
-    /// one ready whenever something goes live.
+    /// The evaluator for the pinned version. The first call creates it; after that the background thread
+    /// prepares one for each new version.
     ///
     /// # Errors
-    /// `Refused` for a fragment that is not one of the compiler's, `Sandbox` when there is no memory.
+    /// `Refused` if a fragment is not valid compiler output; `Sandbox` if memory is exhausted.
     pub fn evaluator(&mut self) -> Result<&mut Evaluator> {
         if self.evaluator.is_none() {
             self.meeting.evaluate();
@@ -169,13 +170,13 @@ impl Reader {
         self.evaluator.as_mut().ok_or_else(no_evaluator)
     }
 
-    /// Whether the agent runs, since when, and how old the rules may be.
+    /// Whether the agent is running, its run id, and how stale the rules may be.
     #[must_use]
     pub fn agent(&self) -> Agent {
         self.meeting.agent()
     }
 
-    /// Where its games run.
+    /// The reader's zone and shard.
     #[must_use]
     pub fn scope(&self) -> &Scope {
         &self.scope

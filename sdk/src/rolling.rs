@@ -1,13 +1,13 @@
-//! Loot of a version: by table, or as a rule asked for it.
+//! Loot rolls, by table or as requested by a rule.
 
 use cairn_bundle::loot::{self, Drop, Indexed, Roll};
 
 use crate::{LootRequest, Pity, Result, Version};
 
 impl Version {
-    /// Rolls a table outside any rule, by what the game calls it or by its name: entries with
-    /// conditions are left out (see [`crate::Evaluator::request`]), draws follow the table's own name.
-    /// The player is nobody: every pity begins at 0 and is forgotten after.
+    /// Rolls a table outside any rule, by its game id or its name. Conditional entries are excluded
+    /// (see [`crate::Evaluator::request`]), and draws are keyed by the table's name. There is no
+    /// player: pity counters start at 0 and are discarded.
     ///
     /// # Errors
     /// `Unknown` table, or `Loot`.
@@ -18,11 +18,11 @@ impl Version {
         Ok(drops)
     }
 
-    /// The same for a table by index and for a player, appending to `out`: the way to roll very
-    /// often. Allocates nothing after the version's first roll, once `out` has grown.
+    /// Rolls a table by index for a player, appending to `out`. Use it for frequent rolls: it
+    /// allocates nothing after the version's first roll, once `out` has grown.
     ///
     /// # Errors
-    /// `OtherPity`, or `Loot`; then `pity` and `out` hold what was rolled until then.
+    /// `OtherPity` or `Loot`; `pity` and `out` then reflect the rolls made before the error.
     pub fn roll_table<'a>(
         &'a self,
         table: u16,
@@ -42,11 +42,11 @@ impl Version {
         self.roll_with(&roll, pity, out)
     }
 
-    /// Rolls what a rule asked for, for the player that it asked about, appending to `out`. Several
-    /// requests of one evaluation are rolled in order, with the same `pity`.
+    /// Rolls a rule's request for the evaluated player, appending to `out`. Roll the requests of
+    /// one evaluation in order, with the same `pity`.
     ///
     /// # Errors
-    /// `OtherPity`, or `Loot`; then `pity` and `out` hold what was rolled until then.
+    /// `OtherPity` or `Loot`; `pity` and `out` then reflect the rolls made before the error.
     #[inline]
     pub fn roll_request<'a>(
         &'a self,
@@ -73,7 +73,7 @@ impl Version {
     /// after the version's first roll, once `out` has grown.
     ///
     /// # Errors
-    /// `OtherPity`, or `Loot`; then `pity` and `out` hold what was rolled until then.
+    /// `OtherPity` or `Loot`; `pity` and `out` then reflect the rolls made before the error.
     #[inline]
     pub fn roll_with<'a>(
         &'a self,

@@ -1,7 +1,7 @@
-//! Where fragments run: wasmtime's sandbox, or the SDK's own interpreter.
+//! Fragment execution backends: wasmtime's sandbox and the SDK's interpreter.
 //!
-//! Both keep 16 pages of memory a fragment and call `eval` on the same two addresses, so all that
-//! an evaluator sees of either is bytes and failures.
+//! Both allocate 16 pages of memory per fragment and call `eval` with the same two addresses, so an
+//! evaluator sees only bytes and errors from either.
 
 use cairn_bundle::layout::{ABI, CTX_OFFSET, MEMORY_BYTES, OUT_OFFSET, PARAMS_OFFSET};
 #[cfg(feature = "wasmtime")]

@@ -1,4 +1,4 @@
-//! A copy of a version's loot tables in which a roll checks no offset and no text.
+//! A copy of a version's loot tables that a roll can read without validating offsets or strings.
 
 use cairn_bundle::image::Image;
 use cairn_bundle::loot::{self, Entry, Gives, Indexed, Pity, Source, Table as _, Tables as _};

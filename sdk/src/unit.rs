@@ -1,4 +1,4 @@
-//! One fragment of an evaluator: its instance, the shape of its output, and what of it is switched off.
+//! One fragment of an evaluator: its instance, its output layout and its kill switches.
 
 use cairn_bundle::layout::OutShape;
 use cairn_bundle::meta::FragmentMeta;

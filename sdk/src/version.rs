@@ -75,17 +75,16 @@ impl TableDraw {
 }
 
 impl Version {
-    /// Checks an image once; everything after that is reads. For games that run nowhere in
-    /// particular: parameters have their defaults.
+    /// Validates an image once; all later accesses are plain reads. No zone or shard applies, so
+    /// parameters have their defaults.
     ///
     /// # Errors
-    /// `Image` says what is wrong with it.
+    /// `Image` if the image is invalid.
     pub fn open(generation: u64, bytes: impl Into<ImageBytes>) -> Result<Version> {
         Version::open_at(generation, bytes, Scope::default())
     }
 
-    /// The same for games that run in a zone or a shard: parameters have the values that hold
-    /// there.
+    /// Opens an image for a zone or shard: parameters have that scope's values.
     ///
     /// # Errors
     /// As [`Version::open`].
@@ -122,9 +121,9 @@ impl Version {
         })
     }
 
-    /// Reads a bundle file that a game brings along, as `cairn build --out` writes one: for games without an
-    /// agent, and for the time before theirs has anything live. It is trusted like the game's other files;
-    /// nobody's signature is asked for.
+    /// Reads a bundle file shipped with the game, as written by `cairn build --out`. Use it without an
+    /// agent, or until the agent activates a version. The file is trusted like the game's other files; no
+    /// signature is verified.
     ///
     /// # Errors
     /// `Read`, `Bundle`, or `Image` for a bundle of a later dialect.
@@ -141,7 +140,7 @@ impl Version {
         Version::open_at(0, image, scope)
     }
 
-    /// The same version with these rules and fragments switched off, and no others. Shares the image.
+    /// The same version with exactly these rules and fragments disabled. Shares the image.
     #[must_use]
     pub fn under(&self, kills: Kills) -> Version {
         Version {
@@ -161,7 +160,7 @@ impl Version {
         }
     }
 
-    /// What is switched off. Evaluators that are made of this version obey it.
+    /// The disabled rules and fragments. Evaluators created from this version apply them.
     #[must_use]
     pub fn kills(&self) -> &Kills {
         &self.kills
@@ -173,9 +172,8 @@ impl Version {
         &self.image
     }
 
-    /// The hash of what generated code relies on: the constant that `cairn codegen` wrote is equal
-    /// to it, or the code was generated from another schema. The first call is linear in the rule
-    /// set.
+    /// The schema hash. It equals the constant written by `cairn codegen` unless the code was
+    /// generated from a different schema. The first call is linear in the size of the rule set.
     #[must_use]
     pub fn schema_hash(&self) -> Digest {
         *self.schema.get_or_init(|| {
@@ -197,13 +195,13 @@ impl Version {
         all.filter(move |(meta, _)| meta.on == on).map(|(_, index)| index)
     }
 
-    /// Where the games run that this version was opened for.
+    /// The zone and shard that this version was opened for.
     #[must_use]
     pub fn scope(&self) -> &Scope {
         &self.scope
     }
 
-    /// Every parameter there, in slot order, with what decided it.
+    /// Every parameter in that scope, in slot order, with the source of its value.
     #[must_use]
     pub fn page(&self) -> &Page {
         &self.page
@@ -222,8 +220,8 @@ impl Version {
         self.image.param_index(name)
     }
 
-    /// A parameter's value in its representation (a decimal times 10⁶, milliseconds, an index).
-    /// A bounds check and a load.
+    /// A parameter's raw value (a decimal times 10⁶, milliseconds, an index). Costs a bounds check
+    /// and a load.
     #[must_use]
     #[inline]
     pub fn param_raw(&self, index: u16) -> Option<i64> {
@@ -271,7 +269,7 @@ impl Version {
         own.follow(&latest);
     }
 
-    /// Index of a loot table by what the game calls it, or by its name in the rules.
+    /// Index of a loot table by its game id or its name in the rules.
     ///
     /// # Errors
     /// `Unknown`.
@@ -291,7 +289,7 @@ impl Version {
         self.tables.get(usize::from(table)).map_or(0, |table| table.hash)
     }
 
-    /// The entries of a table that need no condition, bit by entry.
+    /// A bit mask of a table's unconditional entries.
     #[must_use]
     pub fn unconditional(&self, table: u16) -> u64 {
         self.tables.get(usize::from(table)).map_or(0, |table| table.unconditional)

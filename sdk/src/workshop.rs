@@ -1,4 +1,4 @@
-//! Evaluators with everything that they need, made on whatever thread has the time.
+//! Builds evaluators with all their dependencies, on any thread.
 
 #![expect(clippy::disallowed_methods, reason = "timers are asked about the time that it is")]
 

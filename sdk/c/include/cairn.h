@@ -1,12 +1,12 @@
 /*
  * Cairn: game rules from local memory. Linux on x86-64, glibc 2.28 or later.
- * Made from the library's source; do not edit. The manual is docs/games.md.
+ * Generated from the library's source; do not edit. See docs/games.md.
  *
- * - A handle belongs to one thread at a time; a second one is refused. Open one for each thread that
- *   evaluates, and in a process that forks after the fork: nothing new reaches a handle that was open before.
- * - Texts that a game gives are UTF-8 and end with a zero. They are copied where they are needed later.
- * - What an answer leads to belongs to the handle and stays until the next call with it. Copy what you keep.
- * - A place for an answer may be null when nobody wants it.
+ * - A handle serves one thread at a time; concurrent calls are rejected. Open one per evaluating thread.
+ *   A process that forks must open it after the fork: an inherited handle receives no updates.
+ * - Input strings are NUL-terminated UTF-8. The library copies those that it needs later.
+ * - The handle owns the memory that a result points to, until the next call on it. Copy what you keep.
+ * - An output pointer may be null if the result is not needed.
  * - Once warm, an evaluation allocates nothing and makes no system call.
  * - Nothing calls back into the game, and no exception or signal leaves the library.
  */
@@ -19,52 +19,52 @@
 #include <stdint.h>
 
 /**
- * How a call ended.
+ * The status of a call.
  */
 typedef enum cairn_status {
     /**
-     * It did what it was asked for.
+     * The call succeeded.
      */
     CAIRN_OK = 0,
     /**
-     * Nothing is live on the channel: its agent has not activated a version yet, or has another state
-     * directory. Worth another try.
+     * The channel has no live version: the agent has not activated one yet, or uses a different state
+     * directory. The call can be retried.
      */
     CAIRN_NOT_LIVE = 1,
     /**
-     * What was given does not fit the rules: an unknown name, a value out of its range, a field that is missing.
+     * The input is invalid for these rules: an unknown name, an out-of-range value or a missing field.
      */
     CAIRN_REFUSED = 2,
     /**
-     * The agent's files cannot be read, or others could have written them.
+     * The agent's files are unreadable, or writable by other users.
      */
     CAIRN_FILES = 3,
     /**
-     * A rule failed, or this library did.
+     * A rule failed, or the library had an internal error.
      */
     CAIRN_FAULT = 4,
 } cairn_status;
 
 /**
- * What is known of the agent whose rules a game reads.
+ * Liveness of the local agent.
  */
 typedef enum cairn_agent {
     /**
-     * There was none yet, or one of the first release, which does not say.
+     * No agent has run yet, or it is of release 0.1, which writes no heartbeat.
      */
     CAIRN_AGENT_UNKNOWN = 0,
     /**
-     * It runs.
+     * The agent is running.
      */
     CAIRN_AGENT_RUNNING = 1,
     /**
-     * It has said nothing for 15 seconds. What it activated last stays live.
+     * No heartbeat for 15 seconds. The last activated version stays live.
      */
     CAIRN_AGENT_GONE = 2,
 } cairn_agent;
 
 /**
- * What a number means.
+ * The type of a raw value.
  */
 typedef enum cairn_type {
     /**
@@ -72,7 +72,7 @@ typedef enum cairn_type {
      */
     CAIRN_BOOL = 0,
     /**
-     * A whole number.
+     * An integer.
      */
     CAIRN_INT = 1,
     /**
@@ -88,11 +88,11 @@ typedef enum cairn_type {
      */
     CAIRN_INSTANT = 4,
     /**
-     * The index of one of an enum's values; `text` names it.
+     * The index of an enum value; `text` holds its name.
      */
     CAIRN_ENUM = 5,
     /**
-     * The index of a text of this version; `text` has it.
+     * The index of a string in this version; `text` holds the string.
      */
     CAIRN_SYMBOL = 6,
 } cairn_type;
@@ -103,25 +103,25 @@ typedef enum cairn_type {
 typedef struct cairn_rules cairn_rules;
 
 /**
- * A text in UTF-8. No zero ends it: print it with `%.*s`.
+ * A UTF-8 string that is not NUL-terminated: print it with `%.*s`.
  */
 typedef struct cairn_text {
     /**
-     * Its first byte.
+     * Pointer to the first byte.
      */
     const char *data;
     /**
-     * Its bytes.
+     * Length in bytes.
      */
     size_t length;
 } cairn_text;
 
 /**
- * Which version of the rules a handle reads, and how old it may be.
+ * The version that a handle reads, and how stale it may be.
  */
 typedef struct cairn_version {
     /**
-     * Grows with everything that becomes live, going back included. 0 for what the game brought along.
+     * Increases with every activation, including rollbacks. 0 for a bundle shipped with the game.
      */
     uint64_t generation;
     /**
@@ -129,27 +129,28 @@ typedef struct cairn_version {
      */
     struct cairn_text ruleset;
     /**
-     * The version's number.
+     * The semantic version.
      */
     struct cairn_text version;
     /**
-     * What it holds, as a hash.
+     * The bundle's digest.
      */
     struct cairn_text digest;
     /**
-     * The hash of all names, types and ranges: equal to the constant in generated code that was made for it.
+     * The hash of all names, types and ranges. Equals the constant in code generated for this schema.
      */
     struct cairn_text schema;
     /**
-     * Whether the agent runs.
+     * Whether the agent is running.
      */
     enum cairn_agent agent;
     /**
-     * Another number after each start of the agent; 0 while it is unknown.
+     * Changes each time the agent starts; 0 if unknown.
      */
     uint64_t agent_run;
     /**
-     * How long ago others last told the agent what should be live, in milliseconds; 0 while it is unknown.
+     * Milliseconds since the coordinator or a peer last confirmed the desired state to the agent; 0 if
+     * unknown.
      */
     uint64_t stale_ms;
 } cairn_version;
@@ -159,25 +160,25 @@ typedef struct cairn_version {
  */
 typedef struct cairn_value {
     /**
-     * What it is called in the rules.
+     * The name in the rules.
      */
     struct cairn_text name;
     /**
-     * What `raw` means.
+     * The type of `raw`.
      */
     enum cairn_type type;
     /**
-     * The number.
+     * The raw value.
      */
     int64_t raw;
     /**
-     * The name of an enum's value, the text of a symbol; else empty.
+     * The name of an enum value or the text of a symbol; otherwise empty.
      */
     struct cairn_text text;
 } cairn_value;
 
 /**
- * How often an entry of a loot table stayed away from a player who waits for it.
+ * A player's pity counter: the number of times a loot table entry did not drop.
  */
 typedef struct cairn_misses {
     /**
@@ -189,27 +190,27 @@ typedef struct cairn_misses {
      */
     struct cairn_text entry;
     /**
-     * How often.
+     * The number of misses.
      */
     uint32_t misses;
 } cairn_misses;
 
 /**
- * What fell out of a loot table.
+ * An item dropped by a loot table.
  */
 typedef struct cairn_drop {
     /**
-     * The item, as the game calls it.
+     * The game's id for the item.
      */
     struct cairn_text item;
     /**
-     * How many.
+     * The quantity.
      */
     uint32_t count;
 } cairn_drop;
 
 /**
- * What a rule that fired answers.
+ * An outcome emitted by a rule that fired.
  */
 typedef struct cairn_outcome {
     /**
@@ -217,12 +218,12 @@ typedef struct cairn_outcome {
      */
     struct cairn_text rule;
     /**
-     * What it answers: the label behind `emit` or `broadcast`.
+     * The label after `emit` or `broadcast`.
      */
     struct cairn_text label;
     /**
-     * Whether the rule says `broadcast`. Nothing is published by that: whoever wants all servers to hear it
-     * publishes an event.
+     * Whether the rule uses `broadcast`. This publishes nothing: to reach all servers, the game must
+     * publish an event.
      */
     bool broadcast;
     /**
@@ -230,21 +231,21 @@ typedef struct cairn_outcome {
      */
     const struct cairn_value *values;
     /**
-     * Their number.
+     * Length of `values`.
      */
     size_t value_count;
     /**
-     * What fell for it.
+     * The outcome's drops.
      */
     const struct cairn_drop *drops;
     /**
-     * Their number.
+     * Length of `drops`.
      */
     size_t drop_count;
 } cairn_outcome;
 
 /**
- * What an evaluation or a roll decided.
+ * The result of an evaluation or a roll.
  */
 typedef struct cairn_answer {
     /**
@@ -252,40 +253,40 @@ typedef struct cairn_answer {
      */
     const struct cairn_text *fired;
     /**
-     * Their number.
+     * Length of `fired`.
      */
     size_t fired_count;
     /**
-     * Rules that an operator has switched off.
+     * Rules disabled by a kill switch.
      */
     const struct cairn_text *off;
     /**
-     * Their number.
+     * Length of `off`.
      */
     size_t off_count;
     /**
-     * What the rules that fired answer.
+     * Outcomes of the rules that fired.
      */
     const struct cairn_outcome *outcomes;
     /**
-     * Their number.
+     * Length of `outcomes`.
      */
     size_t outcome_count;
     /**
-     * Everything that fell, outcome by outcome.
+     * All drops, in outcome order.
      */
     const struct cairn_drop *drops;
     /**
-     * Their number.
+     * Length of `drops`.
      */
     size_t drop_count;
     /**
-     * What the player has missed now: keep it with the player instead of what was kept, and give it to the
+     * The player's updated pity counters. Store them in place of the previous ones, and pass them to the
      * next evaluation or roll.
      */
     const struct cairn_misses *misses;
     /**
-     * Their number.
+     * Length of `misses`.
      */
     size_t misses_count;
 } cairn_answer;
@@ -295,16 +296,16 @@ extern "C" {
 #endif // __cplusplus
 
 /**
- * What the last call on this thread that failed has to say. Valid until another one fails.
+ * Returns the message of the last failed call on this thread. Valid until another call fails.
  */
 const char *cairn_error(void);
 
 /**
- * Opens the rules of a channel, `RULESET/NAME`, as the agent with this state directory has them.
- * `zone` and `shard` say where the game runs, for parameters with overrides; null for nowhere in particular.
- * `bundle` is a file that the game brings along, made by `cairn build --out`: its rules hold until the agent
- * has something live, and where there is none. Without it (null) the agent must have activated a version.
- * One handle serves one thread: open one for each that evaluates. `rules` becomes null when this fails.
+ * Opens the channel `RULESET/NAME` in an agent's state directory. `zone` and `shard` select parameter
+ * overrides; pass null for none. `bundle` is a fallback file shipped with the game, built by
+ * `cairn build --out`: its rules apply until an agent activates a version. If `bundle` is null, the agent
+ * must already have activated one. A handle serves one thread, so open one per evaluating thread. On
+ * failure, `rules` is set to null.
  */
 enum cairn_status cairn_open(const char *state,
                              const char *channel,
@@ -314,32 +315,33 @@ enum cairn_status cairn_open(const char *state,
                              struct cairn_rules **rules);
 
 /**
- * Closes a handle, with everything that its answers lead to. Null is fine.
+ * Closes a handle and frees all memory that its results point to. Accepts null.
  */
 void cairn_close(struct cairn_rules *rules);
 
 /**
- * Looks for a new version, once a frame or so: a load from memory while nothing changes. `changed` says
- * whether there is one, or other rules are switched off. When it fails, the handle goes on with what it had.
+ * Polls for a new version; call it about once a frame. Costs a memory load when nothing changed. `changed`
+ * reports whether the version or the kill switches changed. On failure, the handle keeps its current
+ * version.
  */
 enum cairn_status cairn_tick(struct cairn_rules *rules,
                              bool *changed);
 
 /**
- * Which version the handle reads, whether the agent runs, and how old the rules may be.
+ * Reports the handle's version, whether the agent is running, and how stale the rules may be.
  */
 enum cairn_status cairn_live(struct cairn_rules *rules, struct cairn_version *version);
 
 /**
- * A parameter, as it is where the game runs.
+ * Reads a parameter's value in the handle's zone and shard.
  */
 enum cairn_status cairn_param(struct cairn_rules *rules,
                               const char *name,
                               struct cairn_value *value);
 
 /**
- * Evaluates the rules on a context of generated code (`cairn codegen`), given as its bytes.
- * `misses` is what is kept of the player, for loot tables with a pity; null for none.
+ * Evaluates the rules on the bytes of a generated context (`cairn codegen`). `misses` holds the
+ * player's stored pity counters; pass null for none.
  */
 enum cairn_status cairn_eval(struct cairn_rules *rules,
                              const uint8_t *context,
@@ -349,9 +351,9 @@ enum cairn_status cairn_eval(struct cairn_rules *rules,
                              struct cairn_answer *answer);
 
 /**
- * Begins an evaluation by names: of a trigger, or of a timer as `timer.NAME`. `now_ms` are milliseconds
- * since 1970, `seed` is what chance is drawn from, `player` whose evaluation it is. Every field of the
- * trigger is to be set then; timers follow their schedule, and counters are 0, unless they are set.
+ * Begins an evaluation by name, of a trigger or of a timer (`timer.NAME`). `now_ms` is milliseconds
+ * since 1970, `seed` seeds the random draws, and `player` identifies the player. Set every field of the
+ * trigger next. Unless they are set, timers follow their schedules and counters are 0.
  */
 enum cairn_status cairn_begin(struct cairn_rules *rules,
                               const char *on,
@@ -360,29 +362,31 @@ enum cairn_status cairn_begin(struct cairn_rules *rules,
                               uint64_t player);
 
 /**
- * Sets a field of what was begun, as a number: a decimal times 1,000,000, milliseconds, an enum's index.
+ * Sets a field of the current context to a raw value: a decimal times 1,000,000, milliseconds or an enum
+ * index.
  */
 enum cairn_status cairn_set(struct cairn_rules *rules,
                             const char *field,
                             int64_t raw);
 
 /**
- * Sets a field of what was begun, as a text: `12`, `1.25`, `true`, `1m30s`, `crypt`.
+ * Sets a field of the current context from a string: `12`, `1.25`, `true`, `1m30s`, `crypt`.
  */
 enum cairn_status cairn_set_text(struct cairn_rules *rules, const char *field, const char *text);
 
 /**
- * Says how often a counter's trigger happened to the player in its window.
+ * Sets a counter: how often its trigger occurred for the player within its window.
  */
 enum cairn_status cairn_rate(struct cairn_rules *rules, const char *counter, uint32_t count);
 
 /**
- * Says whether a timer is active, whatever its schedule says.
+ * Sets whether a timer is active, overriding its schedule.
  */
 enum cairn_status cairn_active(struct cairn_rules *rules, const char *timer, bool active);
 
 /**
- * Evaluates the rules on what was begun. It stays, and may be changed and evaluated again.
+ * Evaluates the rules on the context started by `cairn_begin`. The context is kept, and can be
+ * modified and evaluated again.
  */
 enum cairn_status cairn_decide(struct cairn_rules *rules,
                                const struct cairn_misses *misses,
@@ -390,8 +394,7 @@ enum cairn_status cairn_decide(struct cairn_rules *rules,
                                struct cairn_answer *answer);
 
 /**
- * Rolls a loot table, by what the game calls it or by its name in the rules. Entries with conditions are
- * left out.
+ * Rolls a loot table, by its game id or its name in the rules. Conditional entries are excluded.
  */
 enum cairn_status cairn_roll(struct cairn_rules *rules,
                              const char *table,
@@ -402,7 +405,8 @@ enum cairn_status cairn_roll(struct cairn_rules *rules,
                              struct cairn_answer *answer);
 
 /**
- * The same where entries with conditions take part as what was begun decides. Its seed is taken.
+ * Rolls a loot table with the seed of the context started by `cairn_begin`, and evaluates
+ * conditional entries against that context.
  */
 enum cairn_status cairn_roll_begun(struct cairn_rules *rules,
                                    const char *table,

@@ -1,45 +1,45 @@
-//! What crosses the boundary: plain data, laid out as C lays it out.
+//! The plain data types of the C ABI.
 
 use std::ffi::c_char;
 
 use cairn_sdk::Type;
 
-/// How a call ended.
+/// The status of a call.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum cairn_status {
-    /// It did what it was asked for.
+    /// The call succeeded.
     CAIRN_OK = 0,
-    /// Nothing is live on the channel: its agent has not activated a version yet, or has another state
-    /// directory. Worth another try.
+    /// The channel has no live version: the agent has not activated one yet, or uses a different state
+    /// directory. The call can be retried.
     CAIRN_NOT_LIVE = 1,
-    /// What was given does not fit the rules: an unknown name, a value out of its range, a field that is missing.
+    /// The input is invalid for these rules: an unknown name, an out-of-range value or a missing field.
     CAIRN_REFUSED = 2,
-    /// The agent's files cannot be read, or others could have written them.
+    /// The agent's files are unreadable, or writable by other users.
     CAIRN_FILES = 3,
-    /// A rule failed, or this library did.
+    /// A rule failed, or the library had an internal error.
     CAIRN_FAULT = 4,
 }
 
-/// What is known of the agent whose rules a game reads.
+/// Liveness of the local agent.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum cairn_agent {
-    /// There was none yet, or one of the first release, which does not say.
+    /// No agent has run yet, or it is of release 0.1, which writes no heartbeat.
     CAIRN_AGENT_UNKNOWN = 0,
-    /// It runs.
+    /// The agent is running.
     CAIRN_AGENT_RUNNING = 1,
-    /// It has said nothing for 15 seconds. What it activated last stays live.
+    /// No heartbeat for 15 seconds. The last activated version stays live.
     CAIRN_AGENT_GONE = 2,
 }
 
-/// What a number means.
+/// The type of a raw value.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum cairn_type {
     /// 0 or 1.
     CAIRN_BOOL = 0,
-    /// A whole number.
+    /// An integer.
     CAIRN_INT = 1,
     /// A decimal, times 1,000,000.
     CAIRN_DECIMAL = 2,
@@ -47,9 +47,9 @@ pub enum cairn_type {
     CAIRN_DURATION = 3,
     /// Milliseconds since 1970.
     CAIRN_INSTANT = 4,
-    /// The index of one of an enum's values; `text` names it.
+    /// The index of an enum value; `text` holds its name.
     CAIRN_ENUM = 5,
-    /// The index of a text of this version; `text` has it.
+    /// The index of a string in this version; `text` holds the string.
     CAIRN_SYMBOL = 6,
 }
 
@@ -67,13 +67,13 @@ impl cairn_type {
     }
 }
 
-/// A text in UTF-8. No zero ends it: print it with `%.*s`.
+/// A UTF-8 string that is not NUL-terminated: print it with `%.*s`.
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
 pub struct cairn_text {
-    /// Its first byte.
+    /// Pointer to the first byte.
     pub data: *const c_char,
-    /// Its bytes.
+    /// Length in bytes.
     pub length: usize,
 }
 
@@ -87,27 +87,27 @@ impl cairn_text {
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
 pub struct cairn_value {
-    /// What it is called in the rules.
+    /// The name in the rules.
     pub name: cairn_text,
-    /// What `raw` means.
+    /// The type of `raw`.
     pub r#type: cairn_type,
-    /// The number.
+    /// The raw value.
     pub raw: i64,
-    /// The name of an enum's value, the text of a symbol; else empty.
+    /// The name of an enum value or the text of a symbol; otherwise empty.
     pub text: cairn_text,
 }
 
-/// What fell out of a loot table.
+/// An item dropped by a loot table.
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
 pub struct cairn_drop {
-    /// The item, as the game calls it.
+    /// The game's id for the item.
     pub item: cairn_text,
-    /// How many.
+    /// The quantity.
     pub count: u32,
 }
 
-/// How often an entry of a loot table stayed away from a player who waits for it.
+/// A player's pity counter: the number of times a loot table entry did not drop.
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
 pub struct cairn_misses {
@@ -115,76 +115,77 @@ pub struct cairn_misses {
     pub table: cairn_text,
     /// The entry.
     pub entry: cairn_text,
-    /// How often.
+    /// The number of misses.
     pub misses: u32,
 }
 
-/// What a rule that fired answers.
+/// An outcome emitted by a rule that fired.
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
 pub struct cairn_outcome {
     /// The rule.
     pub rule: cairn_text,
-    /// What it answers: the label behind `emit` or `broadcast`.
+    /// The label after `emit` or `broadcast`.
     pub label: cairn_text,
-    /// Whether the rule says `broadcast`. Nothing is published by that: whoever wants all servers to hear it
-    /// publishes an event.
+    /// Whether the rule uses `broadcast`. This publishes nothing: to reach all servers, the game must
+    /// publish an event.
     pub broadcast: bool,
     /// Its values.
     pub values: *const cairn_value,
-    /// Their number.
+    /// Length of `values`.
     pub value_count: usize,
-    /// What fell for it.
+    /// The outcome's drops.
     pub drops: *const cairn_drop,
-    /// Their number.
+    /// Length of `drops`.
     pub drop_count: usize,
 }
 
-/// What an evaluation or a roll decided.
+/// The result of an evaluation or a roll.
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
 pub struct cairn_answer {
     /// Rules that fired.
     pub fired: *const cairn_text,
-    /// Their number.
+    /// Length of `fired`.
     pub fired_count: usize,
-    /// Rules that an operator has switched off.
+    /// Rules disabled by a kill switch.
     pub off: *const cairn_text,
-    /// Their number.
+    /// Length of `off`.
     pub off_count: usize,
-    /// What the rules that fired answer.
+    /// Outcomes of the rules that fired.
     pub outcomes: *const cairn_outcome,
-    /// Their number.
+    /// Length of `outcomes`.
     pub outcome_count: usize,
-    /// Everything that fell, outcome by outcome.
+    /// All drops, in outcome order.
     pub drops: *const cairn_drop,
-    /// Their number.
+    /// Length of `drops`.
     pub drop_count: usize,
-    /// What the player has missed now: keep it with the player instead of what was kept, and give it to the
+    /// The player's updated pity counters. Store them in place of the previous ones, and pass them to the
     /// next evaluation or roll.
     pub misses: *const cairn_misses,
-    /// Their number.
+    /// Length of `misses`.
     pub misses_count: usize,
 }
 
-/// Which version of the rules a handle reads, and how old it may be.
+/// The version that a handle reads, and how stale it may be.
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
 pub struct cairn_version {
-    /// Grows with everything that becomes live, going back included. 0 for what the game brought along.
+    /// Increases with every activation, including rollbacks. 0 for a bundle shipped with the game.
     pub generation: u64,
     /// The rule set.
     pub ruleset: cairn_text,
-    /// The version's number.
+    /// The semantic version.
     pub version: cairn_text,
-    /// What it holds, as a hash.
+    /// The bundle's digest.
     pub digest: cairn_text,
-    /// The hash of all names, types and ranges: equal to the constant in generated code that was made for it.
+    /// The hash of all names, types and ranges. Equals the constant in code generated for this schema.
     pub schema: cairn_text,
-    /// Whether the agent runs.
+    /// Whether the agent is running.
     pub agent: cairn_agent,
-    /// Another number after each start of the agent; 0 while it is unknown.
+    /// Changes each time the agent starts; 0 if unknown.
     pub agent_run: u64,
-    /// How long ago others last told the agent what should be live, in milliseconds; 0 while it is unknown.
+    /// Milliseconds since the coordinator or a peer last confirmed the desired state to the agent; 0 if
+    /// unknown.
     pub stale_ms: u64,
 }

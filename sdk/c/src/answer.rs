@@ -1,5 +1,5 @@
-//! What an evaluation or a roll decided, laid out for C. Made once and filled again and again: after the
-//! first few answers it allocates nothing more.
+//! The result of an evaluation or a roll, in C layout. Its buffers are reused, so it stops allocating
+//! after the first few results.
 
 use std::ptr;
 

@@ -53,17 +53,17 @@ unsafe fn give<T>(into: *mut T, answer: T) {
     }
 }
 
-/// What the last call on this thread that failed has to say. Valid until another one fails.
+/// Returns the message of the last failed call on this thread. Valid until another call fails.
 #[unsafe(no_mangle)]
 pub extern "C" fn cairn_error() -> *const c_char {
     failure::last()
 }
 
-/// Opens the rules of a channel, `RULESET/NAME`, as the agent with this state directory has them.
-/// `zone` and `shard` say where the game runs, for parameters with overrides; null for nowhere in particular.
-/// `bundle` is a file that the game brings along, made by `cairn build --out`: its rules hold until the agent
-/// has something live, and where there is none. Without it (null) the agent must have activated a version.
-/// One handle serves one thread: open one for each that evaluates. `rules` becomes null when this fails.
+/// Opens the channel `RULESET/NAME` in an agent's state directory. `zone` and `shard` select parameter
+/// overrides; pass null for none. `bundle` is a fallback file shipped with the game, built by
+/// `cairn build --out`: its rules apply until an agent activates a version. If `bundle` is null, the agent
+/// must already have activated one. A handle serves one thread, so open one per evaluating thread. On
+/// failure, `rules` is set to null.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_open(
     state: *const c_char,
@@ -98,7 +98,7 @@ pub unsafe extern "C" fn cairn_open(
     })
 }
 
-/// Closes a handle, with everything that its answers lead to. Null is fine.
+/// Closes a handle and frees all memory that its results point to. Accepts null.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_close(rules: *mut cairn_rules) {
     call(|| {
@@ -110,8 +110,9 @@ pub unsafe extern "C" fn cairn_close(rules: *mut cairn_rules) {
     });
 }
 
-/// Looks for a new version, once a frame or so: a load from memory while nothing changes. `changed` says
-/// whether there is one, or other rules are switched off. When it fails, the handle goes on with what it had.
+/// Polls for a new version; call it about once a frame. Costs a memory load when nothing changed. `changed`
+/// reports whether the version or the kill switches changed. On failure, the handle keeps its current
+/// version.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_tick(rules: *mut cairn_rules, changed: *mut bool) -> cairn_status {
     call(|| {
@@ -123,7 +124,7 @@ pub unsafe extern "C" fn cairn_tick(rules: *mut cairn_rules, changed: *mut bool)
     })
 }
 
-/// Which version the handle reads, whether the agent runs, and how old the rules may be.
+/// Reports the handle's version, whether the agent is running, and how stale the rules may be.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_live(
     rules: *mut cairn_rules,
@@ -138,7 +139,7 @@ pub unsafe extern "C" fn cairn_live(
     })
 }
 
-/// A parameter, as it is where the game runs.
+/// Reads a parameter's value in the handle's zone and shard.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_param(
     rules: *mut cairn_rules,
@@ -154,8 +155,8 @@ pub unsafe extern "C" fn cairn_param(
     })
 }
 
-/// Evaluates the rules on a context of generated code (`cairn codegen`), given as its bytes.
-/// `misses` is what is kept of the player, for loot tables with a pity; null for none.
+/// Evaluates the rules on the bytes of a generated context (`cairn codegen`). `misses` holds the
+/// player's stored pity counters; pass null for none.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_eval(
     rules: *mut cairn_rules,
@@ -179,9 +180,9 @@ pub unsafe extern "C" fn cairn_eval(
     })
 }
 
-/// Begins an evaluation by names: of a trigger, or of a timer as `timer.NAME`. `now_ms` are milliseconds
-/// since 1970, `seed` is what chance is drawn from, `player` whose evaluation it is. Every field of the
-/// trigger is to be set then; timers follow their schedule, and counters are 0, unless they are set.
+/// Begins an evaluation by name, of a trigger or of a timer (`timer.NAME`). `now_ms` is milliseconds
+/// since 1970, `seed` seeds the random draws, and `player` identifies the player. Set every field of the
+/// trigger next. Unless they are set, timers follow their schedules and counters are 0.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_begin(
     rules: *mut cairn_rules,
@@ -198,7 +199,8 @@ pub unsafe extern "C" fn cairn_begin(
     })
 }
 
-/// Sets a field of what was begun, as a number: a decimal times 1,000,000, milliseconds, an enum's index.
+/// Sets a field of the current context to a raw value: a decimal times 1,000,000, milliseconds or an enum
+/// index.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_set(
     rules: *mut cairn_rules,
@@ -214,7 +216,7 @@ pub unsafe extern "C" fn cairn_set(
     })
 }
 
-/// Sets a field of what was begun, as a text: `12`, `1.25`, `true`, `1m30s`, `crypt`.
+/// Sets a field of the current context from a string: `12`, `1.25`, `true`, `1m30s`, `crypt`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_set_text(
     rules: *mut cairn_rules,
@@ -232,7 +234,7 @@ pub unsafe extern "C" fn cairn_set_text(
     })
 }
 
-/// Says how often a counter's trigger happened to the player in its window.
+/// Sets a counter: how often its trigger occurred for the player within its window.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_rate(
     rules: *mut cairn_rules,
@@ -248,7 +250,7 @@ pub unsafe extern "C" fn cairn_rate(
     })
 }
 
-/// Says whether a timer is active, whatever its schedule says.
+/// Sets whether a timer is active, overriding its schedule.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_active(
     rules: *mut cairn_rules,
@@ -264,7 +266,8 @@ pub unsafe extern "C" fn cairn_active(
     })
 }
 
-/// Evaluates the rules on what was begun. It stays, and may be changed and evaluated again.
+/// Evaluates the rules on the context started by `cairn_begin`. The context is kept, and can be
+/// modified and evaluated again.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_decide(
     rules: *mut cairn_rules,
@@ -281,8 +284,7 @@ pub unsafe extern "C" fn cairn_decide(
     })
 }
 
-/// Rolls a loot table, by what the game calls it or by its name in the rules. Entries with conditions are
-/// left out.
+/// Rolls a loot table, by its game id or its name in the rules. Conditional entries are excluded.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_roll(
     rules: *mut cairn_rules,
@@ -297,7 +299,8 @@ pub unsafe extern "C" fn cairn_roll(
     unsafe { roll(rules, table, count, Some(seed), misses, misses_count, answer) }
 }
 
-/// The same where entries with conditions take part as what was begun decides. Its seed is taken.
+/// Rolls a loot table with the seed of the context started by `cairn_begin`, and evaluates
+/// conditional entries against that context.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_roll_begun(
     rules: *mut cairn_rules,

@@ -1,4 +1,4 @@
-//! Why a call did not do what it was asked for: a status, and a text for people.
+//! Errors of the C API: a status code and a human-readable message.
 
 use std::cell::RefCell;
 use std::error::Error as _;

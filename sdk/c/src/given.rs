@@ -1,4 +1,4 @@
-//! What a game gives, looked at before anything is done with it.
+//! Validation of the arguments that a game passes.
 
 use std::ffi::{CStr, c_char};
 

@@ -1,9 +1,9 @@
-//! The C library of games: rules, rolls and timers for C, C++, C# and Python.
+//! The C library for games: rules, rolls and timers for C, C++, C# and Python.
 //!
-//! `include/cairn.h` is made from these files and says all that a game needs to know. A game opens a
-//! handle for each of its threads that evaluates; the handle owns everything that an answer leads to, so a
-//! game frees nothing, and nothing calls back into it. What a game gives is looked at in `given`, what it
-//! gets is laid out in `answer`, and `failure::call` turns whatever goes wrong into a status and a text.
+//! `include/cairn.h` is generated from these files and documents the whole API. A game opens one handle
+//! per evaluating thread. The handle owns all memory that a result points to, so the game frees nothing,
+//! and the library never calls back into it. `given` validates arguments, `answer` lays out results, and
+//! `failure::call` converts every failure into a status and a message.
 #![allow(non_camel_case_types, reason = "the names are those that C sees")]
 #![allow(clippy::missing_safety_doc, reason = "the header says once what all functions want")]
 

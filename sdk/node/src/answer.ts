@@ -2,17 +2,17 @@ import { Problem, type Reply } from "./link.js";
 import { type Asked, type Misses, missesOf } from "./question.js";
 import type { Value, Version } from "./version.js";
 
-/** What fell out of a loot table. */
+/** An item dropped by a loot table. */
 export interface Drop {
   readonly item: string;
   readonly count: number;
 }
 
-/** What a rule that fired answers. */
+/** An outcome emitted by a rule that fired. */
 export interface Outcome {
   readonly rule: string;
   readonly label: string;
-  /** It is meant for everybody. Nothing is published by that. */
+  /** Whether the outcome is meant for everyone. This publishes nothing. */
   readonly broadcast: boolean;
   readonly values: readonly Value[];
   /** The values by name, for the `decode` functions of generated code. */
@@ -20,26 +20,26 @@ export interface Outcome {
   readonly drops: readonly Drop[];
 }
 
-/** What the rules decided of one context. */
+/** The result of evaluating one context. */
 export interface Answer {
-  /** It decided. */
+  /** The version that was evaluated. */
   readonly version: Version;
-  /** Why this context was refused; then there is nothing else. */
+  /** The reason this context was rejected. If it is set, there are no results. */
   readonly error?: Problem;
   /** Names of the rules that fired. */
   readonly fired: readonly string[];
-  /** Rules on the same trigger that are switched off. */
+  /** Rules on the same trigger that a kill switch disables. */
   readonly off: readonly string[];
   readonly outcomes: readonly Outcome[];
-  /** To be kept with the player instead of what was given. */
+  /** The updated pity counters. Store them with the player in place of the previous ones. */
   readonly misses: Misses;
 }
 
-/** What a roll gave. */
+/** The result of a roll. */
 export interface Rolled {
   readonly version: Version;
   readonly drops: readonly Drop[];
-  /** To be kept with the player instead of what was given. */
+  /** The updated pity counters. Store them with the player in place of the previous ones. */
   readonly misses: Misses;
 }
 

@@ -1,8 +1,8 @@
 /**
  * Game rules from the Cairn agent on the same machine, without native code.
  *
- * One connection carries batches of evaluations as bytes; parameters lie in this process. When another version
- * goes live, or the agent starts again, everything goes on by itself. The manual is docs/games.md.
+ * One connection carries binary batches of evaluations; parameters are cached in this process. The client
+ * follows new versions and reconnects after an agent restart automatically. See docs/games.md.
  */
 export { type Answer, type Drop, type Outcome, type Rolled } from "./answer.js";
 export { Problem } from "./link.js";

@@ -10,13 +10,13 @@ const VERSION = 16;
 const REFUSED = 19;
 const HEAD_BYTES = 8;
 
-/** Why the agent refuses something. */
+/** An error returned by the agent. */
 export class Problem extends Error {
-  /** For programs. */
+  /** The machine-readable error code. */
   readonly code: string;
-  /** What to do about it. */
+  /** A suggested fix. */
   readonly hint: string | undefined;
-  /** The place in what was asked. */
+  /** The request field that caused the error. */
   readonly field: string | undefined;
 
   /** @internal */
@@ -29,10 +29,10 @@ export class Problem extends Error {
   }
 }
 
-/** The connection ended before an answer came. */
+/** The connection closed before a response arrived. */
 export class Broken extends Error {}
 
-/** An answer, and the version that it is of. */
+/** A response, and the version that produced it. */
 export interface Reply {
   readonly body: Uint8Array;
   readonly version: Version;
@@ -43,7 +43,7 @@ interface Waiting {
   reject(error: Error): void;
 }
 
-/** One connection. Answers come in the order of the questions. */
+/** One connection. Responses arrive in request order. */
 export class Link {
   #inbox: Buffer = Buffer.alloc(0);
   #version: Version | undefined;
@@ -70,7 +70,8 @@ export class Link {
     });
   }
 
-  /** Connects, and waits until `tell` got the first version. It gets every later one, `gone` hears of the end. */
+  /** Connects and waits for the first version. `tell` receives every version; `gone` is called on
+   * disconnect. */
   static async open(
     options: Options,
     tell: (version: Version) => void,

@@ -1,40 +1,41 @@
 import type { Slot, Version } from "./version.js";
 
-/** A context of generated code. */
+/** A generated context type. */
 export interface Context {
-  /** What rules read; undefined while a field is missing. */
+  /** The encoded context; undefined while a field is unset. */
   bytes(): Uint8Array | undefined;
 }
 
-/** How often entries of loot tables stayed away from one player: table, entry, count. Keep it with the player. */
+/** One player's pity counters, by table and entry. Store them with the player. */
 export type Misses = Readonly<Record<string, Readonly<Record<string, number>>>>;
 
 /**
- * A value as a game has it. A bigint is the number that a context holds: a decimal times 1,000,000, milliseconds,
- * an index. A number is what it says, and milliseconds for a duration. A text is an enum's value, or a decimal.
+ * A field value. A bigint is a raw value: a decimal times 1,000,000, milliseconds or an index. A number is
+ * taken at face value, as milliseconds for a duration. A string is an enum value or a decimal.
  */
 export type Plain = boolean | number | bigint | string | Date;
 
-/** Asks by name, without generated code. */
+/** A context specified by name, without generated code. */
 export interface Question {
   /** The trigger, or `timer.NAME`. */
   readonly on: string;
-  /** Those of the trigger, all of them. */
+  /** Every field of the trigger. */
   readonly fields?: Readonly<Record<string, Plain>>;
-  /** What chance is drawn from, and whom for: 64 bits, 0 when left out. */
+  /** The seed of the random draws, and the player id: 64 bits each, 0 by default. */
   readonly seed?: bigint | number;
   readonly player?: bigint | number;
-  /** Milliseconds since 1970; the present time when left out. */
+  /** Milliseconds since 1970; defaults to the current time. */
   readonly nowMs?: bigint | number;
   /** Hits in the windows of counters; 0 when left out. */
   readonly rates?: Readonly<Record<string, bigint | number>>;
-  /** Whether timers are active; the others follow their schedules. */
+  /** Overrides whether timers are active; the others follow their schedules. */
   readonly active?: Readonly<Record<string, boolean>>;
-  /** The player's so far. */
+  /** The player's current pity counters. */
   readonly misses?: Misses;
 }
 
-/** What can be evaluated: a generated context, one with its player's misses, or names. */
+/** The input of an evaluation: a generated context, with or without pity counters, or a
+ * `Question`. */
 export type Asked = Context | { readonly context: Context; readonly misses: Misses } | Question;
 
 /** @internal */

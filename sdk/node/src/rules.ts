@@ -10,50 +10,50 @@ const TIMEOUT_MS = 5_000;
 const RETRY_MS = 50;
 const RETRY_MS_MAX = 2_000;
 
-/** Which rules to read, and where. */
+/** Selects the agent, the channel and the scope. */
 export interface Options {
   /**
-   * `http://127.0.0.1:PORT`, `unix:PATH` or, on another machine, `https://HOST:PORT`. Left out, it is that of
-   * `CAIRN_ADDR`, else `http://127.0.0.1:7600`.
+   * `http://127.0.0.1:PORT`, `unix:PATH` or, on another machine, `https://HOST:PORT`. Defaults to
+   * `CAIRN_ADDR`, then to `http://127.0.0.1:7600`.
    */
   readonly address?: string | undefined;
-  /** `RULESET/NAME`. It may be left out where the agent serves one. */
+  /** `RULESET/NAME`. Optional if the agent serves only one channel. */
   readonly channel?: string | undefined;
-  /** Where the game runs, for parameters with overrides: the agent's own when left out, none for `""`. */
+  /** Selects parameter overrides. Defaults to the agent's own; `""` means none. */
   readonly zone?: string | undefined;
   readonly shard?: string | undefined;
-  /** Wanted on other machines: see `cairn token`. */
+  /** The bearer token for a remote agent: see `cairn token`. */
   readonly token?: string | undefined;
-  /** Whose certificates to believe for https, as PEM. */
+  /** The CA certificates to trust for https, as PEM. */
   readonly ca?: string | undefined;
-  /** How long an answer may take, also while the agent is gone: 5,000 when left out. */
+  /** The request timeout, which also applies while the agent is unreachable. Defaults to 5,000. */
   readonly timeoutMs?: number | undefined;
 }
 
-/** A roll on a loot table that no rule asks for. */
+/** A request to roll a loot table outside any rule. */
 export interface Roll {
-  /** What the game calls it, or its name in the rules. */
+  /** The table's game id or its name in the rules. */
   readonly table: string;
-  /** How often: once when left out. */
+  /** The number of rolls; defaults to 1. */
   readonly count?: number;
   readonly seed?: bigint | number;
-  /** The player's so far. */
+  /** The player's current pity counters. */
   readonly misses?: Misses;
   /**
-   * Decides which entries with conditions take part; without it they are left out. Seed and misses are then its
-   * own.
+   * Used to evaluate conditional entries; without it they are excluded. If it is set, its seed and misses are
+   * used.
    */
   readonly context?: Asked;
 }
 
-/** Connects to the agent. What it refuses, and silence, reject. */
+/** Connects to the agent. Rejects if the agent refuses the request or does not respond. */
 export async function open(options: Options = {}): Promise<Rules> {
   const rules = new Rules(options);
   await rules.connect();
   return rules;
 }
 
-/** Rules that are live on one channel, as they are at one place. */
+/** The live rules of one channel in one zone and shard. */
 export class Rules {
   #version: Version | undefined;
   #link: Link | undefined;
@@ -69,7 +69,7 @@ export class Rules {
     this.#timeoutMs = options.timeoutMs ?? TIMEOUT_MS;
   }
 
-  /** What is live at this moment. It does not change any more: ask for it once a frame. */
+  /** An immutable snapshot of the live version. Read it once a frame. */
   get version(): Version {
     if (this.#version === undefined) {
       throw new Error("the rules are not open");
@@ -77,18 +77,18 @@ export class Rules {
     return this.#version;
   }
 
-  /** Whether the agent answers. While it does not, `version` stays what it was, and `eval` waits. */
+  /** Whether the agent is reachable. While it is not, `version` is unchanged and `eval` waits. */
   get connected(): boolean {
     return this.#link !== undefined;
   }
 
-  /** Calls `listener` whenever another version is live, or a rule is switched off or on. Returns what ends that. */
+  /** Calls `listener` when the live version or a kill switch changes. Returns an unsubscribe function. */
   onChange(listener: (version: Version) => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
 
-  /** Ends the connection, and with it what keeps the process alive. */
+  /** Closes the connection, so that it no longer keeps the process alive. */
   close(): void {
     this.#closed = true;
     clearTimeout(this.#retry);
@@ -97,8 +97,8 @@ export class Rules {
   }
 
   /**
-   * Asks for several decisions in one round trip, all on one version: one answer for each, in order. One that does
-   * not fit has an `error`, and the others are answered.
+   * Evaluates several contexts in one round trip, all on the same version, and returns one answer for each,
+   * in order. An invalid context gets an `error` and does not affect the others.
    */
   async eval(...asked: readonly Asked[]): Promise<Answer[]> {
     for (;;) {

@@ -7,7 +7,8 @@ export interface Value {
   readonly kind: Kind;
   /** Exact: a decimal times 1,000,000, milliseconds, an index, 0 or 1. */
   readonly raw: bigint;
-  /** What it means: durations and instants are milliseconds, an enum's value and a symbol texts. */
+  /** The converted value: durations and instants are milliseconds; enum values and symbols are
+   * strings. */
   readonly value: boolean | number | string;
 }
 
@@ -18,7 +19,7 @@ export interface Slot {
   readonly enum?: number;
 }
 
-/** What the agent tells of a version: everything is found by its index. */
+/** The agent's description of a version; everything is addressed by index. */
 export interface About {
   readonly channel: string;
   readonly ruleset: string;
@@ -50,7 +51,7 @@ export interface About {
   }[];
 }
 
-/** One version of the rules at one place, as it is live. It never changes. */
+/** An immutable snapshot of the live rules in one zone and shard. */
 export class Version {
   readonly #params: ReadonlyMap<string, Value>;
 
@@ -74,17 +75,17 @@ export class Version {
     return this.about.generation;
   }
 
-  /** Equal to the constant of generated code that knows all of this version. */
+  /** Equals the constant in code generated for this version's schema. */
   get schema(): string {
     return this.about.schema;
   }
 
-  /** Rules and fragments that are switched off. */
+  /** Rules and fragments that a kill switch disables. */
   get off(): readonly string[] {
     return this.about.off;
   }
 
-  /** A parameter by name, where the game runs. */
+  /** A parameter's value in the game's zone and shard. */
   param(name: string): Value | undefined {
     return this.#params.get(name);
   }

@@ -1,4 +1,4 @@
-//! Machine code: a local cache, made by the agent's compiling child, never shipped.
+//! Machine code: a local cache written by the agent's compiler subprocess and never distributed.
 
 use std::path::{Path, PathBuf};
 
@@ -22,8 +22,8 @@ pub fn path(state: &Path, fragment: &Digest) -> PathBuf {
     state.join("code").join(Engine::key()).join(format!("{fragment}.cwasm"))
 }
 
-/// What a `.cwasm` file holds: a seal over the fragment's digest and the code, then the code. A
-/// flipped bit on the disk is found before a machine would run it.
+/// Builds the contents of a `.cwasm` file: a checksum over the fragment's digest and the code,
+/// followed by the code. Disk corruption is detected before the code can run.
 #[must_use]
 pub fn seal(fragment: &Digest, cwasm: &[u8]) -> Vec<u8> {
     let mut file = Digest::derive(DOMAIN, &[fragment.as_bytes(), cwasm]).0.to_vec();
@@ -32,24 +32,24 @@ pub fn seal(fragment: &Digest, cwasm: &[u8]) -> Vec<u8> {
 }
 
 impl Code {
-    /// Loads the code of every fragment of a version from the agent's state directory. Fragments of a
-    /// few operations, a rule of some clauses, run on the SDK's own interpreter: it has the same outcome
-    /// before a sandbox would be entered. So does every fragment whose machine code this program cannot or
-    /// may not run: there is none yet, it is of another release of wasmtime, it is damaged
-    /// ([`Code::refusals`]), or the agent belongs to another user. Slower there, and equal in every bit.
+    /// Loads the code of every fragment of a version from the agent's state directory. Small fragments,
+    /// such as one rule with a few clauses, run on the SDK's interpreter, which finishes in less time than
+    /// entering the sandbox takes. The interpreter also runs every fragment whose machine code is
+    /// unusable: not compiled yet, built by another wasmtime release, corrupt ([`Code::refusals`]), or
+    /// owned by another user. Those fragments run more slowly, with bit-identical results.
     ///
     /// # Errors
-    /// `Refused`, for a fragment that is not one of the compiler's.
+    /// `Refused` if a fragment is not valid compiler output.
     pub fn open(engine: &Engine, state: &Path, version: &Version) -> Result<Code> {
         let mut code = Code::new();
         code.add(engine, state, version)?;
         Ok(code)
     }
 
-    /// Another name of [`Code::open`].
+    /// Alias of [`Code::open`].
     ///
     /// # Errors
-    /// As there.
+    /// As [`Code::open`].
     pub fn open_or_interpret(engine: &Engine, state: &Path, version: &Version) -> Result<Code> {
         Code::open(engine, state, version)
     }
@@ -77,12 +77,12 @@ impl Code {
         Ok(())
     }
 
-    /// Loads one file, which the caller's own compiling child made; `false` when it does not exist.
-    /// A fragment that is loaded already is left alone.
+    /// Loads one file produced by the caller's own compiler subprocess. Returns `false` if the file
+    /// does not exist. A fragment that is already loaded is left unchanged.
     ///
     /// # Errors
-    /// `Owner` or `Mode` when others could have written it or its directory; `BadCode` when its
-    /// seal does not match the fragment or the engine differs.
+    /// `Owner` or `Mode` if another user could have written the file or its directory; `BadCode` if
+    /// its checksum does not match the fragment or the engine differs.
     pub fn load_file(&mut self, engine: &Engine, fragment: Digest, path: &Path) -> Result<bool> {
         if matches!(self.fragments.get(&fragment), Some(Loaded::Machine(_))) {
             return Ok(true);

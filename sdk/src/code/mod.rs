@@ -1,4 +1,4 @@
-//! What runs a fragment: machine code from the agent's cache, or the SDK's own interpreter.
+//! Executable code for fragments: machine code from the agent's cache, or interpreter code.
 
 #[cfg(feature = "wasmtime")]
 mod machine;
@@ -41,17 +41,17 @@ impl std::fmt::Debug for Code {
 }
 
 impl Code {
-    /// Nothing loaded yet.
+    /// Creates an empty set.
     #[must_use]
     pub fn new() -> Code {
         Code::default()
     }
 
-    /// Every fragment of a version for the SDK's own interpreter: no agent's cache, no engine, no
-    /// file but the image.
+    /// Loads every fragment of a version for the SDK's interpreter. Needs only the image: no agent
+    /// cache and no engine.
     ///
     /// # Errors
-    /// `Refused` names a fragment that is not one of the compiler's.
+    /// `Refused` names a fragment that is not valid compiler output.
     pub fn interpreted(version: &Version) -> Result<Code> {
         let mut code = Code::new();
         for fragment in version.image().fragments() {
@@ -60,8 +60,9 @@ impl Code {
         Ok(code)
     }
 
-    /// Proves a fragment's WebAssembly and translates it for the interpreter, unless the fragment
-    /// is loaded already. The caller has checked the bytes against the digest, as an image has.
+    /// Validates a fragment's WebAssembly and translates it for the interpreter, unless the
+    /// fragment is already loaded. The caller must have verified the bytes against the digest, as
+    /// an image does.
     ///
     /// # Errors
     /// `Refused`.
@@ -94,7 +95,7 @@ impl Code {
         Ok(short)
     }
 
-    /// Fragments whose machine code is there and was refused, and why. They are interpreted.
+    /// Fragments whose cached machine code was rejected, with the reason. They are interpreted.
     pub fn refusals(&self) -> impl Iterator<Item = (&Digest, &str)> {
         self.refusals.iter().map(|(digest, reason)| (digest, reason.as_str()))
     }
@@ -105,12 +106,12 @@ impl Code {
         self.fragments.contains_key(fragment)
     }
 
-    /// Takes over what another set holds: going back to a version costs no load.
+    /// Adds the code of another set, so that a rollback needs no reload.
     pub fn extend(&mut self, other: &Code) {
         self.fragments.extend(other.fragments.iter().map(|(digest, code)| (*digest, code.clone())));
     }
 
-    /// Forgets everything that `keep` does not name.
+    /// Drops the code of every fragment for which `keep` returns `false`.
     pub fn retain(&mut self, keep: impl Fn(&Digest) -> bool) {
         self.fragments.retain(|digest, _| keep(digest));
         self.refusals.retain(|digest, _| keep(digest));

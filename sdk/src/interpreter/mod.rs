@@ -1,10 +1,9 @@
-//! The SDK's own interpreter of the opcodes that the whitelist allows.
+//! The SDK's interpreter for the whitelisted opcodes.
 //!
-//! For hosts without a code generator, for readers whose engine differs from the agent's, and for
-//! those that run without an agent: nothing in here needs wasmtime. The same bytes come out, bit
-//! for bit, traps included. A fragment is proved and translated once; an evaluation allocates
-//! nothing, calls nothing outside and takes time in proportion to the instructions that the
-//! whitelist counted.
+//! It serves hosts without a code generator, readers whose engine differs from the agent's, and
+//! games without an agent; it does not need wasmtime. Results are bit-identical, traps included. A
+//! fragment is validated and translated once. An evaluation allocates nothing, makes no external
+//! calls and takes time proportional to the instruction count established by the whitelist.
 
 mod machine;
 mod op;

@@ -1,5 +1,6 @@
-//! Random modules of the whitelist, not only those that the compiler makes: calls with arguments
-//! and results, computed addresses, traps. Whatever wasmtime leaves in memory, so does this.
+//! Differential tests on random whitelisted modules, beyond what the compiler emits: calls with
+//! arguments and results, computed addresses, traps. The interpreter must leave the same memory as
+//! wasmtime.
 
 use std::sync::Arc;
 

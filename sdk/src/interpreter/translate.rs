@@ -1,12 +1,12 @@
-//! From a proved module to compact code, once per fragment.
+//! Translates a validated module to compact code, once per fragment.
 //!
-//! The whitelist leaves straight-line code, so one pass over the stack machine names every value:
-//! reading and writing a local, widening an `i32` and the constants cost nothing at run time. A
-//! second pass over each function, backwards, drops what nobody reads, and a third gives values
-//! registers, reusing those whose last reader has passed. Calls go forward only: no function is
-//! ever active twice, so each has registers of its own and a call copies arguments and jumps.
+//! The whitelist allows only straight-line code, so one pass over the stack machine names every
+//! value: local reads and writes, `i32` widening and constants cost nothing at run time. A second,
+//! backward pass over each function removes dead values, and a third allocates registers, reusing
+//! each after its last read. Calls only go forward, so no function is active twice: each has its
+//! own registers, and a call copies the arguments and jumps.
 //!
-//! Linear in the module's bytes, but for the ordered map of constants.
+//! Linear in the module's size, except for the ordered map of constants.
 
 mod allocation;
 

@@ -1,4 +1,4 @@
-//! A context that takes over bytes of generated code, again and again.
+//! A context repeatedly loads bytes from generated code.
 
 use std::sync::Arc;
 

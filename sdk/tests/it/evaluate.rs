@@ -1,4 +1,4 @@
-//! Contexts are checked, outcomes decoded, kills obeyed, faults kept apart.
+//! Context validation, outcome decoding, kill switches and fault isolation.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! The golden corpus: every released bundle format is decoded, verified and evaluated, and gives
-//! what it gave when it was written, byte for byte.
+//! The golden corpus: every released bundle format is decoded, verified and evaluated, and
+//! reproduces its recorded results byte for byte.
 //!
 //! `sdk/tests/golden/README.md` says what a corpus holds and when to add one. `cargo xtask golden`
 //! writes the corpus of the current format and never touches one that exists.

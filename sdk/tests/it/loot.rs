@@ -1,5 +1,5 @@
-//! What falls is the same everywhere: the interpreter's records rolled on the program's own tables,
-//! and the module's records rolled on the image, with a player's pity carried along.
+//! Drops are identical on both paths: the interpreter's records rolled on the program's tables, and
+//! the module's records rolled on the image, with a player's pity counters carried between rolls.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What the tests of the SDK share: from a program to an evaluator, and random contexts.
+//! Shared test support: building an evaluator from a program, and random contexts.
 
 #![allow(dead_code, reason = "each test file uses its own part of this")]
 

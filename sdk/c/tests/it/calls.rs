@@ -1,4 +1,4 @@
-//! The functions as C calls them: what is wrong gets a status and a text, and what is warm allocates nothing.
+//! The functions as C calls them: errors return a status and a message, and warm calls do not allocate.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;

@@ -1,5 +1,5 @@
-//! The shared cases: what the packages of all languages answer alike. `sdk/cases/README.md` says how they
-//! read. The Rust SDK answers them here; whoever else does is held against the same file.
+//! The shared conformance cases, on which the SDKs of all languages must agree. `sdk/cases/README.md`
+//! describes the format. The Rust SDK runs them here; the others are checked against the same file.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

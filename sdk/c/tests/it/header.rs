@@ -1,4 +1,4 @@
-//! `include/cairn.h` is what the functions are.
+//! `include/cairn.h` matches the source.
 
 use std::path::Path;
 use std::process::Command;

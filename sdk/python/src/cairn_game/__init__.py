@@ -1,7 +1,7 @@
 """Cairn for Python: game rules from local memory.
 
-A :class:`Rules` reads what the agent on the same machine has live on one channel. Threads that
-share one wait for each other. The manual is docs/games.md.
+A :class:`Rules` reads the version that the local agent has activated on one channel. Calls from
+threads that share one are serialized. See docs/games.md.
 """
 
 from __future__ import annotations
@@ -37,20 +37,20 @@ __all__ = [
 ]
 
 Plain = bool | int | str | Decimal | _dt.timedelta | _dt.datetime
-"""What a value of the rules is in Python. An enum's value and a symbol are texts."""
+"""The Python type of a rule value. Enum values and symbols are strings."""
 
 Misses = dict[tuple[str, str], int]
-"""How often entries of loot tables stayed away from one player: (table, entry) to misses."""
+"""One player's pity counters: a map from (table, entry) to misses."""
 
 _EPOCH = _dt.datetime(1970, 1, 1, tzinfo=_dt.timezone.utc)
 _MILLISECOND = _dt.timedelta(milliseconds=1)
 
 
 class RulesError(Exception):
-    """A call did not do what it was asked for. The game goes on with what it had."""
+    """A call failed. The current version stays in effect."""
 
     def __init__(self, status: Status, message: str) -> None:
-        """Keep how the call ended beside the text."""
+        """Store the status with the message."""
         super().__init__(message)
         self.status = status
 
@@ -64,11 +64,11 @@ class Value:
     raw: int
     """A decimal times 1,000,000, milliseconds, an index, 0 or 1."""
     text: str
-    """The name of an enum's value, the text of a symbol; else empty."""
+    """The name of an enum value or the text of a symbol; otherwise empty."""
 
     @property
     def value(self) -> Plain:
-        """What the number means."""
+        """The raw value converted to its Python type."""
         if self.kind is Kind.BOOL:
             return self.raw != 0
         if self.kind is Kind.DECIMAL:
@@ -82,7 +82,7 @@ class Value:
 
 @dataclass(frozen=True)
 class Drop:
-    """What fell out of a loot table."""
+    """An item dropped by a loot table."""
 
     item: str
     count: int
@@ -90,37 +90,37 @@ class Drop:
 
 @dataclass(frozen=True)
 class Outcome:
-    """What a rule that fired answers."""
+    """An outcome emitted by a rule that fired."""
 
     rule: str
     label: str
     broadcast: bool
-    """Whether the rule says ``broadcast``. Nothing is published by that."""
+    """Whether the rule uses ``broadcast``. This publishes nothing."""
     values: dict[str, Value]
     drops: list[Drop]
 
     def __getitem__(self, name: str) -> Plain:
-        """Give a value by name."""
+        """Return a value by name."""
         return self.values[name].value
 
 
 @dataclass(frozen=True)
 class Answer:
-    """What an evaluation or a roll decided."""
+    """The result of an evaluation or a roll."""
 
     fired: list[str]
     off: list[str]
-    """Rules that an operator has switched off."""
+    """Rules disabled by a kill switch."""
     outcomes: list[Outcome]
     drops: list[Drop]
-    """Everything that fell, outcome by outcome."""
+    """All drops, in outcome order."""
     misses: Misses = field(default_factory=dict)
-    """Keep it with the player instead of what was given."""
+    """The updated pity counters. Store them with the player in place of the previous ones."""
 
 
 @dataclass(frozen=True)
 class Live:
-    """Which version of the rules answers, and how old it may be."""
+    """The version in effect, and how stale it may be."""
 
     generation: int
     ruleset: str
@@ -133,7 +133,7 @@ class Live:
 
 
 def _plain(value: Plain) -> str:
-    """Write a value as the rules do."""
+    """Format a value in the syntax of the rule language."""
     if isinstance(value, bool):
         return "true" if value else "false"
     if isinstance(value, Decimal):
@@ -192,7 +192,7 @@ def _lend(misses: Mapping[tuple[str, str], int] | None) -> tuple[Any, int]:
 
 
 class Rules:
-    """The rules of one channel. One for each thread of a game is fastest."""
+    """The rules of one channel. Use one per thread for the best performance."""
 
     def __init__(
         self,
@@ -203,10 +203,10 @@ class Rules:
         shard: str | None = None,
         bundle: str | None = None,
     ) -> None:
-        """Open ``RULESET/NAME`` as the agent with this state directory has it.
+        """Open ``RULESET/NAME`` in an agent's state directory.
 
-        ``bundle`` is a file that the game brings along, made by ``cairn build --out``: its rules
-        hold until the agent has something live, and where there is none.
+        ``bundle`` is a fallback file shipped with the game, built by ``cairn build --out``. Its
+        rules apply until an agent activates a version.
         """
         texts = (state, channel, zone, shard, bundle)
         # Held until an answer is copied: the next call writes the next one there.
@@ -216,7 +216,7 @@ class Rules:
         self._check(_native.library.cairn_open(*encoded, _native.byref(self._handle)))
 
     def close(self) -> None:
-        """Close the handle. A closed one refuses every call."""
+        """Close the handle. Later calls fail."""
         with self._lock:
             _native.library.cairn_close(self._handle)
             self._handle = _native.Handle()
@@ -235,7 +235,7 @@ class Rules:
         self.close()
 
     def __del__(self) -> None:
-        """Close what was forgotten."""
+        """Close the handle if it is still open."""
         if getattr(self, "_handle", None):
             self.close()
 
@@ -246,9 +246,9 @@ class Rules:
             raise RulesError(Status(status), text.decode())
 
     def tick(self) -> bool:
-        """Look for a new version, once a frame or so.
+        """Poll for a new version; call it about once a frame.
 
-        True when there is one, or when other rules are switched off.
+        Returns True if the version or the kill switches changed.
         """
         changed = _native.c_bool()
         with self._lock:
@@ -256,7 +256,7 @@ class Rules:
         return changed.value
 
     def live(self) -> Live:
-        """Which version answers, whether the agent runs, and how old the rules may be."""
+        """Return the version in effect, the agent's liveness and the staleness of the rules."""
         live = _native.Version()
         with self._lock:
             self._check(_native.library.cairn_live(self._handle, _native.byref(live)))
@@ -272,7 +272,7 @@ class Rules:
             )
 
     def param(self, name: str) -> Value:
-        """Give a parameter, as it is where the game runs."""
+        """Return a parameter's value in the game's zone and shard."""
         value, call = _native.Value(), _native.library.cairn_param
         with self._lock:
             self._check(call(self._handle, name.encode(), _native.byref(value)))
@@ -292,8 +292,8 @@ class Rules:
     ) -> Answer:
         """Evaluate the rules on a trigger, or on a timer as ``timer.NAME``.
 
-        Every field of the trigger is needed. Timers follow their schedule at ``now_ms`` (this
-        machine's clock when left out) and counters are 0, unless they are given.
+        Every field of the trigger is required. Unless they are given, timers follow their schedules
+        at ``now_ms`` (default: the system clock) and counters are 0.
         """
         lent, count = _lend(misses)
         answer, call = _native.Answer(), _native.library.cairn_decide
@@ -314,10 +314,10 @@ class Rules:
         player: int = 0,
         now_ms: int | None = None,
     ) -> Answer:
-        """Roll a loot table, by what the game calls it or by its name in the rules.
+        """Roll a loot table, by its game id or its name in the rules.
 
-        Entries with conditions take part as the trigger ``on`` and its fields decide; without, they
-        are left out.
+        Conditional entries are evaluated against the trigger ``on`` and its fields. Without ``on``
+        they are excluded.
         """
         lent, given = _lend(misses)
         answer = _native.Answer()

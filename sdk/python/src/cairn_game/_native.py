@@ -25,21 +25,21 @@ __all__ = ["Handle", "byref", "c_bool", "library", "string_at"]
 
 
 class Status(enum.IntEnum):
-    """How a call ended."""
+    """The status of a call."""
 
     OK = 0
     NOT_LIVE = 1
-    """Nothing is live on the channel yet. Worth another try."""
+    """The channel has no live version yet. The call can be retried."""
     REFUSED = 2
-    """What was given does not fit the rules."""
+    """The input is invalid for these rules."""
     FILES = 3
-    """The agent's files cannot be read, or others could have written them."""
+    """The agent's files are unreadable, or writable by other users."""
     FAULT = 4
-    """A rule failed, or the library did."""
+    """A rule failed, or the library had an internal error."""
 
 
 class Agent(enum.IntEnum):
-    """What is known of the agent whose rules a game reads."""
+    """Liveness of the local agent."""
 
     UNKNOWN = 0
     RUNNING = 1
@@ -47,7 +47,7 @@ class Agent(enum.IntEnum):
 
 
 class Kind(enum.IntEnum):
-    """What a number means."""
+    """The type of a raw value."""
 
     BOOL = 0
     INT = 1
@@ -59,7 +59,7 @@ class Kind(enum.IntEnum):
 
 
 class Text(Structure):
-    """UTF-8 that no zero ends."""
+    """A UTF-8 string that is not NUL-terminated."""
 
     _fields_ = (("data", c_void_p), ("length", c_size_t))
 
@@ -68,7 +68,7 @@ class Text(Structure):
 
     @classmethod
     def of(cls, text: bytes) -> Text:
-        """Lead to bytes, which somebody has to keep meanwhile."""
+        """Point to bytes, which the caller must keep alive."""
         return cls(cast(c_char_p(text), c_void_p).value, len(text))
 
 
@@ -84,7 +84,7 @@ class Value(Structure):
 
 
 class Drop(Structure):
-    """What fell."""
+    """A dropped item."""
 
     _fields_ = (("item", Text), ("count", c_uint32))
 
@@ -93,7 +93,7 @@ class Drop(Structure):
 
 
 class Misses(Structure):
-    """How often an entry stayed away."""
+    """A pity counter."""
 
     _fields_ = (("table", Text), ("entry", Text), ("misses", c_uint32))
 
@@ -103,7 +103,7 @@ class Misses(Structure):
 
 
 class Outcome(Structure):
-    """What a rule that fired answers."""
+    """An outcome emitted by a rule that fired."""
 
     _fields_ = (
         ("rule", Text),
@@ -125,7 +125,7 @@ class Outcome(Structure):
 
 
 class Answer(Structure):
-    """What an evaluation or a roll decided."""
+    """The result of an evaluation or a roll."""
 
     _fields_ = (
         ("fired", POINTER(Text)),
@@ -153,7 +153,7 @@ class Answer(Structure):
 
 
 class Version(Structure):
-    """Which version answers."""
+    """The version in effect."""
 
     _fields_ = (
         ("generation", c_uint64),

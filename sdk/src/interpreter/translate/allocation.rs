@@ -1,4 +1,4 @@
-//! Registers for the values of a function: each until its last reader has passed.
+//! Register allocation: each value of a function holds a register until its last read.
 
 use super::{Function, Id, Step};
 use crate::interpreter::op::{Op, Register, What};
