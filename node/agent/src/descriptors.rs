@@ -1,5 +1,5 @@
-//! Files and sockets that this process may have open: everybody who listens gets a share, and the rest
-//! stays for what the agent itself opens.
+//! The file descriptor budget. Each listener gets a share of the process's limit, and the rest is reserved
+//! for the files and sockets that the agent opens itself.
 
 use rustix::process::{Resource, getrlimit, setrlimit};
 

@@ -139,7 +139,12 @@ impl Activator {
             }
             (Goal::Serve(record), None) => self.activate(channel, record, core, kills, fx),
             (Goal::Serve(_), Some(fault)) => {
-                tracing::warn!(channel, generation, %fault, "what is live stays as it is");
+                tracing::warn!(
+                    channel,
+                    generation,
+                    %fault,
+                    "activation failed; the live version keeps serving"
+                );
                 self.retries.settled(&channel, generation);
             }
         }
@@ -182,7 +187,12 @@ impl Activator {
                 Ok(staged) => staged,
                 Err(error) => {
                     let fault = error.fault();
-                    tracing::warn!(channel, generation, %fault, "cannot activate");
+                    tracing::warn!(
+                        channel,
+                        generation,
+                        %fault,
+                        "activation failed: cannot restore the staged version"
+                    );
                     fetch_again(&error, fx);
                     fx.input(Input::ActivationFailed { channel, generation, fault });
                     return fx.report();
@@ -219,14 +229,15 @@ impl Activator {
     ) {
         fetch_again(error, fx);
         let (fault, now) = (error.fault(), fx.now());
-        tracing::debug!(channel, generation, %fault, "an attempt failed");
+        tracing::debug!(channel, generation, %fault, "staging or activation attempt failed");
         if self.retries.failed((channel, generation), goal, fault, now) {
             let reason = with_sources(error);
             tracing::warn!(
                 channel,
                 generation,
                 reason,
-                "this machine failed, not the version: trying on until it is live"
+                "activation failed because of a local fault, not the version; retrying until it \
+                 is live"
             );
             fx.report();
         }
@@ -306,7 +317,11 @@ impl Activator {
             }
             Err(error) => {
                 let reason = with_sources(&error);
-                tracing::debug!(%digest, reason, "a version that nobody asked for cannot be staged");
+                tracing::debug!(
+                    %digest,
+                    reason,
+                    "prestaging failed; it is retried when a directive names the version"
+                );
             }
         }
         self.prestage_next(fx);

@@ -1,4 +1,4 @@
-//! What peers are told to dial when a node listens on every address that its host has.
+//! The address advertised to peers when a node listens on a wildcard address.
 
 use std::net::{IpAddr, SocketAddr};
 

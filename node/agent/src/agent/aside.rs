@@ -1,4 +1,4 @@
-//! Dead-lettered events: those that the agent took while it was alone for longer than the retention.
+//! Dead-lettered events: those that the agent accepted while partitioned for longer than the retention.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Taking a bundle from a caller: the checks, and its registration with the coordinator.
+//! Bundle uploads: validation, and registration with the coordinator.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -102,8 +102,8 @@ impl AgentHandle {
             Ok(answer) => answer.map_err(|_| self.stopped())??,
             Err(_) => {
                 let reason = format!(
-                    "it is on disk but was not kept within {STORED_WITHIN:?}: is it older than the \
-                 newest versions of its rule set that are retained?"
+                    "the bundle was written to disk but not retained within {STORED_WITHIN:?}; it \
+                     may be older than the retained versions of its rule set"
                 );
                 return Err(AddBundleError::Rejected { code: "bundle.not-kept".into(), reason });
             }
@@ -119,9 +119,9 @@ impl AgentHandle {
         let reason = match archiver.reconcile_content().await {
             Ok(stored) if stored.contains(&digest) => return Ok(Storage { etcd: true, ..here }),
             Ok(_) => {
-                format!("it does not fit etcd's budget of {}", size::show(archiver.budget_bytes()))
+                format!("it exceeds the etcd budget of {}", size::show(archiver.budget_bytes()))
             }
-            Err(error) => format!("etcd does not store it ({error})"),
+            Err(error) => format!("storing it in etcd failed ({error})"),
         };
         let started = Instant::now();
         loop {
@@ -155,7 +155,7 @@ fn verified(
         let named = head.bundle.digest;
         return Err(rejected(
             "bundle.head",
-            format!("the head names {named}, the envelope is {digest}"),
+            format!("the head names digest {named}, but the envelope has digest {digest}"),
         ));
     }
     verifier.head(head).map_err(|e| rejected("bundle.head", e.to_string()))?;
@@ -168,7 +168,7 @@ fn verified(
     if named != found {
         return Err(rejected(
             "bundle.head",
-            format!("the head says {named:?}, the bundle is {found:?}"),
+            format!("the head specifies {named:?}, but the bundle is {found:?}"),
         ));
     }
     let mut given: BTreeMap<Digest, Vec<u8>> =
@@ -185,7 +185,8 @@ fn verified(
         };
         if bytes.len() as u64 != u64::from(entry.length_bytes) {
             let (name, signed, actual) = (&entry.name, entry.length_bytes, bytes.len());
-            let reason = format!("fragment {name:?} is {actual} bytes, its manifest says {signed}");
+            let reason =
+                format!("fragment {name:?} is {actual} bytes, but the manifest specifies {signed}");
             return Err(rejected("bundle.length", reason));
         }
         if entry.kind == FragmentKind::Code {
@@ -196,7 +197,7 @@ fn verified(
         kept.insert(entry.digest, bytes);
     }
     if let Some(digest) = given.keys().next() {
-        let reason = format!("the upload has content {digest} that its manifest does not name");
+        let reason = format!("the upload contains {digest}, which is not in its manifest");
         return Err(rejected("bundle.extra", reason));
     }
     Ok((manifest, kept.into_iter().collect()))

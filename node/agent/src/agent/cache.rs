@@ -1,4 +1,4 @@
-//! Batches that were delivered lately: most consumers are right behind the log's end.
+//! A cache of recently delivered batches, because most consumers read near the end of the log.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

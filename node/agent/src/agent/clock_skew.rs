@@ -1,4 +1,4 @@
-//! How the clocks of this machine and of its peers differ. For people, and to know a clock that is wrong.
+//! Clock skew between this host and its peers, for status reports and to detect a wrong clock.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What tasks, threads and dropped handles report back to the event loop.
+//! Completions that tasks, threads and dropped handles report to the event loop.
 
 use cairn_coordinator::{Leadership, NodeRecord, Revision};
 use cairn_core::SessionId;

@@ -1,4 +1,4 @@
-//! What an agent is started with.
+//! The configuration of an agent.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! Consumers' sessions, and the events that are delivered to them.
+//! Consumer sessions and event delivery.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -108,7 +108,7 @@ impl Consumers {
                 closed
                     .is_replaced
                     .store(matches!(reason, ConsumerError::Superseded { .. }), Relaxed);
-                tracing::info!(consumer = closed.name, %reason, "session ended");
+                tracing::info!(consumer = closed.name, %reason, "consumer session ended");
             }
         }
     }
@@ -176,7 +176,11 @@ impl Consumers {
     fn read_batch(&self, local: u64) -> Result<(Arc<Batch>, usize), StoreError> {
         let (table, key) = ("log", local.to_string());
         let Some(signed) = self.store.batch(local)? else {
-            return Err(StoreError::Damaged { table, key, reason: "it is not there".to_owned() });
+            return Err(StoreError::Damaged {
+                table,
+                key,
+                reason: "the record is missing".to_owned(),
+            });
         };
         match signed.batch() {
             Ok(batch) => Ok((Arc::new(batch), signed.body.len())),

@@ -102,7 +102,7 @@ impl Coordination {
             };
             let nodes = nodes
                 .await
-                .inspect_err(|error| tracing::info!(%error, "the registry was not read"));
+                .inspect_err(|error| tracing::info!(%error, "cannot read the node registry"));
             Some(Completion::Registry(nodes.unwrap_or_default()))
         });
     }
@@ -115,7 +115,9 @@ impl Coordination {
                 self.seeds.insert(node.id, addr);
                 fx.input(Input::Seeds(self.seeds.values().cloned().collect()));
             }
-            Err(error) => tracing::warn!(node.addr, %error, "a registered node cannot be dialled"),
+            Err(error) => {
+                tracing::warn!(node.addr, %error, "registered node has an invalid address; skipped")
+            }
         }
     }
 
@@ -126,7 +128,7 @@ impl Coordination {
 
     pub(super) fn start_watching(&mut self, fx: &mut Fx) {
         let Some(coordinator) = self.coordinator.clone() else { return };
-        tracing::info!("this node watches the coordinator");
+        tracing::info!("started watching the coordinator");
         self.watch += 1;
         self.seeds.clear();
         let (archiver, node, events) =
@@ -136,7 +138,7 @@ impl Coordination {
     }
 
     pub(super) fn stop_watching(&mut self) {
-        tracing::info!("this node leaves the coordinator to others");
+        tracing::info!("stopped watching the coordinator; other controllers watch it");
         if let Some(watching) = self.watching.take() {
             watching.abort();
         }
@@ -204,14 +206,17 @@ impl Coordination {
             WatchEvent::Synced { restored } => {
                 control.coordinator(election::Event::Synced);
                 if restored {
-                    tracing::warn!("the coordinator's history went back: the fleet's wins");
+                    tracing::warn!(
+                        "coordinator revision went backwards; writing the fleet's newer state \
+                         back"
+                    );
                 }
                 self.store_versions(fx);
                 self.archiver().into_iter().for_each(Archiver::all_changed);
                 self.write_back_all(replica, control.election(), fx);
             }
             WatchEvent::Unreachable { reason } => {
-                tracing::warn!(reason, "coordinator unreachable: what is live stays live");
+                tracing::warn!(reason, "coordinator unreachable; live versions keep serving");
                 control.coordinator(election::Event::Unreachable(reason));
             }
             WatchEvent::Reachable => {
@@ -219,7 +224,7 @@ impl Coordination {
                 control.coordinator(election::Event::Reachable);
             }
             WatchEvent::Corrupt { key, reason } => {
-                tracing::error!(key, reason, "the coordinator holds a value that is not ours");
+                tracing::error!(key, reason, "invalid value in the coordinator ignored");
                 replica
                     .channels()
                     .filter(|channel| key.ends_with(channel))
@@ -292,7 +297,10 @@ impl Coordination {
             if !new.is_empty()
                 && let Err(error) = store.keep_versions(&new)
             {
-                tracing::warn!(%error, "versions that the coordinator told are not kept");
+                tracing::warn!(
+                    %error,
+                    "cannot store the version records received from the coordinator"
+                );
             }
         });
     }
@@ -310,7 +318,10 @@ impl Coordination {
             match tokio::task::spawn_blocking(move || store.versions()).await {
                 // If the coordinator is away again, its next answer starts over.
                 Ok(Ok(known)) => drop(versions::tell(&*coordinator, known).await),
-                Ok(Err(error)) => tracing::warn!(%error, "the known versions cannot be read"),
+                Ok(Err(error)) => tracing::warn!(
+                    %error,
+                    "cannot read the stored version records; they are not registered again"
+                ),
                 Err(_) => {}
             }
         });
@@ -350,9 +361,15 @@ impl Coordination {
         };
         fx.spawn(async move {
             match coordinator.propose(&channel, expected, record).await {
-                Ok(_) => tracing::info!(channel, "wrote our generation back to the coordinator"),
+                Ok(_) => {
+                    tracing::info!(channel, "wrote the fleet's generation back to the coordinator")
+                }
                 // After a conflict or an outage the watch reports, and the records are compared again.
-                Err(error) => tracing::info!(channel, %error, "did not write back"),
+                Err(error) => tracing::info!(
+                    channel,
+                    %error,
+                    "write-back to the coordinator failed; the records will be compared again"
+                ),
             }
             Some(Completion::WrittenBack { channel, expected })
         });

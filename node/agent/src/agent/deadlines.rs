@@ -1,4 +1,4 @@
-//! What is due when: the core names its timers, the loop sleeps until the first.
+//! Deadlines of the core's timers. The event loop sleeps until the earliest.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

@@ -1,4 +1,4 @@
-//! Taking a directive from a caller: admission, compare-and-swap at the coordinator, then gossip.
+//! Directive submission: admission, compare-and-swap at the coordinator, then gossip.
 
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
-//! Writes to the store, and a full disk.
+//! Writes to the store, and handling of a full disk.
 //!
-//! On a full disk the agent keeps serving and stays a member, but leaves with its peers what it would have to
-//! store. Directives and kill switches do not wait, because a bad rule may be what fills the disk: they take
-//! effect at once, and are written when there is space.
+//! On a full disk the agent keeps serving and stays a member, but does not accept data from peers that it
+//! would have to store. Directives and kill switches are not delayed, because a bad rule may be what fills
+//! the disk: they take effect at once, and are written when there is space.
 
 use std::sync::Arc;
 
@@ -77,14 +77,18 @@ impl Disk {
     pub(super) fn written(&mut self, done: Done, fx: &mut Fx) -> Vec<TicketId> {
         match done {
             Done::Full(error) => {
-                tracing::error!(%error, hint = error.hint(), "writes wait; reads go on");
+                tracing::error!(
+                    %error,
+                    hint = error.hint(),
+                    "disk full: writes are paused; reads continue"
+                );
                 self.metrics.alarm();
                 self.full = Some(error.to_string());
                 std::mem::take(&mut self.recoverable)
             }
             Done::Durable(tickets) => {
                 if self.full.take().is_some() {
-                    tracing::info!("there is room on the disk again");
+                    tracing::info!("disk space available again; writes resumed");
                 }
                 self.in_flight_count = self.in_flight_count.saturating_sub(tickets.len());
                 self.recoverable.retain(|ticket| !tickets.contains(ticket));
@@ -121,7 +125,11 @@ impl Disk {
         self.is_low = room.is_err();
         self.metrics.disk_full(self.is_low);
         if let Err(error) = room {
-            tracing::warn!(%error, hint = error.hint(), "events and versions are refused");
+            tracing::warn!(
+                %error,
+                hint = error.hint(),
+                "disk space low: new events and versions are refused"
+            );
         }
         fx.report();
     }
@@ -157,9 +165,11 @@ impl Disk {
             ok: self.full.is_none() && !self.is_low,
             required: false,
             detail: match &self.full {
-                Some(full) => format!("writes wait, reads go on: {full}"),
-                None if self.is_low => "no room for events and versions".to_owned(),
-                None => format!("{} writes under way", self.in_flight_count),
+                Some(full) => format!("writes are paused, reads continue: {full}"),
+                None if self.is_low => {
+                    "disk space low: new events and versions are refused".to_owned()
+                }
+                None => format!("{} writes in progress", self.in_flight_count),
             },
         }
     }

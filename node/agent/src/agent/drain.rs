@@ -1,4 +1,5 @@
-//! Graceful shutdown. An agent first hands its own events over, because a pod's disk goes with the pod.
+//! Graceful shutdown. An agent first replicates its own events to a peer, because a pod's disk is deleted
+//! with the pod.
 
 use std::time::Duration;
 
@@ -34,7 +35,7 @@ impl Drain {
         all_others_leave: impl FnOnce() -> bool,
         now: Time,
     ) -> Option<String> {
-        let reason = "it was asked to".to_owned();
+        let reason = "shutdown requested".to_owned();
         if replica.held_before() >= self.position {
             return Some(reason);
         }
@@ -44,8 +45,8 @@ impl Drain {
         let events: usize = replica.unheld().map(|(_, count)| count as usize).sum();
         tracing::warn!(
             events,
-            "no other agent is known to have these events: start this one again on its state \
-             directory, or they may be lost"
+            "stopping with events that no peer has confirmed; restart this agent with the same \
+             state directory, or they may be lost"
         );
         Some(format!("{reason}, with {} that no peer confirmed", plural(events, "event")))
     }

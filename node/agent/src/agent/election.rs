@@ -1,5 +1,5 @@
-//! Standing for controller: only while this node watches the coordinator. Everybody else hears from
-//! the members who leads.
+//! Leader election. A node is a candidate only while it watches the coordinator; all other nodes learn the
+//! leader through membership gossip.
 
 use std::sync::Arc;
 
@@ -57,7 +57,9 @@ impl Campaign {
                     self.running = None;
                     return Some(match leader {
                         Some(leader) => Leadership::Follower { leader: leader.to_string() },
-                        None => Leadership::Lost { reason: "no member says that it leads".into() },
+                        None => {
+                            Leadership::Lost { reason: "no member reports being the leader".into() }
+                        }
                     });
                 }
             }

@@ -1,4 +1,4 @@
-//! What can go wrong between a caller and an agent.
+//! Errors that an agent returns to its callers.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -15,7 +15,7 @@ use thiserror::Error;
 
 /// What to do when an agent cannot keep what it is given.
 const DISK_FULL_HINT: &str =
-    "make room on the disk of that agent's state directory, or ask another agent; reads go on";
+    "free disk space for that agent's state directory, or use another agent; reads continue";
 
 /// The agent did not start. Nothing runs and nothing is bound.
 #[derive(Debug, Error)]
@@ -31,7 +31,7 @@ pub enum StartError {
         reason: String,
     },
     /// Without a secret of the cluster a node speaks on its own machine only.
-    #[error("--gossip {addr} is no loopback address, and there is no {}", secret.display())]
+    #[error("--gossip {addr} is not a loopback address, and {} is missing", secret.display())]
     NoSecret {
         /// What was given.
         addr: SocketAddr,
@@ -42,7 +42,9 @@ pub enum StartError {
     #[error(transparent)]
     Credentials(#[from] cairn_trust::tls::SecureError),
     /// Peers cannot dial every address at once.
-    #[error("gossip listens on {bound}, and which address peers are to dial is not known")]
+    #[error(
+        "gossip listens on {bound}, and the address to advertise to peers cannot be determined"
+    )]
     Advertise {
         /// Where it listens.
         bound: SocketAddr,
@@ -57,10 +59,10 @@ pub enum StartError {
         source: std::io::Error,
     },
     /// The state directory could not be opened.
-    #[error("state directory cannot be used")]
+    #[error("cannot use the state directory")]
     Store(#[from] cairn_store::StoreError),
     /// The identity in the state directory could not be used.
-    #[error("identity in {} cannot be used: {reason}", path.display())]
+    #[error("cannot use the node identity in {}: {reason}", path.display())]
     Identity {
         /// The file.
         path: PathBuf,
@@ -68,7 +70,7 @@ pub enum StartError {
         reason: String,
     },
     /// The evaluation engine could not be made.
-    #[error("evaluation engine cannot be made: {reason}")]
+    #[error("cannot create the evaluation engine: {reason}")]
     Engine {
         /// Why.
         reason: String,
@@ -80,20 +82,21 @@ impl StartError {
     pub fn hint(&self) -> Option<String> {
         match self {
             StartError::NoSecret { .. } => Some(
-                "copy cluster.key from another machine of the cluster, or make one with \
-                 `cairn keys secret DIR --add`"
+                "copy cluster.key from another host of the cluster, or create one with `cairn \
+                 keys secret DIR --add`"
                     .into(),
             ),
             StartError::Credentials(error) => Some(error.hint()),
             StartError::Advertise { bound } => {
-                Some(format!("name it: --advertise HOST:{}", bound.port()))
+                Some(format!("specify it with --advertise HOST:{}", bound.port()))
             }
             StartError::Bind { addr, .. } => Some(format!(
-                "choose another address or port 0 instead of {addr}, or stop who holds it"
+                "choose another address or port 0 instead of {addr}, or stop the process that \
+                 uses it"
             )),
             StartError::Store(error) => error.hint(),
             StartError::Identity { .. } => Some(
-                "an identity is never repaired in place: restore the file, or start with a new \
+                "an identity cannot be repaired in place: restore the file, or start with a new \
                  state directory (a new origin)"
                     .into(),
             ),
@@ -124,7 +127,7 @@ pub struct Stopped {
 pub enum NoCoordinator {
     /// It has none in its settings.
     #[error("this agent is not a controller; {}", match controllers.is_empty() {
-        true => "it knows no live one".to_owned(),
+        true => "no live controller is known".to_owned(),
         false => format!("the controllers are {}", controllers.join(", ")),
     })]
     NotController {
@@ -148,7 +151,8 @@ impl NoCoordinator {
             }
             NoCoordinator::Foreign(_) => identity::FIX,
             NoCoordinator::Unreachable(_) => {
-                "try again when etcd is back; live versions keep serving, and `cairn rollback --break-glass` works meanwhile"
+                "retry when etcd is reachable; live versions keep serving, and `cairn rollback \
+                 --break-glass` works without it"
             }
         }
     }
@@ -190,7 +194,7 @@ pub enum PublishError {
         limit_bytes: u64,
     },
     /// The level was not reached in time: **the outcome is unknown**.
-    #[error("level not reached within {timeout:?}: outcome unknown")]
+    #[error("durability level not reached within {timeout:?}: outcome unknown")]
     Timeout {
         /// How long it waited.
         timeout: Duration,
@@ -213,15 +217,16 @@ impl PublishError {
             PublishError::Timeout { .. }
             | PublishError::Unconfirmed { .. }
             | PublishError::Stopped(_) => {
-                Some("retry with the same idempotency key: a retry returns the first id")
+                Some("retry with the same idempotency key: a retry returns the original event id")
             }
             PublishError::Refused { hint, .. } => Some(hint),
             PublishError::DiskFull { .. } => Some(DISK_FULL_HINT),
-            PublishError::LogFull { .. } => {
-                Some("publish more slowly, or raise --event-log: the oldest make room in a moment")
-            }
+            PublishError::LogFull { .. } => Some(
+                "publish more slowly, or raise --event-log; the oldest events are evicted \
+                 shortly",
+            ),
             PublishError::Limit { .. } => {
-                Some("put large content elsewhere and publish its address")
+                Some("store large content elsewhere and publish a reference to it")
             }
         }
     }
@@ -283,7 +288,10 @@ pub enum AddBundleError {
         digest: Digest,
     },
     /// The version exists with other content. Versions are create-only.
-    #[error("{ruleset} {version} exists as {existing}, this bundle is {offered}")]
+    #[error(
+        "{ruleset} {version} already exists with digest {existing}; this bundle has digest \
+         {offered}"
+    )]
     VersionExists {
         /// Rule set.
         ruleset: String,
@@ -342,11 +350,11 @@ impl AddBundleError {
             }
             AddBundleError::NoCoordinator(error) => Some(error.hint()),
             AddBundleError::VersionExists { .. } => {
-                Some("choose the next version: a published version never changes")
+                Some("use a new version number: published versions are immutable")
             }
             AddBundleError::Unreachable { .. } => Some(
                 "publishing a bundle needs the coordinator (events and reads do not): restore it \
-                 and publish again, the same bundle is accepted twice",
+                 and publish again; publishing the same bundle twice is safe",
             ),
             AddBundleError::MissingFragment { .. } => {
                 Some("upload the envelope together with every fragment of its manifest")
@@ -421,9 +429,11 @@ impl ProposeError {
     /// What to do now.
     pub fn hint(&self) -> Option<&'static str> {
         match self {
-            ProposeError::Conflict { .. } => Some("read the channel again and decide again"),
+            ProposeError::Conflict { .. } => {
+                Some("read the channel's current state, then retry if the change still applies")
+            }
             ProposeError::Outdated(_) => {
-                Some("upgrade these agents first, or leave the feature out")
+                Some("upgrade these agents first, or do not use the feature")
             }
             ProposeError::NoContent(_) => {
                 Some("publish it again from the same source, with the same --version")
@@ -442,13 +452,13 @@ impl ProposeError {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum KillError {
     /// Signature or content do not hold, or there is no room for it.
-    #[error("record refused: {reason}")]
+    #[error("kill switch record refused: {reason}")]
     Refused {
         /// Why.
         reason: String,
     },
     /// Somebody was faster, or the caller looked at an old state.
-    #[error("`{rule}` on {channel} was switched {} meanwhile, by {actor}: {reason}", word(*off))]
+    #[error("`{rule}` on {channel} was {} concurrently by {actor}: {reason}", word(*off))]
     Overtaken {
         /// Where.
         channel: String,
@@ -467,7 +477,7 @@ pub enum KillError {
 }
 
 fn word(off: bool) -> &'static str {
-    if off { "off" } else { "on" }
+    if off { "disabled" } else { "enabled" }
 }
 
 impl KillError {
@@ -485,10 +495,14 @@ impl KillError {
     pub fn hint(&self) -> &'static str {
         match self {
             KillError::Refused { .. } => {
-                "sign it with an operator's key of this cluster whose scope includes the channel"
+                "sign it with an operator key of this cluster whose scope includes the channel"
             }
-            KillError::Overtaken { .. } => "`cairn kill` shows what is off; decide again",
-            KillError::Stopped(_) => "ask another agent: it may have been told on",
+            KillError::Overtaken { .. } => {
+                "`cairn kill` lists the disabled rules; retry if the change still applies"
+            }
+            KillError::Stopped(_) => {
+                "check on another agent: the record may already have been gossiped"
+            }
         }
     }
 }
@@ -500,7 +514,7 @@ pub enum RenewKeysError {
     #[error(transparent)]
     Refused(#[from] Refusal),
     /// It is in force, but not on disk: the next start does not know it.
-    #[error("the key list is in force, but could not be kept: {reason}")]
+    #[error("the key list is in effect, but could not be saved: {reason}")]
     NotKept {
         /// Why.
         reason: String,
@@ -515,8 +529,10 @@ impl RenewKeysError {
     pub fn hint(&self) -> &'static str {
         match self {
             RenewKeysError::Refused(refusal) => refusal.hint(),
-            RenewKeysError::NotKept { .. } => "make room in its state directory and send it again",
-            RenewKeysError::Stopped(_) => "ask another agent, or start it again",
+            RenewKeysError::NotKept { .. } => {
+                "free disk space for the agent's state directory and send the key list again"
+            }
+            RenewKeysError::Stopped(_) => "use another agent, or restart this one",
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What callers and the coordinator send to the event loop.
+//! Events that callers and the coordinator send to the event loop.
 
 use cairn_control::archive::identity::Foreign;
 use cairn_control::{Snapshot, durability};

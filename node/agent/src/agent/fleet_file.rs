@@ -18,7 +18,10 @@ impl FleetFile {
         let path = store.dir().path(FILE);
         let saved = std::fs::read_to_string(&path).ok().and_then(|text| text.trim().parse().ok());
         if saved.is_none() && path.exists() {
-            tracing::error!(path = %path.display(), "the fleet id is damaged; this node joins the first fleet that it meets");
+            tracing::error!(
+                path = %path.display(),
+                "fleet id file is corrupt; this node will join the first fleet it contacts"
+            );
         }
         FleetFile { store, saved, has_failed: false }
     }

@@ -1,4 +1,4 @@
-//! What the event loop's components may ask of the loop.
+//! Effects that components request from the event loop.
 
 use std::collections::VecDeque;
 
@@ -92,7 +92,7 @@ impl Fx {
     /// be acknowledged; the next start recovers from what is on disk.
     pub(super) fn fail(&mut self, error: &dyn std::error::Error, start_again: bool) {
         let reason = with_sources(error);
-        tracing::error!(reason, "the disk failed: stopping, the next start recovers from disk");
+        tracing::error!(reason, "disk I/O failed; stopping (the next start recovers from disk)");
         self.stop(Ended { reason, start_again });
     }
 

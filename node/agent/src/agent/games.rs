@@ -1,9 +1,9 @@
-//! What games on this machine are told: that the agent runs and, where they belong to other users, the
-//! rules themselves in a directory that these may enter.
+//! Files for local games: the agent's heartbeat and, for games that run as other users, copies of the rules
+//! in a directory that they can read.
 //!
-//! The state directory is private, because it holds this node's key. What games read of it is not: image,
-//! record, what is switched off, and the word that makes them look. A directory of its own (`--games`) has
-//! copies of these, in the same places, so that the SDK opens it like a state directory.
+//! The state directory is private, because it holds this node's key. The files that games read are not
+//! secret: the image, the activation record, the kill switches and the change notification word. A separate
+//! directory (`--games`) holds copies in the same layout, so that the SDK opens it like a state directory.
 
 use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions, Permissions};
@@ -32,8 +32,8 @@ const PRIVATE_MODE: u32 = 0o600;
 /// When it cannot be made or written to, or is where an agent keeps its state, this one or another.
 pub(super) fn prepare(games: &Path) -> Result<(), StartError> {
     if games.join("lock").exists() {
-        let reason =
-            "it is the state directory of an agent; games of other users get one of their own";
+        let reason = "it is an agent's state directory; games that run as other users need a \
+                      separate directory";
         return super::refuse("games", &games.display().to_string(), reason);
     }
     for dir in [games.to_owned(), games.join("live"), games.join("images")] {
@@ -91,7 +91,7 @@ impl Games {
                 && told
             {
                 let reason = with_sources(error);
-                tracing::warn!(reason, "games on this machine do not hear from the agent");
+                tracing::warn!(reason, "cannot update the heartbeat or files for local games");
             }
             told = written.is_ok() && copied;
         }

@@ -1,4 +1,4 @@
-//! What callers hold of a running agent.
+//! The handle through which callers use a running agent.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -131,7 +131,7 @@ impl AgentHandle {
                 archiver.reconcile_history(channel).await
             };
             if let Err(error) = restored.await {
-                tracing::info!(channel, %error, "the history was not read from etcd");
+                tracing::info!(channel, %error, "cannot read the channel history from etcd");
             }
         }
     }

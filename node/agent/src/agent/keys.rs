@@ -1,4 +1,4 @@
-//! The key list, and what this node signs with `controller.key`.
+//! The key list, and the records that this node signs with `controller.key`.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -97,7 +97,7 @@ impl Keys {
         let result = self.verifier.renew(list)?;
         let serial = self.verifier.keyring().list().serial;
         if result == Renewed::Taken {
-            tracing::info!(serial, "key list in force");
+            tracing::info!(serial, "key list in effect");
             self.is_unsaved = true;
             self.reload(fx);
             self.check_epoch();
@@ -170,7 +170,7 @@ impl Keys {
             // The kill that it ends may have been revoked.
             Some(Ok(notice)) if self.verifier.kill(&notice).is_err() => {}
             Some(Ok(notice)) => fx.input(Input::Notice(notice)),
-            Some(Err(error)) => tracing::error!(%error, "the end of a kill cannot be signed"),
+            Some(Err(error)) => tracing::error!(%error, "cannot sign the expiry of a kill switch"),
             None => {}
         }
     }

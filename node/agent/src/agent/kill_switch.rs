@@ -87,10 +87,15 @@ impl KillSwitches {
     pub(super) fn stored(&mut self, notice: &Notice, kills: &mut Kills, fx: &mut Fx) {
         let register = match self.verifier.kill(notice) {
             Ok(register) => register,
-            Err(error) => return tracing::error!(%error, "a kill switch no longer verifies"),
+            Err(error) => {
+                return tracing::error!(
+                    %error,
+                    "stored kill switch failed verification; not applied"
+                );
+            }
         };
         let Kill { channel, rule, off, actor, reason, .. } = register.effective().clone();
-        tracing::info!(channel, rule, off, actor, reason, "a rule was switched");
+        tracing::info!(channel, rule, off, actor, reason, "kill switch changed");
         kills.insert(register, fx.now());
         self.apply(&channel, kills, fx);
         self.answer(kills);
@@ -110,7 +115,7 @@ impl KillSwitches {
             tracing::warn!(
                 channel,
                 rule,
-                "rule enabled again: its kill was signed by a revoked key"
+                "rule enabled again: its kill switch was signed by a revoked key"
             );
         }
         kills.remove(&register);

@@ -104,7 +104,7 @@ pub async fn start(config: AgentConfig) -> Result<AgentHandle, StartError> {
 fn check(config: &AgentConfig) -> Result<(), StartError> {
     check_channels(&config.channels)?;
     if config.limits.deliveries_count_max == 0 || config.limits.requests_count_max == 0 {
-        return refuse("limits", "0", "a queue holds at least one");
+        return refuse("limits", "0", "a queue's capacity must be at least 1");
     }
     Ok(())
 }

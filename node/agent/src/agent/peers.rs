@@ -1,4 +1,4 @@
-//! The links to peers: what is sent over them, their credentials, and the peers' clocks.
+//! Peer links: outgoing frames, credentials and clock skew.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -100,7 +100,7 @@ impl Peers {
         fx: &mut Fx,
     ) {
         if let Err(error) = self.links.send(to, at, class, frame) {
-            tracing::warn!(%to, %error, "link dropped");
+            tracing::warn!(%to, %error, "peer link dropped");
             fx.input(Input::Disconnected { peer: to });
         }
     }
@@ -166,11 +166,15 @@ impl Peers {
     pub(super) fn reload(&mut self, now: Time) {
         self.reloaded_at = now;
         match self.credentials.reload() {
-            Ok(true) => tracing::info!("the new credentials are in force"),
+            Ok(true) => tracing::info!("credentials reloaded"),
             Ok(false) => {}
             Err(error) => {
                 let hint = error.hint();
-                tracing::warn!(%error, hint, "the credentials before stay in force");
+                tracing::warn!(
+                    %error,
+                    hint,
+                    "cannot reload credentials; the previous ones stay in effect"
+                );
             }
         }
         // Also without news: a certificate ends by itself.

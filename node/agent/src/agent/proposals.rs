@@ -1,4 +1,4 @@
-//! Admitted directives whose callers wait until they are durable here.
+//! Admitted directives whose callers wait until they are durable on this node.
 
 use std::collections::BTreeMap;
 

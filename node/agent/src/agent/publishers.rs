@@ -1,4 +1,4 @@
-//! Events that callers publish here, until the core answers.
+//! Event publications that are waiting for the core's result.
 
 use std::collections::BTreeMap;
 

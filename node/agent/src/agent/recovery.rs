@@ -1,4 +1,5 @@
-//! The state directory at a start: whose it is and what it holds, also when the disk damaged it.
+//! Opening the state directory at startup: node identity and stored state, including recovery from
+//! corruption.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -51,7 +52,11 @@ pub(super) fn open(
 fn identity(dir: &StateDir) -> Result<Identity, StartError> {
     let found = node_key::load_or_create(dir).or_else(|error| match error {
         IdentityError::Malformed { path, reason } => {
-            tracing::error!(path = %path.display(), reason, "this node's key is lost: it takes a new one");
+            tracing::error!(
+                path = %path.display(),
+                reason,
+                "node key is corrupt; generating a new one"
+            );
             Store::disown(dir)?;
             node_key::load_or_create(dir)
         }

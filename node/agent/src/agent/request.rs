@@ -1,4 +1,4 @@
-//! What callers ask of an agent, and what they get.
+//! Request and response types of the agent's handle.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;

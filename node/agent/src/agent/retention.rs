@@ -1,4 +1,4 @@
-//! The event log of this node: how much of it is kept, what is wrong with it, and what was put aside.
+//! This node's event log: retention, health problems and dead-lettered events.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,17 +42,18 @@ impl Trouble {
     fn describe(self, log: &LogStatus) -> String {
         match self {
             Trouble::Streams => format!(
-                "{} of {} event streams are known, then new publishers are refused: give every agent \
-                 that may lead controller.key, it decides what is forgotten",
+                "{} of {} event streams are in use, and new publishers are refused at the limit: \
+                 install controller.key on every controller so that the leader can expire old \
+                 streams",
                 log.streams, log.streams_max
             ),
             Trouble::SetAside => format!(
-                "{} events that this agent took while it was alone for days are set aside: \
-                 `cairn events aside` shows them",
+                "{} events that this agent accepted while it was partitioned for days are \
+                 dead-lettered: `cairn events aside` lists them",
                 log.set_aside
             ),
             Trouble::Short => format!(
-                "events are kept for {} min only, not for {} h: {} of {} MiB are used, raise \
+                "event retention is only {} min instead of {} h: {} of {} MiB are used; raise \
                  --event-log or lower --keep-events",
                 log.age_ms / 60_000,
                 log.age_max_ms / 3_600_000,
@@ -134,7 +135,7 @@ impl Retention {
     pub(super) fn events_set_aside(&mut self, events: u64, now: Time) {
         self.set_aside += events;
         self.again = now.since(Time::ZERO) < YOUNG;
-        tracing::warn!(events, "this agent was alone for too long: events are set aside");
+        tracing::warn!(events, "events dead-lettered: this agent was partitioned for too long");
     }
 
     /// Records how many events are still set aside.
@@ -146,7 +147,7 @@ impl Retention {
     fn publish_again(&self, boot: u64, publishers: &mut Publishers, fx: &mut Fx) {
         let aside = match batches(&self.store) {
             Ok(aside) => aside,
-            Err(error) => return tracing::error!(%error, "cannot read events that are set aside"),
+            Err(error) => return tracing::error!(%error, "cannot read dead-lettered events"),
         };
         for (key, batch) in aside.into_iter().filter(|(_, b)| b.stream.life.boot == boot) {
             let mut answers = Vec::new();
@@ -168,7 +169,10 @@ impl Retention {
                 });
                 match left.await {
                     Ok(left) => drop(internal.send(Completion::SetAside(left))),
-                    Err(error) => tracing::error!(%error, "cannot forget what is published again"),
+                    Err(error) => tracing::error!(
+                        %error,
+                        "cannot remove republished events from the dead-letter queue"
+                    ),
                 }
             });
         }
@@ -201,7 +205,7 @@ mod tests {
         );
         let short = LogStatus { short: true, ..young };
         assert_eq!(Trouble::of(&short), Some(Trouble::Short));
-        assert!(Trouble::Short.describe(&short).contains("kept for 420 min only, not for 72 h"));
+        assert!(Trouble::Short.describe(&short).contains("only 420 min instead of 72 h"));
         assert_eq!(Trouble::of(&LogStatus { age_ms: 60 * hour, ..short.clone() }), None);
         assert_eq!(
             Trouble::of(&LogStatus { set_aside: 3, ..short.clone() }),

@@ -1,7 +1,7 @@
-//! What failed because of this machine, not of the content: no space, no memory, a compiler that does
-//! not start. It is tried again, ever more seldom, until the fault is over.
+//! Retries after local faults, which the host causes rather than the content: no disk space, no memory, or
+//! a compiler that does not start. They use exponential backoff and continue until the fault clears.
 //!
-//! Attempts write nothing durable, and peers hear of a fault once, not of each attempt.
+//! Attempts write nothing durable, and a fault is reported to peers once, not on each attempt.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What whoever leads needs to fire the timers of a channel, and what it says of them.
+//! The channel state that the leader needs to fire timers, and the checkpoints that it publishes.
 
 use cairn_gossip::{ChannelRecord, Notice, Replica};
 use cairn_sdk::Kills;

@@ -1,5 +1,5 @@
-//! A version number never gets a second content, also when the coordinator lost its data: nodes
-//! remember what each number stands for, and tell it again before anything new is taken.
+//! Keeps version numbers immutable even if the coordinator loses its data: nodes store the digest of each
+//! version, and register it again before a new version is accepted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -102,14 +102,28 @@ pub(super) async fn tell(
     for head in missing {
         let (ruleset, version) = (&head.ruleset, &head.bundle.version);
         match coordinator.register_version(VersionRecord::from(head)).await {
-            Ok(Registered::Created) => tracing::info!(ruleset, version, "registered again"),
+            Ok(Registered::Created) => {
+                tracing::info!(ruleset, version, "version registered with the coordinator again")
+            }
             Ok(Registered::AlreadySame) => {}
             Ok(Registered::Conflict { existing }) => {
-                tracing::error!(ruleset, version, %existing, "the version has two contents");
+                tracing::error!(
+                    ruleset,
+                    version,
+                    %existing,
+                    "version conflict: the coordinator has another digest for this version"
+                );
             }
             Err(error @ CoordinatorError::Unreachable { .. }) => return Err(error),
             // It stands in the way of nobody but this version.
-            Err(error) => tracing::warn!(ruleset, version, %error, "not registered again"),
+            Err(error) => {
+                tracing::warn!(
+                    ruleset,
+                    version,
+                    %error,
+                    "cannot register the version with the coordinator again; skipped"
+                )
+            }
         }
     }
     Ok(())

@@ -115,7 +115,11 @@ impl Watcher {
             // Held until this future is dropped. Registration is retried while the coordinator is away or refuses.
             let registered = self.coordinator.register_node(self.node.clone()).await;
             if let Err(error) = &registered {
-                tracing::warn!(%error, hint = error.hint(), "this node cannot be in the registry");
+                tracing::warn!(
+                    %error,
+                    hint = error.hint(),
+                    "cannot register this node with the coordinator"
+                );
             }
             loop {
                 tokio::time::sleep(PROBE_PERIOD).await;

@@ -112,7 +112,7 @@ fn broadcasts(live: &Live, instant: &Instant) -> Result<Vec<Broadcast>, String> 
         pity: PityMap::new(),
     };
     let Some(evaluated) = live.evaluate(&[request]).pop() else {
-        return Err("no answer to an evaluation".to_owned());
+        return Err("the evaluation returned no result".to_owned());
     };
     let evaluated = evaluated.map_err(|error| error.to_string())?;
     let mut seen: BTreeMap<(&str, &str), usize> = BTreeMap::new();
@@ -221,7 +221,10 @@ impl Host for AgentHost {
         async move {
             let version = self.versions.get(&instant.channel, &instant.digest).await;
             let Version::Here { live, .. } = version else {
-                return Err(format!("version {} is not here any more", instant.digest.short()));
+                return Err(format!(
+                    "version {} is no longer stored on this node",
+                    instant.digest.short()
+                ));
             };
             let kills = self.kills().get(&instant.channel).cloned().unwrap_or_default();
             broadcasts(&live.under(&kills), instant)
@@ -268,14 +271,14 @@ impl Host for AgentHost {
             count,
             more,
             ?why,
-            "timer instants were missed and are not fired"
+            "missed timer instants skipped"
         );
         self.agent.metrics().timers_skipped(u64::try_from(*count).unwrap_or(u64::MAX));
     }
 
     fn failed(&self, instant: &Instant, reason: &str) {
         let Instant { channel, timer, at_ms, .. } = instant;
-        tracing::error!(channel, timer, at_ms, reason, "timer instant cannot be fired");
+        tracing::error!(channel, timer, at_ms, reason, "cannot fire timer instant; skipped");
         self.agent.metrics().timers_skipped(1);
     }
 }

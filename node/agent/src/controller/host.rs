@@ -1,4 +1,4 @@
-//! What the controller needs of the node that it runs on.
+//! The interface that the controller needs from its node.
 
 use bytes::Bytes;
 use cairn_coordinator::Leadership;

@@ -1,4 +1,4 @@
-//! Whether this node fires timers. Pure.
+//! Decides whether this node fires timers. Pure.
 
 use cairn_coordinator::Leadership;
 

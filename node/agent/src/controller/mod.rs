@@ -1,23 +1,23 @@
-//! The elected one: fires the timers of every channel, whether it serves that channel or not.
+//! The leader's tasks: driving rollouts, and firing the timers of every channel, served locally or not.
 //!
-//! | module | noun |
+//! | module | contents |
 //! |---|---|
-//! | [`timers`] | which instants are to be fired now (pure) |
+//! | [`timers`] | which instants are due (pure) |
 //! | [`leadership`] | whether this node fires them (pure) |
 //! | [`timer_events`] | the keys and seeds of an instant's events (pure) |
 //! | `rollout_driver` | signing and proposing what `cairn_control` decides for the leader |
-//! | [`host`] | what the controller needs of its node |
-//! | `run` | the loop between them |
-//! | `agent_host` | the host that is an agent |
-//! | `versions` | the versions whose timers it evaluates |
+//! | [`host`] | the interface that the controller needs from its node |
+//! | `run` | the loop that connects them |
+//! | `agent_host` | the host implementation for an agent |
+//! | `versions` | the versions whose timers are evaluated |
 //!
-//! Every node runs one. Who leads is elected by the coordinator; while nobody is elected (etcd is
-//! away), the live controller with the lowest id stands in. Two leaders at once are harmless: an
-//! instant's events are a pure function of (digest, timer, instant) and carry a key, and the first
-//! copy at a node is the only one that is delivered there.
+//! Every node runs these tasks. The leader is elected through the coordinator. While there is no leader
+//! (etcd is unreachable), the live controller with the lowest id fires timers, or the lowest live agent if
+//! no controller is alive. Two concurrent leaders are harmless: an instant's events are a pure function of
+//! (digest, timer, instant) and carry a key, and each node delivers only the first copy.
 //!
-//! Writing the fleet's higher generation back to a coordinator that fell behind is the agent's
-//! task: it sees both sides in its loop.
+//! The agent, not this module, writes the fleet's higher generation back to a coordinator that fell behind,
+//! because its event loop sees both states.
 
 mod agent_host;
 pub mod host;

@@ -68,7 +68,7 @@ fn log(action: Action, directive: &Directive) {
         }
         Action::ReplaceCanary => tracing::info!(channel, generation, version, "canary replaced"),
         Action::Confirm => {
-            tracing::info!(channel, generation, version, "bridge's release confirmed")
+            tracing::info!(channel, generation, version, "bridge release confirmed")
         }
         Action::RollBack => {
             let failed = directive.quarantined.first().map(|failed| &failed.version.version);

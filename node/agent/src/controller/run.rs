@@ -1,4 +1,4 @@
-//! The controller's loop: it asks the pure parts and does what they say.
+//! The controller's loop: it calls the pure modules and carries out their decisions.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -131,7 +131,7 @@ impl<H: Host> Run<H> {
         if leads == self.leads {
             return;
         }
-        tracing::info!(leads, elected = !lowest, "timers: leadership changed");
+        tracing::info!(leads, elected = !lowest, "timer leadership changed");
         self.leads = leads;
         // What waits is fired by the next leader.
         self.begin(None);
@@ -163,7 +163,7 @@ impl<H: Host> Run<H> {
         let (_, before) = std::mem::replace(&mut self.looked, (now, now_ms));
         let Some(now_ms) = now_ms else {
             if before.is_some() {
-                tracing::warn!("timers wait: most peers say another time than this machine");
+                tracing::warn!("timers paused: this host's clock disagrees with most peers");
             }
             self.begin(None);
             return true;
@@ -215,7 +215,7 @@ impl<H: Host> Run<H> {
             Ok(()) => {}
             Err(NotPublished::Later(reason)) => {
                 let pause = self.retry.map_or(PAUSE_MIN, |(_, pause)| (pause * 2).min(PAUSE_MAX));
-                tracing::warn!(?instant, reason, ?pause, "timer not fired yet; trying again");
+                tracing::warn!(?instant, reason, ?pause, "cannot fire timer; retrying");
                 self.retry = Some((Monotonic::now() + pause, pause));
                 return true;
             }

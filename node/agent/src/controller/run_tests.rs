@@ -1,4 +1,4 @@
-//! The loop on a node made of channels: its clock, its campaign and its log are the test's.
+//! Tests of the loop on a simulated host, whose clock, election and log the test controls.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;

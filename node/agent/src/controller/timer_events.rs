@@ -1,4 +1,4 @@
-//! What one firing of a timer publishes. Pure: equal instants give equal bytes on every node.
+//! The events that one firing of a timer publishes. Pure: equal instants give equal bytes on every node.
 
 use cairn_gossip::EventKey;
 use cairn_merkle::Digest;

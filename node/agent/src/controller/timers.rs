@@ -1,26 +1,26 @@
-//! Which instants of which timers are to be fired now. Pure: the clock is an argument.
+//! Decides which timer instants are due. Pure: the time is an argument.
 //!
-//! Whoever leads has one of these for as long as it leads and its clock goes on, over every channel of the cluster. What makes
-//! a fail-over harmless is outside of any one node: an instant's events are a pure function of (digest,
-//! timer, instant) and carry keys, so firing twice is suppressed. What is decided here is that none is
-//! left out without a word:
-//! - a timer has a *cursor*: every instant up to it was fired, or skipped on the record. It begins where
-//!   the replicated record of the channel ends ([`View::handled_ms`]), and the keys of newer events
-//!   move it on ([`Timers::unhandled`]);
-//! - an instant older than [`Limits::late_ms_max`] is skipped: its key may be forgotten, so nobody can tell
-//!   any more whether a leader without a record fired it;
-//! - what was asked for stays at the front of the queue until its events are durable
-//!   ([`Timers::done`]), however long that takes;
-//! - instants that passed while nobody led are fired late or skipped as the timer declares, and every
-//!   skip is a [`Skipped`].
+//! The leader keeps one scheduler for all channels of the cluster, until it loses leadership or its clock
+//! jumps. Failover is safe regardless of any node's state: an instant's events are a pure function of
+//! (digest, timer, instant) and carry keys, so duplicates are suppressed. This module guarantees that no
+//! instant is dropped silently:
+//! - Each timer has a *cursor*: every instant up to it was fired or reported as skipped. The cursor starts
+//!   at the channel's replicated checkpoint ([`View::handled_ms`]), and the keys of newer events advance it
+//!   ([`Timers::unhandled`]).
+//! - An instant older than [`Limits::late_ms_max`] is skipped. Its key may have expired, so it is
+//!   impossible to know whether a leader fired it without writing a checkpoint.
+//! - A requested instant stays at the front of the queue until its events are durable ([`Timers::done`]),
+//!   however long that takes.
+//! - Instants that passed while there was no leader are fired late or skipped, as the timer declares. Every
+//!   skip is reported as a [`Skipped`].
 //!
-//! A clock that was wrong changes when instants are fired, and nothing else: once it is set, the node
-//! begins to lead anew, by record and keys. What the record says of a time still to come was fired too
-//! early, by a clock that was ahead; the keys say of each instant whether it was.
+//! A wrong clock affects only when instants are fired. Once it is corrected, the node rebuilds the
+//! scheduler from the checkpoint and the keys. A checkpoint in the future means that a fast clock fired
+//! instants early; the keys show which ones.
 //!
-//! Two bounds keep a fleet that slept for a year from being flooded: [`Limits::late_per_timer_max`] and
-//! [`Limits::late_per_channel_max`]. The newest instants are kept, the older ones are skipped on the
-//! record.
+//! Two limits keep a fleet that was down for a long time from being flooded: [`Limits::late_per_timer_max`]
+//! and [`Limits::late_per_channel_max`]. The newest instants are kept, and older ones are reported as
+//! skipped.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

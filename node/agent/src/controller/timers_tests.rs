@@ -1,4 +1,4 @@
-//! Tests of the timers' decisions: by hand, then every fail-over that chance can think of.
+//! Tests of timer scheduling: specific cases, then randomized failovers.
 
 use std::collections::{BTreeMap, BTreeSet};
 

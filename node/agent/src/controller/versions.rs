@@ -1,7 +1,8 @@
-//! The versions whose timers whoever leads evaluates, on channels that it serves and on all others.
+//! The versions whose timers the leader evaluates, for all channels, served locally or not.
 //!
-//! A controller stores the bundles of every channel. What is live here is used as it is; any other version
-//! is read from its bundle and interpreted: a few evaluations at each instant are not worth machine code.
+//! A controller stores the bundles of every channel. A version that is live on this node is used directly.
+//! Any other is read from its bundle and interpreted, because a few evaluations per instant do not justify
+//! compiling it to machine code.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -72,7 +73,7 @@ fn here(live: Arc<Live>) -> Version {
     let parsed = live.timers().into_iter().map(|def| {
         Timer::new(live.ruleset(), &def).inspect_err(|error| {
             // The compiler refuses these; a bundle from elsewhere may hold one.
-            tracing::error!(timer = def.name, %error, "timer cannot be scheduled");
+            tracing::error!(timer = def.name, %error, "cannot schedule timer; skipped");
         })
     });
     let timers = parsed.filter_map(Result::ok).collect();
@@ -96,7 +97,11 @@ fn stored(agent: &AgentHandle, digest: &Digest) -> Version {
     match image.and_then(|image| Live::interpreted(image, &manifest.version, *digest)) {
         Ok(live) => here(Arc::new(live)),
         Err(reason) => {
-            tracing::warn!(%digest, reason, "timers go by the version before this one");
+            tracing::warn!(
+                %digest,
+                reason,
+                "cannot load version for timers; using the previous version's timers"
+            );
             Version::Refused
         }
     }

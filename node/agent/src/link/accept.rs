@@ -1,8 +1,8 @@
-//! Connections that others dialled, until they are known for peers.
+//! Inbound connections, until the handshake authenticates them.
 //!
-//! Anybody can open a connection and say nothing. So strangers have places of their own: when all
-//! are taken, the one that has been silent longest makes room. A peer greets within milliseconds
-//! and is through before that.
+//! Anyone can open a connection and send nothing, so unauthenticated connections have their own pool. When
+//! it is full, the connection that has been idle longest is evicted. A real peer completes the handshake
+//! within milliseconds, before it can be evicted.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! One connection to a peer: what arrives goes to the loop, what the peer's queue holds leaves.
+//! One peer connection: forwards received frames to the event loop, and writes the peer's queue.
 
 use std::io::IoSlice;
 use std::sync::Arc;
@@ -69,7 +69,7 @@ impl Connection {
             let frame = match timeout(idle, next).await {
                 Ok(Ok(frame)) => frame,
                 Ok(Err(error)) => return error,
-                Err(_) => return LinkError::Timeout { what: "speak", limit: idle },
+                Err(_) => return LinkError::Timeout { what: "send a frame", limit: idle },
             };
             // An answer to our silence is no wish of the other side.
             if body != HEARD[4..] {
@@ -128,7 +128,7 @@ async fn write_all(
     mut frames: &mut [Bytes],
     limit: Duration,
 ) -> Result<(), LinkError> {
-    let late = |_| LinkError::Timeout { what: "write", limit };
+    let late = |_| LinkError::Timeout { what: "accept a write", limit };
     let failed = |source| LinkError::Io { what: "write", source };
     while !frames.is_empty() {
         let slices: Vec<IoSlice<'_>> =

@@ -1,4 +1,4 @@
-//! Dialling: from an address, maybe a name, to a connection whose other end is known.
+//! Outbound connections: resolves an address, connects and authenticates the peer.
 
 use std::net::SocketAddr;
 
@@ -24,8 +24,8 @@ pub(super) async fn dial(
     addr: &Address,
     wanted: impl Fn(&NodeId) -> bool,
 ) -> Result<Greeted, LinkError> {
-    let late = |_| LinkError::Timeout { what: "answer", limit: greeter.within };
-    let failed = |source| LinkError::Io { what: "look up the address", source };
+    let late = |_| LinkError::Timeout { what: "respond", limit: greeter.within };
+    let failed = |source| LinkError::Io { what: "resolve the address", source };
     let found = timeout(greeter.within, lookup_host(addr.parts())).await;
     let mut found: Vec<SocketAddr> = found.map_err(late)?.map_err(failed)?.collect();
     // One name may stand for the whole fleet: not everybody begins with the same node.
@@ -48,7 +48,7 @@ async fn one(greeter: &Greeter, at: SocketAddr) -> Result<Greeted, LinkError> {
     if greeter.credentials.is_loopback_only() && !at.ip().to_canonical().is_loopback() {
         return Err(LinkError::NoSecret { addr: at });
     }
-    let late = |_| LinkError::Timeout { what: "answer", limit: greeter.within };
+    let late = |_| LinkError::Timeout { what: "respond", limit: greeter.within };
     let failed = |source| LinkError::Io { what: "connect", source };
     let stream = timeout(greeter.within, TcpStream::connect(at)).await;
     greeter.greet(stream.map_err(late)?.map_err(failed)?, LinkSide::Dialler).await

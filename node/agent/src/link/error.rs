@@ -1,4 +1,4 @@
-//! How a link fails.
+//! Link errors.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -19,10 +19,14 @@ pub enum LinkError {
     #[error(transparent)]
     Frame(#[from] FrameError),
     /// It did not begin with a hello.
-    #[error("it began with another frame than a hello")]
+    #[error("handshake failed: the peer's first frame is not a hello")]
     NoHello,
     /// It belongs to another cluster.
-    #[error("it belongs to cluster {}, this node to {}", actual.short(), expected.short())]
+    #[error(
+        "the peer belongs to cluster {}, but this node belongs to cluster {}",
+        actual.short(),
+        expected.short()
+    )]
     OtherCluster {
         /// Its cluster.
         actual: Digest,
@@ -30,10 +34,13 @@ pub enum LinkError {
         expected: Digest,
     },
     /// It belongs to another fleet.
-    #[error("it {0}")]
+    #[error("the peer {0}")]
     OtherFleet(#[from] Foreign),
     /// No protocol is spoken by both.
-    #[error("it speaks protocols {min} to {max}, this node {own_min} to {own_max}")]
+    #[error(
+        "no common protocol version: the peer supports {min} to {max}, this node {own_min} to \
+         {own_max}"
+    )]
     OtherProtocol {
         /// Its oldest.
         min: u16,
@@ -45,16 +52,16 @@ pub enum LinkError {
         own_max: u16,
     },
     /// It named a key that it does not own.
-    #[error("it says that it is node {node} and does not prove it")]
+    #[error("peer authentication failed: invalid handshake signature for node {node}")]
     Forged {
         /// Whose key it named.
         node: NodeId,
     },
     /// What proved it is no longer accepted.
-    #[error("its certificate is no longer accepted")]
+    #[error("the peer's certificate is no longer trusted")]
     Expired,
     /// It reads more slowly than it is told things.
-    #[error("it leaves {queued_bytes} bytes unread, limit {bytes_max}")]
+    #[error("the peer reads too slowly: {queued_bytes} bytes queued, limit {bytes_max}")]
     Slow {
         /// Bytes waiting.
         queued_bytes: usize,
@@ -62,33 +69,33 @@ pub enum LinkError {
         bytes_max: usize,
     },
     /// Something took too long.
-    #[error("it took longer than {limit:?} to {what}")]
+    #[error("the peer took longer than {limit:?} to {what}")]
     Timeout {
-        /// What: `answer`, `write`, `greet`, `speak`, `finish a frame`.
+        /// The action that timed out, such as `complete the handshake` or `finish a frame`.
         what: &'static str,
         /// The limit.
         limit: Duration,
     },
     /// There are as many links as there may be.
-    #[error("{max} links stand, which is the limit")]
+    #[error("link limit of {max} reached")]
     TooMany {
         /// The limit.
         max: usize,
     },
     /// Nothing more was to be said on it.
-    #[error("it was no longer needed")]
+    #[error("the connection is no longer needed")]
     Unneeded,
     /// The other side closed it.
-    #[error("it was closed by the other side")]
+    #[error("connection closed by the peer")]
     Closed,
     /// The name of where to dial stands for no address.
-    #[error("{addr} stands for no address")]
+    #[error("{addr} does not resolve to any address")]
     NoAddress {
         /// What was to be dialled.
         addr: Address,
     },
     /// Without a secret of the cluster a node speaks on its own machine only.
-    #[error("{addr} is on another machine, and this node has no cluster.key")]
+    #[error("{addr} is on another host, and this node has no cluster.key")]
     NoSecret {
         /// What was to be dialled.
         addr: SocketAddr,
@@ -115,7 +122,9 @@ impl LinkError {
             LinkError::OtherCluster { .. } => Some("cluster"),
             LinkError::OtherFleet(_) => Some("fleet"),
             LinkError::OtherProtocol { .. } => Some("protocol"),
-            LinkError::Timeout { what: "greet" | "finish a frame", .. } => Some("slow"),
+            LinkError::Timeout { what: "complete the handshake" | "finish a frame", .. } => {
+                Some("slow")
+            }
             LinkError::TooMany { .. } => Some("limit"),
             _ => None,
         }
@@ -127,17 +136,17 @@ impl LinkError {
             LinkError::Handshake(error) => Some(error.hint()),
             LinkError::Frame(error) => Some(error.hint()),
             LinkError::NoHello | LinkError::Forged { .. } => {
-                Some("the other side is not a Cairn agent, or is broken")
+                Some("the peer is not a Cairn agent, or is faulty")
             }
             LinkError::OtherCluster { .. } => {
-                Some("check that both agents were given the same root.pub, and the seed addresses")
+                Some("check the seed addresses, and that both agents have the same root.pub")
             }
             LinkError::OtherFleet(_) => Some(identity::FIX),
-            LinkError::OtherProtocol { .. } => Some("update the older of the two agents"),
-            LinkError::NoAddress { .. } => Some("check the name, and this machine's DNS"),
-            LinkError::NoSecret { .. } => {
-                Some("copy cluster.key from another machine of the cluster")
+            LinkError::OtherProtocol { .. } => Some("upgrade the older of the two agents"),
+            LinkError::NoAddress { .. } => {
+                Some("check the host name and this host's DNS configuration")
             }
+            LinkError::NoSecret { .. } => Some("copy cluster.key from another host of the cluster"),
             _ => None,
         }
     }

@@ -45,7 +45,7 @@ impl Links {
         inputs: &mut Vec<Input>,
     ) -> bool {
         let Err(foreign) = self.join(fleet, inputs) else { return true };
-        tracing::warn!(%peer, hint = identity::FIX, "link dropped: the peer {foreign}");
+        tracing::warn!(%peer, hint = identity::FIX, "peer link dropped: the peer {foreign}");
         self.give_up(&peer);
         inputs.push(Input::Disconnected { peer });
         false

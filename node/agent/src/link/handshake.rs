@@ -1,4 +1,4 @@
-//! How a link begins: TLS, then a hello from each side.
+//! The link handshake: TLS, then a hello frame from each side.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -64,7 +64,7 @@ impl Greeter {
             let hello =
                 Frame::new(Body::Hello(Hello { proof, fleet: announced, ..self.hello.clone() }))
                     .encode()?;
-            let failed = |source| LinkError::Io { what: "greet", source };
+            let failed = |source| LinkError::Io { what: "complete the handshake", source };
             stream.write_all(&hello).await.map_err(failed)?;
             stream.flush().await.map_err(failed)?;
             let first = reader::next(&mut stream, &mut Vec::new(), self.within).await?;
@@ -90,7 +90,7 @@ impl Greeter {
                 stream,
             })
         };
-        let late = |_| LinkError::Timeout { what: "greet", limit: self.within };
+        let late = |_| LinkError::Timeout { what: "complete the handshake", limit: self.within };
         timeout(self.within, greeting).await.map_err(late)?
     }
 

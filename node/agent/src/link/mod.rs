@@ -1,21 +1,21 @@
-//! TCP between agents: one link a peer, in both directions, whoever dialled it.
+//! TCP between agents: one bidirectional link per peer, regardless of which side dialled.
 //!
-//! | file | noun |
+//! | module | contents |
 //! |---|---|
-//! | `dial`, `accept` | how a connection begins |
-//! | `greeting` | TLS, then a hello from each side that proves the node's key |
-//! | `connection`, `reader` | one connection that stands |
-//! | `fleet` | keeping out the nodes of other fleets |
-//! | `queue` | what waits for one peer |
-//! | `refusals` | who did what is not done, said once |
+//! | `dial`, `accept` | outbound and inbound connections |
+//! | `handshake` | TLS, then a hello from each side that proves ownership of the node's key |
+//! | `connection`, `reader` | an established connection |
+//! | `fleet` | rejection of nodes from other fleets |
+//! | `queue` | the send queue of one peer |
+//! | `refusals` | counting and rate-limited logging of refused connections |
 //!
-//! Two nodes may dial each other at the same moment. Then both connections are read; the smaller of
-//! the two writes on the newer one, the other where it last heard the smaller one, and once that was
-//! answered the smaller one closes the older.
+//! Two nodes may dial each other simultaneously. Both connections are then read. The node with the smaller
+//! id writes on the newer connection, and the other node writes on the connection where it last received a
+//! frame. Once the smaller node gets a reply on the newer connection, it closes the older one.
 //!
-//! Nothing waits on a timer: a frame that the core sends is written as soon as the socket takes
-//! it, together with whatever else is waiting. A peer that reads too slowly overflows its queue
-//! and is dropped; anti-entropy repairs it when the core connects again.
+//! No timer delays writes: a frame from the core is written as soon as the socket accepts it, together with
+//! any other queued frames. A peer that reads too slowly overflows its queue and is disconnected;
+//! anti-entropy repairs its state when the core reconnects.
 
 mod accept;
 mod connection;
@@ -239,7 +239,7 @@ impl Links {
         let bytes = match frame.downgraded(link.protocol).as_ref().unwrap_or(frame).encode() {
             Ok(bytes) => bytes,
             Err(error) => {
-                tracing::error!(%peer, %error, "a frame of ours is left out");
+                tracing::error!(%peer, %error, "cannot encode an outgoing frame; dropped");
                 return Ok(());
             }
         };
@@ -306,7 +306,7 @@ impl Links {
                 let Some(ended) = place.map(|place| link.connections.remove(place)) else { return };
                 match ended.from {
                     Some(from) => self.refusals.note(from.ip(), &reason),
-                    None => tracing::debug!(%peer, %reason, "link ended"),
+                    None => tracing::debug!(%peer, %reason, "peer link closed"),
                 }
                 match link.connections.last() {
                     Some(other) => link.queue.hand_to(other.id),
@@ -348,10 +348,16 @@ impl Links {
                         };
                         let known = self.unreached.insert(addr.clone(), reason.clone());
                         if known.as_ref() != Some(&reason) {
-                            tracing::info!(%addr, reason, "no way into the cluster there yet");
+                            tracing::info!(
+                                %addr,
+                                reason,
+                                "cannot join the cluster through this seed; retrying"
+                            );
                         }
                     }
-                    (Target::Peer(peer), _) => tracing::debug!(%peer, %reason, hint, "not reached"),
+                    (Target::Peer(peer), _) => {
+                        tracing::debug!(%peer, %reason, hint, "peer unreachable")
+                    }
                 }
                 None
             }
@@ -489,7 +495,9 @@ impl LinkQueue {
         for frame in frames {
             let pushed = frame.encode().map(|bytes| self.0.push(class, bytes));
             if !matches!(pushed, Ok(Ok(()))) {
-                tracing::debug!("a link is full: the rest waits to be asked for again");
+                tracing::debug!(
+                    "link queue full; remaining frames dropped until the peer requests them again"
+                );
                 return;
             }
         }

@@ -1,4 +1,4 @@
-//! What waits to be written to one peer: bounded in bytes, ordered by class.
+//! The send queue of one peer: bounded in bytes, prioritized by class.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};

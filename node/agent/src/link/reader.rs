@@ -1,4 +1,4 @@
-//! Frames from a connection: the length is checked before anything is allocated.
+//! Reads frames from a connection. The length is checked before anything is allocated.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What was refused, counted; and said once, not once per attempt.
+//! Counts refused connections, and rate-limits their log lines.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -1,4 +1,4 @@
-//! What a link does with peers that behave, and with those that do not.
+//! Tests of links with well-behaved and misbehaving peers.
 
 use std::time::Duration;
 

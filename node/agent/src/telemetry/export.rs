@@ -1,4 +1,4 @@
-//! Spans on their way to an OTLP collector, by gRPC. The settings are OpenTelemetry's own.
+//! Exports spans to an OTLP collector over gRPC, configured by the standard OpenTelemetry variables.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -51,8 +51,8 @@ pub(super) fn tell_settings() {
     if let Some(protocol) = protocol {
         tracing::warn!(
             protocol,
-            "OTEL_EXPORTER_OTLP_PROTOCOL is not spoken here: spans go by gRPC, which collectors take \
-             on port 4317"
+            "OTEL_EXPORTER_OTLP_PROTOCOL is ignored: spans are exported over gRPC only, which \
+             collectors accept on port 4317"
         );
     }
 }
@@ -101,7 +101,7 @@ impl opentelemetry_sdk::trace::SpanExporter for Telling {
         let failed_before = self.fails.swap(exported.is_err(), Ordering::Relaxed);
         match &exported {
             Ok(()) if failed_before => {
-                tracing::info!(endpoint = self.endpoint, "the collector takes spans again");
+                tracing::info!(endpoint = self.endpoint, "span export resumed");
             }
             Ok(()) => {}
             Err(error) => {
@@ -109,7 +109,7 @@ impl opentelemetry_sdk::trace::SpanExporter for Telling {
                 if !failed_before {
                     tracing::warn!(
                         endpoint = self.endpoint, %error,
-                        "spans cannot be exported; what is lost is counted in cairn_spans_lost_total"
+                        "cannot export spans; dropped spans are counted in cairn_spans_lost_total"
                     );
                 }
             }

@@ -1,4 +1,4 @@
-//! The figures of one agent, in OpenMetrics text.
+//! The metrics of one agent, in the OpenMetrics text format.
 
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
@@ -124,95 +124,115 @@ impl Metrics {
         let m = &metrics;
         registry.register(
             "propagation_seconds",
-            "From a directive's or event's own time to its acceptance here; wall clocks of two \
-             machines, so only as good as their agreement",
+            "Latency from the creation of a directive or event to its acceptance on this node; \
+             includes the clock skew between the two hosts",
             m.propagation.clone(),
         );
-        registry.register("staging_seconds", "From stored to staged", m.staging.clone());
-        registry.register("activation_seconds", "From staged to active", m.activation.clone());
-        registry.register("evaluation_seconds", "One batch evaluated", m.evaluation.clone());
-        registry.register("events_delivered", "Events delivered here", m.delivered.clone());
-        registry.register("duplicates_rejected", "Events seen again", m.duplicates.clone());
-        registry.register("alarms", "Alarms raised by the core", m.alarms.clone());
-        registry.register("frames_refused", "Frames that broke a rule", m.frames_refused.clone());
-        registry.register("links_dropped", "Links given up: too slow", m.links_dropped.clone());
+        registry.register(
+            "staging_seconds",
+            "Time from storing a version to having it staged",
+            m.staging.clone(),
+        );
+        registry.register(
+            "activation_seconds",
+            "Time from staging a version to having it active",
+            m.activation.clone(),
+        );
+        registry.register("evaluation_seconds", "Time to evaluate one batch", m.evaluation.clone());
+        registry.register("events_delivered", "Events delivered on this node", m.delivered.clone());
+        registry.register("duplicates_rejected", "Duplicate events rejected", m.duplicates.clone());
+        registry.register("alarms", "Alarms raised by the agent", m.alarms.clone());
+        registry.register(
+            "frames_refused",
+            "Gossip frames and handshakes refused",
+            m.frames_refused.clone(),
+        );
+        registry.register(
+            "links_dropped",
+            "Peer links dropped because the peer read too slowly",
+            m.links_dropped.clone(),
+        );
         registry.register(
             "gossip_sent_bytes",
-            "Bytes of frames for other agents, by kind, without TLS and TCP",
+            "Bytes of gossip frames sent, by kind, excluding TLS and TCP overhead",
             sent,
         );
         registry.register(
             "api_refused",
-            "Connections and requests of other machines that the API refused",
+            "Remote API connections and requests refused",
             m.api_refused.clone(),
         );
-        registry.register("timers_fired", "Timer instants fired here", m.timers_fired.clone());
+        registry.register(
+            "timers_fired",
+            "Timer instants fired by this node",
+            m.timers_fired.clone(),
+        );
         registry.register(
             "timers_skipped",
-            "Timer instants skipped here",
+            "Timer instants skipped by this node",
             m.timers_skipped.clone(),
         );
-        registry.register("queue_bytes", "Bytes waiting for peers", m.queue_bytes.clone());
-        registry.register("log_bytes", "Bytes of the event log", m.log_bytes.clone());
+        registry.register("queue_bytes", "Bytes queued for peers", m.queue_bytes.clone());
+        registry.register("log_bytes", "Size of the event log", m.log_bytes.clone());
         registry.register(
             "log_bytes_max",
-            "Bytes beyond which the oldest events go",
+            "Size limit of the event log, above which the oldest events are evicted",
             m.log_bytes_max.clone(),
         );
         registry.register(
             "log_age_seconds",
-            "Age of the oldest event that is kept",
+            "Age of the oldest retained event",
             m.log_age_seconds.clone(),
         );
         registry.register(
             "event_streams",
-            "Publishers that are known, with each of their starts; 16,384 at most",
+            "Known event streams, one per start of each publisher; at most 16,384",
             m.event_streams.clone(),
         );
         registry.register(
             "events_set_aside",
-            "Events taken alone for longer than anything is kept, which wait for a decision",
+            "Dead-lettered events that await an operator's decision",
             m.events_set_aside.clone(),
         );
         registry.register("members", "Live peers", m.members.clone());
         registry.register(
             "divergence_age_seconds",
-            "Age of the oldest difference to a peer that has not gone away, 0 when none",
+            "Age of the oldest unresolved divergence from a peer; 0 if there is none",
             m.divergence_seconds.clone(),
         );
         registry.register(
             "coordinator_reachable",
-            "1 while the coordinator answers",
+            "1 while the coordinator is reachable",
             m.coordinator_reachable.clone(),
         );
         registry.register(
             "switched_off",
-            "Rules and fragments that are switched off, on all channels",
+            "Rules and fragments disabled by a kill switch, on all channels",
             m.switched_off.clone(),
         );
         registry.register(
             "disk_full",
-            "1 while the disk has no room for events and versions",
+            "1 while disk space is too low to accept events and versions",
             m.disk_full.clone(),
         );
         registry.register(
             "blocked",
-            "1 while a condition of this kind keeps releases or rollbacks from succeeding",
+            "1 while a condition of this kind blocks rollouts or rollbacks",
             m.blocked.clone(),
         );
         registry.register(
             "certificate_expiry_timestamp_seconds",
-            "When this node's TLS certificate expires; 0 if it does not",
+            "Expiry time of this node's TLS certificate; 0 if it does not expire",
             m.certificate_expiry.clone(),
         );
         registry.register(
             "not_durable",
-            "1 while the coordinator has not confirmed a decision that is in effect here",
+            "1 while a change that is in effect on this node is not yet stored in the coordinator",
             m.not_durable.clone(),
         );
         registry.register(
             "etcd_content_bytes",
-            "Bytes of versions in etcd",
+            "Size of the versions stored in etcd",
             m.etcd_content.clone(),
         );
         registry.register(
@@ -222,13 +242,18 @@ impl Metrics {
         );
         registry.register(
             "spans_lost",
-            "Spans that could not be exported, of this process",
+            "Spans that this process could not export",
             super::export::lost(),
         );
-        registry.register("generation", "Generation that answers reads", m.generation.clone());
+        registry.register(
+            "generation",
+            "Active generation, which serves reads",
+            m.generation.clone(),
+        );
         registry.register(
             "content_root",
-            "The content root as a label, always 1: equal labels mean equal content",
+            "Always 1, with the content root as a label; nodes with equal labels hold equal \
+             content",
             m.root.clone(),
         );
         Metrics { registry, ..metrics }

@@ -1,9 +1,8 @@
 //! Logs, traces and metrics.
 //!
-//! Logs go to stderr, as text or as one JSON object a line, and only those that a filter in the words
-//! of `RUST_LOG` lets through; [`set_filter`] changes it. Traces go to an OTLP collector when
-//! `OTEL_EXPORTER_OTLP_ENDPOINT` is set, and nowhere otherwise. Metrics wait to be asked for, at
-//! `/metrics`.
+//! Logs go to stderr, as text or as one JSON object per line. A filter in `RUST_LOG` syntax selects them,
+//! and [`set_filter`] changes it. Traces are exported to an OTLP collector only when
+//! `OTEL_EXPORTER_OTLP_ENDPOINT` is set. Metrics are scraped from `/metrics`.
 
 mod export;
 mod metrics;
@@ -51,7 +50,7 @@ pub enum TelemetryError {
         reason: String,
     },
     /// It was set up before, in this process.
-    #[error("logging was set up twice")]
+    #[error("logging is already initialized")]
     Twice,
 }
 
@@ -65,7 +64,7 @@ impl Drop for Guard {
     fn drop(&mut self) {
         if let Some((provider, runtime)) = self.exporter.take() {
             if let Err(error) = provider.shutdown() {
-                tracing::debug!(%error, "the last spans were not exported");
+                tracing::debug!(%error, "cannot export the remaining spans at shutdown");
             }
             runtime.shutdown_background();
         }

@@ -1,4 +1,4 @@
-//! The passes over the content of versions.
+//! Reconciliation passes for the content of versions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -187,7 +187,7 @@ impl Archiver {
             match self.restore_needed().await {
                 Err(ArchiveError::Foreign(foreign)) => return foreign,
                 // The search for the version asks again.
-                Err(error) => tracing::debug!(%error, "content was not restored"),
+                Err(error) => tracing::debug!(%error, "cannot restore content from etcd"),
                 Ok(()) => {}
             }
         }
@@ -221,7 +221,7 @@ impl Archiver {
             return Ok(());
         };
         if let Err(reason) = self.verifier.open_envelope(&digest, &envelope) {
-            tracing::warn!(%digest, reason, "a version in etcd does not verify");
+            tracing::warn!(%digest, reason, "version in etcd failed verification; skipped");
             return Ok(());
         }
         let mut blobs = Vec::new();

@@ -195,10 +195,15 @@ impl Archiver {
             match result.as_deref() {
                 Ok([]) => {}
                 Ok(all @ [Skipped { key, reason }, ..]) => {
-                    tracing::error!(key, reason, count = all.len(), "a record in etcd is skipped");
+                    tracing::error!(
+                        key,
+                        reason,
+                        count = all.len(),
+                        "invalid record in etcd skipped"
+                    );
                 }
                 Err(error) => {
-                    tracing::error!(part, error, "the fleet's state cannot be stored in etcd")
+                    tracing::error!(part, error, "cannot store the fleet's state in etcd")
                 }
             }
         }

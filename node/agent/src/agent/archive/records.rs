@@ -1,4 +1,4 @@
-//! The passes over notices and history.
+//! Reconciliation passes for notices and channel history.
 
 use std::time::Duration;
 

@@ -144,7 +144,7 @@ impl EventLoop {
             if notice.kind != Notice::KEYS {
                 self.fx.input(Input::Notice(notice));
             } else if let Err(error) = self.renew_keys(&notice.body) {
-                tracing::error!(%error, "the key list from etcd is not in effect here");
+                tracing::error!(%error, "cannot apply the key list from etcd");
             }
         }
         let replica = self.core.replica();

@@ -71,7 +71,7 @@ impl EventLoop {
             Output::Rejected { channel, generation, digest, fault } => {
                 tracing::error!(
                     channel, generation, %digest, code = fault.code, detail = fault.detail,
-                    "version rejected; what was live stays live"
+                    "version rejected; the live version keeps serving"
                 );
                 io.activator.rejected(channel, generation, fx);
             }
@@ -161,12 +161,13 @@ impl EventLoop {
                 fx.report();
             }
             Output::Forgotten { first } => {
-                tracing::debug!(first, "the oldest events are dropped from the log")
+                tracing::debug!(first, "oldest events evicted from the event log")
             }
             Output::Gap { lives } => {
                 tracing::warn!(
                     lives = lives.len(),
-                    "events of other agents were dropped before they came here"
+                    "gap in the event log: events of other agents expired before this node \
+                     received them"
                 );
             }
             Output::SetAside { events } => io.retention.events_set_aside(events, fx.now()),
@@ -178,7 +179,7 @@ impl EventLoop {
                 }
             }
             Output::NoticeRefused { kind, fault } => {
-                tracing::error!(kind, %fault, "an own notice was refused");
+                tracing::error!(kind, %fault, "notice created by this node was refused");
                 if kind == Notice::KILL {
                     io.kill_switches.refused(fault.to_string());
                 }
@@ -223,12 +224,12 @@ impl EventLoop {
         match notice.kind {
             Notice::EPOCH => {
                 let (epoch, _) = self.core.replica().epoch(self.fx.now());
-                tracing::info!(epoch.number, epoch.floor, "a new epoch");
+                tracing::info!(epoch.number, epoch.floor, "new epoch started");
                 self.io.keys.epoch_began(notice);
             }
             Notice::KEYS => {
                 if let Err(error) = self.renew_keys(&notice.body) {
-                    tracing::error!(%error, "the key list that peers told is not in force here");
+                    tracing::error!(%error, "cannot apply the key list received from peers");
                 }
             }
             Notice::KILL => {
@@ -252,8 +253,8 @@ impl EventLoop {
         self.shared.metrics.alarm();
         let taken = self.shared.store.retire_key();
         let ended = match &taken {
-            Ok(()) => format!("this node takes a new key: {copied}"),
-            Err(error) => format!("this node needs a new key ({copied}) and has none: {error}"),
+            Ok(()) => format!("replacing this node's key: {copied}"),
+            Err(error) => format!("cannot replace this node's key ({copied}): {error}"),
         };
         tracing::error!("{ended}");
         self.fx.stop(Ended { reason: ended, start_again: taken.is_ok() });

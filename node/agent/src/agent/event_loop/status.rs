@@ -54,7 +54,7 @@ impl EventLoop {
                     Some(live) => {
                         format!("serving {} (generation {})", live.version(), live.generation())
                     }
-                    None => "nothing was ever active here".to_owned(),
+                    None => "no version has been activated on this node".to_owned(),
                 },
             });
         }
@@ -65,7 +65,7 @@ impl EventLoop {
             required: false,
             detail: match coordinator.detail {
                 None => "reachable".to_owned(),
-                Some(reason) => format!("unreachable: {reason}; serving the last known good"),
+                Some(reason) => format!("unreachable: {reason}; live versions keep serving"),
             },
         });
         let peers = self.core.replica().others_count();
@@ -123,7 +123,7 @@ fn events_check(replica: &Replica) -> Check {
         ok: replica.has_compared() && behind == 0,
         required: false,
         detail: match (replica.has_compared(), behind) {
-            (false, _) => "no peer has told yet what there is".to_owned(),
+            (false, _) => "not yet synchronized with any peer".to_owned(),
             (true, 0) => "up to date".to_owned(),
             (true, behind) => format!("catching up: {behind} events behind"),
         },

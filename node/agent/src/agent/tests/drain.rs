@@ -1,4 +1,4 @@
-//! What becomes of an agent's own events when it is told to stop.
+//! Handover of an agent's own events during a graceful shutdown.
 
 use cairn_types::status::MemberState;
 use futures::future::join_all;
@@ -29,7 +29,7 @@ async fn a_stop_waits_until_a_peer_has_caught_up() {
     other_is(&first, MemberState::Up).await;
     first.clone().shutdown().await;
     assert_eq!(second.status().await.unwrap().delivered_count, EVENTS);
-    assert_eq!(first.wait_stopped().await.reason, "it was asked to");
+    assert_eq!(first.wait_stopped().await.reason, "shutdown requested");
     second.shutdown().await;
 }
 
@@ -46,7 +46,7 @@ async fn the_last_agent_says_how_many_events_it_alone_has() {
     }
     last.clone().shutdown().await;
     let reason = last.wait_stopped().await.reason;
-    assert_eq!(reason, "it was asked to, with 2 events that no peer confirmed");
+    assert_eq!(reason, "shutdown requested, with 2 events that no peer confirmed");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -61,5 +61,5 @@ async fn an_agent_that_never_reached_its_seed_gives_up_and_says_so() {
     agent.publish_event(event("spawn", "dragon")).await.unwrap();
     agent.clone().shutdown().await;
     let reason = agent.wait_stopped().await.reason;
-    assert_eq!(reason, "it was asked to, with 1 event that no peer confirmed");
+    assert_eq!(reason, "shutdown requested, with 1 event that no peer confirmed");
 }

@@ -1,5 +1,4 @@
-//! What this machine does to an agent: folders that cannot be written, content and records that the
-//! disk changed.
+//! Local faults: unwritable directories, and corrupt content and records.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Agents in one process, with keys, a coordinator and bundles of their own.
+//! Test fixture: agents in one process, with their own keys, coordinator and bundles.
 
 use std::path::Path;
 use std::sync::Arc;

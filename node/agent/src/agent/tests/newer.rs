@@ -1,4 +1,4 @@
-//! What an agent says to a bundle of a newer Cairn: no, which version it reads, and nothing changes.
+//! An agent rejects a bundle from a newer Cairn, reports the format it supports, and changes nothing.
 
 use cairn_bundle::envelope::{Envelope, MANIFEST_DOMAIN};
 use cairn_bundle::limits::DIALECT;

@@ -1,4 +1,4 @@
-//! What becomes of old events at a running agent.
+//! Event retention on a running agent.
 
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, SystemTime};

@@ -1,4 +1,4 @@
-//! Whoever leads fires the timers of every channel.
+//! The leader fires the timers of every channel.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
