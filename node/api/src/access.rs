@@ -1,13 +1,14 @@
-//! Who may do what over the network. On loopback and on the Unix socket nobody is asked.
+//! Authentication and authorization of remote clients. Loopback and Unix socket clients need no token.
 //!
-//! | role | shows | may |
+//! | role | credential | permissions |
 //! |---|---|---|
 //! | reader | a token | read, evaluate, consume events |
-//! | publisher | a token | the same, publish events, signal how a version does, and upload versions signed by a publisher's key |
-//! | operator | any token | change what is live by what an operator's key signed: see [`crate::channels`] |
-//! | agent | its certificate, to the gossip port | nothing here |
+//! | publisher | a token | the same, plus publish events, send health signals, and upload versions signed by a publisher key |
+//! | operator | any token | change live state with requests signed by an operator key: see [`crate::channels`] |
+//! | agent | its certificate, on the gossip port | none in this API |
 //!
-//! So an agent that is shown a token can read with it, and change nothing that is live.
+//! An agent that receives a token therefore cannot use it to change which version is live, except that a
+//! publisher token's health signals can fail a canary.
 
 use std::time::{Duration, SystemTime};
 
@@ -30,7 +31,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 pub async fn guard(State(api): State<Api>, request: Request, next: Next) -> Response {
     let Err(problem) = permit(&api, &request) else { return next.run(request).await };
     api.agent.metrics().api_refused(&problem.code);
-    tracing::debug!(code = problem.code, detail = problem.detail, "a request is refused");
+    tracing::debug!(code = problem.code, detail = problem.detail, "API request refused");
     // A client that is still sending would see a broken connection in place of the reason.
     let mut body = request.into_body();
     let drain = async { while let Some(Ok(_)) = body.frame().await {} };
@@ -55,12 +56,13 @@ fn permit(api: &Api, request: &Request) -> Result<(), Problem> {
         return Ok(());
     }
     let unauthorized = |code, detail: &str| {
-        Problem::of(StatusCode::UNAUTHORIZED, code, "this agent wants a token")
+        Problem::of(StatusCode::UNAUTHORIZED, code, "authentication required")
             .detail(detail)
-            .hint("make one with `cairn token` and give it as --token or CAIRN_TOKEN")
+            .hint("create a token with `cairn token` and pass it with --token or CAIRN_TOKEN")
     };
     let header = request.headers().get(AUTHORIZATION);
-    let header = header.ok_or_else(|| unauthorized("token-missing", "there is none"))?;
+    let header =
+        header.ok_or_else(|| unauthorized("token-missing", "the request has no bearer token"))?;
     let parts = header.to_str().ok().and_then(|text| text.split_once(' '));
     let token = parts.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer")).map(|(_, t)| t);
     let role = token::check(token.unwrap_or_default(), api.agent.verifier(), SystemTime::now())
@@ -69,16 +71,23 @@ fn permit(api: &Api, request: &Request) -> Result<(), Problem> {
         return match path {
             // Nothing is there: the answer of every agent.
             "" => Ok(()),
-            _ => Err(Problem::of(StatusCode::FORBIDDEN, "role-missing", "no token opens this")
-                .detail(format!("{method} {path}"))),
+            _ => Err(Problem::of(
+                StatusCode::FORBIDDEN,
+                "role-missing",
+                "no role has access to this route",
+            )
+            .detail(format!("{method} {path}"))),
         };
     };
     match route.role {
         Some(needed) if role < needed => {
-            let title = "the token's role may not do this";
+            let title = "the token's role is not authorized for this request";
             Err(Problem::of(StatusCode::FORBIDDEN, "role-missing", title)
-                .detail(format!("{method} {path} wants a {needed}'s token, this is a {role}'s"))
-                .hint(format!("make one with `cairn token --role {needed}`")))
+                .detail(format!(
+                    "{method} {path} requires the {needed} role, but the token has the {role} \
+                     role"
+                ))
+                .hint(format!("create a token with `cairn token --role {needed}`")))
         }
         _ => Ok(()),
     }

@@ -1,4 +1,5 @@
-//! `/v1/events/aside`: events that this agent took while it was alone for longer than anything is kept.
+//! `/v1/events/aside`: dead-lettered events, which this agent accepted while partitioned for longer than
+//! the retention.
 
 use axum::Json;
 use axum::body::Body;
@@ -52,5 +53,5 @@ fn failed(error: &AsideError) -> Problem {
         AsideError::Publish(_) => StatusCode::SERVICE_UNAVAILABLE,
         AsideError::Store(_) => StatusCode::INTERNAL_SERVER_ERROR,
     };
-    Problem::of(status, "still-aside", "the events stay set aside").detail(error.to_string())
+    Problem::of(status, "still-aside", "the events remain dead-lettered").detail(error.to_string())
 }

@@ -1,5 +1,5 @@
-//! Bodies: of requests, limited while they arrive, then JSON with errors that name field and line; of
-//! answers that are asked for often.
+//! HTTP bodies. Request bodies are size-limited while streaming, then parsed as JSON with errors that name
+//! the field and line. Also encodes the bodies of frequent responses.
 
 use std::time::Duration;
 
@@ -37,15 +37,12 @@ async fn read_within(
     }
     let arrived = tokio::time::timeout(timeout, Limited::new(body, limit_bytes).collect()).await;
     let Ok(arrived) = arrived else {
-        let problem = Problem::of(
-            StatusCode::REQUEST_TIMEOUT,
-            "slow-body",
-            "the body did not arrive in time",
-        );
+        let problem =
+            Problem::of(StatusCode::REQUEST_TIMEOUT, "slow-body", "request body timed out");
         let limit = timeout.as_secs();
         return Err(problem
-            .detail(format!("it was not whole after {limit} s, which is the limit"))
-            .hint("send the body at once, and end it"));
+            .detail(format!("the body was incomplete after the limit of {limit} s"))
+            .hint("send the complete body without pausing"));
     };
     match arrived {
         Ok(collected) => Ok(collected.to_bytes()),
@@ -54,7 +51,7 @@ async fn read_within(
         }
         Err(error) => Err(Problem::bad(
             "broken-body",
-            "the body did not arrive",
+            "incomplete request body",
             format!("the connection ended early: {error}"),
         )),
     }

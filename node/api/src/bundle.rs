@@ -1,4 +1,4 @@
-//! `GET /v1/bundle`: the live version whole, or an older one, for tools that compare with it.
+//! `GET /v1/bundle`: the complete bundle of the live or an older version, for tools that compare versions.
 
 use std::collections::VecDeque;
 use std::io;
@@ -68,8 +68,11 @@ pub async fn read(
     });
     let opened = opened.await.map_err(Problem::stopped)?;
     let (head, fragments) = opened.map_err(|reason| match which.digest {
-        Some(_) => Problem::missing("unknown-version", "this agent does not hold it", reason)
-            .hint("agents keep what their channels name and the newest published versions"),
+        Some(_) => Problem::missing("unknown-version", "version not stored on this agent", reason)
+            .hint(
+                "agents retain the versions that their channels name; controllers also retain the \
+                 newest published versions",
+            ),
         None => lost(digest, &reason),
     })?;
     let length: u64 =
@@ -109,10 +112,10 @@ fn open(store: &Store, digest: Digest) -> Result<(Bytes, VecDeque<Rest>), String
     let bytes = store
         .envelope(&digest)
         .map_err(|error| error.to_string())?
-        .ok_or_else(|| "its manifest is gone".to_owned())?;
+        .ok_or_else(|| "its manifest is missing".to_owned())?;
     let envelope = Envelope::decode(&bytes).map_err(|error| error.to_string())?;
     if envelope.digest() != digest {
-        return Err(format!("what lies there is {}", envelope.digest()));
+        return Err(format!("the stored envelope has digest {}", envelope.digest()));
     }
     let manifest = Manifest::decode(&envelope.manifest).map_err(|error| error.to_string())?;
     let rest = upload::distinct(&manifest).map(|entry| Rest {
@@ -127,7 +130,7 @@ fn piece(store: &Store, next: Rest) -> io::Result<(Bytes, Option<Rest>)> {
     let Rest { digest, offset, length } = next;
     let read = store.piece(&digest, offset, PIECE_BYTES).map_err(io::Error::other)?;
     let Some((total, bytes)) = read.filter(|(total, _)| *total == length) else {
-        return Err(io::Error::other(format!("fragment {digest} is gone or damaged")));
+        return Err(io::Error::other(format!("fragment {digest} is missing or corrupt")));
     };
     // A fragment without bytes has no piece after its first, either.
     let offset = offset.saturating_add(bytes.len() as u32);
@@ -136,8 +139,11 @@ fn piece(store: &Store, next: Rest) -> io::Result<(Bytes, Option<Rest>)> {
 }
 
 fn lost(digest: Digest, reason: &str) -> Problem {
-    tracing::error!(%digest, reason, "the live bundle cannot be read");
-    Problem::of(StatusCode::INTERNAL_SERVER_ERROR, "bundle-lost", "the live bundle cannot be read")
+    tracing::error!(%digest, reason, "cannot read the live bundle");
+    Problem::of(StatusCode::INTERNAL_SERVER_ERROR, "bundle-lost", "cannot read the live bundle")
         .detail(format!("{digest}: {reason}"))
-        .hint("what is live still answers; publish the version again, its content is known")
+        .hint(
+            "the live version keeps serving; publish the same version again to restore its \
+             content",
+        )
 }

@@ -1,4 +1,4 @@
-//! `PUT /v1/bundles`: take a bundle in. Verify, register (create-only), persist, announce.
+//! `PUT /v1/bundles`: uploads a bundle, which is verified, registered (create-only), stored and announced.
 
 use std::time::Duration;
 
@@ -35,16 +35,19 @@ pub async fn upload(
     let _turn = UPLOADING.acquire().await.map_err(Problem::stopped)?;
     let arriving = body::read(&headers, body, UPLOAD_BYTES_MAX);
     let bytes = tokio::time::timeout(UPLOAD_TIMEOUT, arriving).await.map_err(|_| {
-        Problem::of(StatusCode::REQUEST_TIMEOUT, "upload-slow", "the bundle did not arrive")
-            .detail(format!("not whole within {UPLOAD_TIMEOUT:?}"))
+        Problem::of(StatusCode::REQUEST_TIMEOUT, "upload-slow", "bundle upload timed out")
+            .detail(format!("the upload was incomplete after {UPLOAD_TIMEOUT:?}"))
     })??;
     let malformed = |reason: String, hint: &str| {
-        Problem::of(StatusCode::UNPROCESSABLE_ENTITY, "bad-bundle", "the bundle does not hold")
+        Problem::of(StatusCode::UNPROCESSABLE_ENTITY, "bad-bundle", "invalid bundle")
             .detail(reason)
             .hint(hint)
     };
     let package = Package::decode(&bytes).map_err(|fault| {
-        malformed(fault.to_string(), "upload with `cairn publish` of the agent's own version")
+        malformed(
+            fault.to_string(),
+            "upload with `cairn publish`, using the same Cairn version as the agent",
+        )
     })?;
     let upload = Upload::decode(&package.upload)
         .map_err(|error| malformed(error.to_string(), error.hint()))?;

@@ -1,4 +1,4 @@
-//! `/v1/channels/RULESET/NAME`: what should be live, and the signed step to something else.
+//! `/v1/channels/RULESET/NAME`: a channel's desired state, and the signed directives that change it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +21,7 @@ use cairn_types::query::{Path, Query};
 use crate::{Api, body, versions};
 
 const IF_MATCH_HINT: &str =
-    "send If-Match: \"N\" with the generation that GET of this path answers";
+    "send If-Match: \"N\" with the generation that a GET of this path returns";
 
 /// Largest body of a proposal: a directive, its key and its signature.
 const PROPOSAL_BYTES_MAX: usize = DIRECTIVE_BYTES_MAX + 256;
@@ -42,7 +42,7 @@ pub async fn history(
     let (store, of) = (api.agent.store().clone(), channel.clone());
     let heard = tokio::task::spawn_blocking(move || store.history(&of));
     let heard = heard.await.map_err(Problem::stopped)?.map_err(|error| {
-        Problem::of(StatusCode::INTERNAL_SERVER_ERROR, "corrupt", "the history cannot be read")
+        Problem::of(StatusCode::INTERNAL_SERVER_ERROR, "corrupt", "cannot read the channel history")
             .detail(error.to_string())
     })?;
     let mut generations = chain.iter().map(Step::of).collect::<Result<Vec<_>, _>>()?;
@@ -171,7 +171,7 @@ pub async fn propose(
             Problem::of(
                 StatusCode::PRECONDITION_REQUIRED,
                 "generation-missing",
-                "the expected generation must be named",
+                "the expected generation is required",
             )
             .hint(IF_MATCH_HINT)
         })
@@ -180,25 +180,26 @@ pub async fn propose(
             text.trim_matches('"').parse::<u64>().map_err(|_| {
                 let shown: String = text.chars().take(64).collect();
                 let detail = format!("If-Match is `{shown}`");
-                Problem::bad("bad-generation", "the expected generation is no number", detail)
+                Problem::bad("bad-generation", "the expected generation is not a number", detail)
                     .hint(IF_MATCH_HINT)
             })
         })?;
     let bytes = body::read(&headers, body, PROPOSAL_BYTES_MAX).await?;
     let malformed = |reason: String| {
-        Problem::bad("bad-directive", "the body is no signed directive", reason)
-            .hint("use `cairn rollout` or `cairn rollback` of the agent's own version")
+        Problem::bad("bad-directive", "the body is not a signed directive", reason).hint(
+            "use `cairn rollout` or `cairn rollback` from the same Cairn version as the agent",
+        )
     };
     let signed = match postcard::take_from_bytes::<SignedDirective>(&bytes) {
         Ok((signed, [])) => signed,
-        Ok((_, rest)) => return Err(malformed(format!("{} bytes are left over", rest.len()))),
+        Ok((_, rest)) => return Err(malformed(format!("{} trailing bytes", rest.len()))),
         Err(error) => return Err(malformed(error.to_string())),
     };
     let directive =
         Directive::decode(&signed.body).map_err(|fault| malformed(fault.to_string()))?;
     if directive.channel != channel {
         let detail =
-            format!("the directive is for `{}`, the path names `{channel}`", directive.channel);
+            format!("the directive is for `{}`, but the path names `{channel}`", directive.channel);
         return Err(malformed(detail));
     }
     if !directive.deleted {

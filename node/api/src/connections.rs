@@ -1,4 +1,4 @@
-//! Connections of the API: how many at once, and how long one may say nothing.
+//! API connections: the concurrency limit and idle timeouts.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -111,7 +111,7 @@ pub(super) async fn answer(
     };
     // How a client's connection ends is the client's business.
     if let Err(error) = ended {
-        tracing::debug!(%error, "a connection of the API ended");
+        tracing::debug!(%error, "API connection closed with an error");
     }
     if let Some(next) = usage.next() {
         next.await;

@@ -1,4 +1,4 @@
-//! `/v1/consumers/NAME/ack`: say that everything up to a cursor has taken effect.
+//! `/v1/consumers/NAME/ack`: acknowledges all events up to a cursor.
 
 use axum::Json;
 use axum::body::Body;
@@ -37,7 +37,7 @@ pub fn refused(error: ConsumeError) -> Problem {
         ConsumeError::DiskFull { .. } => (StatusCode::INSUFFICIENT_STORAGE, "disk-full"),
         ConsumeError::Stopped(_) => (StatusCode::SERVICE_UNAVAILABLE, "stopped"),
     };
-    let mut problem = Problem::of(status, code, "the consumer cannot do this");
+    let mut problem = Problem::of(status, code, "consumer request failed");
     problem.hint = error.hint().map(str::to_owned);
     problem.detail(error.to_string())
 }

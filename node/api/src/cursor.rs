@@ -24,8 +24,10 @@ pub fn encode(cursor: &Cursor) -> String {
 /// 400 for everything that this or another agent did not hand out.
 pub fn decode(text: &str) -> Result<Cursor, Problem> {
     let wrong = |reason: &str| {
-        Problem::bad("bad-cursor", "the cursor is not one of ours", reason)
-            .hint("present a cursor exactly as an agent gave it, or none to use the stored one")
+        Problem::bad("bad-cursor", "invalid cursor", reason).hint(
+            "send a cursor exactly as an agent returned it, or omit it to use the stored \
+             cursor",
+        )
     };
     if text.len() > CURSOR_CHARS_MAX {
         return Err(Problem::too_large(
@@ -42,11 +44,15 @@ pub fn decode(text: &str) -> Result<Cursor, Problem> {
         1 => postcard::take_from_bytes::<OldVector>(rest)
             .map(|(old, rest)| (Cursor::from(&VersionVector::from(old)), rest)),
         FORMAT => postcard::take_from_bytes(rest),
-        _ => return Err(wrong(&format!("its format is {format}, this agent reads 1 to {FORMAT}"))),
+        _ => {
+            return Err(wrong(&format!(
+                "it has format {format}, but this agent supports 1 to {FORMAT}"
+            )));
+        }
     };
     match read {
         Ok((cursor, [])) => Ok(cursor),
-        Ok((_, rest)) => Err(wrong(&format!("{} bytes are left over", rest.len()))),
+        Ok((_, rest)) => Err(wrong(&format!("{} trailing bytes", rest.len()))),
         Err(error) => Err(wrong(&error.to_string())),
     }
 }

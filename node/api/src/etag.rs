@@ -1,4 +1,4 @@
-//! Conditional and held-back reads of what is live.
+//! Conditional requests and long polling for the live version.
 
 use std::sync::Arc;
 use std::time::Duration;

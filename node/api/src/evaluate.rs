@@ -61,7 +61,7 @@ pub async fn evaluate(
                 places.push(index);
             }
             Err((field, reason)) => {
-                let problem = Problem::bad("bad-value", "a value does not fit", reason);
+                let problem = Problem::bad("bad-value", "invalid value", reason);
                 *answer = Some(Err(problem.field(format!("requests[{index}].{field}"))));
             }
         }

@@ -53,14 +53,15 @@ pub async fn publish(
 ) -> Result<Response, Problem> {
     let bytes = body::read(&headers, body, BODY_BYTES_MAX).await?;
     let request: Publish = from_json(&bytes)?;
-    let level = parse_level(request.level.as_deref().unwrap_or("local"))
-        .map_err(|reason| Problem::bad("bad-level", "no such level", reason).field("level"))?;
+    let level = parse_level(request.level.as_deref().unwrap_or("local")).map_err(|reason| {
+        Problem::bad("bad-level", "unknown durability level", reason).field("level")
+    })?;
     let timeout =
         request.timeout_ms.map_or(PUBLISH_TIMEOUT, Duration::from_millis).min(PUBLISH_TIMEOUT_MAX);
     let idempotency = match headers.get(IDEMPOTENCY_KEY) {
         None => None,
         Some(value) => Some(value.to_str().map(str::to_owned).map_err(|_| {
-            Problem::bad("bad-key", "the idempotency key is not text", "use printable ASCII")
+            Problem::bad("bad-key", "invalid idempotency key", "use printable ASCII")
         })?),
     };
     let context = request.cursor.as_deref().map(cursor::decode).transpose()?;
@@ -111,8 +112,10 @@ fn is_same(one: &[u8], other: &[u8]) -> bool {
 fn reused(first: &str, topic: &str) -> Problem {
     let title = "the idempotency key belongs to another event";
     Problem::of(StatusCode::UNPROCESSABLE_ENTITY, "key-reused", title)
-        .detail(format!("it published {first} on `{topic}`; this one was not published"))
-        .hint("give each event a key of its own, and the same key to its retries alone")
+        .detail(format!(
+            "the key was used for event {first} on `{topic}`; this event was not published"
+        ))
+        .hint("use a unique key for each event, and reuse it only for retries of that event")
 }
 
 fn refused(error: PublishError) -> Problem {
@@ -175,9 +178,13 @@ pub async fn consume(
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let name = which.consumer.ok_or_else(|| {
-        Problem::bad("consumer-missing", "the consumer must be named", "there is no ?consumer=")
-            .hint("add ?consumer=NAME; its cursor is kept under that name")
-            .field("consumer")
+        Problem::bad(
+            "consumer-missing",
+            "a consumer name is required",
+            "the request has no ?consumer= parameter",
+        )
+        .hint("add ?consumer=NAME; the cursor is stored under that name")
+        .field("consumer")
     })?;
     let hold = wait::parse(which.wait.as_deref())?;
     // One that is no text is refused like any other that is not ours: to leave it out would go on
@@ -211,7 +218,7 @@ async fn poll(api: &Api, mut consumer: Consumer, hold: Duration) -> Result<Respo
     let mut covered = cursor::encode(consumer.start());
     let first = tokio::select! {
         delivery = tokio::time::timeout(hold, consumer.recv()) => delivery,
-        () = api.stopped() => return Err(Problem::stopped("the server stops")),
+        () = api.stopped() => return Err(Problem::stopped("the server is shutting down")),
     };
     // Without an event in time the answer is empty, not an error.
     if let Ok(first) = first {

@@ -1,4 +1,4 @@
-//! `GET /v1/heads/DIGEST`: what a version's publisher signed of it.
+//! `GET /v1/heads/DIGEST`: a version's head, as signed by its publisher.
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -19,13 +19,16 @@ pub async fn read(State(api): State<Api>, Path(digest): Path<Digest>) -> Result<
     let store = api.agent.store().clone();
     let heads = tokio::task::spawn_blocking(move || store.heads()).await;
     let corrupt = |reason: String| {
-        Problem::of(StatusCode::INTERNAL_SERVER_ERROR, "corrupt", "the versions cannot be read")
+        Problem::of(StatusCode::INTERNAL_SERVER_ERROR, "corrupt", "cannot read the stored versions")
             .detail(reason)
     };
     let heads = heads.map_err(Problem::stopped)?.map_err(|error| corrupt(error.to_string()))?;
     let head = heads.into_iter().find(|head| head.bundle.digest == digest).ok_or_else(|| {
-        Problem::missing("unknown-version", "this agent does not hold it", digest.to_string())
-            .hint("agents keep what their channels name and the newest published versions")
+        Problem::missing("unknown-version", "version not stored on this agent", digest.to_string())
+            .hint(
+                "agents retain the versions that their channels name; controllers also retain the \
+                 newest published versions",
+            )
     })?;
     let bytes = postcard::to_stdvec(&head).map_err(|error| corrupt(error.to_string()))?;
     Ok(([(CONTENT_TYPE, "application/octet-stream")], bytes).into_response())

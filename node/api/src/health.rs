@@ -1,4 +1,4 @@
-//! `/livez` and `/readyz`: for supervisors and for people who want to know why.
+//! `/livez` and `/readyz`: liveness and readiness probes, with optional details for operators.
 
 use axum::Json;
 use axum::extract::State;

@@ -1,5 +1,4 @@
-//! Connections that nobody uses at the moment: when there are too many, the one that was silent longest
-//! makes room for a new one.
+//! Idle connections. At the connection limit, the one that has been idle longest is evicted for a new one.
 
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -31,7 +31,7 @@ fn refused(error: &RenewKeysError) -> Problem {
             (StatusCode::UNPROCESSABLE_ENTITY, "keys-refused", "the key list was refused")
         }
         RenewKeysError::NotKept { .. } => {
-            (StatusCode::INTERNAL_SERVER_ERROR, "keys-not-kept", "the key list was not kept")
+            (StatusCode::INTERNAL_SERVER_ERROR, "keys-not-kept", "the key list was not saved")
         }
         RenewKeysError::Stopped(stopped) => return Problem::stopped(stopped),
     };

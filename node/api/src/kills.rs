@@ -1,4 +1,4 @@
-//! `/v1/kills`: what is switched off, and the signed word that switches a rule off or on.
+//! `/v1/kills`: lists kill switches, and accepts the signed records that disable or enable a rule.
 
 use axum::Json;
 use axum::body::Body;
@@ -58,8 +58,12 @@ pub async fn switch(
         Fault::KeyNotAllowed { .. } | Fault::BadSignature { .. } => {
             refused(&KillError::Refused { reason: fault.to_string() })
         }
-        _ => Problem::bad("bad-kill", "the body is no signed record", fault.to_string())
-            .hint("use `cairn kill` or `cairn unkill` of the agent's own version"),
+        _ => Problem::bad(
+            "bad-kill",
+            "the body is not a signed kill switch record",
+            fault.to_string(),
+        )
+        .hint("use `cairn kill` or `cairn unkill` from the same Cairn version as the agent"),
     })?;
     api.operated(Some(&register.effective().channel)).await?;
     let kill = api.agent.kill(signed).await.map_err(|error| refused(&error))?;
@@ -73,5 +77,7 @@ fn refused(error: &KillError) -> Problem {
         KillError::Overtaken { .. } => (StatusCode::CONFLICT, "conflict"),
         KillError::Stopped(stopped) => return Problem::stopped(stopped),
     };
-    Problem::of(status, code, "nothing was switched").detail(error.to_string()).hint(error.hint())
+    Problem::of(status, code, "the kill switch was not changed")
+        .detail(error.to_string())
+        .hint(error.hint())
 }

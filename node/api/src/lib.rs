@@ -1,10 +1,10 @@
-//! The API: HTTP/1.1 over TCP and over a Unix socket, for game services, people and the command
-//! line. [`routes`] lists every route; each resource has one module.
+//! The API: HTTP/1.1 over TCP and over a Unix socket, for game services, operators and the command line.
+//! [`routes`] lists every route; each resource has one module.
 //!
-//! On this machine nobody is asked who they are, but a request over TCP must name a loopback host,
-//! so that a web page cannot reach it by DNS tricks. From elsewhere it takes TLS and a token, see
-//! [`access`]. Errors are problem documents, see [`Problem`]. Every answer about a channel carries
-//! version, generation, digest and staleness.
+//! Local clients are not authenticated, but a local request over TCP must name a loopback host, which
+//! prevents DNS rebinding attacks from web pages. Remote clients need TLS and a token; see [`access`].
+//! Errors are problem documents; see [`Problem`]. Every response about a channel carries its version,
+//! generation, digest and staleness.
 //!
 //! This crate is internal to Cairn: its API can change in any release.
 #![allow(
@@ -86,7 +86,7 @@ impl Api {
             (None, [only]) => Ok(only),
             (None, _) => Err(Problem::bad(
                 "channel-missing",
-                "the channel must be named",
+                "a channel name is required",
                 format!("this agent serves {} channels", channels.len()),
             )
             .hint(format!("add ?channel=; {}", suggest::hint("", known())))),
@@ -117,7 +117,7 @@ impl Api {
         self.agent.live(channel).ok_or_else(|| {
             Problem::of(StatusCode::SERVICE_UNAVAILABLE, "nothing-live", "no version is live yet")
                 .detail(format!("channel `{channel}` has never been activated on this node"))
-                .hint("publish a version and roll it out; GET /v1/status says how far it is")
+                .hint("publish a version and roll it out; GET /v1/status reports the progress")
         })
     }
 

@@ -1,4 +1,4 @@
-//! `GET /metrics`: the agent's figures in the text format that Prometheus reads.
+//! `GET /metrics`: the agent's metrics in the OpenMetrics text format, for Prometheus.
 
 use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;

@@ -1,8 +1,8 @@
-//! `/ofrep/v1/evaluate/flags`: parameters and rules as feature flags, for the stock providers of
-//! OpenFeature, which speak the OpenFeature Remote Evaluation Protocol.
+//! `/ofrep/v1/evaluate/flags`: parameters and rules as feature flags, for standard OpenFeature providers
+//! that use the OpenFeature Remote Evaluation Protocol (OFREP).
 //!
-//! A flag is a parameter by its name, a rule by its name (whether it fires), or `RULE.outcomes` (all that
-//! it decides). The context is what its fields need; `cairn.…` in it says what no field does.
+//! A flag key is a parameter name, a rule name (whether the rule fires), or `RULE.outcomes` (all of its
+//! outcomes). The context supplies the trigger's fields; its `cairn.…` attributes supply the other inputs.
 
 use std::collections::BTreeMap;
 
@@ -126,7 +126,7 @@ impl Circumstances {
         let text = |name: &str| match attributes.get(name) {
             None => Ok(None),
             Some(raw) => serde_json::from_str::<Option<String>>(raw.get())
-                .map_err(|_| Failure::context(format!("`{name}` is {}, not a text", raw.get()))),
+                .map_err(|_| Failure::context(format!("`{name}` is {}, not a string", raw.get()))),
         };
         let whole = |name: &str| match attributes.get(name) {
             None => Ok(None),
@@ -150,7 +150,7 @@ impl Circumstances {
     fn live(&self, api: &Api) -> Result<std::sync::Arc<Live>, Failure> {
         api.live(self.channel.as_deref()).map_err(|mut problem| {
             if problem.status != 503 {
-                problem.hint = Some("give `cairn.channel` in the context".to_owned());
+                problem.hint = Some("set `cairn.channel` in the context".to_owned());
             }
             Failure::of_request(&problem)
         })
@@ -238,7 +238,7 @@ fn of_rule(live: &Live, key: &str, at: &Circumstances) -> Result<Flag, Failure> 
         let params = live.image().params().map(|param| param.name);
         let known: Vec<_> = params.chain(rules.map(|(_, rule)| rule.name.as_str())).collect();
         let hint = suggest::hint(name, known);
-        let error_details = format!("no parameter and no rule is called `{name}`; {hint}");
+        let error_details = format!("no parameter or rule is named `{name}`; {hint}");
         let (key, status) = (String::new(), StatusCode::NOT_FOUND);
         return Err(Failure { key, error_code: "FLAG_NOT_FOUND", error_details, status });
     };
@@ -256,7 +256,8 @@ fn of_rule(live: &Live, key: &str, at: &Circumstances) -> Result<Flag, Failure> 
             let request = at.request(live, fragment.on)?;
             let request = EvalRequest { rule: Some(name.to_owned()), ..request };
             let answer = live.evaluate(&[request]).into_iter().next();
-            let answer = answer.ok_or_else(|| Failure::context("nothing was asked".to_owned()))?;
+            let answer = answer
+                .ok_or_else(|| Failure::context("the evaluation returned no result".to_owned()))?;
             answer.map_err(|error| Failure::of_evaluation(&error))?
         }
     };

@@ -1,4 +1,4 @@
-//! `GET /openapi.json`: every route, for programs that write clients and for people who look something up.
+//! `GET /openapi.json`: the OpenAPI description of every route, for client generators and for reference.
 
 use axum::http::HeaderValue;
 use axum::http::header::CONTENT_TYPE;

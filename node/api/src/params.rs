@@ -1,4 +1,4 @@
-//! `/v1/params`: the parameters of what is live.
+//! `/v1/params`: the parameters of the live version.
 
 use std::collections::BTreeMap;
 
@@ -129,7 +129,7 @@ pub async fn read(
             let known: Vec<_> = live.image().params().map(|param| param.name).collect();
             return Err(Problem::missing(
                 "unknown-param",
-                "there is no such parameter",
+                "unknown parameter",
                 format!("`{name}` in {} {}", live.ruleset(), live.version()),
             )
             .hint(suggest::hint(&name, known)));

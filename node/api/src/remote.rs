@@ -1,4 +1,4 @@
-//! Connections from other machines: TLS, a token for what they ask, and not too many of them.
+//! Remote connections: TLS, token authentication and a connection limit.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -64,10 +64,10 @@ impl Remote {
                 return connections::answer(tls, self.routes.clone(), stopping, limits).await;
             }
             Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("no handshake within {HANDSHAKE_TIMEOUT:?}"),
+            Err(_) => format!("TLS handshake timed out after {HANDSHAKE_TIMEOUT:?}"),
         };
         self.metrics.api_refused("tls-failed");
-        tracing::debug!(reason, "a connection to the API is refused");
+        tracing::debug!(reason, "API connection refused: TLS handshake failed");
     }
 }
 
@@ -78,9 +78,8 @@ async fn speaks_plainly(io: &TcpStream) -> bool {
 }
 
 fn wants_tls() -> Problem {
-    Problem::bad("no-tls", "this address speaks https", "the request came over plain http").hint(
-        "write https:// in front of the address; `cairn` wants --token and --trust there as well",
-    )
+    Problem::bad("no-tls", "this address requires HTTPS", "the request used plain HTTP")
+        .hint("use https:// in the address; `cairn` also needs --token and --trust")
 }
 
 /// Nothing from outside arrives with a loopback address. Where the API listens on one, its

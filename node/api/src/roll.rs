@@ -30,7 +30,7 @@ pub async fn roll(
     let live = api.live(which.channel())?;
     let (table, seed) = (request.table.clone(), request.seed.0);
     let request = RollRequest::try_from(request).map_err(|(field, reason)| {
-        Problem::bad("bad-value", "a value does not fit", reason).field(field)
+        Problem::bad("bad-value", "invalid value", reason).field(field)
     })?;
     let fallen = live.roll(&request).map_err(|error| refused(&error))?.into();
     Ok(Json(Answer { served: live.served(), table, seed, fallen }).into_response())

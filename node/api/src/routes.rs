@@ -140,8 +140,12 @@ pub fn probes(api: Api) -> Router {
         .route("/readyz", get(health::ready_briefly))
         .route("/metrics", get(metrics::read))
         .fallback(async || {
-            Problem::missing("unknown-path", "only probes and metrics are answered here", "")
-                .hint("GET /metrics, /livez or /readyz; the API has an address of its own")
+            Problem::missing(
+                "unknown-path",
+                "this address serves only health probes and metrics",
+                "",
+            )
+            .hint("GET /metrics, /livez or /readyz; the API listens on a separate address")
         })
         .with_state(api)
 }
@@ -149,13 +153,17 @@ pub fn probes(api: Api) -> Router {
 async fn unknown_path(uri: axum::http::Uri) -> Problem {
     let mut paths: Vec<String> = ROUTES.iter().map(Route::usage).collect();
     paths.dedup();
-    Problem::missing("unknown-path", "there is nothing at this path", uri.path())
+    Problem::missing("unknown-path", "unknown path", uri.path())
         .hint(suggest::hint(uri.path(), paths.iter().map(String::as_str)))
 }
 
 async fn unknown_method(method: axum::http::Method, uri: axum::http::Uri) -> Problem {
-    Problem::of(StatusCode::METHOD_NOT_ALLOWED, "unknown-method", "the path has no such method")
-        .detail(format!("{method} {}", uri.path()))
+    Problem::of(
+        StatusCode::METHOD_NOT_ALLOWED,
+        "unknown-method",
+        "method not allowed for this path",
+    )
+    .detail(format!("{method} {}", uri.path()))
 }
 
 #[cfg(test)]

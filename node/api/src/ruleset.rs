@@ -1,4 +1,4 @@
-//! `GET /v1/ruleset`: which version answers reads here.
+//! `GET /v1/ruleset`: the version that is live on this node.
 
 use axum::Json;
 use axum::extract::State;

@@ -1,4 +1,4 @@
-//! What every answer about a channel says about itself.
+//! The version metadata in every response about a channel.
 
 use serde::Serialize;
 

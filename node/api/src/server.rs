@@ -44,7 +44,10 @@ pub struct ApiConfig {
 #[derive(Debug, thiserror::Error)]
 pub enum ApiError {
     /// Other machines can reach the address, and nothing protects it.
-    #[error("the API address {addr} is not a loopback address, and there is no certificate for it")]
+    #[error(
+        "the API address {addr} is not a loopback address, and no TLS certificate is available \
+         for it"
+    )]
     NoCertificate {
         /// What was given.
         addr: SocketAddr,
@@ -60,7 +63,7 @@ pub enum ApiError {
         reason: String,
     },
     /// Something else lies where the socket should be.
-    #[error("{} exists and is not a dead socket", path.display())]
+    #[error("{} exists and is not a stale socket", path.display())]
     SocketTaken {
         /// Where.
         path: PathBuf,
@@ -72,12 +75,12 @@ impl ApiError {
     pub fn hint(&self) -> String {
         match self {
             ApiError::NoCertificate { addr } => format!(
-                "put the cluster's cluster.key into the trust directory, give --api-cert and \
+                "copy the cluster's cluster.key into the trust directory, pass --api-cert and \
                  --api-key, or use 127.0.0.1:{}",
                 addr.port()
             ),
             ApiError::Bind { setting, .. } => {
-                format!("stop the program that has it, or choose another place with {setting}")
+                format!("stop the process that uses the address, or choose another with {setting}")
             }
             ApiError::SocketTaken { .. } => {
                 "stop the agent that listens there, or choose another path with --socket (CAIRN_SOCKET)"

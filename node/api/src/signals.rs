@@ -1,4 +1,4 @@
-//! `POST /v1/signals`: a game says whether it does well with the version that is live here.
+//! `POST /v1/signals`: a game reports the health of the version that is live on this node.
 
 use axum::Json;
 use axum::body::Body;
@@ -43,15 +43,19 @@ pub async fn tell(
     let signal: Signal = from_json(&bytes)?;
     let reason = signal.reason.trim();
     if !signal.ok && reason.is_empty() {
-        return Err(Problem::bad("reason-missing", "a bad signal wants a reason", "it has none")
-            .hint("say what is wrong, as in {\"ok\": false, \"reason\": \"players leave\"}")
-            .field("reason"));
+        return Err(Problem::bad(
+            "reason-missing",
+            "a failure signal requires a reason",
+            "the reason is missing or empty",
+        )
+        .hint("describe the failure, as in {\"ok\": false, \"reason\": \"players leave\"}")
+        .field("reason"));
     }
     let live = api.live(which.channel())?;
     if let Some(version) = signal.version.filter(|version| version != live.version()) {
-        let title = "another version is live here";
+        let title = "another version is live on this node";
         return Err(Problem::of(StatusCode::CONFLICT, "version-elsewhere", title)
-            .detail(format!("the signal is about {version}, {} is live", live.version()))
+            .detail(format!("the signal is for {version}, but {} is live", live.version()))
             .field("version"));
     }
     live.figures().signal((!signal.ok).then(|| reason.chars().take(REASON_CHARS_MAX).collect()));

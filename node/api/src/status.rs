@@ -1,4 +1,4 @@
-//! `GET /v1/status`: what this node knows.
+//! `GET /v1/status`: this node's view of itself and the fleet.
 
 use axum::Json;
 use axum::extract::State;

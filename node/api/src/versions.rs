@@ -1,4 +1,4 @@
-//! `GET /v1/versions`: what has been published.
+//! `GET /v1/versions`: the published versions.
 
 use axum::Json;
 use axum::extract::State;
@@ -80,7 +80,7 @@ pub fn coordinator(error: &CoordinatorError) -> Problem {
         }
         _ => (StatusCode::BAD_GATEWAY, "coordinator-failed"),
     };
-    Problem::of(status, code, "the coordinator did not do it")
+    Problem::of(status, code, "coordinator request failed")
         .detail(error.to_string())
         .hint(error.hint())
 }

@@ -1,4 +1,4 @@
-//! `?wait=30s`: how long an answer may be held back until there is something to say.
+//! `?wait=30s`: the long-poll timeout, for which a response may be held until there is a change.
 
 use std::time::Duration;
 

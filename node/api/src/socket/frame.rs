@@ -1,4 +1,4 @@
-//! The bytes of the socket: `docs/socket.md` lays them out, this file reads and writes them.
+//! Encodes and decodes the frames of the socket protocol, which `docs/socket.md` specifies.
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use cairn_bundle::ir::On;
@@ -84,7 +84,7 @@ pub fn read(kind: u32, body: &[u8]) -> Result<Asked<'_>, Problem> {
                     let title = "the batch has too many evaluations";
                     let status = axum::http::StatusCode::PAYLOAD_TOO_LARGE;
                     let problem = Problem::of(status, "too-many", title);
-                    let detail = format!("more than {REQUESTS_COUNT_MAX}, which is the limit");
+                    let detail = format!("the limit is {REQUESTS_COUNT_MAX}");
                     return Err(problem.detail(detail).hint("split the batch"));
                 }
                 all.push(body.packed()?);
@@ -96,17 +96,17 @@ pub fn read(kind: u32, body: &[u8]) -> Result<Asked<'_>, Problem> {
             let one = body.packed()?;
             match body.rest.len() {
                 0 => Ok(Asked::Roll(table, count, one)),
-                more => Err(malformed(format!("{more} bytes follow the roll"))),
+                more => Err(malformed(format!("{more} trailing bytes after the roll request"))),
             }
         }
-        _ => Err(Problem::bad("unknown-kind", "the frame is of no known kind", kind.to_string())
-            .hint("docs/socket.md lists the kinds of frames")),
+        _ => Err(Problem::bad("unknown-kind", "unknown frame kind", kind.to_string())
+            .hint("docs/socket.md lists the frame kinds")),
     }
 }
 
 fn malformed(detail: String) -> Problem {
-    Problem::bad("bad-frame", "the frame cannot be read", detail)
-        .hint("docs/socket.md lays out every frame")
+    Problem::bad("bad-frame", "malformed frame", detail)
+        .hint("docs/socket.md specifies the frame formats")
 }
 
 struct Reader<'a> {
@@ -127,7 +127,7 @@ impl<'a> Reader<'a> {
     #[cold]
     fn short_of(&self, count: usize) -> Problem {
         let (at, left) = (self.length - self.rest.len(), self.rest.len());
-        malformed(format!("{count} bytes are missing at byte {at}, {left} follow"))
+        malformed(format!("truncated at byte {at}: {count} bytes expected, {left} remain"))
     }
 
     #[inline]
@@ -166,7 +166,9 @@ impl<'a> Reader<'a> {
             0 => Some(On::Trigger(index)),
             1 => Some(On::Timer(index)),
             2 => None,
-            other => return Err(malformed(format!("a context is for 0, 1 or 2, not {other}"))),
+            other => {
+                return Err(malformed(format!("the context kind must be 0, 1 or 2, not {other}")));
+            }
         };
         let mut pity = Vec::new();
         for _ in 0..misses {

@@ -1,8 +1,8 @@
-//! `GET /v1/socket`: evaluations in bytes on a connection that stays, for games without native code.
+//! `GET /v1/socket`: binary evaluations on a persistent connection, for games that cannot load native code.
 //!
-//! The connection begins as a request like any other, so that whoever may read may open one, and then
-//! speaks in frames, see [`frame`]. What is live is told first, and again before the first answer of
-//! something else.
+//! The connection starts as an ordinary HTTP request, so any client with read access can open one, and is
+//! then upgraded to frames; see [`frame`]. The agent describes the live version first, and again before the
+//! first response from a different version.
 
 pub mod frame;
 pub mod version;
@@ -55,17 +55,17 @@ pub async fn open(
     request: Request,
 ) -> Result<Response, Problem> {
     if !asks_for(request.headers(), frame::PROTOCOL) {
-        let title = "this path speaks frames, not requests";
+        let title = "this path requires a protocol upgrade";
         return Err(Problem::of(StatusCode::UPGRADE_REQUIRED, "no-upgrade", title)
             .detail(format!("the request has no `Upgrade: {}`", frame::PROTOCOL))
-            .hint("docs/socket.md shows how to open it; the packages for Go and Node do it"));
+            .hint("docs/socket.md describes the upgrade; the Go and Node packages perform it"));
     }
     let live = api.live(which.channel.as_deref())?;
     let place = Place { zone: which.zone, shard: which.shard };
     live.scope(&place).map_err(|error| problem_of(&error))?;
     let usage = USAGE.try_with(Arc::clone).map_err(|_| {
         // Every connection of the server has one.
-        Problem::of(StatusCode::INTERNAL_SERVER_ERROR, "internal", "the connection is not known")
+        Problem::of(StatusCode::INTERNAL_SERVER_ERROR, "internal", "connection state is missing")
     })?;
     let (conversation, speaks) = (Conversation::new(api, live, place), usage.clone());
     let upgraded = hyper::upgrade::on(request);
@@ -73,7 +73,7 @@ pub async fn open(
         let Ok(io) = upgraded.await else { return };
         // How a client's connection ends is the client's business.
         if let Err(error) = conversation.hold(TokioIo::new(io), &speaks).await {
-            tracing::debug!(%error, "a connection of the socket ended");
+            tracing::debug!(%error, "socket protocol connection closed with an error");
         }
     });
     let mut response = Response::new(axum::body::Body::empty());

@@ -1,4 +1,4 @@
-//! What a client has to know of a version to ask it in bytes, as JSON.
+//! The JSON description of a version, which a client needs to encode binary requests.
 
 use cairn_bundle::ir::{Audience, Slot, Type};
 use cairn_bundle::loot::Tables as _;
