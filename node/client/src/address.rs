@@ -1,4 +1,4 @@
-//! Where an agent's API is: `http://127.0.0.1:PORT`, `https://HOST:PORT` or `unix:PATH`.
+//! The address of an agent's API: `http://127.0.0.1:PORT`, `https://HOST:PORT` or `unix:PATH`.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -32,7 +32,7 @@ impl FromStr for Address {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Address, String> {
-        const SHAPE: &str = "write http://127.0.0.1:PORT, https://HOST:PORT or unix:PATH";
+        const SHAPE: &str = "use http://127.0.0.1:PORT, https://HOST:PORT or unix:PATH";
         if let Some(path) = text.strip_prefix("unix:") {
             if path.is_empty() {
                 return Err(format!("no socket path in `{text}`; {SHAPE}"));
@@ -43,7 +43,7 @@ impl FromStr for Address {
         let address = match scheme {
             "http" => Address::Http,
             "https" => Address::Https,
-            _ => return Err(format!("`{text}` is not an address of an agent; {SHAPE}")),
+            _ => return Err(format!("`{text}` is not a valid agent address; {SHAPE}")),
         };
         let host = rest.trim_end_matches('/');
         let port = host.rsplit_once(':').map(|(name, port)| (name, port.parse::<u16>()));

@@ -1,4 +1,4 @@
-//! Which channel a verb means, and what is on record for it.
+//! Resolves the channel of a subcommand, and reads its recorded state.
 
 use std::time::Duration;
 
@@ -72,8 +72,10 @@ pub async fn after(client: &Client, before: &Channel) -> Result<Channel, Failure
     };
     tokio::time::timeout(HEARD_WITHIN, changed).await.unwrap_or_else(|_| {
         let (name, generation) = (&before.channel, before.generation);
-        let message = format!("somebody else changes {name} after generation {generation}");
-        Err(Failure::new(Exit::Conflict, message).hint("look at `cairn history` and decide again"))
+        let message =
+            format!("a concurrent change to {name} is in progress after generation {generation}");
+        Err(Failure::new(Exit::Conflict, message)
+            .hint("check `cairn history`, then retry if the change still applies"))
     })
 }
 

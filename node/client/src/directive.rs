@@ -40,7 +40,7 @@ pub async fn prepare(
     let signer = Signer::open(&key_dir(keys)?)?;
     let directive = change.directive(now, author, signer.mandate(client, &change.target).await?)?;
     let signed = identity::sign_directive(&directive, &signer.key).map_err(|fault| {
-        Failure::usage(format!("the directive does not fit: {fault}")).hint("shorten --reason")
+        Failure::usage(format!("the directive exceeds a limit: {fault}")).hint("shorten --reason")
     })?;
     let body = postcard::to_stdvec(&signed)
         .map_err(|error| Failure::internal(format!("cannot encode the directive: {error}")))?;
@@ -74,8 +74,8 @@ impl Prepared {
 /// A change that was not decided in time, or not at all: when the reason is a coordinator that is
 /// away, say so rather than that time ran out, and say what works without it.
 pub async fn undecided(client: &Client, failure: Failure) -> Failure {
-    const HINT: &str = "what is live stays live; going back works without it: \
-        `cairn rollback --break-glass --reason TEXT`";
+    const HINT: &str = "live versions keep serving; a break-glass rollback works without the \
+                        coordinator: `cairn rollback --break-glass --reason TEXT`";
     match failure.exit {
         Exit::Unreachable => Failure { hint: failure.hint.or(Some(HINT.to_owned())), ..failure },
         Exit::Timeout => match coordinator_away(client).await {
@@ -94,7 +94,7 @@ pub async fn undecided(client: &Client, failure: Failure) -> Failure {
 async fn coordinator_away(client: &Client) -> Option<String> {
     let status: Status = client.within(ASK_TIMEOUT).read("/v1/status").await.ok()?;
     let CoordinatorStatus { reachable, detail, .. } = status.coordinator;
-    (!reachable).then(|| detail.unwrap_or_else(|| "no answer yet".to_owned()))
+    (!reachable).then(|| detail.unwrap_or_else(|| "no response yet".to_owned()))
 }
 
 /// The directory with the operator's keys.
@@ -104,6 +104,6 @@ async fn coordinator_away(client: &Client) -> Option<String> {
 pub fn key_dir(keys: Option<&Path>) -> Result<PathBuf, Failure> {
     keys.map(Path::to_owned).ok_or_else(|| {
         Failure::new(Exit::Usage, "the setting --keys (CAIRN_KEYS) is missing")
-            .hint("it names the directory with your keys; `cairn dev` prints one")
+            .hint("set it to your key directory; `cairn dev` prints one")
     })
 }

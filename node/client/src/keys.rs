@@ -1,4 +1,4 @@
-//! Errors of a key directory as failures of a command.
+//! Converts key directory errors to command failures.
 
 use cairn_trust::directory::TrustDirError;
 use cairn_types::exit::Exit;

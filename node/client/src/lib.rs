@@ -134,7 +134,7 @@ impl Client {
         let own = [("host", host)].into_iter().chain(token.iter().map(|t| ("authorization", &**t)));
         for (name, value) in headers.iter().map(|(n, v)| (*n, v.as_str())).chain(own) {
             let value = HeaderValue::from_str(value)
-                .map_err(|_| Failure::usage(format!("`{value}` cannot stand in a header")))?;
+                .map_err(|_| Failure::usage(format!("`{value}` is not a valid header value")))?;
             request.headers_mut().insert(HeaderName::from_static(name), value);
         }
         let exchange = async {
@@ -148,12 +148,13 @@ impl Client {
                     let stream = self.connect(TcpStream::connect(host.clone())).await?;
                     stream.set_nodelay(true).map_err(|error| self.lost(&error))?;
                     let https = self.https.as_ref().ok_or_else(|| {
-                        Failure::internal(format!("nothing was given for {}", self.address))
+                        Failure::internal(format!("no TLS configuration for {}", self.address))
                     })?;
                     let name = host.rsplit_once(':').map_or(host.as_str(), |(name, _)| name);
                     let tls = https.tls.connect(name.trim_matches(['[', ']']), stream).await;
                     let tls = tls.map_err(|error| {
-                        let message = format!("no TLS with {}: {error}", self.address);
+                        let message =
+                            format!("TLS handshake with {} failed: {error}", self.address);
                         Failure::new(Exit::Unreachable, message).hint(error.hint())
                     })?;
                     self.exchange(TokioIo::new(tls), request).await
@@ -168,9 +169,9 @@ impl Client {
             Ok(answer) => answer,
             Err(_) => Err(Failure::new(
                 Exit::Timeout,
-                format!("no answer from {} to {asked} within {:?}", self.address, self.timeout),
+                format!("no response from {} to {asked} within {:?}", self.address, self.timeout),
             )
-            .hint("raise --timeout; what was asked may still happen")),
+            .hint("raise --timeout; the request may still take effect")),
         }
     }
 
@@ -181,7 +182,7 @@ impl Client {
         let reason = match tokio::time::timeout(CONNECT_TIMEOUT, connecting).await {
             Ok(Ok(stream)) => return Ok(stream),
             Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("no connection within {CONNECT_TIMEOUT:?}"),
+            Err(_) => format!("connection timed out after {CONNECT_TIMEOUT:?}"),
         };
         Err(Failure::new(Exit::Unreachable, format!("no agent at {}: {reason}", self.address))
             .hint("start one with `cairn dev` or `cairn agent`, or point CAIRN_ADDR at one"))
@@ -208,8 +209,8 @@ impl Client {
     }
 
     fn lost(&self, error: &dyn std::fmt::Display) -> Failure {
-        Failure::new(Exit::Unreachable, format!("{} stopped answering: {error}", self.address))
-            .hint("look at the agent's log")
+        Failure::new(Exit::Unreachable, format!("connection to {} lost: {error}", self.address))
+            .hint("check the agent's log")
     }
 }
 
@@ -221,10 +222,8 @@ impl Answer {
     pub fn decode<T: DeserializeOwned>(self) -> Result<T, Failure> {
         let answer = self.success()?;
         serde_json::from_slice(&answer.body).map_err(|error| {
-            Failure::internal(format!(
-                "the agent's answer is not what this version expects: {error}"
-            ))
-            .hint("use the same version of cairn on both sides")
+            Failure::internal(format!("cannot decode the agent's response: {error}"))
+                .hint("use the same version of cairn on both sides")
         })
     }
 
@@ -238,7 +237,7 @@ impl Answer {
         }
         let problem = serde_json::from_slice::<Problem>(&self.body).unwrap_or_else(|_| Problem {
             detail: String::from_utf8_lossy(&self.body[..self.body.len().min(500)]).into_owned(),
-            ..Problem::of(self.status, "unknown", "the agent refused")
+            ..Problem::of(self.status, "unknown", "the agent refused the request")
         });
         let exit = match (problem.code.as_str(), self.status) {
             ("coordinator-unreachable" | "unreachable" | "no-tls", _) => Exit::Unreachable,

@@ -1,4 +1,4 @@
-//! Who signs a directive: an operator, or a bridge under an operator's policy.
+//! The signer of a directive: an operator, or a bridge under an operator's policy.
 
 use std::path::Path;
 
@@ -59,15 +59,15 @@ impl Signer {
         let path = format!("/v1/heads/{}", target.digest);
         let answer = client.send(Method::GET, &path, &[], Bytes::new()).await?.success()?;
         let head: BundleHead = postcard::from_bytes(&answer.body).map_err(|error| {
-            Failure::internal(format!("the announcement of the version does not read: {error}"))
+            Failure::internal(format!("cannot decode the version's signed head: {error}"))
         })?;
         Ok(Some(Mandate { policy, head }))
     }
 }
 
 fn policy(path: &Path) -> Result<Signed, Failure> {
-    const HINT: &str = "an operator makes it: \
-        cairn keys allow KEYS bridge --channel RULESET/NAME --out bridge/bridge.policy";
+    const HINT: &str = "an operator creates it with: cairn keys allow KEYS bridge \
+                        --channel RULESET/NAME --out bridge/bridge.policy";
     let bytes = directory::read(path).map_err(|error| keys::failed(&error).hint(HINT))?;
     let broken = |reason: String| {
         Failure::new(Exit::Findings, format!("{}: {reason}", path.display())).hint(HINT)
