@@ -1,7 +1,7 @@
-//! The bytes of a coordinator's values and the parts of its keys.
+//! Encoding of coordinator values, and validation of key components.
 //!
-//! A value is one version byte and a postcard record. What is read is bounded, must be of a known
-//! version and must end where the record ends; anything else is corrupt, never a crash.
+//! A value is one format byte and a postcard record. A value that is read must be within the size limit,
+//! have a known format and have no trailing bytes. Anything else is reported as corrupt and never panics.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -41,12 +41,12 @@ pub fn decode<T: DeserializeOwned>(value: &[u8]) -> Result<T, String> {
         return Err("empty value".to_owned());
     };
     if format != FORMAT {
-        return Err(format!("format {format}, this build knows {FORMAT}"));
+        return Err(format!("format {format}, but this build supports {FORMAT}"));
     }
     let (record, rest) = postcard::take_from_bytes::<T>(body)
         .map_err(|error| format!("not a record of format {format}: {error}"))?;
     if !rest.is_empty() {
-        return Err(format!("{} bytes after the record's end", rest.len()));
+        return Err(format!("{} trailing bytes after the record", rest.len()));
     }
     Ok(record)
 }

@@ -1,7 +1,7 @@
-//! The one suite that every [`Coordinator`] passes.
+//! The conformance suite that every [`Coordinator`] must pass.
 //!
-//! Panics with what was expected, as a test does. Every wait is bounded, so a backend that loses
-//! an event fails instead of hanging.
+//! A failure panics with the expected result, like a test. Every wait has a timeout, so a backend that
+//! loses an event fails instead of hanging.
 
 use std::collections::BTreeMap;
 use std::future::Future;

@@ -1,4 +1,4 @@
-//! What can go wrong with a coordinator.
+//! Coordinator errors.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::record::Revision;
 pub enum CoordinatorError {
     /// No endpoint answered in time. A write may have happened: repeat it (all are idempotent or
     /// compare-and-swap).
-    #[error("no answer for {:.1} s; {endpoint}: {reason}", waited.as_secs_f64())]
+    #[error("no response for {:.1} s; {endpoint}: {reason}", waited.as_secs_f64())]
     Unreachable {
         /// The endpoint that was asked last.
         endpoint: String,
@@ -96,26 +96,29 @@ impl CoordinatorError {
     pub fn hint(&self) -> &'static str {
         match self {
             CoordinatorError::Unreachable { .. } => {
-                "check that the endpoint is right and its server runs; what is live stays live, and a \
-                 write may be repeated safely"
+                "check that the endpoint is correct and its server is running; live versions keep \
+                 serving, and writes are safe to retry"
             }
-            CoordinatorError::Conflict { .. } => "read the channel again and decide again",
+            CoordinatorError::Conflict { .. } => {
+                "read the channel's current state, then retry if the change still applies"
+            }
             CoordinatorError::Refused { .. } => {
-                "check the coordinator's user, its permissions on our prefix, and its space quota"
+                "check the etcd user, its permissions on Cairn's prefix, and the space quota"
             }
             CoordinatorError::Corrupt { .. } => {
-                "somebody else writes under our prefix: find out who; the next accepted directive \
-                 replaces the value"
+                "find out which other client writes under Cairn's prefix; the next accepted \
+                 directive replaces the value"
             }
             CoordinatorError::TooLarge { .. } => {
-                "records hold heads and directives, never content: shorten reason and actor"
+                "records hold heads and directives, never content: shorten the reason and the \
+                 actor"
             }
             CoordinatorError::Name { .. } => {
                 "use letters, digits, '.', '_', '-' and '+', at most 128 bytes"
             }
-            CoordinatorError::Setting { .. } => "set it, or remove it altogether",
+            CoordinatorError::Setting { .. } => "correct the setting, or unset it",
             CoordinatorError::Storage { .. } => {
-                "check space and permissions of the directory, then start again"
+                "check the directory's free space and permissions, then restart"
             }
         }
     }

@@ -1,22 +1,22 @@
-//! Who decides the order of things: one small record per channel, create-only versions, one
-//! elected controller.
+//! The coordinator orders changes: one small record per channel, create-only versions, and leader election.
 //!
-//! A coordinator is trusted for *order*, never for *content*: everything in it is signed, and what
-//! comes out of it is verified like anything a peer sends. Bytes that do not decode are reported
-//! by key and skipped. Nothing that serves a game waits for a coordinator; an agent that cannot
-//! reach it goes on with what it has and says so.
+//! A coordinator is trusted for *order*, never for *content*: its channel records are signed, and are
+//! verified like anything that a peer sends. Values that do not decode are reported by key and skipped.
+//! Serving a game never waits for a coordinator; an agent that cannot reach it keeps its current state and
+//! reports the outage.
 //!
-//! | backend | for |
+//! | backend | use |
 //! |---|---|
-//! | [`embedded`] | one process: `dev`, tests, a single machine (with a directory) |
+//! | [`embedded`] | one process: `dev`, tests, a single controller (with a directory) |
 //! | [`etcd`] | a fleet |
 //!
-//! Both pass the one suite in [`conformance`]. What it promises:
-//! - a version, once registered, never changes;
-//! - of several proposals that expect one [`Revision`], at most one succeeds;
-//! - a watcher sees the whole state first and every later state in order; it may be spared an
-//!   intermediate state (after a reconnection, a compaction), never the last one;
-//! - at most one leader per term, and a leader whose handle drops is followed by another.
+//! Both pass the suite in [`conformance`], which checks these guarantees:
+//! - a registered version never changes;
+//! - of several proposals that expect the same [`Revision`], at most one succeeds;
+//! - a watcher receives the whole state first and later states in order; it may skip an intermediate state
+//!   (after a reconnection or a compaction), but never the latest;
+//! - there is at most one leader per term, and another candidate takes over when the leader's handle is
+//!   dropped.
 //!
 //! This crate is internal to Cairn: its API can change in any release.
 #![allow(

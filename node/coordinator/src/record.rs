@@ -1,4 +1,4 @@
-//! What a coordinator stores and tells.
+//! The records that a coordinator stores, and the events that it reports.
 
 use std::fmt;
 

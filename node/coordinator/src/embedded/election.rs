@@ -1,4 +1,4 @@
-//! Standing for controller among the agents of one process: the one that came first leads.
+//! Leader election among the agents of one process: the earliest candidate is the leader.
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ impl Seat {
             Some((seat, _, term)) if seat == self.number => Leadership::Leader { term },
             Some((_, leader, _)) => Leadership::Follower { leader: leader.to_owned() },
             // Unreachable while our own seat is in the queue; said rather than asserted.
-            None => Leadership::Lost { reason: "nobody stands".to_owned() },
+            None => Leadership::Lost { reason: "no candidates".to_owned() },
         }
     }
 }

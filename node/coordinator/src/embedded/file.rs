@@ -1,8 +1,9 @@
-//! The file of an embedded coordinator: one format byte, BLAKE3 of the rest, the state in postcard.
+//! The state file of an embedded coordinator: one format byte, the BLAKE3 hash of the rest, and the state
+//! in postcard.
 //!
-//! Replaced whole: temporary file → fsync → rename → fsync of the directory. A crash at any step
-//! leaves the old file or the new one. A failed fsync is never repeated: the kernel may have
-//! dropped the pages that it could not write and call the second attempt a success.
+//! The file is replaced atomically: temporary file → fsync → rename → fsync of the directory. A crash at
+//! any step leaves either the old file or the new one. A failed fsync is never retried, because the kernel
+//! may have dropped the pages that it could not write and would report the second attempt as a success.
 
 use std::fs;
 use std::io::{self, Write};
@@ -46,7 +47,12 @@ impl File {
                 // The agents tell it again what was decided.
                 Err(Unread::Damaged(reason)) => {
                     let aside = path.with_extension("state.damaged");
-                    tracing::error!(reason, aside = %aside.display(), "its state is put aside");
+                    tracing::error!(
+                        reason,
+                        aside = %aside.display(),
+                        "embedded coordinator state is corrupt; file quarantined, agents will \
+                         restore the state"
+                    );
                     fs::rename(&path, &aside)
                         .map_err(|error| storage(&path, &error.to_string()))?;
                     Durable::default()
@@ -118,14 +124,17 @@ fn decode(bytes: &[u8]) -> Result<Durable, Unread> {
     }
     let (header, body) = bytes.split_at(HEADER_BYTES);
     if header[0] != FORMAT {
-        return Err(Unread::Newer(format!("format {}, this build knows {FORMAT}", header[0])));
+        return Err(Unread::Newer(format!(
+            "format {}, but this build supports {FORMAT}",
+            header[0]
+        )));
     }
     if Digest::of(body).as_bytes() != &header[1..] {
-        return damaged("its checksum does not match".to_owned());
+        return damaged("checksum mismatch".to_owned());
     }
     match postcard::take_from_bytes(body) {
         Ok((durable, [])) => Ok(durable),
-        Ok((_, rest)) => damaged(format!("{} bytes after its end", rest.len())),
+        Ok((_, rest)) => damaged(format!("{} trailing bytes", rest.len())),
         Err(error) => damaged(error.to_string()),
     }
 }
@@ -184,6 +193,6 @@ mod tests {
         assert!(directory.path().join("coordinator.state.damaged").exists());
         fs::write(&state, [FORMAT + 1; HEADER_BYTES]).unwrap();
         let error = File::open(directory.path()).unwrap_err();
-        assert!(error.to_string().contains("this build knows"), "{error}");
+        assert!(error.to_string().contains("this build supports"), "{error}");
     }
 }

@@ -1,9 +1,9 @@
-//! The coordinator of one process: for `dev`, tests and a single machine.
+//! The in-process coordinator, for `dev`, tests and a single controller (`--embedded`).
 //!
-//! Agents of the process share it by `Arc`. With a directory, versions and channels survive a
-//! restart: every accepted write replaces one file (temporary, fsync, rename, directory fsync)
-//! before it is answered or seen by anybody. Registered nodes and the election live in memory:
-//! they end with the process that they describe.
+//! Agents in the process share it through an `Arc`. With a directory, versions and channels survive a
+//! restart: every accepted write replaces one file (temporary file, fsync, rename, directory fsync) before
+//! it is acknowledged or visible. Node registrations and the election are in memory, because they end with
+//! the process that they describe.
 
 mod election;
 mod file;
@@ -172,7 +172,7 @@ impl Coordinator for Embedded {
                     }));
                 }
                 if durable.versions.len() >= VERSIONS_MAX {
-                    let reason = format!("{VERSIONS_MAX} versions are kept at most");
+                    let reason = format!("the limit of {VERSIONS_MAX} versions is reached");
                     return Err(refused("register a version", reason));
                 }
                 let stored = durable.store(value);
@@ -241,7 +241,7 @@ impl Coordinator for Embedded {
                     return Err(CoordinatorError::Conflict { channel, expected, actual });
                 }
                 if expected.is_none() && durable.channels.len() >= CHANNELS_MAX {
-                    let reason = format!("{CHANNELS_MAX} channels are kept at most");
+                    let reason = format!("the limit of {CHANNELS_MAX} channels is reached");
                     return Err(refused("create a channel", reason));
                 }
                 let stored = durable.store(value);

@@ -1,4 +1,4 @@
-//! What the embedded coordinator knows: pure data, one lock around it.
+//! The state of the embedded coordinator: plain data behind one lock.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,8 +1,8 @@
 //! Watching the embedded coordinator.
 //!
-//! A watcher remembers the number of the last write that it has told. When something changed it
-//! tells everything with a higher number, in that order: a slow reader is spared intermediate
-//! states and nothing is queued for it.
+//! A watcher tracks the number of the last write that it reported. After a change it reports everything
+//! with a higher number, in order. A slow reader therefore skips intermediate states, and nothing is queued
+//! for it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
-//! Why etcd did not do something, in words for people, and whether asking again may help.
+//! Translates an etcd failure into a readable cause, and classifies it as transient or permanent.
 //!
-//! etcd-client hands on what gRPC, HTTP/2, TLS and the system said, each wrapped in the next: the
-//! innermost one is the cause.
+//! etcd-client returns nested errors from gRPC, HTTP/2, TLS and the operating system. The innermost one is
+//! the cause.
 
 use std::fmt;
 use std::io;
@@ -29,29 +29,37 @@ enum Passes {
 /// What etcd says, what it means, and whether it passes. The codes beside these texts mislead: that
 /// the users changed arrives as an invalid argument.
 const SAID: [(&str, &str, Passes); 11] = [
-    ("no leader", "its members have no leader: most of them are down or cut off", Passes::Always),
-    ("leader changed", "its members elected another leader meanwhile", Passes::Always),
-    ("request timed out", "its members did not agree in time", Passes::Always),
-    ("too many requests", "it has too many requests already", Passes::Always),
-    ("revision of auth store is old", "its users or roles changed meanwhile", Passes::Always),
-    ("invalid auth token", "the login expired", Passes::WithNewCredentials),
+    (
+        "no leader",
+        "etcd has no leader: a majority of its members are down or partitioned",
+        Passes::Always,
+    ),
+    ("leader changed", "the etcd leader changed during the request", Passes::Always),
+    ("request timed out", "etcd timed out waiting for a quorum", Passes::Always),
+    ("too many requests", "etcd is overloaded: too many requests", Passes::Always),
+    (
+        "revision of auth store is old",
+        "etcd users or roles changed during the request",
+        Passes::Always,
+    ),
+    ("invalid auth token", "the authentication token expired", Passes::WithNewCredentials),
     (
         "authentication failed",
-        "it does not know this user with this password",
+        "authentication failed: invalid user or password",
         Passes::WithNewCredentials,
     ),
-    ("user name is empty", "it wants a user and a password", Passes::WithNewCredentials),
+    ("user name is empty", "etcd requires a user and a password", Passes::WithNewCredentials),
     (
         "permission denied",
-        "this user may not do that: it needs readwrite on everything below the prefix",
+        "permission denied: the user needs readwrite on the whole prefix",
         Passes::Never,
     ),
     (
         "database space exceeded",
-        "its space quota is used up: compact and defragment it, then disarm the alarm",
+        "the etcd space quota is exhausted: compact and defragment, then disarm the alarm",
         Passes::Never,
     ),
-    ("lease not found", "it does not know the lease any more", Passes::Never),
+    ("lease not found", "the lease has expired or was revoked", Passes::Never),
 ];
 
 /// The gRPC codes of other answers that repeating does not change, with their names.
@@ -102,7 +110,7 @@ impl Cause {
     /// Why the server ended a watch.
     pub(super) fn of_cancelled_watch(said: &str) -> Cause {
         let text = Cause::known(said, true).map_or_else(|| limited(said), |cause| cause.text);
-        Cause::passing(format!("it ended the watch: {text}"))
+        Cause::passing(format!("etcd cancelled the watch: {text}"))
     }
 
     fn known(said: &str, renews: bool) -> Option<Cause> {
@@ -129,7 +137,7 @@ fn innermost(error: &(dyn std::error::Error + 'static)) -> String {
     }
     match cause.downcast_ref::<io::Error>().map(io::Error::kind) {
         Some(io::ErrorKind::ConnectionRefused) => {
-            "connection refused: nothing listens there".to_owned()
+            "connection refused: nothing is listening on that address".to_owned()
         }
         _ => limited(&cause.to_string()),
     }
@@ -164,7 +172,7 @@ mod tests {
     #[test]
     fn the_cause_is_the_innermost_one() {
         let refused = io::Error::from(io::ErrorKind::ConnectionRefused);
-        assert_eq!(innermost(&refused), "connection refused: nothing listens there");
+        assert_eq!(innermost(&refused), "connection refused: nothing is listening on that address");
         let wrapped = io::Error::other(io::Error::other("invalid peer certificate: Expired"));
         assert_eq!(innermost(&wrapped), "invalid peer certificate: Expired");
     }

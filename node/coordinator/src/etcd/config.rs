@@ -1,4 +1,4 @@
-//! How etcd is reached.
+//! The configuration of the etcd connection.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -114,8 +114,8 @@ impl EtcdConfig {
             let host = rest.map(|rest| rest.trim_end_matches('/'));
             if host.is_some_and(|host| host.contains('@')) {
                 // Not shown: endpoints stand in logs and errors.
-                let reason = "an endpoint holds credentials, expected CAIRN_ETCD_USER and \
-                              CAIRN_ETCD_PASSWORD for them";
+                let reason = "an endpoint contains credentials; use CAIRN_ETCD_USER and \
+                              CAIRN_ETCD_PASSWORD instead";
                 return Err(setting("CAIRN_ETCD_ENDPOINTS", reason.to_owned()));
             }
             if host.is_none_or(|host| host.is_empty() || host.contains('/')) {
@@ -132,12 +132,12 @@ impl EtcdConfig {
         if secure == 0 {
             return match files.iter().find(|(_, file)| file.is_some()) {
                 // Certificates that would silently not be used are a mistake, not a preference.
-                Some((name, _)) => Err(setting(name, "given, but no endpoint is https".to_owned())),
+                Some((name, _)) => Err(setting(name, "set, but no endpoint uses https".to_owned())),
                 None => Ok(false),
             };
         }
         if secure < self.endpoints.len() {
-            let reason = "http and https endpoints together".to_owned();
+            let reason = "http and https endpoints cannot be mixed".to_owned();
             return Err(setting("CAIRN_ETCD_ENDPOINTS", reason));
         }
         Ok(true)
@@ -162,14 +162,14 @@ impl EtcdConfig {
             (Some(user), _) if user.is_empty() => empty("CAIRN_ETCD_USER"),
             (_, Some(password)) if password.is_empty() => empty(name),
             (Some(user), Some(password)) => Ok(Some((user, password))),
-            (Some(_), None) => Err(setting(name, "missing beside CAIRN_ETCD_USER".to_owned())),
-            (None, Some(_)) => Err(setting("CAIRN_ETCD_USER", format!("missing beside {name}"))),
+            (Some(_), None) => Err(setting(name, "required with CAIRN_ETCD_USER".to_owned())),
+            (None, Some(_)) => Err(setting("CAIRN_ETCD_USER", format!("required with {name}"))),
         }
     }
 
     fn tls(&self) -> Result<TlsOptions, CoordinatorError> {
         let Some(ca_file) = &self.ca_file else {
-            let reason = "missing beside https endpoints".to_owned();
+            let reason = "required with https endpoints".to_owned();
             return Err(setting("CAIRN_ETCD_CA_FILE", reason));
         };
         let authority = pem("CAIRN_ETCD_CA_FILE", ca_file)?;
@@ -182,10 +182,10 @@ impl EtcdConfig {
                 Ok(tls.identity(Identity::from_pem(cert, key.as_slice())))
             }
             (Some(_), None) => {
-                Err(setting("CAIRN_ETCD_KEY_FILE", "missing beside the certificate".to_owned()))
+                Err(setting("CAIRN_ETCD_KEY_FILE", "required with a client certificate".to_owned()))
             }
             (None, Some(_)) => {
-                Err(setting("CAIRN_ETCD_CERT_FILE", "missing beside the key".to_owned()))
+                Err(setting("CAIRN_ETCD_CERT_FILE", "required with a client key".to_owned()))
             }
         }
     }
@@ -211,7 +211,7 @@ const PASSWORD_BYTES_MAX: u64 = 4_096;
 fn pem(name: &'static str, path: &Path) -> Result<Vec<u8>, CoordinatorError> {
     let bytes = bounded(name, path, PEM_BYTES_MAX)?;
     if !bytes.windows(11).any(|window| window == b"-----BEGIN ") {
-        return Err(setting(name, format!("{}: no PEM block in it", path.display())));
+        return Err(setting(name, format!("{}: no PEM block found", path.display())));
     }
     Ok(bytes)
 }
@@ -220,7 +220,7 @@ fn password(path: &Path) -> Result<Zeroizing<String>, CoordinatorError> {
     const NAME: &str = "CAIRN_ETCD_PASSWORD_FILE";
     let bytes = Zeroizing::new(bounded(NAME, path, PASSWORD_BYTES_MAX)?);
     let text = std::str::from_utf8(&bytes)
-        .map_err(|_| setting(NAME, format!("{}: not text in UTF-8", path.display())))?;
+        .map_err(|_| setting(NAME, format!("{}: not valid UTF-8", path.display())))?;
     // Editors end a file with a line break; no password does.
     Ok(Zeroizing::new(text.trim_end_matches(['\r', '\n']).to_owned()))
 }
@@ -259,15 +259,15 @@ mod tests {
         check(|_| {}, "");
         check(|c| c.endpoints.clear(), "CAIRN_ETCD_ENDPOINTS: no endpoint");
         check(|c| c.endpoints[0] = "127.0.0.1:2379".to_owned(), "expected http(s)://host:port");
-        check(|c| c.endpoints[0] = "http://me:secret@b:2379".to_owned(), "holds credentials");
-        check(|c| c.endpoints.push("https://b:2379".to_owned()), "together");
-        check(|c| c.endpoints[0] = "https://b:2379".to_owned(), "CAIRN_ETCD_CA_FILE: missing");
-        check(|c| c.ca_file = Some("/nowhere".into()), "no endpoint is https");
+        check(|c| c.endpoints[0] = "http://me:secret@b:2379".to_owned(), "contains credentials");
+        check(|c| c.endpoints.push("https://b:2379".to_owned()), "cannot be mixed");
+        check(|c| c.endpoints[0] = "https://b:2379".to_owned(), "CAIRN_ETCD_CA_FILE: required");
+        check(|c| c.ca_file = Some("/nowhere".into()), "no endpoint uses https");
         check(|c| c.prefix = "cairn".to_owned(), "CAIRN_ETCD_PREFIX");
         check(|c| c.prefix = "/a//b".to_owned(), "etcd prefix");
         check(|c| c.prefix = "/fleets/eu-1".to_owned(), "");
-        check(|c| c.user = Some("cairn".to_owned()), "CAIRN_ETCD_PASSWORD: missing");
-        check(|c| c.password = secret("x"), "CAIRN_ETCD_USER: missing");
+        check(|c| c.user = Some("cairn".to_owned()), "CAIRN_ETCD_PASSWORD: required");
+        check(|c| c.password = secret("x"), "CAIRN_ETCD_USER: required");
         check(
             |c| (c.user, c.password) = (Some(String::new()), secret("x")),
             "CAIRN_ETCD_USER: empty",

@@ -1,10 +1,10 @@
-//! Standing for controller: whoever creates the leader key, on its own lease, leads.
+//! Leader election: the candidate that creates the leader key, on its own lease, is the leader.
 //!
-//! The term is the revision at which the key was created, so it grows with every leader of one
-//! etcd history. A leader gives up before its lease can expire at the server, by its own clock,
-//! and when its key is gone or somebody else's. This is not a lock: between the two clocks two
-//! nodes may believe to lead for a moment, and what a controller does is made for that (events
-//! with a key, directives by compare-and-swap).
+//! The term is the revision at which the key was created, so it increases with every leader within one etcd
+//! history. A leader steps down before its lease can expire at the server, by its own clock, and when its
+//! key is deleted or replaced. This is not a lock: because the two clocks differ, two nodes may briefly
+//! both act as leader. The leader's actions tolerate that (events carry a key, and directives use
+//! compare-and-swap).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -99,7 +99,7 @@ async fn stand(link: &Link, node: &str, lease: i64, teller: &mut Teller) -> Stri
             let term = u64::try_from(holder.create_revision()).unwrap_or(0);
             teller.tell(Leadership::Leader { term }).await;
             return match changes_of_key(link, &link.keys.leader(), seen.revision + 1).await {
-                Ok(()) => "the leader key was changed by somebody else".to_owned(),
+                Ok(()) => "the leader key was changed by another client".to_owned(),
                 Err(reason) => reason,
             };
         }

@@ -1,11 +1,11 @@
-//! Our keys in etcd.
+//! The layout of the coordinator's keys in etcd.
 //!
 //! | key under `<prefix>/v1/` | value |
 //! |---|---|
 //! | `version/<ruleset>/<version>` | `VersionRecord`, create-only |
 //! | `channel/<ruleset>/<name>` | `ChannelRecord`, compare-and-swap |
 //! | `node/<id>` | `NodeRecord`, on the node's lease |
-//! | `leader` | name of the controller, on its lease |
+//! | `leader` | name of the leader, on its lease |
 
 use cairn_gossip::NodeId;
 

@@ -1,4 +1,4 @@
-//! Leases: a key that goes when we do.
+//! Leases, which make a key expire when its owner stops.
 
 use std::time::Duration;
 
@@ -75,9 +75,9 @@ impl Lease {
                     self.good_until = asked + self.ttl;
                     continue;
                 }
-                Ok(Ok(None)) => Cause::passing("it closed the stream of renewals"),
+                Ok(Ok(None)) => Cause::passing("etcd closed the keep-alive stream"),
                 Ok(Err(error)) => Cause::of(&error, true),
-                Err(_) => Cause::passing("no answer to a renewal"),
+                Err(_) => Cause::passing("no response to a lease keep-alive"),
             };
             return Renewal::Broken(link.failed(&connection, cause).to_string());
         }
@@ -92,7 +92,7 @@ impl Lease {
     pub(super) async fn revoke(self, link: &Link) {
         let revoked = link.attempt(|mut client| async move { client.lease_revoke(self.id).await });
         if revoked.await.is_err() {
-            tracing::debug!(lease = self.id, "lease not revoked; it expires by itself");
+            tracing::debug!(lease = self.id, "cannot revoke the lease; it will expire");
         }
     }
 }

@@ -1,14 +1,13 @@
-//! Requests to etcd that end in bounded time.
+//! Requests to etcd, with timeouts, retries and endpoint failover.
 //!
-//! All requests and streams go to one endpoint, until something there fails in a way that may pass:
-//! then they go to the next. So a dead or silent endpoint among good ones costs one attempt and
-//! nothing afterwards. A connection is made with the files as they are by then, so certificates and
-//! passwords that were replaced are used without a restart.
+//! All requests and streams use one endpoint until a transient error occurs there, and then move to the
+//! next. A dead or unresponsive endpoint among healthy ones therefore costs only one attempt. Each new
+//! connection rereads the credential files, so rotated certificates and passwords take effect without a
+//! restart.
 //!
-//! etcd-client retries nothing, so attempts are ours: each has a timeout, and those that failed for
-//! a reason that may pass are repeated until the request's time is up. Every request that goes
-//! through here is a read, a compare-and-swap, or the write of a value that only we write, so a
-//! repeated one does no harm.
+//! etcd-client does not retry, so this module does: each attempt has a timeout, and transient errors are
+//! retried until the request's deadline. Retries are safe, because every request is a read, a
+//! compare-and-swap, or an idempotent write.
 
 use std::fmt;
 use std::future::Future;
@@ -132,7 +131,7 @@ impl Link {
             answer.map_err(|error| Cause::of(&error, self.config.user.is_some()))
         };
         let answer = timeout(within, asked).await;
-        let late = |_| Err(Cause::passing(format!("no answer within {within:?}")));
+        let late = |_| Err(Cause::passing(format!("no response within {within:?}")));
         match answer.unwrap_or_else(late) {
             Ok(answer) => Ok((answer, connection)),
             Err(cause) => Err(self.failed(&connection, cause)),

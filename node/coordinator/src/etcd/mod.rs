@@ -1,9 +1,9 @@
-//! The coordinator of a fleet: etcd.
+//! The etcd coordinator, for a fleet.
 //!
-//! Used for order and durability: transactions that create or compare-and-swap, one watch, leases. No etcd
-//! locks, and nothing that has to be kept secret. Losing etcd loses no service: agents go on with
-//! what they have. Losing its *content* loses nothing either: the fleet's signed records are
-//! written back (see `agent::coordination`).
+//! etcd provides ordering and durability, through create and compare-and-swap transactions, watches and
+//! leases. Cairn uses no etcd locks and stores no secrets there. An etcd outage does not interrupt serving:
+//! agents keep their current state. If etcd loses its *data*, the fleet writes its signed records back (see
+//! `agent::coordination` and `agent::archive` in `cairn-agent`).
 
 mod archive;
 mod backoff;
@@ -113,7 +113,7 @@ impl Etcd {
                     Ok(record) => found.push(record),
                     Err(reason) => {
                         let key = shown(kv.key());
-                        tracing::warn!(key, reason, "value in etcd is not one of ours; skipped");
+                        tracing::warn!(key, reason, "invalid value in etcd skipped");
                     }
                 }
             }
@@ -161,7 +161,7 @@ impl Coordinator for Etcd {
             Err(CoordinatorError::Refused {
                 endpoint: self.link.endpoint(),
                 what: WHAT.to_owned(),
-                reason: format!("{key} comes and goes"),
+                reason: format!("{key} is being created and deleted concurrently"),
             })
         }
         .boxed()
@@ -174,7 +174,7 @@ impl Coordinator for Etcd {
     ) -> BoxFuture<'a, Result<bool, CoordinatorError>> {
         async move {
             let key = self.link.keys.version(ruleset, version);
-            Ok(self.get("look for a version", &key).await?.is_some())
+            Ok(self.get("look up a version", &key).await?.is_some())
         }
         .boxed()
     }

@@ -20,7 +20,7 @@ const PAUSE: Backoff = Backoff::between(Duration::from_millis(500), Duration::fr
 pub(super) async fn register(link: Arc<Link>, key: String, value: Vec<u8>) -> Registration {
     let lease = put(&link, &key, &value).await;
     let lease = lease.inspect_err(|error| {
-        tracing::warn!(%error, hint = error.hint(), "this node is not registered yet; trying again");
+        tracing::warn!(%error, hint = error.hint(), "node registration failed; retrying");
     });
     let (registration, dropped) = Registration::new();
     tokio::spawn(keep(link, key, value, lease.ok(), dropped));
@@ -73,7 +73,7 @@ async fn keep(
         // Finished even when dropped meanwhile, so that a lease just granted is revoked.
         lease = put(&link, &key, &value)
             .await
-            .inspect_err(|error| tracing::debug!(key, %error, "node not registered yet"))
+            .inspect_err(|error| tracing::debug!(key, %error, "node registration failed; retrying"))
             .ok();
     }
 }

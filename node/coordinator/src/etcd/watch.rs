@@ -1,10 +1,10 @@
-//! Watching etcd through restarts, compactions and restored backups.
+//! Watching etcd across restarts, compactions and restored backups.
 //!
-//! An etcd watch never resumes by itself, falls silent after a compaction, and falls silent when
-//! it starts at a revision that a restored server has not reached yet. So after every break the
-//! whole state is read again at one revision and compared with what was told: only differences
-//! are told, and no case is special. The state is small (one record per channel, version and
-//! node), and breaks are rare.
+//! An etcd watch never resumes by itself. It also stops delivering events after a compaction, or when it
+//! starts at a revision that a restored server has not reached yet. After every interruption the watcher
+//! therefore rereads the whole state at one revision, compares it with what it has reported, and reports
+//! only the differences, with no special cases. This is cheap: the state is small (one record per channel,
+//! version and node), and interruptions are rare.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -144,7 +144,11 @@ impl Watch {
         }
         let restored = self.history.is_some_and(|before| history.went_back(&before));
         if restored {
-            tracing::warn!(?history, before = ?self.history, "etcd's history went back");
+            tracing::warn!(
+                ?history,
+                before = ?self.history,
+                "etcd revision went backwards: etcd was restored or replaced"
+            );
         }
         self.compare(snapshot).await?;
         self.history = Some(history);
@@ -230,7 +234,7 @@ impl Watch {
         let value = kv.value();
         let event = match self.link.keys.place(kv.key()) {
             Place::Leader => return Ok(()),
-            Place::Unknown => Err("not a key of ours".to_owned()),
+            Place::Unknown => Err("not a Cairn key".to_owned()),
             Place::Version => decode(value).map(WatchEvent::Version),
             Place::Channel(channel) => decode(value).map(|record| WatchEvent::Channel {
                 channel,
@@ -245,7 +249,7 @@ impl Watch {
         }
         let event = event.unwrap_or_else(|reason| {
             let key = shown(kv.key());
-            tracing::warn!(key, reason, "value in etcd is not one of ours; skipped");
+            tracing::warn!(key, reason, "invalid value in etcd skipped");
             WatchEvent::Corrupt { key, reason }
         });
         Ok(self.tell.send(event).await?)
@@ -316,7 +320,7 @@ impl Following<'_> {
                 Cause::of_cancelled_watch(response.cancel_reason())
             }
             Ok(Some(response)) => return Ok(response),
-            Ok(None) => Cause::passing("it closed the watch"),
+            Ok(None) => Cause::passing("etcd closed the watch"),
             Err(error) => Cause::of(&error, true),
         };
         Err(Ended::Broken(self.link.failed(&self.connection, cause).to_string()))
