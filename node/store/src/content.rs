@@ -1,4 +1,4 @@
-//! Envelopes and fragments: files named by digest, checked whenever they are read whole.
+//! Envelopes and fragments: files named by digest, and verified whenever they are read in full.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -131,7 +131,7 @@ impl StateDir {
                 }
                 (opened, _) => {
                     let reason = opened.err().unwrap_or_else(|| "too long".to_owned());
-                    tracing::warn!(%digest, reason, "removed an envelope that does not hold");
+                    tracing::warn!(%digest, reason, "removed an invalid envelope");
                     self.remove(Kind::Bundle, &digest)?;
                 }
             }
@@ -153,7 +153,7 @@ impl StateDir {
             if holds {
                 blobs.insert(digest, expected);
             } else {
-                tracing::warn!(%digest, length, expected, "removed a damaged fragment");
+                tracing::warn!(%digest, length, expected, "removed a corrupt fragment");
                 self.remove(Kind::Fragment, &digest)?;
             }
         }

@@ -1,4 +1,4 @@
-//! The state directory: layout, modes, the lock, and files that appear whole or not at all.
+//! The state directory: layout, permissions, the lock, and atomic file writes.
 
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -113,7 +113,7 @@ impl StateDir {
         let tmp = self.root.join("tmp");
         for entry in fs::read_dir(&tmp).map_err(StoreError::io("list", &tmp))? {
             let path = entry.map_err(StoreError::io("list", &tmp))?.path();
-            tracing::info!(path = %path.display(), "dropped a file that was never finished");
+            tracing::info!(path = %path.display(), "removing an incomplete temporary file");
             fs::remove_file(&path).map_err(StoreError::io("remove", &path))?;
         }
         Ok(())
@@ -164,7 +164,10 @@ fn take_back(root: &Path) -> Result<(), StoreError> {
     if mode(root)? & GIVEN != GIVEN {
         return Ok(());
     }
-    tracing::info!(path = %root.display(), "the group of the volume may no longer read the state");
+    tracing::info!(
+        path = %root.display(),
+        "removing the volume's group permissions (fsGroup) from the state directory"
+    );
     let mut left = vec![root.to_owned()];
     while let Some(path) = left.pop() {
         let own = mode(&path)? & !GIVEN;

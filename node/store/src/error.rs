@@ -1,4 +1,4 @@
-//! What can go wrong with the disk.
+//! Store errors.
 
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -60,7 +60,7 @@ pub enum StoreError {
         source: Box<redb::Error>,
     },
     /// The directory was written by another version of this program. Nothing was touched.
-    #[error("{} has format {actual}, this program reads {expected}", dir.display())]
+    #[error("{} has format {actual}, but this binary supports {expected}", dir.display())]
     Format {
         /// The state directory.
         dir: PathBuf,
@@ -70,7 +70,10 @@ pub enum StoreError {
         expected: u16,
     },
     /// The directory belongs to another key. Nothing was touched.
-    #[error("{} was written by node {stored}, the key beside it is of {key}", dir.display())]
+    #[error(
+        "{} was written by node {stored}, but its key file belongs to node {key}",
+        dir.display()
+    )]
     OtherKey {
         /// The state directory.
         dir: PathBuf,
@@ -80,7 +83,7 @@ pub enum StoreError {
         key: String,
     },
     /// The key in the directory was given up, and a new one is to be drawn. Nothing was touched.
-    #[error("the key in {}, of node {key}, was given up", dir.display())]
+    #[error("the key of node {key} in {} was retired", dir.display())]
     Retired {
         /// The state directory.
         dir: PathBuf,
@@ -88,7 +91,10 @@ pub enum StoreError {
         key: String,
     },
     /// A later release wrote this record. Nothing was touched.
-    #[error("record {key} of table {table} has format {format}, which is newer than this program")]
+    #[error(
+        "record {key} of table {table} has format {format}, which is newer than this binary \
+         supports"
+    )]
     Newer {
         /// Table.
         table: &'static str,
@@ -98,7 +104,7 @@ pub enum StoreError {
         format: u8,
     },
     /// A stored record does not decode: the disk changed it. It is not used.
-    #[error("record {key} of table {table} is damaged: {reason}")]
+    #[error("record {key} of table {table} is corrupt: {reason}")]
     Damaged {
         /// Table.
         table: &'static str,
@@ -108,7 +114,7 @@ pub enum StoreError {
         reason: String,
     },
     /// A file's bytes are not what its name says: the disk changed them. It was set aside.
-    #[error("file {expected} holds {actual}")]
+    #[error("file {expected} is corrupt: its content has digest {actual}")]
     BlobDamaged {
         /// The digest that its name promises.
         expected: Digest,
@@ -116,7 +122,7 @@ pub enum StoreError {
         actual: Digest,
     },
     /// The start counter ran out after four billion starts.
-    #[error("{} was started {starts} times, which is all a counter of 32 bits holds", dir.display())]
+    #[error("{} was started {starts} times, the maximum of its 32-bit counter", dir.display())]
     Starts {
         /// The state directory.
         dir: PathBuf,
@@ -137,7 +143,7 @@ impl StoreError {
         match self {
             StoreError::Locked { dir, pid } => Some(format!(
                 "stop process {pid}, or give this agent its own directory with --state; two \
-                 agents never share {}",
+                 agents cannot share {}",
                 dir.display()
             )),
             StoreError::Mode { path, expected, .. } => {
@@ -145,27 +151,29 @@ impl StoreError {
             }
             StoreError::Format { actual, expected, .. } => Some(if actual > expected {
                 "a newer cairn wrote this directory: run that version, or start with an empty \
-                 directory and let the peers fill it"
+                 directory and resynchronize from peers"
                     .to_owned()
             } else {
-                "start with an empty directory: the peers fill it".to_owned()
+                "start with an empty directory: the agent resynchronizes from its peers".to_owned()
             }),
             StoreError::Newer { .. } => {
                 Some("a newer cairn wrote this directory: run that version".to_owned())
             }
             StoreError::OtherKey { .. } | StoreError::Damaged { .. } => Some(
-                "move the directory away and start with an empty one: the peers fill it; events \
-                 that only this node had are lost"
+                "move the directory away and start with an empty one: the agent resynchronizes \
+                 from its peers; events that only this node had are lost"
                     .to_owned(),
             ),
             StoreError::Starts { .. } => {
-                Some("move the directory away: the node takes a new key".to_owned())
+                Some("move the directory away: the node generates a new key".to_owned())
             }
             StoreError::Stopped { .. } | StoreError::Retired { .. } => {
                 Some("restart the agent: it recovers from what is on disk".to_owned())
             }
             StoreError::Full { .. } => Some(
-                "make room there: what waits goes on by itself, reads never stopped".to_owned(),
+                "free space on that disk: paused writes resume automatically, and reads are \
+                 unaffected"
+                    .to_owned(),
             ),
             StoreError::Io { .. }
             | StoreError::Database { .. }

@@ -1,13 +1,13 @@
-//! Space on the disk of the state directory: who writes stops before it is gone, and says so.
+//! Free space on the state directory's disk. Writers stop and report an error before it runs out.
 //!
-//! | free | still written |
+//! | free space | writes allowed |
 //! |---|---|
-//! | 8 MiB and more | everything |
-//! | 1 MiB and more | what peers and operators say, and places of consumers |
-//! | less | what games read of the live version; all else waits until there is room, reads go on |
+//! | 8 MiB or more | all |
+//! | 1 MiB or more | records from peers and operators, and consumer cursors |
+//! | less | the live version's files for games; other writes wait for space, and reads continue |
 //!
-//! A start writes a little before it can serve anything. A file of its size is kept for a disk that
-//! is full by then, and lends some of it to what games read.
+//! Startup must write a little before the agent can serve. A reserve file holds that much space in case the
+//! disk is full by then, and also lends space to the files that games read.
 
 use std::fs::OpenOptions;
 use std::os::unix::fs::OpenOptionsExt as _;

@@ -1,13 +1,13 @@
 //! An agent's durable state: the journal and the content files.
 //!
-//! A redb database holds what is small and ordered (the event log, directives, heads, cursors,
-//! activations); envelopes and fragments are files named by digest. One thread writes: whatever
-//! waits becomes one transaction and one fsync. Reads never wait for it.
+//! A redb database holds small, ordered data (the event log, directives, heads, cursors, activations);
+//! envelopes and fragments are files named by digest. A single writer thread commits all queued writes in
+//! one transaction and one fsync. Reads never wait for it.
 //!
-//! Recovery is a pure function of what is on disk. Order makes it so: a file is synced before its
-//! name is, its name before the transaction that refers to it, and removal comes after the
-//! transaction that no longer does. A failed write is final: nothing more is acknowledged, the
-//! agent stops, and the next start goes by what is on disk.
+//! Recovery is a pure function of what is on disk. Write ordering guarantees this: a file is synced before
+//! its directory entry, the entry before the transaction that refers to it, and a file is removed only
+//! after the transaction that drops the reference. A failed write is fatal: nothing more is acknowledged,
+//! the agent stops, and the next start recovers from disk. A full disk only pauses writes.
 //!
 //! This crate is internal to Cairn: its API can change in any release.
 #![allow(
@@ -90,7 +90,8 @@ impl Store {
         // The database checks a part of what it reads, and gives up with a panic on the rest.
         let opened = catch_unwind(AssertUnwindSafe(|| Journal::open(dir.root(), node, paging)));
         let (journal, recorded) = opened.unwrap_or_else(|_| {
-            let (table, key, reason) = ("all", String::new(), "it does not open".to_owned());
+            let (table, key, reason) =
+                ("all", String::new(), "the database cannot be opened".to_owned());
             Err(StoreError::Damaged { table, key, reason })
         })?;
         // The database may have been made just now: its name must last as long as what is in it.
@@ -147,8 +148,8 @@ impl Store {
         sync_dir(dir.root())?;
         tracing::error!(
             %error, aside = %aside.display(),
-            "the database is damaged: this node begins again with a new key, and what peers have comes \
-             from them; events that only it had are in the file that was put aside"
+            "database is corrupt; this node starts with a new key and resynchronizes from its \
+             peers; events that only it had remain in the quarantined file"
         );
         put_key_aside(dir, "origin.key.retired")
     }

@@ -18,7 +18,7 @@ pub enum IdentityError {
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The key file holds something else.
-    #[error("{} is not a node's key: {reason}", path.display())]
+    #[error("{} is not a valid node key: {reason}", path.display())]
     Malformed {
         /// The file.
         path: std::path::PathBuf,

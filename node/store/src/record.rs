@@ -1,7 +1,7 @@
-//! The bytes of a record in the database: one format byte, eight bytes of checksum, postcard.
+//! The encoding of a database record: one format byte, an eight-byte checksum, and postcard data.
 //!
-//! redb checks its own pages only when it repairs itself; the checksum finds a bit that the disk
-//! changed in between, before its record is believed.
+//! redb verifies its own pages only during repair. The checksum detects corruption between repairs, before
+//! the record is used.
 
 use cairn_merkle::Digest;
 use serde::Serialize;
@@ -16,7 +16,7 @@ const HEAD_BYTES: usize = 1 + CHECKSUM_BYTES;
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Unread {
     /// Whole, and of a later release.
-    #[error("record format {0} is newer than this program")]
+    #[error("record format {0} is newer than this binary supports")]
     Newer(u8),
     /// The disk changed it.
     #[error("{0}")]
@@ -60,7 +60,7 @@ fn opened(bytes: &[u8]) -> Result<(u8, &[u8]), Unread> {
         return damaged(format!("{} bytes, at least {HEAD_BYTES} expected", bytes.len()));
     };
     if head[1..] != checksum(body) {
-        return damaged("its checksum does not match".to_owned());
+        return damaged("checksum mismatch".to_owned());
     }
     Ok((head[0], body))
 }
@@ -68,7 +68,7 @@ fn opened(bytes: &[u8]) -> Result<(u8, &[u8]), Unread> {
 fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, Unread> {
     match postcard::take_from_bytes(body) {
         Ok((record, [])) => Ok(record),
-        Ok((_, rest)) => Err(Unread::Damaged(format!("{} bytes after its end", rest.len()))),
+        Ok((_, rest)) => Err(Unread::Damaged(format!("{} trailing bytes", rest.len()))),
         Err(error) => Err(Unread::Damaged(error.to_string())),
     }
 }

@@ -1,5 +1,5 @@
-//! The file for pages of the log's indexes. It has no name and is never synced: each start derives the indexes
-//! from the log.
+//! The swap file for pages of the log's indexes. It is unnamed and never synced, because each start
+//! rebuilds the indexes from the log.
 
 use std::fs::File;
 use std::io;
@@ -87,7 +87,9 @@ impl SwapFile {
 impl Swap for SwapFile {
     fn write(self: Arc<Self>, page: &[u8]) -> Option<Arc<dyn Page>> {
         let written = self.try_write(page);
-        written.inspect_err(|error| tracing::debug!(%error, "an index page stays in memory")).ok()
+        written
+            .inspect_err(|error| tracing::debug!(%error, "swap failed; page stays in memory"))
+            .ok()
     }
 }
 
@@ -99,7 +101,7 @@ impl Swapped {
         }
         match Digest::of(&page) == self.digest {
             true => Ok(page),
-            false => Err(io::Error::other("the disk changed it")),
+            false => Err(io::Error::other("checksum mismatch")),
         }
     }
 }

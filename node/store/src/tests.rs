@@ -1,4 +1,4 @@
-//! What a crash, a torn file or a flipped bit leaves behind.
+//! Recovery from crashes, torn writes and flipped bits.
 
 use std::fs;
 use std::path::Path;

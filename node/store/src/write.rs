@@ -1,4 +1,4 @@
-//! What the writer makes durable together.
+//! The writes that the writer commits together.
 
 use cairn_gossip::{Notice, SignedBatch};
 

@@ -1,4 +1,4 @@
-//! The one thread that writes: whatever waits becomes one transaction and one fsync.
+//! The single writer thread, which commits all queued writes in one transaction and one fsync.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -88,7 +88,7 @@ impl Writer {
     /// # Errors
     /// [`StoreError::Stopped`] after a failed write.
     pub fn persist(&self, persists: Vec<Persist>) -> Result<(), StoreError> {
-        let stopped = || StoreError::Stopped { reason: "a write failed before this one".into() };
+        let stopped = || StoreError::Stopped { reason: "an earlier write failed".into() };
         let queue = self.queue.as_ref().ok_or_else(stopped)?;
         queue.send(persists).map_err(|_| stopped())
     }

@@ -1,4 +1,4 @@
-//! What the database knows of its directory: its format, whose it is, how often it was started.
+//! Metadata of the state directory: its format, its owning node and its start count.
 
 use std::path::Path;
 use std::time::Duration;
@@ -103,7 +103,7 @@ fn migrate(tx: &WriteTransaction, rows: &mut Rows<'_>) -> Result<(), StoreError>
     for table in tables.filter(|table| table.name() == "streams") {
         tx.delete_table(table).map_err(StoreError::database("drop streams"))?;
     }
-    tracing::info!("the state directory is of format {FORMAT} now");
+    tracing::info!("state directory migrated to format {FORMAT}");
     Ok(())
 }
 

@@ -119,7 +119,7 @@ impl Journal {
             // A gap is a lost record: everything after it would stand in another order.
             let header = match key.value() == expected {
                 true => header(expected, value.value()),
-                false => Err(damaged("log", expected, "it is not there")),
+                false => Err(damaged("log", expected, "the record is missing")),
             };
             match sound(header)? {
                 Some(header) => log.push(header),
@@ -188,7 +188,8 @@ impl Journal {
         tracing::error!(
             place = first,
             aside = alone.len(),
-            "the log ends here now: the peers send the rest again, own events are put aside"
+            "event log truncated at a corrupt record; peers will resend the rest, and this node's \
+             own events are dead-lettered"
         );
         self.commit(|writing| {
             writing.set_aside(&alone)?;
@@ -423,7 +424,7 @@ pub(crate) fn header(local: u64, value: &[u8]) -> Result<BatchHeader, StoreError
 pub(crate) fn sound<T>(record: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
     match record {
         Err(error @ StoreError::Damaged { .. }) => {
-            tracing::error!(%error, "left out");
+            tracing::error!(%error, "corrupt record skipped");
             Ok(None)
         }
         record => record.map(Some),

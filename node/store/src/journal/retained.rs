@@ -1,5 +1,5 @@
-//! What stays of events that the log does not hold any more: how far lives are known, and keys. And
-//! events that were put aside.
+//! The state that outlives events evicted from the log (each stream incarnation's position, and event
+//! keys), and dead-lettered events.
 
 use cairn_gossip::{BatchHeader, Dropped, DroppedKeys, NodeId, SignedBatch};
 use redb::{ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction};

@@ -1,5 +1,5 @@
-//! Version numbers and what each of them stands for. They are kept when the bundle is long gone, so
-//! that none gets a second content, also after the coordinator lost its data.
+//! The digest of each version number. These records outlive their bundles, so that a version number is
+//! never reused for other content, even after the coordinator loses its data.
 
 use cairn_gossip::BundleHead;
 use redb::{
