@@ -1,4 +1,4 @@
-//! What an operator can do from here, and why not: pure.
+//! The actions that the console offers an operator, and why one is unavailable. No I/O.
 
 use crate::view::View;
 
@@ -83,30 +83,30 @@ pub fn offers(view: &View) -> Vec<Offer> {
     let mut offers = Vec::new();
     match (&view.release, &view.before) {
         (Some(release), _) => {
-            offers.push(offer(Act::Back, &format!("Go back to {}", release.from), None));
+            offers.push(offer(Act::Back, &format!("Roll back to {}", release.from), None));
             let next = match release.steps.get(release.step) {
-                Some(step) => format!("Take the next step: {step}"),
-                None => "End the release: all nodes".to_owned(),
+                Some(step) => format!("Promote to the next step: {step}"),
+                None => "Complete the rollout: all nodes".to_owned(),
             };
             offers.push(offer(Act::Promote, &next, frozen()));
             offers.push(match release.paused {
-                true => offer(Act::Resume, "Go on", frozen()),
+                true => offer(Act::Resume, "Resume", frozen()),
                 false => offer(Act::Pause, "Pause", None),
             });
         }
         (None, Some(before)) => {
-            offers.push(offer(Act::Back, &format!("Go back to {before}"), None));
+            offers.push(offer(Act::Back, &format!("Roll back to {before}"), None));
         }
         (None, None) => {
             let why = match &view.version {
-                Some(version) => format!("nothing before {version} is left to go back to"),
+                Some(version) => format!("no version before {version} is available for a rollback"),
                 None => "nothing is live yet".to_owned(),
             };
-            offers.push(offer(Act::Back, "Go back", Some(why)));
+            offers.push(offer(Act::Back, "Roll back", Some(why)));
         }
     }
-    offers.push(offer(Act::Kill, "Switch a rule off", nothing()));
-    offers.push(offer(Act::Release, "Release a version", frozen()));
+    offers.push(offer(Act::Kill, "Disable a rule", nothing()));
+    offers.push(offer(Act::Release, "Roll out a version", frozen()));
     offers.push(match view.frozen {
         true => offer(Act::Unfreeze, "Unfreeze", None),
         false => offer(Act::Freeze, "Freeze", nothing()),

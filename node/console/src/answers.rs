@@ -1,4 +1,5 @@
-//! What an agent answers to `cairn status`, `rollout`, `history` and `kill`, as far as people are shown it.
+//! The agent's responses that the console displays: those behind `cairn status`, `rollout`, `history` and
+//! `kill`.
 
 use cairn_types::channels::{Channel, Progress, Step};
 use cairn_types::kills::KillStatus;

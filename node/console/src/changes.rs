@@ -1,4 +1,4 @@
-//! What one version changes of another, in the designers' words. Pure.
+//! Renders the differences between two versions in the terms of the rule source. No I/O.
 
 use cairn_ruleset::plan::{Action, Change, Decision, Plan};
 use maud::{Markup, html};
@@ -11,7 +11,7 @@ const DETAILS_MAX: usize = 30;
 #[must_use]
 pub fn changes(plan: &Plan) -> Markup {
     html! {
-        @if plan.changes.is_empty() { p { "No change in meaning." } }
+        @if plan.changes.is_empty() { p { "No semantic changes." } }
         ul class="changes" { @for change in plan.changes.iter().take(CHANGES_MAX) { (one(change)) } }
         @if plan.changes.len() > CHANGES_MAX {
             p { "and " (plan.changes.len() - CHANGES_MAX) " more, which `cairn plan --full` shows" }

@@ -1,4 +1,4 @@
-//! Who serves what: every node of a channel, then all of them by zone. Pure.
+//! The version that each node of a channel serves, and the totals by zone. No I/O.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! How fast the newest generation came to each zone: a table of zones by time, shaded by its figures.
+//! The propagation heat map of the newest generation: node counts by zone and arrival time.
 
 use maud::{Markup, html};
 
@@ -18,7 +18,7 @@ pub(super) fn heat_map(spread: &Spread, zones: &[Zone]) -> Markup {
     let named = zones.iter().filter(|zone| zones.len() > 1 && !zone.name.is_empty());
     html! {
         table class="heat" {
-            caption { "Nodes by the seconds within which they had it" }
+            caption { "Nodes by propagation time, in seconds" }
             tr {
                 td {}
                 @for end in SPANS_MS { th scope="col" { (seconds(end)) } }

@@ -1,4 +1,4 @@
-//! A fleet as people look at it: one page, the same in a terminal, and the parts of pages in files.
+//! The console: a web page and a terminal view of a fleet, and shared parts for standalone HTML reports.
 //!
 //! ```text
 //! answers ─► survey ─► view ─► page      in a browser
@@ -6,8 +6,8 @@
 //!            memory
 //! ```
 //!
-//! All of that is pure. [`poller`] asks an agent, as often as somebody watches; [`site`] serves the page. The
-//! `cairn` crate mounts it twice: read-only in every agent, and with forms in `cairn console`.
+//! These stages do no I/O. [`poller`] polls an agent while the console has viewers, and [`site`] serves the
+//! page. The `cairn` crate mounts it twice: read-only in every agent, and with forms in `cairn console`.
 //!
 //! This crate is internal to Cairn: its API can change in any release.
 #![allow(

@@ -1,7 +1,7 @@
 // @ts-check
 "use strict";
 
-// Keeps the page as things are. Without it the page is loaded again every few seconds.
+// Applies live updates to the page. Without JavaScript, the page reloads every few seconds.
 
 /** Longer silence than between two updates and one that takes long: what the page shows is old. */
 const SILENCE_MS = 2600;
@@ -19,7 +19,7 @@ function show(stale) {
   live.classList.toggle("stale", stale);
   document.body.classList.toggle("is-stale", stale);
   const time = new Date(Date.now() - (performance.now() - heard)).toISOString().slice(11, 19);
-  live.textContent = stale ? `stale: nothing heard since ${time} UTC` : "live";
+  live.textContent = stale ? `stale: no update since ${time} UTC` : "live";
 }
 
 /**

@@ -1,5 +1,5 @@
-//! What only somebody can tell who looks again and again: how fast a generation got round, since when
-//! something is wrong, what happened meanwhile. Pure.
+//! State derived from successive polls: a generation's propagation time, when each problem was first seen,
+//! and the activity feed. No I/O.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -102,9 +102,9 @@ impl Memory {
                 (None, _) => "joined",
                 (Some(before), now) if *before == now => continue,
                 (_, Stage::Down) => "went DOWN",
-                (_, Stage::Fails) => "failed the release",
-                (_, Stage::Unwell) => "began to need a look",
-                (Some(Stage::Down), _) => "came back",
+                (_, Stage::Fails) => "failed the rollout",
+                (_, Stage::Unwell) => "became unhealthy",
+                (Some(Stage::Down), _) => "came back up",
                 (Some(before), _) if is_bad(*before) => "recovered",
                 _ => continue,
             };

@@ -1,4 +1,4 @@
-//! The page of one channel. Each section has an id, so that a browser can be sent it alone.
+//! The HTML page of one channel. Each section has an id, so that it can be updated on its own.
 
 use cairn_client::escape;
 use cairn_types::text::words;
@@ -90,7 +90,7 @@ pub fn page(view: &View, frame: &Frame) -> String {
         html lang="en" {
             (head(&title(view, frame), base, true))
             body data-live=(format!("{base}/live?{query}")) {
-                a class="skip" href="#verdict" { "To the verdict" }
+                a class="skip" href="#verdict" { "Skip to the summary" }
                 header {
                     strong { "Cairn" }
                     nav aria-label="Channels" {
@@ -205,10 +205,10 @@ fn verdict(view: &View, lost: Option<&Lost>) -> Markup {
         section id="verdict" class=(mood) tabindex="-1" {
             span class="sign" aria-hidden="true" { (sign) }
             @if let Some(lost) = lost {
-                h1 { "Stale: " (view.agent) " has not answered since " (clock(&lost.since.ms)) "." }
-                p { "What is live stays live. What you see below is from then." }
-                p class="soft" { "Why: " (lost.reason) }
-                p class="soft" { "Then: " (verdict.sentence) }
+                h1 { "Stale: " (view.agent) " has not responded since " (clock(&lost.since.ms)) "." }
+                p { "Live versions keep serving. The data below is from that time." }
+                p class="soft" { "Cause: " (lost.reason) }
+                p class="soft" { "Last known status: " (verdict.sentence) }
             } @else {
                 h1 { (verdict.sentence) }
                 p { (sentence(&verdict.todo)) }
@@ -228,7 +228,8 @@ fn acts(view: &View, frame: &Frame) -> Markup {
         return html! {
             section id="acts" {
                 p class="soft" {
-                    "This page only reads. " code { "cairn console" } " on your own machine changes things, with your key."
+                    "This page is read-only. Run " code { "cairn console" }
+                    " on your own machine to make changes with your key."
                 }
             }
         };
@@ -237,7 +238,7 @@ fn acts(view: &View, frame: &Frame) -> Markup {
         return html! { section id="acts" { p class="soft" { (sentence(why)) } } };
     }
     html! {
-        section id="acts" aria-label="What you can do" {
+        section id="acts" aria-label="Actions" {
             @for offer in offers(view) {
                 @match offer.blocked {
                     Some(why) => span class="button blocked" { (offer.title) small { (why) } }
@@ -256,16 +257,16 @@ fn deeds(frame: &Frame) -> Markup {
         return html! {};
     }
     html! {
-        section id="deeds" aria-label="What you asked for" {
+        section id="deeds" aria-label="Recent actions" {
             ul {
                 @for deed in deeds {
                     @match &deed.outcome {
-                        Outcome::Running => li class="moving" { "↻ under way: " code { (deed.command) } }
+                        Outcome::Running => li class="moving" { "↻ in progress: " code { (deed.command) } }
                         Outcome::Done(took) => li class="well" {
                             "✓ done in " (lasting(*took)) ": " code { (deed.command) }
                         }
                         Outcome::Failed(why, hint) => li class="act" {
-                            "✗ not done: " code { (deed.command) }
+                            "✗ failed: " code { (deed.command) }
                             p { (why) @if let Some(hint) = hint { br; (sentence(hint)) } }
                         }
                     }
@@ -281,7 +282,7 @@ fn troubles(view: &View) -> Markup {
     }
     html! {
         section id="troubles" {
-            h2 { "Needs a look" }
+            h2 { "Problems" }
             @for trouble in &view.troubles { (one_trouble(trouble, view.now_ms)) }
         }
     }
@@ -310,15 +311,15 @@ fn release(release: Option<&Release>) -> Markup {
     let Some(release) = release else { return html! {} };
     html! {
         section id="release" {
-            h2 { "Release of " (release.version) }
+            h2 { "Rollout of " (release.version) }
             ol class="steps" {
                 @for (index, step) in release.steps.iter().enumerate() {
                     @let (class, word) = match (index + 1).cmp(&release.step) {
                         std::cmp::Ordering::Less => ("done", "done"),
-                        std::cmp::Ordering::Equal if release.fails => ("now fails", "fails"),
+                        std::cmp::Ordering::Equal if release.fails => ("now fails", "failing"),
                         std::cmp::Ordering::Equal if release.paused => ("now", "paused"),
-                        std::cmp::Ordering::Equal => ("now", "now"),
-                        std::cmp::Ordering::Greater => ("next", "to come"),
+                        std::cmp::Ordering::Equal => ("now", "current"),
+                        std::cmp::Ordering::Greater => ("next", "pending"),
                     };
                     li class=(class) aria-current=[(index + 1 == release.step).then_some("step")] {
                         strong { (step) } " " span { (word) }
@@ -330,8 +331,8 @@ fn release(release: Option<&Release>) -> Markup {
                 @let held = held.min(release.bake_ms);
                 p class="bake" {
                     progress max=(release.bake_ms) value=(held)
-                        aria-label="How long this step has held" {}
-                    " has held for " (lasting(held)) " of " (lasting(release.bake_ms))
+                        aria-label="Bake time of this step" {}
+                    " healthy for " (lasting(held)) " of " (lasting(release.bake_ms))
                 }
             }
             p class="soft" {
@@ -379,16 +380,16 @@ fn one_zone(zone: &Zone, fleet: &Fleet) -> Markup {
     let mut words: Vec<String> =
         served.map(|(count, version)| format!("{} on {version}", grouped(*count))).collect();
     if zone.silent > 0 {
-        words.push(format!("{} silent", grouped(zone.silent)));
+        words.push(format!("{} not serving", grouped(zone.silent)));
     }
     html! {
         li {
             strong { @if zone.name.is_empty() { "all nodes" } @else { (zone.name) } }
             @if !fleet.versions.is_empty() { (bar(&parts)) }
             span class="figures" {
-                @if fleet.versions.is_empty() { "waits for the first version" } @else { (words.join(", ")) }
-                @if zone.unwell > 0 { ", " b { (grouped(zone.unwell)) " to look at" } }
-                @if let Some(ms) = zone.reached_ms { span class="soft" { " · had it within " (lasting(ms)) } }
+                @if fleet.versions.is_empty() { "waiting for the first version" } @else { (words.join(", ")) }
+                @if zone.unwell > 0 { ", " b { (grouped(zone.unwell)) " unhealthy" } }
+                @if let Some(ms) = zone.reached_ms { span class="soft" { " · propagated in " (lasting(ms)) } }
             }
             @if !zone.named.is_empty() {
                 ul class="nodes" {
@@ -425,42 +426,45 @@ pub fn spread_words(spread: &Spread) -> String {
     let times = match spread.half_ms == spread.all_ms {
         true => [None, None, within(spread.all_ms, "all nodes")],
         false => [
-            within(spread.half_ms, "half of the nodes"),
-            within(spread.most_ms, "99 of 100"),
+            within(spread.half_ms, "50% of nodes"),
+            within(spread.most_ms, "99%"),
             within(spread.all_ms, "all"),
         ],
     };
     let times: Vec<String> = times.into_iter().flatten().collect();
     match times.is_empty() {
         true => {
-            format!("Generation {generation} is at {} of {} nodes.", spread.reached, spread.nodes)
+            format!(
+                "Generation {generation} has reached {} of {} nodes.",
+                spread.reached, spread.nodes
+            )
         }
-        false => format!("Generation {generation} was at {}.", times.join(", ")),
+        false => format!("Generation {generation} reached {}.", times.join(", ")),
     }
 }
 
 fn off(view: &View, frame: &Frame) -> Markup {
     html! {
         section id="off" {
-            h2 { "Switched off" }
-            @if view.off.is_empty() { p class="soft" { "No rule is switched off." } }
+            h2 { "Kill switches" }
+            @if view.off.is_empty() { p class="soft" { "No rules are disabled." } }
             @for off in &view.off {
                 article {
                     h3 { (off.rule) }
                     p { "“" (off.reason) "” " span class="soft" {
                         (off.actor) ", " (since(&off.at, view.now_ms))
-                        @if let Some(until) = &off.until { ", on again at " (clock(&until.ms)) }
+                        @if let Some(until) = &off.until { ", expires at " (clock(&until.ms)) }
                     } }
                     p {
-                        "Off on " (grouped(off.confirmed)) " of " (grouped(off.nodes)) " nodes"
+                        "Disabled on " (grouped(off.confirmed)) " of " (grouped(off.nodes)) " nodes"
                         @if !off.behind.is_empty() {
-                            ", not yet on " (off.behind.iter().take(SHOWN_MAX).cloned().collect::<Vec<_>>().join(", "))
+                            ", pending on " (off.behind.iter().take(SHOWN_MAX).cloned().collect::<Vec<_>>().join(", "))
                         }
                         "."
                     }
                     @if frame.desk.as_ref().is_some_and(|desk| desk.keyless.is_none()) {
                         a class="button" href=(format!("{}&rule={}", form(frame, view, Act::Unkill), escape(&off.rule))) {
-                            "Switch " (off.rule) " on again…"
+                            "Enable " (off.rule) "…"
                         }
                     }
                 }
@@ -473,8 +477,8 @@ fn history(view: &View, frame: &Frame) -> Markup {
     let (shown, rest) = view.history.split_at(view.history.len().min(HISTORY_SHOWN));
     html! {
         section id="history" {
-            h2 { "What was live" }
-            @if shown.is_empty() { p class="soft" { "Nothing yet." } }
+            h2 { "History" }
+            @if shown.is_empty() { p class="soft" { "No history yet." } }
             ol class="history" { @for change in shown { (one_change(change, view, frame)) } }
             @if !rest.is_empty() {
                 details id="older" {
@@ -492,18 +496,18 @@ fn one_change(change: &Change, view: &View, frame: &Frame) -> Markup {
             p {
                 strong { (change.version) }
                 @if let Some(step) = &change.step { ", " (step) }
-                @if change.break_glass { ", past the coordinator" }
+                @if change.break_glass { ", break-glass" }
                 @if change.frozen { ", frozen" }
                 " " span class="soft" { (since(&change.at, view.now_ms)) }
             }
             p { "“" (change.reason) "”" }
             p class="soft" {
-                (change.actor) " by " (change.writer) ", generation " (change.generation)
+                (change.actor) " via " (change.writer) ", generation " (change.generation)
                 @if let Some(before) = change.before.as_ref().filter(|_| frame.desk.is_some()) {
                     " · "
                     a href=(format!("{}/changes?channel={}&old={}&new={}", frame.base,
                         escape(&view.channel), escape(before), escape(&change.version))) {
-                        "what it changed of " (before)
+                        "changes from " (before)
                     }
                 }
             }
@@ -514,12 +518,12 @@ fn one_change(change: &Change, view: &View, frame: &Frame) -> Markup {
 fn news(view: &View) -> Markup {
     html! {
         section id="news" {
-            h2 { "Since you look" }
+            h2 { "Activity" }
             p class="soft" {
-                "Events of games: " (grouped(view.events.rate)) " a second, " (grouped(view.events.count))
+                "Game events: " (grouped(view.events.rate)) " per second, " (grouped(view.events.count))
                 " since " (view.agent) " started."
             }
-            @if view.news.is_empty() { p class="soft" { "Nothing else happened." } }
+            @if view.news.is_empty() { p class="soft" { "No other activity." } }
             ol class="news" {
                 @for one in &view.news { li { time datetime=(one.at.utc) { (clock(&one.at.ms)) } " " (one.text) } }
             }

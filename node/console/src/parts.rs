@@ -1,4 +1,4 @@
-//! What every page of ours is made of.
+//! Parts that all pages share: the style sheet, content security policies and bar charts.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! One look at an agent, for everybody who watches it.
+//! Polls an agent and shares each result among all viewers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -108,7 +108,7 @@ impl<A: Ask> Lookout<A> {
         let began = Instant::now();
         let asked = tokio::time::timeout(LOOK_TIMEOUT, self.answers(named.as_deref(), history));
         let answers = asked.await.unwrap_or_else(|_| {
-            let message = format!("no answer within {LOOK_TIMEOUT:?}");
+            let message = format!("no response within {LOOK_TIMEOUT:?}");
             Err(Failure::new(Exit::Timeout, message))
         });
         let took = began.elapsed();

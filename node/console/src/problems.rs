@@ -1,4 +1,4 @@
-//! What somebody should look at, and what to do about it. Pure.
+//! The problems that need an operator's attention, each with its remedy. No I/O.
 
 use std::collections::BTreeMap;
 
@@ -20,30 +20,37 @@ const COORDINATOR: &str = "no agent reaches the coordinator";
 const STATES: [(MemberState, &str, &str, &str); 5] = [
     (
         MemberState::Rejecting,
-        "does not take the version",
-        "do not take the version",
-        "They serve their last good one. Go back if it matters; mend the version and publish the next one.",
+        "rejects the version",
+        "reject the version",
+        "They keep serving their last good version. Roll back if necessary, then publish a fixed \
+         version.",
     ),
     (
         MemberState::Down,
         "is DOWN",
         "are DOWN",
-        "Their games keep the rules that they have. Start the agents again; `cairn doctor` on their hosts says \
-         what is wrong.",
+        "Their games keep their current rules. Restart the agents; run `cairn doctor` on their \
+         hosts to find the cause.",
     ),
     (
         MemberState::OtherRoot,
         "trusts another root key",
         "trust another root key",
-        "They take nothing from this cluster. Give them its key directory and start them again.",
+        "They accept nothing from this cluster. Install this cluster's trust directory on them \
+         and restart them.",
     ),
     (
         MemberState::DiskFull,
         "has a full disk",
         "have a full disk",
-        "Make room there: they serve on, but refuse events and new versions.",
+        "Free disk space on these nodes. They keep serving, but reject events and new versions.",
     ),
-    (MemberState::Lagging, "lags behind", "lag behind", "`cairn doctor` on their hosts says why."),
+    (
+        MemberState::Lagging,
+        "is lagging",
+        "are lagging",
+        "Run `cairn doctor` on their hosts to find the cause.",
+    ),
 ];
 
 /// Everything that is wrong, the worst first. `first_seen` says since when, by what it is.
@@ -61,10 +68,10 @@ pub fn troubles(
             what: said.clone(),
             todo: match said.starts_with(COORDINATOR) {
                 true => {
-                    "What is live stays live. Going back works all the same: \
-                         `cairn rollback --break-glass --reason TEXT`."
+                    "Live versions keep serving. A break-glass rollback still works: `cairn \
+                     rollback --break-glass --reason TEXT`."
                 }
-                false => "`cairn doctor` on the host of that agent says what to do.",
+                false => "Run `cairn doctor` on that agent's host for the remedy.",
             }
             .to_owned(),
             since_ms: first_seen(said),
@@ -85,9 +92,13 @@ pub fn troubles(
         .map(|node| Who { name: node.name.clone(), detail: node.why.clone().unwrap_or_default() })
         .collect();
     if !failing.is_empty() {
-        let todo = "The release goes back when more fail than may. Mend the version and publish the next one.";
+        let todo =
+            "The rollout is rolled back when failures exceed its limit. Publish a fixed version.";
         let since = first_seen("failing");
-        all.insert(0, about(failing, "fails the release", "fail the release", todo, since));
+        all.insert(
+            0,
+            about(failing, "is failing the rollout", "are failing the rollout", todo, since),
+        );
     }
     all
 }

@@ -1,4 +1,4 @@
-//! The page over HTTP: as a whole, and kept up to date section by section.
+//! Serves the page over HTTP, and streams updates to its sections as server-sent events.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
@@ -97,7 +97,7 @@ pub fn refused(failed: &Failure, base: &str) -> Response {
     let body = html! {
         h1 { (failed.message) }
         @if let Some(hint) = &failed.hint { p { (sentence(hint)) } }
-        p { a href=(format!("{base}/")) { "To the page" } }
+        p { a href=(format!("{base}/")) { "Open the console" } }
     };
     let again = matches!(failed.exit, Exit::Unreachable | Exit::Timeout);
     (status, Html(beside("Cairn", base, again, &body))).into_response()

@@ -1,4 +1,4 @@
-//! The first sentence: whether all is well, and what to do. Pure.
+//! The headline: the channel's overall health and the recommended action. No I/O.
 
 use cairn_gossip::rollout::CONTROLLER;
 use cairn_types::text::plural;
@@ -17,7 +17,7 @@ pub fn verdict(view: &View) -> Verdict {
         return Verdict {
             mood: Mood::Look,
             sentence: format!("Nothing is live on {} yet.", view.channel),
-            todo: "Publish a version with `cairn publish`, then release it.".to_owned(),
+            todo: "Publish a version with `cairn publish`, then roll it out.".to_owned(),
             also: Vec::new(),
         };
     };
@@ -33,7 +33,7 @@ pub fn verdict(view: &View) -> Verdict {
     verdict.also.extend(went_back(&view.history));
     verdict.also.extend(switched_off(&view.off));
     if view.frozen {
-        verdict.also.push("The channel is frozen: it takes no new version.".to_owned());
+        verdict.also.push("The channel is frozen: it accepts no new version.".to_owned());
     }
     verdict
 }
@@ -57,15 +57,15 @@ fn standing(version: &str, fleet: &Fleet, troubles: &[Trouble]) -> Verdict {
         ),
         None if fleet.settled < fleet.nodes => (
             Mood::Moving,
-            format!("{version} is on its way: {settled} of {nodes} nodes serve it."),
-            "Nothing to do: the others follow by themselves.".to_owned(),
+            format!("Rolling out {version}: {settled} of {nodes} nodes serve it."),
+            "No action needed: the other nodes follow automatically.".to_owned(),
         ),
         None => {
             let who = match fleet.nodes {
                 1 => "the only node serves".to_owned(),
                 _ => format!("all {nodes} nodes serve"),
             };
-            (Mood::Well, format!("All is well: {who} {version}."), "Nothing to do.".to_owned())
+            (Mood::Well, format!("Healthy: {who} {version}."), "No action needed.".to_owned())
         }
     };
     Verdict { mood, sentence, todo, also: Vec::new() }
@@ -76,30 +76,27 @@ fn releasing(release: &Release, fleet: &Fleet) -> Verdict {
     let Release { version, from, .. } = release;
     let tried = grouped(release.tried);
     let sentence = match release.fails {
-        true => format!("{version} fails where it is tried: {}.", release.detail),
-        false => format!("{version} is tried on {tried} of {} nodes.", grouped(fleet.nodes)),
+        true => format!("Canary {version} is failing: {}.", release.detail),
+        false => format!("Canary: {version} on {tried} of {} nodes.", grouped(fleet.nodes)),
     };
     let (mood, todo) = match (release.fails, release.moves_itself, release.paused) {
         (true, true, _) => {
-            (Mood::Look, format!("Nothing to do: it goes back to {from} by itself."))
+            (Mood::Look, format!("No action needed: it rolls back to {from} automatically."))
         }
-        (true, false, _) => (
-            Mood::Act,
-            format!(
-                "Go back to {from}: no agent that is up has controller.key, so nobody else does."
-            ),
-        ),
+        (true, false, _) => {
+            (Mood::Act, format!("Roll back to {from} manually: no live agent has controller.key."))
+        }
         (false, _, true) => {
-            (Mood::Moving, "It is paused: take the next step or go back when you know.".to_owned())
+            (Mood::Moving, "The rollout is paused: resume it, promote it or roll back.".to_owned())
         }
         (false, false, _) => (
             Mood::Look,
-            "Take the next step yourself: no agent that is up has controller.key.".to_owned(),
+            "Promote the rollout manually: no live agent has controller.key.".to_owned(),
         ),
         (false, true, false) => (
             Mood::Moving,
             format!(
-                "Nothing to do: the next step comes by itself, and so does the way back to {from}."
+                "No action needed: the rollout advances, or rolls back to {from}, automatically."
             ),
         ),
     };
@@ -110,7 +107,7 @@ fn releasing(release: &Release, fleet: &Fleet) -> Verdict {
 fn went_back(history: &[Change]) -> Option<String> {
     let last = history.first().filter(|last| last.writer == CONTROLLER && last.step.is_none())?;
     let left = last.before.as_ref()?;
-    Some(format!("{left} went back to {} by itself: {}", last.version, last.reason))
+    Some(format!("{left} was rolled back to {} automatically: {}", last.version, last.reason))
 }
 
 fn switched_off(off: &[Off]) -> Option<String> {
@@ -118,8 +115,8 @@ fn switched_off(off: &[Off]) -> Option<String> {
     let named = named.join(", ");
     match (off, off.len().saturating_sub(OFF_NAMED)) {
         ([], _) => None,
-        ([one], _) => Some(format!("{named} is switched off: {}", one.reason)),
-        (_, 0) => Some(format!("{named} are switched off.")),
-        (_, more) => Some(format!("{named} and {} are switched off.", plural(more, "other rule"))),
+        ([one], _) => Some(format!("{named} is disabled: {}", one.reason)),
+        (_, 0) => Some(format!("{named} are disabled.")),
+        (_, more) => Some(format!("{named} and {} are disabled.", plural(more, "other rule"))),
     }
 }

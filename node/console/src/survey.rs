@@ -1,4 +1,4 @@
-//! From what an agent answers to what people are shown. Pure.
+//! Builds the view from an agent's responses. No I/O.
 
 use std::time::Duration;
 
@@ -64,14 +64,16 @@ pub fn survey(answers: &Answers, memory: &mut Memory, now_ms: u64) -> View {
 fn in_steps(rollout: &Rollout, progress: Option<&Progress>, placed: &[Placed]) -> Release {
     let tried = placed.iter().filter(|node| !matches!(node.stage, Stage::Outside | Stage::Down));
     let may_fail = match rollout.failing_max {
-        0 => "No node may fail.".to_owned(),
-        count => format!("{count} nodes may fail."),
+        0 => "Failing nodes allowed: 0.".to_owned(),
+        count => format!("Failing nodes allowed: {count}."),
     };
-    let refused =
-        format!("A node may refuse {} % more evaluations than before.", Share(rollout.refused_max));
+    let refused = format!(
+        "A node's evaluation error rate may rise by {} percentage points.",
+        Share(rollout.refused_max)
+    );
     let p99 = rollout.p99_us_max.map(|max_us| {
         let max = duration::show(Duration::from_micros(max_us.into()));
-        format!("99 of 100 evaluations may take {max}.")
+        format!("p99 evaluation latency limit: {max}.")
     });
     Release {
         from: rollout.from.version.clone(),

@@ -1,4 +1,4 @@
-//! What people are told in every state of a fleet.
+//! Tests of what the console displays in each state of a fleet.
 
 use cairn_gossip::BundleRef;
 use cairn_gossip::rollout::CONTROLLER;
@@ -134,15 +134,15 @@ fn the_first_sentence_says_whether_all_is_well_and_what_to_do() {
         assert_eq!((verdict.mood, verdict.sentence.as_str()), (mood, sentence));
         assert!(verdict.todo.contains(todo), "{sentence}: {}", verdict.todo);
     };
-    check(&|_| {}, Mood::Well, "All is well: all 20 nodes serve 1.4.2.", "Nothing to do");
+    check(&|_| {}, Mood::Well, "Healthy: all 20 nodes serve 1.4.2.", "No action needed");
     let alone = |answers: &mut Answers| answers.status.members.clear();
-    check(&alone, Mood::Well, "All is well: the only node serves 1.4.2.", "Nothing to do");
+    check(&alone, Mood::Well, "Healthy: the only node serves 1.4.2.", "No action needed");
     let none = |answers: &mut Answers| answers.channel.version = None;
     check(&none, Mood::Look, "Nothing is live on hunt/prod yet.", "cairn publish");
     let coming =
         |answers: &mut Answers| answers.status.members[3].channels[0].active_generation = 6;
-    let on_its_way = "1.4.2 is on its way: 19 of 20 nodes serve it.";
-    check(&coming, Mood::Moving, on_its_way, "Nothing to do");
+    let on_its_way = "Rolling out 1.4.2: 19 of 20 nodes serve it.";
+    check(&coming, Mood::Moving, on_its_way, "No action needed");
     let down = |answers: &mut Answers| {
         answers.status.members[3].state = MemberState::Down;
         answers.status.members[3].detail = Some("for 3.0 s".to_owned());
@@ -152,29 +152,24 @@ fn the_first_sentence_says_whether_all_is_well_and_what_to_do() {
     let most = |answers: &mut Answers| {
         answers.status.members[..5].iter_mut().for_each(|one| one.state = MemberState::Rejecting);
     };
-    let sentence = "15 of 20 nodes serve 1.4.2; 5 nodes do not take the version.";
-    check(&most, Mood::Act, sentence, "Go back");
+    let sentence = "15 of 20 nodes serve 1.4.2; 5 nodes reject the version.";
+    check(&most, Mood::Act, sentence, "Roll back");
     let away = |answers: &mut Answers| {
         answers.status.problems = vec!["no agent reaches the coordinator: refused".to_owned()];
     };
     let sentence = "Every node serves 1.4.2, but no agent reaches the coordinator: refused.";
     check(&away, Mood::Look, sentence, "--break-glass");
     let tried = |answers: &mut Answers| releasing(answers, "holds", "2 of 2 nodes are active");
-    check(
-        &tried,
-        Mood::Moving,
-        "1.4.3 is tried on 2 of 20 nodes.",
-        "the next step comes by itself",
-    );
+    check(&tried, Mood::Moving, "Canary: 1.4.3 on 2 of 20 nodes.", "the rollout advances");
     let fails =
-        |answers: &mut Answers| releasing(answers, "fails", "1 of 2 nodes fail, game-1: slow");
-    let sentence = "1.4.3 fails where it is tried: 1 of 2 nodes fail, game-1: slow.";
-    check(&fails, Mood::Look, sentence, "it goes back to 1.4.2 by itself");
+        |answers: &mut Answers| releasing(answers, "fails", "1 of 2 nodes failed, game-1: slow");
+    let sentence = "Canary 1.4.3 is failing: 1 of 2 nodes failed, game-1: slow.";
+    check(&fails, Mood::Look, sentence, "it rolls back to 1.4.2 automatically");
     let alone = |answers: &mut Answers| {
         releasing(answers, "fails", "game-1: slow");
         answers.status.coordinator.moves_releases = false;
     };
-    check(&alone, Mood::Act, "1.4.3 fails where it is tried: game-1: slow.", "Go back to 1.4.2");
+    check(&alone, Mood::Act, "Canary 1.4.3 is failing: game-1: slow.", "Roll back to 1.4.2");
 }
 
 #[test]
@@ -184,7 +179,7 @@ fn a_release_that_went_back_by_itself_is_told_with_its_reason() {
     answers.history.insert(1, generation(8, "1.4.3", "cli rollout", Some("step 1 of 2 (10%)")));
     let view = seen(&answers);
     assert_eq!(view.verdict.mood, Mood::Well);
-    assert_eq!(view.verdict.also, ["1.4.3 went back to 1.4.2 by itself: because"]);
+    assert_eq!(view.verdict.also, ["1.4.3 was rolled back to 1.4.2 automatically: because"]);
 }
 
 #[test]

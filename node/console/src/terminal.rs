@@ -1,4 +1,4 @@
-//! The first screen of the page, in a terminal. Pure.
+//! Renders the console's overview for a terminal. No I/O.
 
 use std::fmt::Write as _;
 
@@ -21,7 +21,7 @@ pub fn screen(view: &View, lost: Option<&Lost>, columns: usize, colour: bool) ->
     let verdict = &view.verdict;
     if let Some(lost) = lost {
         let since = lost.since.utc.get(11..19).unwrap_or_default();
-        let stale = format!("? Stale: {} has not answered since {since} UTC.", view.agent);
+        let stale = format!("? Stale: {} has not responded since {since} UTC.", view.agent);
         text.painted("35;1", &stale);
         text.line(&format!("  {}", lost.reason));
     }
@@ -40,7 +40,7 @@ pub fn screen(view: &View, lost: Option<&Lost>, columns: usize, colour: bool) ->
             _ => step.clone(),
         });
         let steps = steps.collect::<Vec<_>>().join(" > ");
-        text.head(&format!("RELEASE OF {}", release.version));
+        text.head(&format!("ROLLOUT OF {}", release.version));
         text.line(&format!("  {steps}: {}", release.detail));
     }
     text.head("FLEET");
@@ -58,7 +58,7 @@ pub fn screen(view: &View, lost: Option<&Lost>, columns: usize, colour: bool) ->
         text.line(&format!("  {}", spread_words(spread)));
     }
     if !view.troubles.is_empty() {
-        text.head("NEEDS A LOOK");
+        text.head("PROBLEMS");
         for trouble in &view.troubles {
             text.line(&format!("  {}", trouble.what));
             for who in trouble.who.iter().take(SHOWN_MAX) {
@@ -69,7 +69,7 @@ pub fn screen(view: &View, lost: Option<&Lost>, columns: usize, colour: bool) ->
             }
         }
     }
-    text.head("WHAT WAS LIVE");
+    text.head("HISTORY");
     for change in view.history.iter().take(SHOWN_MAX) {
         let ago = ago(view.now_ms.saturating_sub(change.at.ms));
         let step = change.step.as_ref().map(|step| format!(", {step}")).unwrap_or_default();
@@ -77,7 +77,7 @@ pub fn screen(view: &View, lost: Option<&Lost>, columns: usize, colour: bool) ->
         text.line(&format!("  {version}{step}  {ago}, {actor}: {reason}"));
     }
     if !view.news.is_empty() {
-        text.head("SINCE YOU LOOK");
+        text.head("ACTIVITY");
         for news in view.news.iter().take(SHOWN_MAX) {
             let time = news.at.utc.get(11..19).unwrap_or_default();
             text.line(&format!("  {time}  {}", news.text));
@@ -139,7 +139,7 @@ fn bar(zone: &Zone) -> String {
 fn figures(zone: &Zone, versions: &[String]) -> String {
     let served = zone.serving.iter().zip(versions).filter(|(count, _)| **count > 0);
     let served = served.map(|(count, version)| format!("{} on {version}", grouped(*count)));
-    let silent = (zone.silent > 0).then(|| format!("{} silent", grouped(zone.silent)));
-    let unwell = (zone.unwell > 0).then(|| format!("{} to look at", grouped(zone.unwell)));
+    let silent = (zone.silent > 0).then(|| format!("{} not serving", grouped(zone.silent)));
+    let unwell = (zone.unwell > 0).then(|| format!("{} unhealthy", grouped(zone.unwell)));
     served.chain(silent).chain(unwell).collect::<Vec<_>>().join(", ")
 }

@@ -1,6 +1,6 @@
-//! One channel of a fleet at one moment, as people are shown it.
+//! The view model: a snapshot of one channel of a fleet.
 //!
-//! Plain data: the page and the terminal are made from it and from nothing else.
+//! It is plain data, and the only source of fleet state for the page and the terminal view.
 
 use std::collections::BTreeMap;
 
@@ -320,11 +320,11 @@ impl Stage {
     #[must_use]
     pub fn word(self) -> &'static str {
         match self {
-            Stage::Serves => "serves it",
-            Stage::Outside => "waits for its step",
-            Stage::Coming => "is about to serve it",
-            Stage::Unwell => "needs a look",
-            Stage::Fails => "fails",
+            Stage::Serves => "is up to date",
+            Stage::Outside => "is waiting for its step",
+            Stage::Coming => "is updating",
+            Stage::Unwell => "is unhealthy",
+            Stage::Fails => "is failing",
             Stage::Down => "is down",
         }
     }
