@@ -70,7 +70,7 @@ pub enum Refusal {
         nodes: Vec<String>,
     },
     /// Nobody is known to have the version.
-    #[error("the content of {version} is gone: it is no longer retained, or was lost")]
+    #[error("the content of {version} is missing: it is no longer retained, or was lost")]
     NoContent {
         /// Its name.
         version: String,
@@ -106,7 +106,7 @@ pub fn checked(
 ) -> Result<Order, String> {
     match record.check(verify).map_err(|fault| fault.to_string())? {
         directive if directive.channel == channel => Ok(order(Some(record))),
-        directive => Err(format!("it is a record of {}", directive.channel)),
+        directive => Err(format!("the record belongs to channel {}", directive.channel)),
     }
 }
 
@@ -232,7 +232,7 @@ fn predecessor<'a>(
     match directive.previous {
         // The command line of the first release does not know freezes, and would end this one.
         _ if is_frozen && directive.format == 1 && directive.writer != ROLLBACK => {
-            refuse("the channel is frozen: `cairn rollout unfreeze` ends that")
+            refuse("the channel is frozen; unfreeze it with `cairn rollout unfreeze`")
         }
         None if is_revoked || is_deleted || directive.deleted => Ok(None),
         Some(_) if is_revoked => refuse(

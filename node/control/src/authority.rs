@@ -198,6 +198,6 @@ fn kill_record(keys: &impl Keys, record: &Record) -> Result<(), Fault> {
     match record.kill.is_expiry_of(&expired.kill) {
         true => Ok(()),
         false => Err(Document::Kill
-            .denied("a controller may only end a kill that has a duration".to_owned())),
+            .denied("a controller may only expire a kill switch that has a duration".to_owned())),
     }
 }

@@ -1,4 +1,4 @@
-//! The conditions that keep a release or a rollback from succeeding, each with its remedy.
+//! The conditions that block a rollout or a rollback, each with its remedy.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use crate::rollout::Rollouts;
 const EXPIRY_WARNING_MAX: Duration = Duration::from_secs(14 * 24 * 3_600);
 /// A certificate is reported in the last fifth of its lifetime. Automatic renewal usually happens before.
 const EXPIRY_WARNING_PARTS: u64 = 5;
-const BREAK_GLASS: &str = "`cairn rollback --break-glass --reason TEXT` works meanwhile";
+const BREAK_GLASS: &str = "`cairn rollback --break-glass --reason TEXT` still works";
 
 fn blocker(kind: BlockerKind, cause: String, fix: impl Into<String>) -> Blocker {
     Blocker { kind, channel: None, cause, fix: fix.into() }
@@ -46,7 +46,7 @@ pub(crate) fn coordinator(election: &Election) -> impl Iterator<Item = Blocker> 
         }
         if election.others_reach() {
             let cause =
-                format!("this agent does not reach the coordinator, though others do: {why}");
+                format!("this agent cannot reach the coordinator, though others do: {why}");
             return blocker(
                 BlockerKind::CoordinatorUnreachable,
                 cause,
@@ -62,7 +62,7 @@ pub(crate) fn coordinator(election: &Election) -> impl Iterator<Item = Blocker> 
     });
     let read_only = election.read_only().map(|why| {
         let cause = format!(
-            "the coordinator refuses writes, so rollouts and automatic rollbacks fail: {why}"
+            "the coordinator rejects writes, so rollouts and automatic rollbacks fail: {why}"
         );
         blocker(BlockerKind::CoordinatorReadOnly, cause, BREAK_GLASS)
     });
@@ -136,12 +136,12 @@ pub(crate) fn certificate(
         let at = instant_text(i64::try_from(not_after.saturating_mul(1_000)).unwrap_or(i64::MAX));
         let verb = if left == 0 { "expired" } else { "expires" };
         let cause = format!(
-            "this node's TLS certificate {verb} at {at}; without a valid one its peers refuse it"
+            "this node's TLS certificate {verb} at {at}; peers reject a node without a valid one"
         );
         blocker(
             BlockerKind::CertificateExpiring,
             cause,
-            "renew the file of --tls-cert; the agent reloads it within 30 s",
+            "renew the --tls-cert file; the agent reloads it within 30 s",
         )
     })
 }

@@ -134,7 +134,7 @@ impl Request {
             return Ok(Some(Change { freeze: Some(now.frozen), ..at_once }));
         }
         if now.frozen {
-            let message = format!("{} is frozen: `cairn history` says by whom", now.channel);
+            let message = format!("{} is frozen: `cairn history` shows who froze it", now.channel);
             return Err(Report::stalls("Frozen", message));
         }
         let pace = match (policy, self.pace.clone().transpose()?) {
@@ -144,7 +144,8 @@ impl Request {
             (Some(policy), Some(asked))
                 if (&policy.steps, policy.bake_ms) != (&asked.steps, asked.bake_ms) =>
             {
-                let message = format!("spec.rollout: the bridge's policy has {}", policy.shown());
+                let message =
+                    format!("spec.rollout: the bridge's policy requires {}", policy.shown());
                 return Err(Report::stalls("Refused", message));
             }
             (Some(pace), _) | (None, Some(pace)) => pace,
@@ -167,7 +168,7 @@ pub fn check_unchanged(now: &Channel, first_seen: Option<Digest>) -> Result<(), 
     match now.chain.first().filter(|_| now.digest != first_seen) {
         Some(newest) if newest.break_glass || !is_program(&newest.writer) => Err(Report::stalls(
             "Superseded",
-            format!("while this waited, {} decided", newest.actor),
+            format!("{} changed the channel while this release was pending", newest.actor),
         )),
         _ => Ok(()),
     }
@@ -176,7 +177,7 @@ pub fn check_unchanged(now: &Channel, first_seen: Option<Digest>) -> Result<(), 
 fn quarantined(now: &Channel, wanted: &str) -> Option<Report> {
     let one = now.quarantined.iter().find(|one| one.version == wanted)?;
     let message = format!(
-        "{wanted} was rolled back: {}; publish a fixed version, or name it in spec.override",
+        "{wanted} was rolled back: {}; publish a fixed version, or set it in spec.override",
         one.reason
     );
     Some(Report::stalls("WentBack", message))
@@ -191,7 +192,7 @@ pub fn report(now: &Channel, status: &Status, wanted: &str) -> Report {
     let all = tally.nodes.len();
     if goal.version != wanted {
         let message = format!(
-            "generation {} went to {}: {} ({}, {})",
+            "generation {} changed the channel to {}: {} ({}, {})",
             goal.generation, goal.version, newest.reason, newest.actor, newest.writer
         );
         let report =
@@ -202,7 +203,7 @@ pub fn report(now: &Channel, status: &Status, wanted: &str) -> Report {
     let report = match (tally.rejected(), tally.pending().into_iter().next(), &now.rollout) {
         (Some((name, fault)), ..) => Report::stalls(
             "Rejected",
-            format!("{name} refuses {wanted}: {} ({})", fault.reason, fault.code),
+            format!("{name} rejected {wanted}: {} ({})", fault.reason, fault.code),
         ),
         _ if let Some(blocker) = blocker => {
             Report::stalls("Blocked", format!("{}; {}", blocker.cause, blocker.fix))

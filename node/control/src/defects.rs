@@ -1,4 +1,4 @@
-//! Fixed bugs that the simulation puts back to prove that its checkers detect them.
+//! Seeded defects: fixed bugs that the simulation reintroduces to prove that its checkers detect them.
 
 /// Never set outside tests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

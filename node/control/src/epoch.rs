@@ -1,7 +1,7 @@
-//! Event epochs: the leader starts one about once a day, and the oldest one expires with it.
+//! Event epochs: the leader starts one about once a day, which expires the oldest one.
 //!
 //! Each key list allows 2^16 more epoch numbers. The list that revokes a stolen `controller.key` therefore
-//! makes room above every epoch that the key could sign, and the leader continues there.
+//! allows numbers above every epoch that the key could sign, and the leader continues there.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! The control plane's decisions, without I/O: who may sign what, which change is admitted, how rollouts
-//! advance, which rules are disabled, who leads, and when a command has succeeded.
+//! The control plane's decisions, without I/O: authorization, admission of changes, rollout progress, kill
+//! switches, leader election, and when a command has succeeded.
 //!
 //! | side | entry point | caller |
 //! |---|---|---|

@@ -1,7 +1,8 @@
 //! The report that each node gossips about itself, and its encoding.
 //!
 //! The layout is append-only, behind a format byte. Agents before 0.2 read a prefix of the fields, and drop
-//! reports above 1 KiB. While one of them is a member, a node with many channels omits some and says so.
+//! reports above 1 KiB. While one of them is a member, a node with many channels omits some and marks its
+//! report as incomplete.
 
 use cairn_gossip::NodeId;
 use cairn_gossip::status::{LEGACY_STATUS_BYTES_MAX, STATUS_BYTES_MAX};

@@ -1,21 +1,20 @@
-//! From a directive to a live version, one channel at a time.
+//! Activation: the state machine that turns a channel's directive into a live version.
 //!
-//! The steps are heard → fetched → verified → stored → staged → active. Each channel has a
-//! pointer per step: the highest generation that has reached it. The pointers are a contract,
+//! The steps are heard → fetched → verified → stored → staged → active. Each channel has one pointer per
+//! step: the highest generation that has reached it. The invariant
 //!
-//! `active ≤ staged ≤ stored ≤ verified ≤ fetched ≤ heard`,
+//! `active ≤ staged ≤ stored ≤ verified ≤ fetched ≤ heard`
 //!
-//! asserted after every change. A candidate that fails leaves what is live alone; a newer
-//! directive takes the place of a candidate at whatever step that is. The record of an activation
-//! is durable before the swap, so a restart never serves an older generation than it had served.
-//! For a version that is staged already both records, the directive's and the activation's, are written
-//! together.
+//! is asserted after every change. A failed candidate does not affect the live version; a newer directive
+//! replaces the candidate at any step. The activation record is durable before the swap, so a restarted
+//! node never serves an older generation than it served before. If the version is already staged, the
+//! directive record and the activation record are written together.
 //!
-//! In a release in steps a node whose step has not come activates the version that it is on, at the
-//! new generation: the pointers say everywhere which directive is followed.
+//! During a staged rollout, a node outside the current step reactivates its existing version at the new
+//! generation, so the pointers of every node show which directive it follows.
 //!
-//! A node that serves nothing and cannot get the desired version falls back to an earlier one, at the
-//! generation before. The desired version remains its candidate afterwards.
+//! A node that serves nothing and cannot fetch the desired version falls back to an earlier one, at the
+//! previous generation. The desired version remains its candidate afterwards.
 
 use std::collections::{BTreeMap, BTreeSet};
 

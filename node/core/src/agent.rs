@@ -1,4 +1,4 @@
-//! The whole agent as one plain struct: a replica, the consumers and the channels.
+//! The agent's core as one plain struct: a replica, the consumers and the channels.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! What an agent's core can be told, and the defects that tests put back.
+//! Configuration of the agent's core, and the seeded defects that tests enable.
 
 use std::time::Duration;
 

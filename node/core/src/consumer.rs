@@ -1,9 +1,10 @@
-//! Sessions: who is streaming what, and how far each may run ahead of its acks.
+//! Consumer sessions: their subscriptions, positions and limits on unacknowledged events (backpressure).
 //!
-//! A session walks the local order, which never repeats an event, and skips what its cursor covers,
-//! also what arrives later. It waits only for what nobody can say before this node has caught up:
-//! - which lives those continue that the cursor names and that have not begun here;
-//! - whether the consumer has seen another copy of an event's key elsewhere.
+//! A session follows the local order, which never repeats an event, and skips the events that its cursor
+//! covers, including those that arrive later. It waits only for facts that are unknown until this node has
+//! caught up:
+//! - the predecessors of stream incarnations that the cursor names and that have not started on this node;
+//! - whether the consumer has received another event with the same key on another node.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

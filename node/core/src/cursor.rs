@@ -1,7 +1,7 @@
-//! Where each named consumer is, durably.
+//! The durable cursors of named consumers.
 //!
-//! A cursor moves on acks only, and an ack is answered after the fsync of the cursor that covers
-//! it. One write per consumer is in flight; what comes meanwhile is joined into the next one.
+//! Only acks advance a cursor, and an ack is confirmed after the fsync of the cursor that covers it. Each
+//! consumer has at most one write in flight; acks that arrive during it are merged into the next write.
 
 use std::collections::BTreeMap;
 

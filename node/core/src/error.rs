@@ -1,10 +1,10 @@
-//! What a consumer can be told instead of events.
+//! The errors returned to consumers.
 
 /// Why a consumer's request was refused or its session ended. The stored cursor is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConsumerError {
     /// The name is empty or too long.
-    #[error("consumer name is {actual_bytes} bytes, allowed are 1 to {bytes_max}")]
+    #[error("consumer name is {actual_bytes} bytes, must be 1 to {bytes_max}")]
     NameLength {
         /// Its length.
         actual_bytes: usize,
@@ -20,19 +20,19 @@ pub enum ConsumerError {
         max: usize,
     },
     /// The node has as many sessions as it may have.
-    #[error("{max} sessions are open, which is the limit")]
+    #[error("the limit of {max} open sessions is reached")]
     TooManySessions {
         /// The limit.
         max: usize,
     },
     /// The node keeps as many cursors as it may keep.
-    #[error("{max} consumers are known, which is the limit")]
+    #[error("the limit of {max} consumers is reached")]
     TooManyConsumers {
         /// The limit.
         max: usize,
     },
     /// Acks arrive faster than cursors can be written.
-    #[error("{max} acks of consumer `{name}` wait for the disk, which is the limit")]
+    #[error("consumer `{name}` has reached the limit of {max} acks waiting to be persisted")]
     TooManyAcks {
         /// Whose.
         name: String,
@@ -40,19 +40,19 @@ pub enum ConsumerError {
         max: usize,
     },
     /// Nobody of that name ever opened a session here.
-    #[error("consumer `{name}` is unknown at this node")]
+    #[error("consumer `{name}` is unknown on this node")]
     UnknownConsumer {
         /// The name.
         name: String,
     },
     /// The cursor has seen events that this node does not have.
-    #[error("cursor has seen events of {streams} streams that this node lacks")]
+    #[error("the cursor covers events of {streams} streams that this node has not received")]
     CursorAhead {
         /// How many streams are behind here.
         streams: usize,
     },
     /// Events that the consumer had not taken yet were dropped.
-    #[error("events that consumer `{name}` had not taken yet are not kept any more")]
+    #[error("events expired before consumer `{name}` received them")]
     Overtaken {
         /// The name.
         name: String,
@@ -78,19 +78,21 @@ impl ConsumerError {
         match self {
             ConsumerError::NameLength { .. } => "choose a shorter, non-empty name",
             ConsumerError::TooManyTopics { .. } => {
-                "ask for fewer topics, or for all by naming none"
+                "request fewer topics, or omit the list to receive all"
             }
             ConsumerError::TooManySessions { .. } => "close sessions that are no longer used",
-            ConsumerError::TooManyConsumers { .. } => "reuse a consumer name of yours",
+            ConsumerError::TooManyConsumers { .. } => "reuse an existing consumer name",
             ConsumerError::TooManyAcks { .. } => "ack the newest cursor only, then retry",
             ConsumerError::UnknownConsumer { .. } => "open a session before acking",
             ConsumerError::CursorAhead { .. } => {
-                "retry, or go to a node that has caught up; without a cursor it goes on from where \
-                 this node left it, or from now"
+                "retry, or use a node that has caught up; without a cursor the session resumes \
+                 from the position stored on this node, or from now"
             }
-            ConsumerError::Overtaken { .. } => "open it again: it is told how many it missed",
+            ConsumerError::Overtaken { .. } => {
+                "reopen the session: it reports how many events were missed"
+            }
             ConsumerError::Superseded { .. } => "run one instance per consumer name and node",
-            ConsumerError::SessionInUse { .. } => "this is a bug in the shell",
+            ConsumerError::SessionInUse { .. } => "this is a bug in the agent",
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Everything that can happen to an agent.
+//! The inputs of the agent's core.
 
 use cairn_gossip::Cursor;
 use cairn_merkle::Digest;

@@ -1,16 +1,16 @@
-//! The agent's decisions without I/O: consumers, activation, and the replica they stand on.
+//! The agent's decisions without I/O: consumers, activation, and the underlying replica.
 //!
-//! [`Agent::handle`] takes one thing that happened ([`Input`]) and says what to do ([`Output`]).
-//! Time, chance, disk and network are arguments and data: the same struct runs under tokio in
-//! the binary and under a seeded event queue in the simulation.
+//! [`Agent::handle`] takes one [`Input`] and returns the effects to perform ([`Output`]). Time and
+//! randomness are arguments, and disk and network operations are data, so the same struct runs under tokio
+//! in the binary and under a seeded event queue in the simulation.
 //!
-//! - A *consumer* has a durable cursor that moves on acks only ([`Input::Ack`]); a *session*
-//!   streams what the cursor does not cover, in the node's causal local order.
-//! - A *channel* goes from a directive to a live version step by step; see
+//! - A *consumer* has a durable cursor that only acks advance ([`Input::Ack`]); a *session*
+//!   streams the events that the cursor does not cover, in the node's causal local order.
+//! - A *channel* advances through fixed steps from a directive to a live version; see
 //!   [`Pointers`].
 //!
-//! What is not here: payloads (a [`Delivery`] names a place in the node's log), bundle contents
-//! (the shell stages them and says whether that worked), sockets, files, clocks.
+//! The core has no access to payloads (a [`Delivery`] refers to a position in the node's log), bundle
+//! contents (the shell stages them and reports the result), sockets, files or clocks.
 //!
 //! This crate is internal to Cairn: its API can change in any release.
 

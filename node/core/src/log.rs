@@ -1,4 +1,4 @@
-//! The node's causal local order, without payloads: what sessions walk along.
+//! The node's causal local order of events, without payloads. Sessions iterate over it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Everything that an agent can ask of its shell.
+//! The effects that the agent's core requests from its shell.
 
 use cairn_gossip::{Cursor, Dot, Time};
 use cairn_merkle::Digest;

@@ -1,4 +1,4 @@
-//! What an agent can say about itself.
+//! The status that the agent's core reports.
 
 use cairn_gossip::{Cursor, VersionVector};
 use cairn_merkle::Digest;

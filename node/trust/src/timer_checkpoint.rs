@@ -1,11 +1,12 @@
-//! The signed record of the instant up to which the timers of a channel were handled.
+//! The timer checkpoint: a signed record of the instant up to which a channel's timers were handled.
 //!
-//! Each node keeps the one with the latest instant of every channel. So who leads next makes up for what
-//! was missed and fires nothing again, and no leader whose clock is behind takes back what is handled. One
-//! whose clock was ahead may have written a record of next year. It says nothing until then, and the keys
-//! of events alone tell what was fired.
+//! Each node keeps the latest checkpoint of every channel. A new leader therefore fires the missed timers
+//! without repeating any, and a leader whose clock is behind cannot move the checkpoint back. A leader
+//! whose clock was ahead may have written a checkpoint in the future. That checkpoint is ignored until its
+//! time, and until then only the events' keys show which timers have fired.
 //!
-//! Whoever leads signs it with `controller.key`, as it signs epochs: a record decides what is not fired.
+//! The leader signs checkpoints with `controller.key`, as it does epochs, because a checkpoint suppresses
+//! timers.
 
 use bytes::Bytes;
 use cairn_bundle::key::SecretKey;

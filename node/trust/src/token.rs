@@ -1,5 +1,5 @@
-//! Tokens that let other machines use the API: JSON Web Tokens (RFC 7519) that an operator's key
-//! signed with EdDSA (RFC 8037). Any agent checks one against its key list and asks nobody.
+//! Bearer tokens for the remote API: JSON Web Tokens (RFC 7519) signed with an operator key using EdDSA
+//! (RFC 8037). Each agent verifies them locally against its key list.
 
 use std::fmt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -49,10 +49,10 @@ impl fmt::Display for TokenRole {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
     /// It is something else.
-    #[error("it is no token that `cairn token` makes")]
+    #[error("it is not a token created by `cairn token`")]
     Malformed,
     /// Another cluster's.
-    #[error("it is for cluster {theirs}, and this agent is of cluster {ours}")]
+    #[error("it is for cluster {theirs}, but this agent belongs to cluster {ours}")]
     Foreign {
         /// The cluster that it names.
         theirs: String,
@@ -60,13 +60,15 @@ pub enum TokenError {
         ours: String,
     },
     /// No operator of this cluster signed it.
-    #[error("key {key} is no operator's in this agent's key list, or did not sign it")]
+    #[error(
+        "key {key} is not an operator key in this agent's key list, or its signature is invalid"
+    )]
     Untrusted {
         /// The key that it names.
         key: String,
     },
     /// Its time is over.
-    #[error("it ended {end}, and this agent's clock says {now}")]
+    #[error("it expired at {end}, and the time on this agent is {now}")]
     Expired {
         /// When.
         end: String,
@@ -74,7 +76,7 @@ pub enum TokenError {
         now: String,
     },
     /// It would be good for longer than any token may be.
-    #[error("it is good for {hours} hours, limit 24")]
+    #[error("it is valid for {hours} hours, limit 24")]
     TooLong {
         /// Its time.
         hours: u64,

@@ -1,4 +1,4 @@
-//! Conditions that keep a release or a rollback from succeeding.
+//! Conditions that block a rollout or a rollback.
 
 use serde::{Deserialize, Serialize};
 

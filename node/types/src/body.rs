@@ -29,7 +29,7 @@ pub fn from_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Problem> {
 
 fn wrong(error: &serde_json::Error, field: Option<String>) -> Problem {
     let (code, title) = if error.is_data() {
-        ("bad-request", "the request does not fit")
+        ("bad-request", "invalid request body")
     } else {
         ("bad-json", "the body is not JSON")
     };

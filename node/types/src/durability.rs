@@ -1,4 +1,4 @@
-//! What would survive the loss of every agent's disk.
+//! Durability status: the state that would survive the loss of every agent's disk.
 
 use std::fmt;
 

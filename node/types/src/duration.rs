@@ -1,4 +1,4 @@
-//! Lengths of time as people write them: `500ms`, `30s`, `5m`, `2h`, `3d`.
+//! Human-readable durations: `500ms`, `30s`, `5m`, `2h`, `3d`.
 
 use std::time::Duration;
 
@@ -7,8 +7,7 @@ use std::time::Duration;
 /// # Errors
 /// Says what was written and what is accepted.
 pub fn parse(text: &str) -> Result<Duration, String> {
-    let wrong =
-        || format!("`{text}` is not a duration; write for example 500ms, 30s, 5m, 2h or 3d");
+    let wrong = || format!("`{text}` is not a duration; use for example 500ms, 30s, 5m, 2h or 3d");
     let split = text.find(|c: char| !c.is_ascii_digit()).ok_or_else(wrong)?;
     let (number, unit) = text.split_at(split);
     let number: u64 = number.parse().map_err(|_| wrong())?;

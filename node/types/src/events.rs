@@ -81,7 +81,7 @@ pub struct Delivered {
 /// # Errors
 /// Says what was written and what is accepted.
 pub fn parse_level(text: &str) -> Result<Level, String> {
-    let wrong = || format!("`{text}` is not a level; write local or replicated:2");
+    let wrong = || format!("`{text}` is not a level; use local or replicated:2");
     match text.split_once(':') {
         None if text == "local" => Ok(Level::Local),
         Some(("replicated", copies)) => match copies.parse() {

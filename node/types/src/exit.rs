@@ -1,4 +1,4 @@
-//! What a process says with its exit code; a pipeline may rely on these numbers.
+//! Process exit codes. They are stable, so pipelines may rely on them.
 
 use std::process::ExitCode;
 

@@ -1,5 +1,5 @@
-//! Why a verb did not do what it was asked, in the three parts that every error of ours has:
-//! who is at fault (the exit code), with which values (the message), what now (the hint).
+//! The error of a subcommand, in three parts: the kind of fault (exit code), the values involved (message)
+//! and the remedy (hint).
 
 use serde::Serialize;
 

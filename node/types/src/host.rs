@@ -1,7 +1,7 @@
-//! A request must name this machine, whatever name led it here.
+//! Host validation: a request must be addressed to this machine.
 //!
-//! A web page can make a browser resolve the page's own name to 127.0.0.1 and so reach services
-//! on loopback (DNS rebinding). Such a request still carries the page's name in `Host`.
+//! A web page can make a browser resolve the page's own name to 127.0.0.1 and so reach services on loopback
+//! (DNS rebinding). Such a request still carries the page's name in `Host`.
 
 use axum::extract::Request;
 use axum::http::header::{HOST, HeaderName, ORIGIN};
@@ -17,7 +17,7 @@ pub async fn guard(request: Request, next: Next) -> Response {
         Some((name, value)) => Problem::of(
             StatusCode::FORBIDDEN,
             "foreign-host",
-            "this API answers to this machine only",
+            "this API accepts only requests for localhost",
         )
         .detail(format!("the request's {name} is `{}`", cut(&value)))
         .hint("use http://127.0.0.1:PORT, http://localhost:PORT or the Unix socket")

@@ -21,7 +21,7 @@ impl<'de, T: FromStr> Deserialize<'de> for Whole<T> {
         let whole = plain.and_then(|text| without_zeros(&text).parse().ok());
         whole.map(Whole).ok_or_else(|| {
             let shown: String = text.chars().take(64).collect();
-            D::Error::custom(format!("{shown} is no whole number that fits here"))
+            D::Error::custom(format!("{shown} is not a whole number in the allowed range"))
         })
     }
 }

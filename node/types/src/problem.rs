@@ -80,14 +80,14 @@ impl Problem {
         };
         Problem::of(StatusCode::PAYLOAD_TOO_LARGE, "too-large", "the request is too large")
             .detail(detail)
-            .hint("send less in one request")
+            .hint("send less data per request")
     }
 
     /// The agent is shutting down, or stopped itself (503).
     pub fn stopped(reason: impl std::fmt::Display) -> Problem {
         Problem::of(StatusCode::SERVICE_UNAVAILABLE, "stopped", "the agent is stopping")
             .detail(reason.to_string())
-            .hint("ask again when it is back, or ask another agent")
+            .hint("retry after it restarts, or use another agent")
     }
 
     /// The same with what happened this time.

@@ -1,4 +1,4 @@
-//! Query and path of a request, with errors like all others.
+//! Extractors for a request's query and path that fail with the API's usual problem documents.
 
 use axum::extract::{FromRequestParts, Path as AxumPath, Query as AxumQuery};
 use axum::http::request::Parts;
@@ -17,7 +17,7 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequestParts<S> for Query<T> {
         match AxumQuery::try_from_uri(&parts.uri) {
             Ok(AxumQuery(query)) => Ok(Query(query)),
             Err(error) => {
-                Err(Problem::bad("bad-query", "the query does not fit", error.body_text())
+                Err(Problem::bad("bad-query", "invalid query parameters", error.body_text())
                     .hint("docs/api.md lists the parameters of every path"))
             }
         }
@@ -34,7 +34,7 @@ impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for Path<T>
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Path<T>, Problem> {
         match AxumPath::from_request_parts(parts, state).await {
             Ok(AxumPath(path)) => Ok(Path(path)),
-            Err(error) => Err(Problem::bad("bad-path", "the path does not fit", error.body_text())
+            Err(error) => Err(Problem::bad("bad-path", "invalid path", error.body_text())
                 .hint("percent-encode names as UTF-8")),
         }
     }

@@ -1,4 +1,4 @@
-//! The version that an answer was computed from.
+//! The version that a response was computed from.
 
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! Numbers of bytes as people write them: `512MiB`, `1GiB`.
+//! Human-readable byte sizes: `512MiB`, `1GiB`.
 
 const UNITS: [(&str, u64); 7] = [
     ("GiB", 1 << 30),
@@ -24,7 +24,7 @@ pub fn show(bytes: u64) -> String {
 /// # Errors
 /// Says what was written and what is accepted.
 pub fn parse(text: &str) -> Result<u64, String> {
-    let wrong = || format!("`{text}` is not a size; write for example 512MiB or 1GiB");
+    let wrong = || format!("`{text}` is not a size; use for example 512MiB or 1GiB");
     let split = text.find(|c: char| !c.is_ascii_digit()).ok_or_else(wrong)?;
     let (number, unit) = text.split_at(split);
     let number: u64 = number.parse().map_err(|_| wrong())?;

@@ -1,4 +1,4 @@
-//! "Did you mean": the known name nearest to the one that was written.
+//! "Did you mean" suggestions: the known name closest to the input.
 
 /// How unlike a name may be and still be offered, from 0 to 1.
 const SIMILARITY_MIN: f64 = 0.7;
@@ -46,9 +46,9 @@ pub fn hint<'a>(name: &str, known: impl IntoIterator<Item = &'a str> + Clone) ->
     let more = names.len().saturating_sub(SHOWN_COUNT);
     names.truncate(SHOWN_COUNT);
     match (names.is_empty(), more) {
-        (true, _) => "there is none".to_owned(),
-        (false, 0) => format!("there are: {}", names.join(", ")),
-        (false, more) => format!("there are: {} and {more} more", names.join(", ")),
+        (true, _) => "none are available".to_owned(),
+        (false, 0) => format!("available: {}", names.join(", ")),
+        (false, more) => format!("available: {} and {more} more", names.join(", ")),
     }
 }
 
@@ -63,7 +63,7 @@ mod tests {
         assert_eq!(hint("crypt_dorp", known), "did you mean `crypt_drop`?");
         assert_eq!(nearest_by_edits("Crypt_dorp", known), Some("crypt_drop"));
         assert_eq!(nearest_by_edits("crypt_crawl", known), None);
-        assert_eq!(hint("zzz", known), "there are: crypt_drop, dragon_night");
+        assert_eq!(hint("zzz", known), "available: crypt_drop, dragon_night");
         assert_eq!(nearest(&"x".repeat(10_000), known), None);
     }
 }

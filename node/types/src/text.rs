@@ -1,5 +1,5 @@
-//! What people and other programs wrote stays text: on a terminal and in a log it moves no cursor, runs
-//! no colour on, begins no line and turns no direction.
+//! Escaping of untrusted text for terminals and logs, so that it cannot move the cursor, leave a colour
+//! set, start a new line or change the text direction.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;

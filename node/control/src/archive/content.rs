@@ -1,9 +1,9 @@
 //! The content of retained versions in the archive, within a budget.
 //!
-//! A version's entry is written before its chunks and deleted after them, so every chunk of ours belongs to an
-//! entry, and an interrupted write leaves no garbage. A version is stored once all its chunks are. Versions
-//! share the chunks of equal fragments. The shell must apply a [`Plan`] only while nobody else has changed the
-//! content since its [`Inventory`] was read.
+//! A version's entry is written before its chunks and deleted after them, so every chunk that Cairn wrote
+//! belongs to an entry, and an interrupted write leaves no garbage. A version is stored once all its chunks
+//! are. Versions share the chunks of equal fragments. The shell must apply a [`Plan`] only if no other
+//! writer has changed the content since its [`Inventory`] was read.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -96,7 +96,7 @@ impl Bundle {
             let (digest, blobs) = read(&envelope)?;
             if (digest, envelope.len()) != (head.bundle.digest, head.bundle.envelope_bytes as usize)
             {
-                return Err("its envelope is not the one that its head names".to_owned());
+                return Err("its envelope does not match its head".to_owned());
             }
             check_key(stored_key, &key(&digest)).map(|()| Bundle { head, envelope, blobs })
         };

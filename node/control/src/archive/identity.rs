@@ -26,7 +26,11 @@ pub const FIX: &str = "if this host was moved from another fleet, stop the agent
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Foreign {
     /// It has other keys.
-    #[error("belongs to cluster {}, but this node's root key is that of cluster {}", theirs.short(), ours.short())]
+    #[error(
+        "belongs to cluster {}, but this node's root key belongs to cluster {}",
+        theirs.short(),
+        ours.short()
+    )]
     Cluster {
         /// This node's.
         ours: Digest,
@@ -96,7 +100,7 @@ fn read<T: FromStr>(stored: &[Entry], wanted: &str, malformed: &mut Vec<Skipped>
     if id.is_none() {
         malformed.push(skipped(
             key,
-            "not a hexadecimal id, so it does not keep other fleets out".to_owned(),
+            "not a hexadecimal id, so it does not protect the prefix from other fleets".to_owned(),
         ));
     }
     id

@@ -63,7 +63,8 @@ impl Change {
     ) -> Result<Directive, Failure> {
         if now.frozen && self.freeze.is_none() && self.writer != ROLLBACK {
             return Err(Failure::new(Exit::Conflict, format!("{} is frozen", now.channel)).hint(
-                "`cairn history` says by whom; `cairn rollout unfreeze --reason TEXT` ends it",
+                "`cairn history` shows who froze it; unfreeze it with `cairn rollout unfreeze \
+                 --reason TEXT`",
             ));
         }
         let deleted = self.writer == DELETE;

@@ -33,7 +33,7 @@ pub fn disable(
             }
         };
         return Err(Failure::usage(message).hint(format!(
-            "{hint}for a rule that only a canary has, or that is to come, add --unchecked"
+            "{hint}for a rule that exists only in a canary or a future version, add --unchecked"
         )));
     }
     let earlier = before.filter(|before| before.off).into_iter().flat_map(|before| &before.rules);
@@ -62,12 +62,15 @@ pub fn enable(known: &Kills, channel: &str, rule: &str, author: &Author) -> Resu
     }
     let hint = match off().find(|kill| kill.rules.iter().any(|covered| covered == rule)) {
         Some(fragment) => {
-            format!("it was in the killed fragment `{0}`: `cairn unkill {0}`", fragment.rule)
+            format!(
+                "it is part of the disabled fragment `{0}`: run `cairn unkill {0}`",
+                fragment.rule
+            )
         }
-        None if off().next().is_none() => "nothing is switched off there".to_owned(),
+        None if off().next().is_none() => "no rules are disabled on this channel".to_owned(),
         None => suggest::hint(rule, off().map(|kill| kill.rule.as_str())),
     };
-    Err(Failure::usage(format!("`{rule}` is not switched off on {channel}")).hint(hint))
+    Err(Failure::usage(format!("`{rule}` is not disabled on {channel}")).hint(hint))
 }
 
 fn after(before: Option<&KillStatus>, channel: &str, rule: &str, author: &Author) -> Kill {
@@ -96,13 +99,17 @@ pub fn progress<'a>(known: &'a Kills, submitted: &Kill) -> Result<&'a KillStatus
             Exit::Conflict,
             format!("the record for `{rule}` is no longer in effect"),
         )
-        .hint("its key may have been revoked; `cairn kill` shows what is off"));
+        .hint("its key may have been revoked; `cairn kill` lists the disabled rules"));
     };
     if now.off != submitted.off {
-        let state = if now.off { "stays off: a concurrent kill wins" } else { "was enabled again" };
+        let state = if now.off {
+            "stays disabled: a concurrent kill takes precedence"
+        } else {
+            "was enabled again"
+        };
         let message = format!("`{rule}` {state} ({}: {})", words(&now.actor), words(&now.reason));
         return Err(Failure::new(Exit::Conflict, message)
-            .hint("`cairn kill` shows what is off; decide again"));
+            .hint("check the disabled rules with `cairn kill`, then retry if necessary"));
     }
     Ok(now)
 }

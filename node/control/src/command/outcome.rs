@@ -1,4 +1,4 @@
-//! Whether a change has succeeded: judged by digest, over every live node of its channel.
+//! Whether a change has succeeded, checked by digest on every live node of its channel.
 
 use cairn_gossip::directive::ROLLBACK;
 use cairn_gossip::rollout::CONTROLLER;
@@ -78,7 +78,7 @@ impl Tally {
         });
         let empty =
             self.nodes.is_empty().then(|| "no live node takes part in this step".to_owned());
-        let joining = self.is_joining.then(|| "this agent is still looking for members".to_owned());
+        let joining = self.is_joining.then(|| "this agent is still discovering members".to_owned());
         nodes.chain(empty).chain(joining).collect()
     }
 
@@ -129,7 +129,7 @@ impl Goal {
             self.version
         );
         Err(Failure::new(Exit::Unreachable, message)
-            .hint("ask another agent, or use `cairn rollback --to VERSION --break-glass`"))
+            .hint("use another agent, or run `cairn rollback --to VERSION --break-glass`"))
     }
 
     /// Checks that the channel's record still names this version.
@@ -152,10 +152,11 @@ impl Goal {
             .hint("fix it and publish a new version; `cairn history` has the details"));
         }
         let message = format!(
-            "{version} was superseded: {} made {to} live meanwhile: {reason}",
+            "{version} was superseded: {} made {to} live in the meantime: {reason}",
             words(&newest.actor)
         );
-        Err(Failure::new(Exit::Conflict, message).hint("look at `cairn history` and decide again"))
+        Err(Failure::new(Exit::Conflict, message)
+            .hint("check `cairn history`, then retry if necessary"))
     }
 
     /// For `--watch`: the goal of the completed rollout, or `None` while it is running.
@@ -237,7 +238,7 @@ impl Goal {
                 State::Waiting(format!("generation {at}, not fetched yet: {}", fault.reason))
             }
             Some(fault) if is_passing(&fault.code) => {
-                State::Waiting(format!("generation {at}, trying on: {}", fault.reason))
+                State::Waiting(format!("generation {at}, retrying: {}", fault.reason))
             }
             Some(rejection) => State::Rejected(rejection.clone()),
             None if at >= self.generation => {

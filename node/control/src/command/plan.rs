@@ -13,8 +13,9 @@ use cairn_types::suggest;
 /// The default steps.
 const STEPS: [Step; 4] = [Step::Part(100), Step::Part(1_000), Step::Part(5_000), Step::Part(WHOLE)];
 /// The warning for a rollout that would stay at its first step.
-pub const NO_CONTROLLER_KEY: &str = "no live agent has a valid controller.key, so the rollout will neither \
-    advance nor roll back by itself; copy the key to agents, or use `cairn rollout promote` and `abort`";
+pub const NO_CONTROLLER_KEY: &str = "no live agent has a valid controller.key, so the rollout will \
+    neither advance nor roll back automatically; copy the key to the controllers, or use \
+    `cairn rollout promote` and `abort`";
 /// Hashes that may be spent on the choice of canaries: a tenth of a second.
 const HASHES_MAX: usize = 1_000_000;
 
@@ -56,16 +57,17 @@ pub fn rollout(
     seed: u32,
 ) -> Result<Rollout, Failure> {
     if now.frozen {
-        let message = format!("{} is frozen: it would stay at its first step", now.channel);
+        let message =
+            format!("{} is frozen: the rollout would not advance past its first step", now.channel);
         return Err(Failure::new(Exit::Conflict, message)
-            .hint("`cairn rollout unfreeze` first, or roll back at once, without steps"));
+            .hint("run `cairn rollout unfreeze` first, or roll back immediately, without steps"));
     }
     let Some(from) = now.standing().into_iter().next() else {
         return Err(Failure::usage(format!("nothing is live on {} yet", now.channel))
-            .hint("the first version has no baseline: leave the steps out"));
+            .hint("the first version has no baseline: roll it out without steps"));
     };
     if from.digest == target.digest {
-        let message = format!("the nodes of {} are on {} already", now.channel, target.version);
+        let message = format!("the nodes of {} are already on {}", now.channel, target.version);
         return Err(Failure::usage(message).hint("`cairn rollout abort` ends a staged rollout"));
     }
     let candidates = candidates(status, &now.channel);

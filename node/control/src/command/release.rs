@@ -1,5 +1,5 @@
-//! The change that each operator's command makes to a channel. `None` means that it is on record already, so
-//! the command only waits for the nodes; this makes commands safe to run again.
+//! The change that each operator command makes to a channel. `None` means that the change is already
+//! recorded, so the command only waits for the nodes; this makes commands idempotent.
 
 use cairn_gossip::rollout::CONTROLLER;
 use cairn_gossip::{BundleRef, Pace, Rollout};
@@ -50,7 +50,7 @@ pub fn release(
             one.version,
             words(&one.reason)
         ))
-        .hint("to make it live again all the same, add --override"));
+        .hint("to deploy it anyway, add --override"));
     }
     change(now, Change::to(target, ROLLOUT), strategy)
 }
@@ -90,7 +90,7 @@ fn change(
         (Some(running), Some(_)) => {
             let step = cairn_types::channels::Rollout::from(&running).shown();
             let message = format!(
-                "{} is at {step} already, with other steps or gates",
+                "{} is already at {step}, with different steps or gates",
                 change.target.version
             );
             return Err(Failure::new(Exit::Conflict, message)
@@ -133,7 +133,7 @@ pub fn previous(now: &Channel) -> Result<BundleRef, Failure> {
             "this agent knows no version of {} to roll back from",
             now.channel
         ))
-        .hint("name one with --to"));
+        .hint("specify one with --to"));
     };
     if is_rolling_back(now) {
         return Ok(live.clone());
@@ -144,8 +144,9 @@ pub fn previous(now: &Channel) -> Result<BundleRef, Failure> {
             "{} may be the target of a staged rollback that is still running",
             live.version
         );
-        return Err(Failure::usage(message)
-            .hint("`cairn rollout promote --all` completes it; name any other version with --to"));
+        return Err(Failure::usage(message).hint(
+            "`cairn rollout promote --all` completes it; specify any other version with --to",
+        ));
     }
     // In the chain, the entry of an ended rollout names its baseline.
     if let [newest, ended, ..] = &now.chain[..]
@@ -176,12 +177,12 @@ pub fn previous(now: &Channel) -> Result<BundleRef, Failure> {
             one.version,
             words(&one.reason)
         ))
-        .hint(format!("to make it live again, name it: --to {}", one.version)),
+        .hint(format!("to make it live again, specify it: --to {}", one.version)),
         None => Failure::usage(format!(
             "{} has had only {}: there is no version before it",
             now.channel, live.version
         ))
-        .hint("name one with --to"),
+        .hint("specify one with --to"),
     })
 }
 
@@ -244,7 +245,7 @@ fn live(now: &Channel) -> Result<BundleRef, Failure> {
 pub fn freeze(now: &Channel, frozen: bool) -> Result<Change, Failure> {
     let target = live(now)?;
     if now.frozen == frozen {
-        let state = if frozen { "frozen already" } else { "not frozen" };
+        let state = if frozen { "already frozen" } else { "not frozen" };
         return Err(Failure::usage(format!("{} is {state}", now.channel)));
     }
     let writer = if frozen { "cli freeze" } else { "cli unfreeze" };

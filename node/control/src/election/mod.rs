@@ -230,7 +230,7 @@ impl Election {
             Some(Watch { unreachable: Some(reason), .. }) => reason.clone(),
             // Members take turns during an outage, and a new turn must not hide it.
             watch if self.others_fail || (watch.is_none() && !self.is_joining()) => {
-                "no member that watches it reaches it".to_owned()
+                "it is unreachable from every member that watches it".to_owned()
             }
             _ => NO_ANSWER_YET.to_owned(),
         };

@@ -1,9 +1,10 @@
-//! Which members watch the coordinator: the few that come first by the hash of their id.
+//! Selects the members that watch the coordinator: the first few, ranked by the hash of their id.
 //!
-//! Each member tells the others what it sees, and each decides for itself from what it heard, so a
-//! partition has watchers on both sides. Who works goes on until enough others that come first work:
-//! nothing is given up before somebody else has it. Who has no coordinator for a while lets the next
-//! ones try, in turns, so that also a long outage costs it no more than a few connections.
+//! Each member gossips whether it reaches the coordinator and decides locally from the reports it has
+//! received, so both sides of a partition have watchers. A working watcher continues until enough
+//! higher-ranked members are working, so a handover leaves no gap. A watcher that cannot reach the
+//! coordinator for a while yields to the next members in turn, so even a long outage costs the coordinator
+//! only a few connections.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The other nodes in a status: each once, with what is wrong with it.
+//! The member list of a status: each other node once, with its health.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use crate::channel::version_name;
 use crate::report::{Report, Served};
 
 /// What a node with a full disk does.
-const REFUSES: &str = "it refuses events and versions until there is room";
+const REFUSES: &str = "it rejects events and versions until disk space is freed";
 
 /// All other nodes: the live ones, then those that are down. `own` is this node's report.
 pub(crate) fn statuses(
@@ -92,14 +92,18 @@ pub(crate) fn problems(status: &Status, disk_low: bool, lag: &Lag, now: Time) ->
     let blockers = status.blockers.iter();
     let mut all: Vec<String> = blockers.map(|one| format!("{}; {}", one.cause, one.fix)).collect();
     all.extend(
-        status.keys.refused.iter().map(|why| format!("other nodes trust another root: {why}")),
+        status
+            .keys
+            .refused
+            .iter()
+            .map(|why| format!("other nodes trust a different root key: {why}")),
     );
     // With others there, a seed that is gone harms nobody.
     if !status.members.iter().any(|member| member.alive) {
         let seeds = status.seeds.iter();
-        all.extend(
-            seeds.map(|seed| format!("no way into the cluster at {}: {}", seed.addr, seed.reason)),
-        );
+        all.extend(seeds.map(|seed| {
+            format!("cannot join the cluster through seed {}: {}", seed.addr, seed.reason)
+        }));
     }
     all.extend(disk_low.then(|| format!("this node {}: {REFUSES}", MemberState::DiskFull.word())));
     all.extend(status.channels.iter().filter_map(|own| {
@@ -148,7 +152,7 @@ fn judge(report: &Report, root: &str, due: impl Fn(&str) -> u64) -> (MemberState
         return (MemberState::Stopped, None);
     }
     if !report.root.is_empty() && report.root != root {
-        let detail = format!("the root key {}, this node {root}", report.root);
+        let detail = format!("its root key is {}, this node's is {root}", report.root);
         return (MemberState::OtherRoot, Some(detail));
     }
     let judged =

@@ -149,7 +149,7 @@ impl Record {
             channel: self.kill.channel.clone(),
             rule: self.kill.rule.clone(),
             counter: self.kill.counter.saturating_add(1),
-            reason: "its time was over".to_owned(),
+            reason: "its duration expired".to_owned(),
             actor: leader.to_owned(),
             time_ms,
             ends: Some(self.notice().body),

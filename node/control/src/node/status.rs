@@ -1,4 +1,4 @@
-//! What a node's control plane answers to operators.
+//! The status that a node's control plane reports to operators.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -190,8 +190,10 @@ impl Control {
             let others = self.fleet.serving(&kill.channel).map(|member| {
                 (member.name(), member.report.as_ref().is_some_and(|report| report.kills == digest))
             });
-            let unknown =
-                self.election.is_joining().then(|| ("members not found yet".to_owned(), false));
+            let unknown = self
+                .election
+                .is_joining()
+                .then(|| ("members not discovered yet".to_owned(), false));
             let nodes: Vec<(String, bool)> = own.into_iter().chain(others).chain(unknown).collect();
             let behind = nodes.iter().filter(|(_, has_it)| !has_it).map(|(name, _)| name.clone());
             KillStatus {

@@ -85,10 +85,13 @@ pub(super) fn assess(
     let included = canaries_count(nodes) + failures.len();
     if failures.len() > rollout.failing_allowed(included) {
         let first = failures.first().map_or("", String::as_str);
-        return (Health::Failing, format!("{} of {included} nodes fail, {first}", failures.len()));
+        return (
+            Health::Failing,
+            format!("{} of {included} nodes failed, {first}", failures.len()),
+        );
     }
     if rollout.paused {
-        return waiting("it is paused");
+        return waiting("the rollout is paused");
     }
     for (stage, problem) in
         [(Stage::Silent, "no report yet from"), (Stage::Coming, "not active yet:")]
@@ -178,7 +181,7 @@ pub(super) mod tests {
         check(&[Active, Silent], Health::Waiting, "no report yet from n1");
         check(&[Active, Coming], Health::Waiting, "not active yet: n1");
         check(&[Outside], Health::Waiting, "no live node takes part in this step");
-        check(&[Silent, Active, failed()], Health::Failing, "1 of 2 nodes fail, n2: slow");
+        check(&[Silent, Active, failed()], Health::Failing, "1 of 2 nodes failed, n2: slow");
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Staged rollouts.
 //!
-//! Each canary checks its own gates and reports a verdict. Every node tracks each rollout from these reports,
-//! so a new leader continues with the bake time and the failures that it has observed itself.
+//! Each canary checks its own gates and reports the result. Every node tracks each rollout from these
+//! reports, so a new leader continues with the bake time and the failures that it has observed itself.
 
 mod assessment;
 mod leader;

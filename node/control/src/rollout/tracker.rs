@@ -191,7 +191,7 @@ impl Rollouts {
                 let widened = replacement(rollout, &tracked.nodes, tracked.step.canaries_peak)?;
                 Some((
                     Move::Widen(widened),
-                    "a canary is gone, and another node replaces it".to_owned(),
+                    "a canary left and was replaced by another node".to_owned(),
                 ))
             }
         }
@@ -295,7 +295,7 @@ impl Tracked {
         let dead = fleet.all().filter_map(|member| {
             let (down, report) = (member.down?, member.report.as_deref()?);
             self.died_as_canary(directive, report, down, now).then(|| {
-                let reason = format!("it is down for {} (node.down)", show(down.lasts(now)));
+                let reason = format!("it has been down for {} (node.down)", show(down.lasts(now)));
                 participant(member.node, member.name(), None, Stage::Failed(reason))
             })
         });

@@ -1,4 +1,4 @@
-//! The steps of a channel, one at a time and in each other's way.
+//! Tests of a channel's activation steps, in sequence and interleaved.
 
 use cairn_gossip::rollout::WHOLE;
 use cairn_gossip::{BundleRef, Gates, Rollout, Step as Whom};

@@ -1,4 +1,4 @@
-//! What a consumer is promised, on a hand-made local order.
+//! Tests of the delivery guarantees, on a synthetic local order.
 
 use bytes::Bytes;
 use cairn_gossip::{Batch, Dropped, Event, EventKey, Life, Lives, NodeId, Stream};

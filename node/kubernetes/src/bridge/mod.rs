@@ -1,12 +1,12 @@
-//! `RulesetRelease` objects of Kubernetes as releases of the fleet.
+//! The bridge: the Kubernetes controller that applies `RulesetRelease` objects to the fleet.
 //!
-//! Helm, `kubectl patch`, Argo CD and Flux all change one small object, and this follows it: each change is
-//! released once, on record like any other, and the object's status says how far that is. A change is a new
-//! `metadata.uid` or `metadata.generation`. Whatever else happens to a channel meanwhile stands: who goes back
-//! by `cairn rollback` is not overruled by an object that has not changed.
+//! Helm, `kubectl patch`, Argo CD and Flux all modify one small object, which the bridge watches. Each
+//! change is applied once and recorded like any other rollout, and the object's status reports its
+//! progress. A change is a new `metadata.uid` or `metadata.generation`. The bridge does not revert other
+//! changes to the channel: an unchanged object never overrides a `cairn rollback`.
 //!
-//! Several bridges may run. What one of them released stands in the channel's own record, with the change that
-//! asked for it, so the others see it there.
+//! Several bridges may run at once. The channel's own record identifies the object change that each
+//! directive applied, so a bridge sees there what the others have done.
 
 mod object;
 mod reconcile;
@@ -70,7 +70,11 @@ impl Bridge {
             };
             let text = error.to_string();
             if told.as_ref() != Some(&text) {
-                tracing::warn!(error = text, hint = error.hint(), "the API server tells nothing");
+                tracing::warn!(
+                    error = text,
+                    hint = error.hint(),
+                    "cannot list or watch objects on the API server"
+                );
                 told = Some(text);
             }
             sleep(pause).await;
@@ -86,7 +90,7 @@ impl Bridge {
     ) -> Result<(), ServerError> {
         let (objects, version) = self.server.list().await?;
         if told.take().is_some() {
-            tracing::info!("the API server answers again");
+            tracing::info!("the API server is reachable again");
         }
         followed.retain(|name, _| objects.iter().any(|object| object.name() == name));
         for object in objects {

@@ -1,4 +1,4 @@
-//! The object as the API server has it; `helm/cairn/crds` defines it.
+//! The `RulesetRelease` object as the API server stores it; `helm/cairn/crds` defines it.
 
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;

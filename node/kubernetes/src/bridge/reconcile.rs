@@ -1,4 +1,4 @@
-//! One object: its wish is released once, and its status says how far that is.
+//! Reconciles one object: applies its spec once and reports progress in its status.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -116,7 +116,7 @@ impl Releasing {
         let newest = server.object(&object.metadata.name).await;
         let newest = newest.map_err(|error| Report::waits("Unreachable", error.to_string()))?;
         if newest.is_none_or(|newest| newest.change() != object.change()) {
-            return Err(Report::waits("Outdated", "another change came meanwhile"));
+            return Err(Report::waits("Outdated", "the object was changed in the meantime"));
         }
         let author =
             Author { actor: object.actor().to_owned(), reason: request.reason, time_ms: wall_ms() };
@@ -177,14 +177,14 @@ impl Releasing {
             return;
         }
         if let Err(error) = self.bridge.server.tell(&object.metadata, &status).await {
-            tracing::debug!(%error, object = object.metadata.name, "a status was not written");
+            tracing::debug!(%error, object = object.metadata.name, "status update failed");
         }
     }
 }
 
 /// Says of an object that does not read why nothing happens, unless it says so already.
 pub(super) async fn refuse(server: &Server, object: &Unreadable) {
-    let message = format!("this release of the bridge cannot read it: {}", object.reason);
+    let message = format!("this version of the bridge cannot parse the object: {}", object.reason);
     let report = Report::stalls("Unreadable", message);
     let conditions = conditions(object.metadata.generation, &object.status.conditions, &report);
     let status = Status { conditions, ..object.status.clone() };
@@ -192,7 +192,7 @@ pub(super) async fn refuse(server: &Server, object: &Unreadable) {
         return;
     }
     if let Err(error) = server.tell(&object.metadata, &status).await {
-        tracing::warn!(%error, object = object.metadata.name, object.reason, "an object does not read");
+        tracing::warn!(%error, object = object.metadata.name, object.reason, "cannot parse an object");
     }
 }
 

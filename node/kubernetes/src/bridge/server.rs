@@ -1,4 +1,4 @@
-//! The API server: list, watch, and say how far something is. Plain HTTPS with the account of a pod.
+//! The API server client: list, watch and status updates, over HTTPS with the pod's service account.
 
 use std::fs;
 use std::path::PathBuf;
@@ -54,7 +54,7 @@ pub enum ServerError {
         reason: String,
     },
     /// No connection, or no answer.
-    #[error("no answer from the API server at {host}: {reason}")]
+    #[error("no response from the API server at {host}: {reason}")]
     Unreachable {
         /// Where.
         host: String,
@@ -62,7 +62,7 @@ pub enum ServerError {
         reason: String,
     },
     /// It answered and said no.
-    #[error("the API server refused, {status}: {message}")]
+    #[error("the API server rejected the request, {status}: {message}")]
     Refused {
         /// The HTTP status.
         status: StatusCode,
@@ -70,7 +70,7 @@ pub enum ServerError {
         message: String,
     },
     /// Something else answered.
-    #[error("the API server's answer does not read: {reason}")]
+    #[error("cannot parse the API server's response: {reason}")]
     Malformed {
         /// What is wrong with it.
         reason: String,
@@ -82,18 +82,18 @@ impl ServerError {
     pub fn hint(&self) -> &'static str {
         match self {
             ServerError::Account { .. } => {
-                "in a pod it is mounted; elsewhere give --kube-token and --kube-ca"
+                "a pod has it mounted; outside a pod, pass --kube-token and --kube-ca"
             }
             ServerError::Unreachable { .. } => {
-                "what is live stays live; `cairn rollback` works without Kubernetes"
+                "live versions keep serving; `cairn rollback` works without Kubernetes"
             }
             ServerError::Refused { status, .. } if *status == StatusCode::NOT_FOUND => {
-                "install the definition: `helm show crds` of the chart cairn has it"
+                "install the CRD: `helm show crds` prints it from the cairn chart"
             }
             ServerError::Refused { .. } => {
-                "the account needs the role that the chart cairn gives its bridge"
+                "the service account needs the role that the cairn chart grants its bridge"
             }
-            ServerError::Malformed { .. } => "look at what --kube names",
+            ServerError::Malformed { .. } => "check the address in --kube",
         }
     }
 }
@@ -250,7 +250,7 @@ impl Server {
 }
 
 fn slow() -> String {
-    format!("nothing within {ANSWER_TIMEOUT:?}")
+    format!("timed out after {ANSWER_TIMEOUT:?}")
 }
 
 async fn whole(body: Incoming) -> Result<Bytes, String> {
@@ -286,7 +286,7 @@ impl Changes {
                 continue;
             }
             if self.read.len() > ANSWER_BYTES_MAX {
-                let reason = format!("a change of more than {ANSWER_BYTES_MAX} bytes");
+                let reason = format!("a watch event exceeds {ANSWER_BYTES_MAX} bytes");
                 return Err(ServerError::Malformed { reason });
             }
             let lost = |error: hyper::Error| ServerError::Unreachable {
@@ -321,7 +321,7 @@ fn is(object: &Value) -> Option<Change> {
         Err(error) => error.to_string(),
     };
     let unreadable = Unreadable::of(object, error);
-    let told = |error: &serde_json::Error| tracing::warn!(%error, "an object does not read");
+    let told = |error: &serde_json::Error| tracing::warn!(%error, "cannot parse an object");
     Some(Change::Unreadable(Box::new(unreadable.inspect_err(told).ok()?)))
 }
 

@@ -1,4 +1,4 @@
-//! A `.tgz` of a few small text files: the same files give the same bytes, whoever packs them and when.
+//! A reproducible `.tgz` of a few small text files: the bytes do not depend on the user or the time.
 
 use std::io::{self, Write as _};
 

@@ -1,4 +1,4 @@
-//! Why an evaluation or a roll was refused.
+//! The errors of evaluations and rolls.
 
 use cairn_bundle::limits::MISSES_MAX;
 use cairn_bundle::pity::PityError;
@@ -70,17 +70,18 @@ impl EvalError {
 
     /// A value of another kind than the field wants.
     pub(super) fn kind(name: &str, wanted: &str, given: &str) -> EvalError {
-        let mut error = EvalError::new("wrong-type", format!("`{name}` is {wanted}, not {given}"));
-        error.hint = Some(format!("write {wanted}"));
+        let mut error =
+            EvalError::new("wrong-type", format!("`{name}` must be {wanted}, not {given}"));
+        error.hint = Some(format!("pass {wanted}"));
         error
     }
 
     /// A value outside its field's range, in the field's own unit.
     pub(super) fn outside(name: &str, value: &Value, min: &Value, max: &Value) -> EvalError {
         let (value, min, max) = (value.written(), min.written(), max.written());
-        let message = format!("`{name}` is {value}, allowed are {min} to {max}");
+        let message = format!("`{name}` is {value}, must be {min} to {max}");
         let mut error = EvalError::new("out-of-range", message);
-        error.hint = Some(format!("give a value from {min} to {max}"));
+        error.hint = Some(format!("use a value from {min} to {max}"));
         error
     }
 
@@ -113,7 +114,8 @@ impl EvalError {
         let mut error = EvalError::new("missing-field", message);
         let first = names.first().unwrap_or(&"field");
         error.hint = Some(format!(
-            "give each of them a value in the context, as in {{\"{first}\": …}}; on the command line behind `--context`"
+            "set each of them in the context, as in {{\"{first}\": …}}; on the command line, use \
+             `--context`"
         ));
         error.field = names.first().map(|name| format!(".context.{name}"));
         error
@@ -121,9 +123,10 @@ impl EvalError {
 
     /// The request names neither a trigger nor a rule.
     pub(super) fn nothing_asked() -> EvalError {
-        let message = "neither a trigger nor a rule is named".to_owned();
+        let message = "the request specifies neither a trigger nor a rule".to_owned();
         let mut error = EvalError::new("missing-trigger", message);
-        error.hint = Some("name the `trigger` that happened, or one `rule` to look at".to_owned());
+        error.hint =
+            Some("specify the `trigger` that occurred, or one `rule` to evaluate".to_owned());
         error
     }
 
@@ -131,7 +134,7 @@ impl EvalError {
     pub(super) fn scope(error: &ScopeError) -> EvalError {
         let mut refused = EvalError::new("bad-scope", error.to_string());
         refused.hint =
-            Some("name it as agents and games are started; \"\" stands for none".to_owned());
+            Some("use the name that agents and games are started with; \"\" means none".to_owned());
         refused
     }
 
@@ -141,18 +144,18 @@ impl EvalError {
         let (code, hint) = match error {
             Sdk::Unknown { .. } => ("unknown-name", None),
             Sdk::OutOfRange { min, max, .. } => {
-                ("out-of-range", Some(format!("give a value from {min} to {max}")))
+                ("out-of-range", Some(format!("use a value from {min} to {max}")))
             }
             Sdk::Value { .. } => ("bad-value", None),
             Sdk::Unset { .. } => {
                 ("missing-field", Some("set every field of the trigger".to_owned()))
             }
             Sdk::Trap { .. } => {
-                ("fault", Some("report it to whoever built this bundle".to_owned()))
+                ("fault", Some("report it to the author of this bundle".to_owned()))
             }
             Sdk::Loot(_) => ("loot", None),
             Sdk::RawContext { .. } | Sdk::Shape { .. } => {
-                let hint = "run `cairn codegen` on the rules of today and build the game again";
+                let hint = "run `cairn codegen` on the current rules and rebuild the game";
                 ("bad-context", Some(hint.to_owned()))
             }
             _ => ("internal", None),
@@ -173,7 +176,9 @@ impl EvalError {
         let mut refused = EvalError::new("out-of-range", error.to_string());
         match error {
             PityError::TooMany { table, entry, .. } => {
-                refused.hint = Some(format!("give 0 to {MISSES_MAX}: what the last roll returned"));
+                refused.hint = Some(format!(
+                    "pass the value that the last roll returned, from 0 to {MISSES_MAX}"
+                ));
                 refused.field = Some(format!(".pity.{table}.{entry}"));
             }
             // Not of misses that are restored: what is unknown there is handed back.

@@ -1,4 +1,4 @@
-//! Batch evaluation: many requests on one sandbox, each answered or refused on its own.
+//! Batch evaluation: many requests on one sandbox, each succeeding or failing independently.
 
 use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -266,7 +266,7 @@ impl Live {
             Type::Instant => {
                 "an instant such as \"2026-11-20T20:00:00Z\", or milliseconds since 1970"
             }
-            Type::Enum(_) => "the name of an enum's value",
+            Type::Enum(_) => "the name of an enum value",
             Type::Symbol => "a symbol",
         };
         let text = match (slot.ty, given) {
@@ -284,7 +284,7 @@ impl Live {
             | (Type::Enum(_) | Type::Symbol, Given::Text(text)) => text.as_str(),
             (_, Given::Bool(_)) => return Err(at(EvalError::kind(name, wanted, "true or false"))),
             (_, Given::Number(_)) => return Err(at(EvalError::kind(name, wanted, "a number"))),
-            (_, Given::Text(_)) => return Err(at(EvalError::kind(name, wanted, "a text"))),
+            (_, Given::Text(_)) => return Err(at(EvalError::kind(name, wanted, "a string"))),
         };
         let within = |raw| value::check(slot, raw, self.image()).map(|()| raw);
         value::parse(slot.ty, text, self.image()).and_then(within).map_err(|source| {

@@ -1,4 +1,4 @@
-//! How evaluations of a version go on this node: what decides whether a release goes on.
+//! The error rate and latency of a version's evaluations on this node, which the rollout gates check.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -115,13 +115,13 @@ impl Figures {
         if refused >= REFUSED_COUNT_MIN && self.refused_share() > allowed {
             let last = self.refusal.lock().unwrap_or_else(PoisonError::into_inner).clone();
             let last = last.unwrap_or_default();
-            let reason = format!("{last}; {refused} of {evaluated} evaluations are refused");
+            let reason = format!("{last}; {refused} of {evaluated} evaluations failed");
             return Some(Failed { gate: "refused", reason });
         }
         let max = gates.p99_us_max.map(|max| Duration::from_micros(max.into()))?;
         let p99 = self.p99().filter(|p99| *p99 > max)?;
         let (p99, max) = (duration::show(p99), duration::show(max));
-        let reason = format!("the slowest hundredth of evaluations takes {p99}, allowed are {max}");
+        let reason = format!("p99 evaluation latency is {p99}, limit {max}");
         Some(Failed { gate: "slow", reason })
     }
 

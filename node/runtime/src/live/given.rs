@@ -1,4 +1,4 @@
-//! Values of the rule language in JSON: what clients give, and the words for their types.
+//! Rule-language values as clients pass them in JSON, and the names of their types.
 
 use cairn_bundle::value::Value;
 use cairn_types::number;
@@ -32,9 +32,9 @@ pub fn given(raw: &RawValue) -> Result<Given, String> {
             Some(plain) => Ok(Given::Number(plain)),
             None => Err(format!("{text} is too large or too small")),
         },
-        Some(b'n') => Err("null is not a value; give one".to_owned()),
-        Some(b'{') => Err("an object is not a value here".to_owned()),
-        _ => Err("an array is not a value here".to_owned()),
+        Some(b'n') => Err("null is not a valid value".to_owned()),
+        Some(b'{') => Err("an object is not a valid value here".to_owned()),
+        _ => Err("an array is not a valid value here".to_owned()),
     }
 }
 

@@ -101,7 +101,7 @@ pub fn fields(
 /// An evaluation's error as a problem; its field is relative to the request.
 pub fn refused(error: &EvalError) -> Problem {
     let mut problem =
-        Problem::bad(error.code(), "the request does not fit the rule set", error.to_string());
+        Problem::bad(error.code(), "the request does not match the rule set", error.to_string());
     problem.hint = error.hint();
     problem.place.field = error.field();
     problem

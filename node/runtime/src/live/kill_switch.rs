@@ -1,4 +1,4 @@
-//! What is switched off on a channel, for who reads in this process and on this machine.
+//! The disabled rules of a channel, for readers in this process and in games on this machine.
 
 use std::fs::OpenOptions;
 use std::os::unix::fs::FileExt as _;

@@ -33,7 +33,7 @@ impl Live {
         evaluates: bool,
     ) -> Result<Live, String> {
         let bytes = image::build(manifest, &|digest| blobs.get(digest).cloned())
-            .map_err(|error| format!("the image cannot be built: {error}"))?;
+            .map_err(|error| format!("cannot build the image: {error}"))?;
         let code = manifest.fragments.iter();
         let code = code.filter(|entry| entry.kind == FragmentKind::Code);
         let wasm = |digest| blobs.get(digest).map_or(&[][..], Vec::as_slice);
@@ -129,7 +129,7 @@ impl Runner {
     pub fn run(&mut self, fragment: &str, context: &[u8]) -> Result<Vec<i64>, String> {
         let mut fragments = self.0.version().fragments().iter().zip(0u16..);
         let found = fragments.find(|(meta, _)| meta.name == fragment).map(|(_, index)| index);
-        let index = found.ok_or_else(|| format!("there is no fragment `{fragment}`"))?;
+        let index = found.ok_or_else(|| format!("unknown fragment `{fragment}`"))?;
         let out = self.0.eval_raw(index, context).map_err(|error| with_sources(&error))?;
         let words = out.chunks_exact(8).filter_map(|word| word.try_into().ok());
         Ok(words.map(i64::from_le_bytes).collect())

@@ -1,8 +1,8 @@
-//! What is live now, and evaluation on it.
+//! The live versions, and evaluation on them.
 //!
-//! `LiveTable` holds one atomic pointer per channel: a reader loads it once and sees one
-//! (generation, version, digest) until it loads again. Evaluation goes through the same SDK that
-//! games use, on a pool of sandboxes that belongs to the version.
+//! `LiveTable` holds one atomic pointer per channel: a reader loads it once and sees one (generation,
+//! version, digest) until it loads again. Evaluation goes through the same SDK that games use, on a pool of
+//! sandboxes that belongs to the version.
 
 mod error;
 mod evaluate;

@@ -1,4 +1,4 @@
-//! Evaluation of contexts that come as bytes, as generated code lays them out.
+//! Evaluation of binary contexts, in the layout that generated code uses.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Parameters and timers of a live version, as people see them.
+//! The parameters and timers of a live version, in human-readable form.
 
 use cairn_bundle::ir::TimerDef;
 use cairn_bundle::value::Value;

@@ -1,4 +1,4 @@
-//! A player's misses, by name on the outside and by slot on the inside.
+//! A player's pity counters (misses), converted between names in the API and slots in the sandbox.
 
 use std::collections::{BTreeMap, BTreeSet};
 

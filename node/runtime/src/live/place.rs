@@ -1,4 +1,4 @@
-//! Where the games of a request run, for parameters with overrides.
+//! The zone and shard of a request, which select parameter overrides.
 
 use std::borrow::Cow;
 

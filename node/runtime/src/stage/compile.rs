@@ -1,4 +1,4 @@
-//! Fragments to machine code: in a short-lived child, or here.
+//! Compiles fragments to machine code, in a short-lived child process or in this process.
 
 use std::ffi::OsString;
 use std::fs;
@@ -100,7 +100,7 @@ async fn child(program: Option<&Path>, jobs: &[Job], limit: Duration) -> Result<
     }
     let said = String::from_utf8_lossy(&output.stderr);
     let said: String = said.trim().chars().take(512).collect();
-    let reason = format!("the child ended with {}: {said}", output.status);
+    let reason = format!("the child process exited with {}: {said}", output.status);
     Err(match output.status.code() {
         Some(code) if [REFUSED, PANICKED].map(i32::from).contains(&code) => {
             StageError::Compile { reason }
@@ -153,7 +153,7 @@ fn compile_all(jobs: &[Job]) -> Result<(), StageError> {
     match failed.into_inner() {
         Ok(None) => Ok(()),
         Ok(Some(error)) => Err(error),
-        Err(_) => Err(StageError::Compile { reason: "a compiling thread panicked".to_owned() }),
+        Err(_) => Err(StageError::Compile { reason: "a compiler thread panicked".to_owned() }),
     }
 }
 

@@ -1,5 +1,5 @@
-//! Why a stored bundle cannot go live: a fault of its content, which rejects it, or one of this
-//! machine, which passes.
+//! Staging errors: either a defect in the bundle's content, which rejects it, or a transient fault of this
+//! machine.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -21,13 +21,13 @@ pub enum StageError {
         digest: Digest,
     },
     /// The envelope does not hold: signature, format or limits.
-    #[error("envelope does not hold: {reason}")]
+    #[error("invalid envelope: {reason}")]
     Envelope {
         /// Why.
         reason: String,
     },
     /// The disk lost or changed fragments.
-    #[error("{} fragments are lost or damaged on disk, such as {first}", more.len() + 1)]
+    #[error("{} fragments are missing or corrupt on disk, such as {first}", more.len() + 1)]
     Lost {
         /// One of them.
         first: Digest,
@@ -44,7 +44,8 @@ pub enum StageError {
     },
     /// The rules are written in a newer version of the language than this agent reads.
     #[error(
-        "rules are in dialect {actual}, this agent reads 1 to {known}; upgrade the agent, or publish rules in an older dialect"
+        "rules are in dialect {actual}, this agent supports 1 to {known}; upgrade the agent, or \
+         publish rules in an older dialect"
     )]
     Dialect {
         /// The bundle's dialect.
@@ -53,7 +54,7 @@ pub enum StageError {
         known: u32,
     },
     /// The image cannot be built or opened.
-    #[error("image cannot be made: {reason}")]
+    #[error("image cannot be built: {reason}")]
     Image {
         /// Why.
         reason: String,
@@ -110,7 +111,7 @@ pub enum StageError {
         reason: String,
     },
     /// A fragment failed its trial run.
-    #[error("fragment {name:?} failed its trial run: {reason}")]
+    #[error("fragment {name:?} failed its smoke test: {reason}")]
     Smoke {
         /// Its name.
         name: String,

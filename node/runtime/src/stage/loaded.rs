@@ -1,5 +1,5 @@
-//! A bundle in memory: its mapped image and, while somebody evaluates here, its machine code and sandboxes
-//! to run it in. Most games evaluate in their own process.
+//! A bundle in memory: its mapped image and, while the agent evaluates on it, its machine code and
+//! sandboxes. Most games evaluate in their own process.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -70,7 +70,7 @@ impl Loaded {
             let loaded = code.load_file(engine, fragment.digest, &path);
             let reason = match loaded {
                 Ok(true) => continue,
-                Ok(false) => format!("{} is not there", path.display()),
+                Ok(false) => format!("{} does not exist", path.display()),
                 Err(error) => with_sources(&error),
             };
             if lacking == Lacking::Refused
@@ -78,7 +78,7 @@ impl Loaded {
             {
                 return Err(StageError::Code { reason, path });
             }
-            tracing::warn!(reason, "a fragment is interpreted until it has machine code");
+            tracing::warn!(reason, "a fragment is interpreted until its machine code is available");
             is_whole = false;
         }
         let code_dir = Some(code_dir.to_owned());

@@ -1,14 +1,15 @@
-//! From a stored bundle to something that may go live.
+//! Staging: prepares a stored bundle for activation.
 //!
-//! Envelope opened again → image built (which hashes every fragment and proves every module) →
-//! missing machine code compiled in a child → everything loaded → every fragment run once on a
-//! blank context. Only then is a version staged. A step that fails leaves what is live alone.
+//! Staging reopens the envelope, builds the image (which hashes every fragment and validates every module),
+//! compiles missing machine code in a child process, loads everything, and runs every fragment once on a
+//! blank context as a smoke test. Only then is a version staged. A failed step does not affect the live
+//! version.
 //!
-//! What an edit did not change is neither proved, nor compiled, nor run again.
+//! Unchanged fragments are not validated, compiled or run again.
 //!
-//! Images and machine code are caches, rebuilt from the bundle at any time, so nothing waits for them to
-//! reach the disk. They never leave this machine: deserialising foreign machine code would be running
-//! foreign code.
+//! Images and machine code are caches that can be rebuilt from the bundle at any time, so nothing waits for
+//! them to reach the disk. They never leave this machine, because deserialising foreign machine code
+//! amounts to running foreign code.
 
 mod compile;
 mod error;
@@ -192,7 +193,7 @@ impl Stager {
     pub fn restore(&self, digest: &Digest) -> Result<Staged, StageError> {
         let restored = self.load(digest, Lacking::Interpreted).or_else(|error| {
             let reason = with_sources(&error);
-            tracing::warn!(%digest, reason, "the image is made again");
+            tracing::warn!(%digest, reason, "rebuilding the image");
             self.build(digest)?;
             self.load(digest, Lacking::Interpreted)
         })?;
@@ -284,7 +285,7 @@ impl Stager {
         match cairn_sdk::Code::new().load_file(&self.engine, *digest, &path) {
             Ok(there) => there,
             Err(error) => {
-                tracing::warn!(%digest, %error, "machine code is made again");
+                tracing::warn!(%digest, %error, "recompiling machine code");
                 false
             }
         }
@@ -307,7 +308,7 @@ impl Stager {
         let parts = tempfile::Builder::new()
             .prefix(PARTS_PREFIX)
             .tempdir_in(&self.code_dir)
-            .map_err(StoreError::io("create a folder in", &self.code_dir))?;
+            .map_err(StoreError::io("create a directory in", &self.code_dir))?;
         let place = |digest: &Digest| parts.path().join(digest.to_string());
         let job = |digest| (self.store.dir().fragment_path(digest), place(digest));
         let mut jobs: Vec<_> = missing.iter().map(job).collect();

@@ -1,4 +1,4 @@
-//! Making the next key list of a directory: read, changed, signed by the root, replaced.
+//! Updates the key list of a directory: reads it, modifies it, signs it with the root key and replaces it.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -43,7 +43,7 @@ impl Change {
     /// `NoRoot` when it is in none of them.
     pub fn root(&self, elsewhere: &[PathBuf]) -> Result<SecretKey, TrustDirError> {
         let root = self.keyring.root();
-        let whose = format!("the root, {}", root.id());
+        let whose = format!("the root key {}", root.id());
         self.find(elsewhere, &digest_of(&root), &whose)
     }
 
@@ -136,5 +136,5 @@ pub(super) fn create_next_root(dir: &Path) -> Result<(PathBuf, SecretKey), Trust
             made => return made.map(|key| (path, key)),
         }
     }
-    Err(content(dir, &format!("{ROOT_FILES_MAX} root keys, the limit")))
+    Err(content(dir, &format!("the limit of {ROOT_FILES_MAX} root keys is reached")))
 }

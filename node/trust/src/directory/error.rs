@@ -1,4 +1,4 @@
-//! Why a trust directory cannot be used.
+//! The errors of a trust directory.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -38,7 +38,7 @@ pub enum TrustDirError {
         path: PathBuf,
     },
     /// The file for a new key is there already.
-    #[error("{} exists", path.display())]
+    #[error("{} already exists", path.display())]
     Exists {
         /// Which.
         path: PathBuf,
@@ -70,11 +70,13 @@ impl TrustDirError {
     pub fn hint(&self) -> String {
         match self {
             TrustDirError::File { .. } => {
-                "point --keys (CAIRN_KEYS) or --trust (CAIRN_TRUST) at a directory made by \
+                "point --keys (CAIRN_KEYS) or --trust (CAIRN_TRUST) at a directory created by \
                  `cairn keys new DIR`"
                     .to_owned()
             }
-            TrustDirError::Content { .. } => "restore the file from where it was made".to_owned(),
+            TrustDirError::Content { .. } => {
+                "restore the file from the original key directory".to_owned()
+            }
             TrustDirError::Exposed { path, .. } => {
                 format!("chmod 600 {} and consider the key leaked", path.display())
             }
@@ -84,10 +86,13 @@ impl TrustDirError {
             TrustDirError::Exists { .. } => {
                 "choose another name: keys are never overwritten".to_owned()
             }
-            TrustDirError::ReadOnly { .. } => "change the directory that it was copied from".into(),
-            TrustDirError::Busy { .. } => "run it again".to_owned(),
+            TrustDirError::ReadOnly { .. } => {
+                "make the change in the directory that it was copied from".into()
+            }
+            TrustDirError::Busy { .. } => "retry the command".to_owned(),
             TrustDirError::NoRoot { .. } => {
-                "fetch the key from where it is kept and name its file: --root FILE".to_owned()
+                "retrieve the root key from its storage and pass its file with --root FILE"
+                    .to_owned()
             }
         }
     }

@@ -1,5 +1,5 @@
-//! Files of a trust directory: bounded reads, secrets that nobody else can read, and replacements
-//! that appear whole or not at all.
+//! File access in a trust directory: bounded reads, owner-only permissions for secrets, and atomic
+//! replacement.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind, Read as _, Write as _};

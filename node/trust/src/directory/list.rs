@@ -30,13 +30,13 @@ pub fn open_with(dir: &Path, heard: Option<&[u8]>) -> Result<Keyring, TrustDirEr
                 Ok(Succession::Refused(reason)) => reason.to_string(),
                 Err(reason) => reason.to_string(),
             };
-            tracing::warn!(reason = refused, "the key list in the state directory is not used");
+            tracing::warn!(reason = refused, "ignoring the key list in the state directory");
             Ok(placed)
         }
         Err(error) => {
             let heard = heard.and_then(|heard| Keyring::open(&root, &heard));
             let Ok(heard) = heard else { return Err(error) };
-            tracing::warn!(%error, "used the key list in the state directory instead");
+            tracing::warn!(%error, "using the key list in the state directory instead");
             Ok(heard)
         }
     }

@@ -1,16 +1,16 @@
-//! The trust directory: whom a node believes, and, for operators, the keys they sign with.
+//! The trust directory: the keys that a node trusts and, for operators, their signing keys.
 //!
-//! | file | who needs it |
+//! | file | needed by |
 //! |---|---|
-//! | `root.pub` | everybody: the pinned root key |
-//! | `keys.list` | everybody: the keys that the root listed, signed |
-//! | `cluster.key` | every agent: lets it join the cluster |
-//! | `root.key` | nobody in daily work: it lists keys; keep it offline |
-//! | `root-2.key`, `root-3.key`, … | nobody, until it takes over as root: keep it elsewhere |
-//! | `publisher.key` | who publishes bundles |
-//! | `operator.key` | who rolls out and rolls back |
+//! | `root.pub` | everyone: the pinned root key |
+//! | `keys.list` | everyone: the key list, signed by the root key |
+//! | `cluster.key` | every agent, to join the cluster |
+//! | `root.key` | key list changes only; keep it offline |
+//! | `root-2.key`, `root-3.key`, … | root key rotation only; store it separately |
+//! | `publisher.key` | publishers of bundles |
+//! | `operator.key` | operators, for rollouts and rollbacks |
 //! | `controller.key` | controllers |
-//! | `bridge.key`, `bridge.policy` | the bridge to Kubernetes, and what an operator lets it release |
+//! | `bridge.key`, `bridge.policy` | the Kubernetes bridge; the policy limits what it may release |
 
 use std::fs;
 use std::os::unix::fs::DirBuilderExt as _;

@@ -77,7 +77,10 @@ impl ClusterSecrets {
     /// `Content` when there is no room for it, or what the system says.
     pub fn add(&mut self) -> Result<(), TrustDirError> {
         if self.secrets.len() == SECRETS_MAX {
-            return Err(content(&self.path, &format!("{SECRETS_MAX} secrets, the limit")));
+            return Err(content(
+                &self.path,
+                &format!("the limit of {SECRETS_MAX} secrets is reached"),
+            ));
         }
         self.secrets.push(draw());
         self.write()
@@ -125,15 +128,15 @@ pub(crate) fn secrets_in(text: &str) -> Result<Vec<Zeroizing<String>>, String> {
     let mut secrets = Vec::with_capacity(SECRETS_MAX);
     for (at, line) in lines {
         if line.len() != 64 || !line.bytes().all(is_digit) {
-            return Err(format!("line {} is not 64 lower-case hex digits", at + 1));
+            return Err(format!("line {} is not 64 lowercase hex digits", at + 1));
         }
         if secrets.len() == SECRETS_MAX {
-            return Err(format!("it holds more than {SECRETS_MAX} secrets"));
+            return Err(format!("it contains more than {SECRETS_MAX} secrets"));
         }
         secrets.push(Zeroizing::new(line.to_owned()));
     }
     match secrets.is_empty() {
-        true => Err("it holds no secret".to_owned()),
+        true => Err("it contains no secret".to_owned()),
         false => Ok(secrets),
     }
 }

@@ -1,10 +1,11 @@
-//! Who this node is and whom it believes: ed25519 for the cores' [`Sign`] and [`cairn_gossip::Verify`].
+//! This node's identity and the keys that it trusts: ed25519 for the cores' [`Sign`] and
+//! [`cairn_gossip::Verify`].
 //!
-//! Several kinds of bytes are signed outside a bundle's manifest, each in a domain of its own, so
-//! that a signature under one is worthless under another: event batches and the beginning of a link
-//! by the node's key, bundle heads by a publisher, directives and policies by an operator, epochs by a
-//! controller, who also signs how far timers are and the steps of a release that an operator planned. A
-//! bridge signs the directives that a policy allows.
+//! Each kind of record that is signed outside a bundle's manifest has its own signature domain, so a
+//! signature for one kind is invalid for any other. The node's key signs event batches and link handshakes.
+//! A publisher signs bundle heads. An operator signs directives, kill switches and policies. A controller
+//! signs epochs, timer checkpoints and the steps of a rollout that an operator planned. A bridge signs the
+//! directives that a policy allows.
 
 mod package;
 mod signature_cache;

@@ -1,4 +1,4 @@
-//! What a publisher uploads, as bytes.
+//! The binary encoding of a publisher's upload.
 
 use bytes::Bytes;
 use cairn_gossip::{BundleHead, Fault};

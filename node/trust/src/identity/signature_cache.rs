@@ -1,5 +1,5 @@
-//! Signatures that were found good. A channel's record carries earlier directives, which come again with each
-//! later one, from every peer and from the coordinator: each is checked once.
+//! A cache of verified signatures. A channel's record includes earlier directives, which arrive again with
+//! each later one, from every peer and from the coordinator. The cache avoids verifying them again.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};

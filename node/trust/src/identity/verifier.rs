@@ -1,4 +1,4 @@
-//! Whom this node believes: the key list in force, and which role may sign what.
+//! Signature verification against the current key list, and which role may sign each kind of record.
 
 use std::sync::Arc;
 
@@ -86,7 +86,7 @@ impl Verifier {
         let reason = refusal.to_string();
         // Peers say it again and again.
         if of_another_root && self.refused.load().as_deref() != Some(&reason) {
-            tracing::warn!(reason, "a key list was refused");
+            tracing::warn!(reason, "key list rejected");
             self.refused.store(Some(Arc::new(reason)));
         }
     }
@@ -197,7 +197,7 @@ impl Verifier {
         let envelope = Envelope::decode(bytes).map_err(|error| error.to_string())?;
         let actual = envelope.digest();
         if actual != *digest {
-            return Err(format!("the envelope of {digest} is that of {actual}"));
+            return Err(format!("the envelope of {digest} belongs to {actual}"));
         }
         self.open(&envelope).map_err(|error| error.to_string())
     }
@@ -341,7 +341,7 @@ impl Verify for Verifier {
             }
             Notice::KILL => self.kill(notice).map(|register| Noted::from(&register)),
             Notice::TIMERS => self.handled(notice).map(|handled| Noted::from(&handled)),
-            kind => Err(Fault::Malformed { what, reason: format!("kind {kind} is not known") }),
+            kind => Err(Fault::Malformed { what, reason: format!("unknown kind {kind}") }),
         }
     }
 }

@@ -1,10 +1,10 @@
-//! The certificate authority that a cluster's secret is.
+//! The certificate authority (CA) derived from a cluster secret.
 //!
-//! Whoever holds the secret derives the same authority and signs a certificate for itself. So there
-//! is no authority to run, and the authority's key lives only as long as the signing takes.
+//! Every holder of the secret derives the same CA and issues its own certificate. There is no CA service to
+//! operate, and the CA key exists only during signing.
 //!
-//! The key is ECDSA on P-256, because the TLS of Windows, of macOS and of browsers knows no ed25519
-//! and the local API shows these certificates too.
+//! The key is ECDSA on P-256, because the TLS stacks of Windows, macOS and browsers do not support ed25519,
+//! and the API also presents these certificates.
 
 use cairn_merkle::Digest;
 use p256::ecdsa::signature::Signer as _;
@@ -100,7 +100,8 @@ impl Authority {
         &self,
         provider: &CryptoProvider,
     ) -> Result<(TrustAnchor<'static>, CertifiedKey), String> {
-        self.issued(provider).map_err(|error| format!("no certificate can be made of it: {error}"))
+        self.issued(provider)
+            .map_err(|error| format!("cannot derive a certificate from it: {error}"))
     }
 
     fn issued(

@@ -1,4 +1,4 @@
-//! What can be wrong with credentials, and with a peer that shows its own.
+//! Errors in this node's credentials and in TLS handshakes with peers.
 
 use std::io;
 use std::path::PathBuf;
@@ -39,7 +39,7 @@ pub enum SecureError {
         fault: CertificateFault,
     },
     /// Agents' names are not given, and an authority signs more than agents.
-    #[error("no pattern of agents' names is given for the certificates of {}", authority.display())]
+    #[error("no agent name pattern is configured for the certificates of {}", authority.display())]
     NoNames {
         /// The authorities' file.
         authority: PathBuf,
@@ -51,17 +51,18 @@ impl SecureError {
     pub fn hint(&self) -> String {
         let hint = match self {
             SecureError::File(TrustDirError::File { .. }) => {
-                "give a path that exists and that this user may read"
+                "specify a path that exists and that this user can read"
             }
             SecureError::File(error) => return error.hint(),
             SecureError::Secret { .. } => "copy cluster.key from another machine of the cluster",
             SecureError::Pem { .. } => {
-                "give PEM files: the own certificate first and then its issuers, the key that \
-                 belongs to it without a password, the authorities that sign agents"
+                "provide PEM files: this node's certificate followed by its issuers, its \
+                 unencrypted private key, and the CAs that issue agent certificates"
             }
             SecureError::Certificate { fault, .. } => fault.hint(),
             SecureError::NoNames { .. } => {
-                "name the agents, for example *.cairn.game.example: the authority signs others too"
+                "specify the agents' names, for example *.cairn.game.example: the CA also issues \
+                 certificates to others"
             }
         };
         hint.to_owned()
@@ -72,16 +73,16 @@ impl SecureError {
 #[derive(Debug, thiserror::Error)]
 pub enum HandshakeError {
     /// The connection broke, or the peer closed it.
-    #[error("the connection broke during the TLS handshake: {0}")]
+    #[error("the connection failed during the TLS handshake: {0}")]
     Broken(#[source] io::Error),
     /// What answers or dials is something else, or an agent of a release that spoke no TLS.
-    #[error("the other end speaks no TLS, or is no agent")]
+    #[error("the peer does not use TLS, or is not an agent")]
     NotAgent,
     /// We refuse the peer's certificate.
-    #[error("the peer's certificate is refused: {0}")]
+    #[error("the peer's certificate was rejected: {0}")]
     Refused(CertificateFault),
     /// The peer refuses ours.
-    #[error("the peer refuses this node's certificate")]
+    #[error("the peer rejected this node's certificate")]
     RefusedByPeer,
     /// The two ends found no common way.
     #[error("the TLS handshake failed: {0}")]
@@ -120,14 +121,15 @@ impl HandshakeError {
     pub fn hint(&self) -> &'static str {
         match self {
             HandshakeError::Tls(Error::InvalidCertificate(_)) => {
-                "give the authority of that certificate, and the host as it names it"
+                "specify the CA that issued the certificate, and use a host name that the \
+                 certificate contains"
             }
-            HandshakeError::Broken(_) | HandshakeError::Tls(_) => "look at the other end's log",
-            HandshakeError::NotAgent => "give the address of an agent of this version",
+            HandshakeError::Broken(_) | HandshakeError::Tls(_) => "check the peer's log",
+            HandshakeError::NotAgent => "specify the address of an agent of this version",
             HandshakeError::Refused(fault) => fault.hint(),
             HandshakeError::RefusedByPeer => {
-                "its log says why: compare cluster.key, or certificate, authority and clock, on \
-                 both machines"
+                "the peer's log has the reason: compare cluster.key, or the certificate, CA and \
+                 clock, on both machines"
             }
         }
     }

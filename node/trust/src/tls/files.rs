@@ -1,4 +1,4 @@
-//! The files that say who belongs here.
+//! The credential files that define cluster membership.
 
 use std::fs;
 use std::io::ErrorKind;

@@ -1,4 +1,4 @@
-//! The TLS settings of links: which certificate a peer is shown, and that its own is checked.
+//! The TLS configuration of links: the certificate presented to a peer, and verification of the peer's.
 
 use std::sync::Arc;
 

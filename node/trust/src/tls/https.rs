@@ -1,4 +1,4 @@
-//! The TLS of the API off this machine: the agent shows a certificate, its client a token.
+//! TLS for the remote API: the agent presents a certificate, and the client authenticates with a token.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -44,7 +44,7 @@ impl HttpsServer {
             HttpsServer::Cluster(credentials) => {
                 // Microseconds when nothing changed.
                 if let Err(error) = credentials.reload() {
-                    tracing::warn!(%error, "the API shows the certificate that it had");
+                    tracing::warn!(%error, "reload failed; the API keeps its certificate");
                 }
                 credentials.loaded.load().https.clone()
             }
@@ -87,7 +87,7 @@ impl CertificateFiles {
             return present.config.clone();
         }
         let config = read.and_then(|read| read.config()).unwrap_or_else(|error| {
-            tracing::warn!(%error, "the API goes on with the certificate that it had");
+            tracing::warn!(%error, "reload failed; the API keeps its certificate");
             present.config.clone()
         });
         self.present.store(Arc::new(Present { digest, config: config.clone() }));
@@ -182,8 +182,9 @@ impl HttpsClient {
         host: &str,
         stream: TcpStream,
     ) -> Result<client::TlsStream<TcpStream>, HandshakeError> {
-        let name = ServerName::try_from(host.to_owned())
-            .map_err(|_| HandshakeError::Tls(Error::General(format!("`{host}` is no host"))))?;
+        let name = ServerName::try_from(host.to_owned()).map_err(|_| {
+            HandshakeError::Tls(Error::General(format!("`{host}` is not a valid host")))
+        })?;
         Ok(self.0.connect(name, stream).await?)
     }
 }

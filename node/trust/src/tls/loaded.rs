@@ -1,4 +1,4 @@
-//! Credentials in force: what the files made.
+//! The credentials in effect, built from the credential files.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -113,7 +113,7 @@ fn pki(pem: &[u8], files: &PkiFiles) -> Result<Pki, SecureError> {
     let wrong = |reason| SecureError::Pem { path: path.clone(), reason };
     let anchor = |certificate| match webpki::anchor_from_trusted_cert(certificate) {
         Ok(anchor) => Ok(anchor.to_owned()),
-        Err(error) => Err(wrong(format!("an authority's certificate is not valid: {error}"))),
+        Err(error) => Err(wrong(format!("a CA certificate is invalid: {error}"))),
     };
     let anchors = certificates(pem, path)?.iter().map(anchor).collect::<Result<_, _>>()?;
     Ok(Pki { anchors, names: files.names.clone() })
@@ -128,10 +128,10 @@ pub(super) fn certified(
     let chain = certificates(chain, certificate)?;
     let wrong = |reason| SecureError::Pem { path: key.to_owned(), reason };
     let secret = PrivateKeyDer::from_pem_slice(secret)
-        .map_err(|_| wrong("no usable private key in it".to_owned()))?;
+        .map_err(|_| wrong("it contains no usable private key".to_owned()))?;
     CertifiedKey::from_der(chain, secret, provider).map_err(|error| match error {
         rustls::Error::InconsistentKeys(_) => {
-            wrong(format!("it is not the key of the certificate in {}", certificate.display()))
+            wrong(format!("it does not match the certificate in {}", certificate.display()))
         }
         error => wrong(error.to_string()),
     })
@@ -145,7 +145,7 @@ pub(super) fn certificates(
     let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
     let reason = match certificates {
         Ok(some) if !some.is_empty() => return Ok(some),
-        Ok(_) => "no certificate in it".to_owned(),
+        Ok(_) => "it contains no certificate".to_owned(),
         Err(error) => error.to_string(),
     };
     Err(SecureError::Pem { path: path.to_owned(), reason })

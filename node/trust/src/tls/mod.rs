@@ -1,27 +1,26 @@
-//! Who belongs to a cluster, the TLS that proves it between agents, and that of the API.
+//! Cluster membership, mutual TLS between agents, and TLS for the API.
 //!
-//! A machine is a member when it holds a secret of the cluster (`cluster.key`) or a certificate of
-//! the company's own authority with an agent's name. Both ends of every connection prove it, over
-//! TLS 1.3. *Which* member speaks is not said here: a node signs [`SecureStream::binding`] with its
-//! own key.
+//! A machine is a member if it has a cluster secret (`cluster.key`), or a certificate with an agent name
+//! from the organisation's own CA. Both ends of every connection authenticate over TLS 1.3. TLS does not
+//! establish *which* member the peer is: for that, a node signs [`SecureStream::binding`] with its own key.
 //!
-//! | file | noun |
+//! | file | contents |
 //! |---|---|
 //! | `secret` | `cluster.key` |
-//! | `authority` | the certificate authority that a secret is |
-//! | `name` | which names in a certificate are agents' |
-//! | `files`, `loaded` | the files, and the credentials that they make |
-//! | `verify`, `handshake` | whose certificates are accepted, and which one a peer is shown |
+//! | `authority` | the CA derived from a secret |
+//! | `name` | the patterns for agent names in certificates |
+//! | `files`, `loaded` | the credential files, and the credentials built from them |
+//! | `verify`, `handshake` | which certificates are accepted, and which one is presented |
 //! | `stream` | one connection |
-//! | `https` | the API off this machine: server and client |
+//! | `https` | the remote API: server and client |
 //!
 //! # Writing efficiently
 //!
-//! Every write makes at least one TLS record: 22 bytes, an allocation and a system call. So take all
-//! frames that wait and hand them to *one* `write_vectored`, which packs them into records of 16 KiB
-//! and takes up to 64 KiB at once; then `flush` once, when nothing waits any more. Without the flush
-//! the last bytes may stay here until the next write: a write is done when TLS has taken it, not
-//! when the socket has.
+//! Every write produces at least one TLS record, which costs 22 bytes, an allocation and a system call.
+//! Pass all pending frames to *one* `write_vectored`, which packs them into 16 KiB records and accepts up
+//! to 64 KiB per call; then `flush` once the queue is empty. Without the flush the last bytes may stay
+//! buffered until the next write, because a write completes when TLS has accepted the data, not when the
+//! socket has.
 
 mod authority;
 mod error;
@@ -95,7 +94,7 @@ impl Credentials {
         }
         // A node that falls back to what is good for loopback alone would drop out of its cluster.
         if old.has_secrets && contents.secrets.is_none() && contents.pki.is_none() {
-            let (path, reason) = (self.files.secret.clone(), "it is gone".to_owned());
+            let (path, reason) = (self.files.secret.clone(), "the file was removed".to_owned());
             return Err(SecureError::Secret { path, reason });
         }
         self.loaded.store(Arc::new(load(&contents, &self.files)?));

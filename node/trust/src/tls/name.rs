@@ -1,4 +1,4 @@
-//! Which names in a certificate are agents' names.
+//! Patterns that identify agent names in a certificate.
 
 use std::fmt;
 use std::str::FromStr;
@@ -14,7 +14,7 @@ pub struct NamePattern(String);
 
 /// Text that is no pattern of names.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{text:?} is no pattern of agents' names: {reason}")]
+#[error("{text:?} is not a valid agent name pattern: {reason}")]
 pub struct PatternError {
     text: String,
     reason: &'static str,
@@ -23,8 +23,8 @@ pub struct PatternError {
 impl PatternError {
     /// What to write instead.
     pub fn hint(&self) -> &'static str {
-        "write a DNS name such as *.cairn.game.example or a SPIFFE id such as \
-         spiffe://game/ns/*/sa/cairn, in which * stands for one whole part"
+        "use a DNS name such as *.cairn.game.example or a SPIFFE id such as \
+         spiffe://game/ns/*/sa/cairn, where * matches one whole segment"
     }
 }
 
@@ -67,18 +67,18 @@ impl FromStr for NamePattern {
         let mut is_open = true;
         for part in all {
             if part.is_empty() {
-                return Err(wrong("a part of it is empty"));
+                return Err(wrong("it has an empty segment"));
             }
             if part != "*" && part.contains('*') {
-                return Err(wrong("a * stands for a whole part, never for a piece of one"));
+                return Err(wrong("a * must be a whole segment, not part of one"));
             }
             if !part.bytes().all(|byte| byte.is_ascii_graphic()) {
-                return Err(wrong("it holds a space or a letter outside ASCII"));
+                return Err(wrong("it contains a space or a non-ASCII character"));
             }
             is_open &= part == "*";
         }
         if is_open {
-            return Err(wrong("it fits names of everybody whom the authority certifies"));
+            return Err(wrong("it matches every name that the CA certifies"));
         }
         Ok(NamePattern(text.to_owned()))
     }

@@ -11,7 +11,7 @@ pub(super) type Secret = Zeroizing<[u8; 32]>;
 /// Reads the secrets in their order. The error tells no digit of one.
 pub(super) fn parse(text: &str) -> Result<Vec<Secret>, String> {
     let bytes = |digits: Zeroizing<String>| {
-        let mut bytes = digits.parse::<Digest>().map_err(|_| "it holds no hex digits")?;
+        let mut bytes = digits.parse::<Digest>().map_err(|_| "it contains no hex digits")?;
         let secret = Zeroizing::new(bytes.0);
         bytes.0.zeroize();
         Ok(secret)

@@ -1,4 +1,4 @@
-//! A connection whose both ends have proved that they belong to the cluster.
+//! A mutually authenticated connection between two members of the cluster.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;

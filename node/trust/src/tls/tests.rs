@@ -1,4 +1,4 @@
-//! Two machines over loopback TCP, with real files.
+//! Tests of two endpoints over loopback TCP, with real credential files.
 
 use std::fs;
 use std::io::IoSlice;
@@ -273,7 +273,11 @@ fn a_bad_file_is_named_with_the_reason() {
         ("no certificate", &|m| m.write("tls.crt", "\n"), &["tls.crt", "no certificate"]),
         ("no authority", &|m| m.write("ca.crt", &key), &["ca.crt", "no certificate"]),
         ("cut", &|m| m.write("ca.crt", &company.pem[..200]), &["ca.crt"]),
-        ("other authority", &|m| m.write("ca.crt", &Company::new().pem), &["tls.crt", "authority"]),
+        (
+            "other authority",
+            &|m| m.write("ca.crt", &Company::new().pem),
+            &["tls.crt", "trusted CA"],
+        ),
         ("no pattern", &|m| m.names.clear(), &["ca.crt", "pattern"]),
         (
             "other pattern",

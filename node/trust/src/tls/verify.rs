@@ -1,4 +1,4 @@
-//! Whose certificates are accepted.
+//! Verification of peer certificates.
 
 use std::fmt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -29,7 +29,7 @@ pub(super) enum Side {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CertificateFault {
     /// Another secret made it.
-    #[error("it is of cluster {cluster}; accepted: {accepted}")]
+    #[error("it belongs to cluster {cluster}; accepted: {accepted}")]
     OtherCluster {
         /// The name of that secret.
         cluster: String,
@@ -37,7 +37,7 @@ pub enum CertificateFault {
         accepted: String,
     },
     /// None of the accepted authorities issued it.
-    #[error("no accepted authority issued it (names: {names}); accepted: {accepted}")]
+    #[error("it was not issued by a trusted CA (names: {names}); accepted: {accepted}")]
     OtherAuthority {
         /// The names in it.
         names: String,
@@ -45,7 +45,7 @@ pub enum CertificateFault {
         accepted: String,
     },
     /// The authority is accepted, the name is not an agent's.
-    #[error("its names ({names}) fit none of the agents' names: {patterns}")]
+    #[error("its names ({names}) match none of the agent name patterns: {patterns}")]
     Name {
         /// The names in it.
         names: String,
@@ -53,7 +53,7 @@ pub enum CertificateFault {
         patterns: String,
     },
     /// Its time is over, or has not come.
-    #[error("{bound}, and this machine's clock says {now}")]
+    #[error("{bound}, and the time on this machine is {now}")]
     Time {
         /// Its end or its begin.
         bound: String,
@@ -64,7 +64,7 @@ pub enum CertificateFault {
     #[error("its extended key usage lacks {0}")]
     Usage(&'static str),
     /// It is no certificate, or one that breaks a rule.
-    #[error("it is not valid: {0}")]
+    #[error("it is invalid: {0}")]
     Invalid(String),
 }
 
@@ -73,19 +73,20 @@ impl CertificateFault {
     pub fn hint(&self) -> &'static str {
         match self {
             CertificateFault::OtherCluster { .. } => {
-                "put the same cluster.key on both machines; during a change it holds both secrets"
+                "put the same cluster.key on both machines; during a rotation it contains both \
+                 secrets"
             }
             CertificateFault::OtherAuthority { .. } => {
-                "put the certificate's issuer among the accepted authorities"
+                "add the certificate's issuer to the trusted CAs"
             }
             CertificateFault::Name { .. } => {
                 "add a pattern for these names, or have the certificate issued for an agent's name"
             }
-            CertificateFault::Time { .. } => "renew the certificate, or set the clock",
+            CertificateFault::Time { .. } => "renew the certificate, or correct the clock",
             CertificateFault::Usage(_) => {
                 "have it issued for both server auth and client auth: agents dial each other"
             }
-            CertificateFault::Invalid(_) => "have the certificate issued anew",
+            CertificateFault::Invalid(_) => "have the certificate reissued",
         }
     }
 }
@@ -143,7 +144,7 @@ impl Accepted {
         now: UnixTime,
     ) -> Result<(), CertificateFault> {
         let Some((own, others)) = chain.split_first() else {
-            return Err(CertificateFault::Invalid("there is none".to_owned()));
+            return Err(CertificateFault::Invalid("no certificate was presented".to_owned()));
         };
         let certificate = EndEntityCert::try_from(own).map_err(|error| invalid(&error))?;
         let (usage, usage_text) = match side {
@@ -176,11 +177,11 @@ impl Accepted {
             // The second: an authority of the same name with another key, as one that was made anew.
             webpki::Error::UnknownIssuer | webpki::Error::InvalidSignatureForPublicKey => foreign(),
             webpki::Error::CertExpired { time, not_after } => CertificateFault::Time {
-                bound: format!("it ended {}", text(not_after)),
+                bound: format!("it expired at {}", text(not_after)),
                 now: text(time),
             },
             webpki::Error::CertNotValidYet { time, not_before } => CertificateFault::Time {
-                bound: format!("it begins {}", text(not_before)),
+                bound: format!("it is not valid before {}", text(not_before)),
                 now: text(time),
             },
             webpki::Error::RequiredEkuNotFoundContext(_) => CertificateFault::Usage(usage_text),
