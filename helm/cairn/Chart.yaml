@@ -1,6 +1,6 @@
 apiVersion: v2
 name: cairn
-description: Agents of Cairn, which bring rules to live games, and the bridge that releases them by Helm
+description: Cairn agents, which distribute rules to live games, and the bridge that deploys rules from Helm
 type: application
 version: 0.3.0
 appVersion: 0.3.0

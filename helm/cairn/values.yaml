@@ -1,22 +1,23 @@
-# One file for every environment: secrets and services have the same names in all of them. What may differ
-# is `replicas` and `resources`, which `cairn drift` checks.
+# Use one values file for every environment, with the same names for secrets and services. Only `replicas` and
+# `resources` may differ; `cairn drift` checks this.
 
-# What the agents serve, RULESET/NAME each.
+# Channels that the agents serve, each as RULESET/NAME.
 channels: []
 
-# Secret with root.pub, keys.list, cluster.key and controller.key, as `cairn keys new` makes them.
+# Secret with root.pub, keys.list, cluster.key and controller.key, as created by `cairn keys new`.
 trust:
   secret: ""
 
-# Who orders versions.
+# The coordinator, which orders the changes to each channel.
 etcd:
   endpoints: []
   prefix: /cairn
-  # Secret with ca.crt for https, tls.crt and tls.key for `clientCertificate`, username and password.
+  # Secret with ca.crt (for https), tls.crt and tls.key (for `clientCertificate`), and an optional username
+  # and password.
   secret: ""
   clientCertificate: false
 
-# Certificates of cert-manager in place of cluster.key, when `issuer` has a name.
+# Set `issuer.name` to use cert-manager certificates for mutual TLS instead of cluster.key.
 certificates:
   issuer:
     name: ""
@@ -25,22 +26,24 @@ certificates:
 
 image:
   repository: localhost/cairn
-  # Without it, the chart's appVersion.
+  # Defaults to the chart's appVersion.
   tag: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
 
 agents:
-  # daemonset: one agent on every node, on the node's own network, so that games there read 127.0.0.1:7600.
-  # sidecar: one beside each game. The game's chart has this one as a dependency and includes its templates.
+  # daemonset: one agent per node, on the host network, where games reach it at 127.0.0.1:7600.
+  # sidecar: one agent per game pod. The game's chart depends on this chart and includes its templates.
   # none: only the bridge.
   mode: daemonset
-  # Directory of the nodes that user 65532 owns: it keeps a node's identity and events when its pod goes.
-  # Without it, they go with the pod, and peers fill the next one.
+  # Host directory, owned by user 65532, that preserves a node's identity and events when its pod is deleted.
+  # If empty, they are lost with the pod, and the next pod synchronizes from its peers.
   hostDirectory: ""
-  # Where to join through beside etcd, HOST:PORT each; the agents of this release are there anyway.
+  # Seeds to join through in addition to etcd discovery, each as HOST:PORT. Except in sidecar mode, the agents
+  # of this release are always included.
   seeds: []
-  # Of all agents of this release; a second release with another nodeSelector has others.
+  # Zone, shard and labels of all agents of this release. For different values, install a second release with
+  # another nodeSelector.
   zone: ""
   shard: ""
   labels: []
@@ -51,11 +54,11 @@ agents:
     requests: {cpu: 50m, memory: 64Mi}
     limits: {memory: 512Mi}
 
-# Releases what a RulesetRelease asks for, and tells it how far that is.
+# The Kubernetes controller: rolls out the version of each RulesetRelease and reports progress in its status.
 bridge:
   enabled: true
-  # Secret with bridge.key and bridge.policy, which `cairn keys add` and `cairn keys allow` make, or with an
-  # operator.key, which may do anything.
+  # Secret with bridge.key and bridge.policy, created by `cairn keys add` and `cairn keys allow`, or with an
+  # operator.key, which is unrestricted.
   secret: ""
   replicas: 2
   resources:
@@ -64,5 +67,5 @@ bridge:
 
 networkPolicy:
   enabled: true
-  # Where the bridge reaches the API server.
+  # Ports on which the bridge may connect to the API server.
   apiServerPorts: [443, 6443]

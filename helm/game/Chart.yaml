@@ -1,6 +1,6 @@
 apiVersion: v2
 name: game
-description: A game server with an agent of Cairn beside it, to copy from
+description: An example game server with a Cairn agent as its sidecar
 type: application
 version: 0.3.0
 appVersion: 1.0.0

@@ -7,5 +7,5 @@ cairn:
   trust: {secret: ""}
   etcd: {endpoints: []}
   agents: {mode: sidecar}
-  # One release of the chart `cairn` in the cluster has it.
+  # The bridge runs in one separate release of the `cairn` chart.
   bridge: {enabled: false}

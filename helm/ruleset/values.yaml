@@ -1,8 +1,8 @@
-# The channel that serves it, RULESET/NAME, such as treasure_hunt/prod.
+# The channel to deploy to, as RULESET/NAME, such as treasure_hunt/prod.
 channel: ""
 
-# How a version that was not live before goes through the channel, such as [1%, 10%, 100%]; without steps, at
-# once. The way back is always at once.
+# Steps of the staged rollout of a version that was not live before, such as [1%, 10%, 100%]. Without steps,
+# all nodes update at once. A rollback is always immediate.
 steps: []
-# How long each step must hold before the next one.
+# How long each step must stay healthy before the next one starts.
 bake: 5m

@@ -29,7 +29,7 @@ spec:
         - {name: Message, type: string, priority: 1, jsonPath: '.status.conditions[?(@.type=="Ready")].message'}
       schema:
         openAPIV3Schema:
-          description: The version of a rule set that a channel is to serve. A change of it is one release.
+          description: The desired version of a rule set on a channel. Each change starts one rollout.
           type: object
           required: [spec]
           properties:
@@ -48,66 +48,66 @@ spec:
                   pattern: '^[0-9]+\.[0-9]+\.[0-9]+([-+][0-9A-Za-z.+-]+)?$'
                   maxLength: 64
                 rollout:
-                  description: The steps of a version that was not live before. Without them it is live at once.
+                  description: The staged rollout of a version that was not live before. If omitted, all nodes update at once.
                   type: object
                   required: [steps]
                   properties:
                     steps:
-                      description: Whom each step adds, as in 10%, zone=NAME or label=NAME.
+                      description: The nodes that each step adds, such as 10%, zone=NAME or label=NAME.
                       type: array
                       minItems: 1
                       maxItems: 16
                       items: {type: string, pattern: '^([0-9.]+%|(zone|label)=\S+)$'}
                     bake:
-                      description: How long a step must hold before the next one.
+                      description: How long a step must stay healthy before the next one starts.
                       type: string
                       pattern: '^[0-9]+(ms|s|m|h)$'
                       default: 5m
                 override:
                   description: >-
-                    A version that counts in place of the other for as long as this is here. Set it by hand,
+                    A version that takes precedence over spec.version while this field is set. Set it manually
                     in an emergency; no chart renders it.
                   type: object
                   required: [version, reason]
                   properties:
                     version: *version
                     reason:
-                      description: Why, for the record.
+                      description: The reason, recorded in the channel's history.
                       type: string
                       minLength: 1
                       maxLength: 1024
             status:
               description: Written by the bridge.
               type: object
-              # Whoever waits must not take an object that nobody has looked at for one that is done.
+              # Keeps clients that wait from treating an unreconciled object as ready.
               default:
                 conditions:
                   - type: Ready
                     status: Unknown
                     reason: Pending
-                    message: no bridge has seen it yet
+                    message: no bridge has reconciled it yet
                     lastTransitionTime: "1970-01-01T00:00:00Z"
               properties:
                 observedGeneration:
-                  description: The metadata.generation that was acted on last.
+                  description: The metadata.generation that was last reconciled.
                   type: integer
                   format: int64
                 observedUid:
-                  description: The metadata.uid that was acted on.
+                  description: The metadata.uid that was last reconciled.
                   type: string
                 desired:
-                  description: The version that this object asks for.
+                  description: The version that this object requests.
                   type: string
                 active:
-                  description: How many nodes serve it.
+                  description: The number of nodes that serve it.
                   type: integer
                   format: int32
                 rejected:
-                  description: How many nodes have refused it.
+                  description: The number of nodes that rejected it.
                   type: integer
                   format: int32
                 nodes:
-                  description: How many nodes are to serve it now.
+                  description: The number of nodes that should currently serve it.
                   type: integer
                   format: int32
                 conditions:

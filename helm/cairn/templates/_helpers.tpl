@@ -1,4 +1,4 @@
-{{/* Labels of everything. */}}
+{{/* Labels common to all objects. */}}
 {{- define "cairn.labels" -}}
 {{ include "cairn.selector" . }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
@@ -11,7 +11,7 @@ app.kubernetes.io/name: cairn
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
-{{/* Of the release alone, so that no override can make two of them clash. */}}
+{{/* Derived from the release name only, so that no override can make two releases collide. */}}
 {{- define "cairn.name" -}}
 {{- .Release.Name | trunc 40 | trimSuffix "-" -}}
 {{- end }}
@@ -21,8 +21,9 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
 {{/*
-Fails when a secret is not there, or lacks something; of files with a `|` between them one is enough. Only a cluster can tell: `helm template` asks none, and
-then the pods wait for the secret and say so. Helm keeps its releases in secrets, so who installs may list them.
+Fails if a secret or one of its keys is missing; `a|b` accepts either key. The check needs a cluster, so
+`helm template` skips it, and the pods then wait for the secret and report that. Helm stores its releases in
+secrets, so the installing user is allowed to list them.
 */}}
 {{- define "cairn.secret" -}}
 {{- $root := index . 0 }}{{ $name := index . 1 }}{{ $setting := index . 2 }}{{ $keys := index . 3 }}
@@ -30,7 +31,7 @@ then the pods wait for the secret and say so. Helm keeps its releases in secrets
 {{- $secret := dict }}
 {{- range .items }}{{ if eq .metadata.name $name }}{{ $secret = . }}{{ end }}{{ end }}
 {{- if not $secret }}
-{{- fail (printf "%s names the secret %q, and there is none in namespace %s: make it with `kubectl create secret generic %s --namespace %s --from-file DIRECTORY`" $setting $name $root.Release.Namespace $name $root.Release.Namespace) }}
+{{- fail (printf "%s names the secret %q, which does not exist in namespace %s: create it with `kubectl create secret generic %s --namespace %s --from-file DIRECTORY`" $setting $name $root.Release.Namespace $name $root.Release.Namespace) }}
 {{- end }}
 {{- range $keys }}
 {{- $found := false }}
@@ -50,7 +51,7 @@ then the pods wait for the secret and say so. Helm keeps its releases in secrets
 {{- if hasPrefix "https:" (first .Values.etcd.endpoints) }}{{ $files = append $files "ca.crt" }}{{ end }}
 {{- if .Values.etcd.clientCertificate }}{{ $files = concat $files (list "tls.crt" "tls.key") }}{{ end }}
 {{- if and $files (not .Values.etcd.secret) }}
-{{- fail (printf "etcd.secret is missing: it names the secret with %s of etcd" (join ", " $files)) }}
+{{- fail (printf "etcd.secret is missing: set it to the secret that contains %s for etcd" (join ", " $files)) }}
 {{- end }}
 {{- with .Values.etcd.secret }}{{ include "cairn.secret" (list $ . "etcd.secret" $files) }}{{ end }}
 {{- if .Values.bridge.enabled }}
@@ -58,7 +59,7 @@ then the pods wait for the secret and say so. Helm keeps its releases in secrets
 {{- end }}
 {{- end }}
 
-{{/* A pod of ours: nobody in particular, who may nothing. The group lets it read mounted secrets. */}}
+{{/* Pods run as an unprivileged user. The group lets them read mounted secrets. */}}
 {{- define "cairn.pod.security" -}}
 runAsNonRoot: true
 runAsUser: 65532
@@ -79,9 +80,9 @@ seccompProfile: {type: RuntimeDefault}
 {{- end }}
 
 {{/*
-The agent's container. Takes the chart's context, where its API listens, the field that names it, and what tells
-that it is ready: /readyz as soon as every channel has a version. No probe asks for etcd or the API server.
-A further argument "no-games" marks an agent that no game reads from.
+The agent's container. Takes the chart's context, the API's listen address, the field with the node name, and the
+readiness path (/readyz succeeds once every channel has a version). No probe depends on etcd or the API server.
+An extra argument "no-games" marks an agent that no game reads from.
 */}}
 {{- define "cairn.agent" -}}
 {{- $root := index . 0 }}{{ $api := index . 1 }}{{ $name := index . 2 }}{{ $ready := index . 3 }}
@@ -149,7 +150,7 @@ ports:
 startupProbe:
   httpGet: {{ toJson (merge (dict "path" "/livez") $probe) }}
   periodSeconds: 2
-  # A large log is read before the agent answers.
+  # The agent reads its event log, which may be large, before it responds.
   failureThreshold: 150
 readinessProbe:
   httpGet: {{ toJson (merge (dict "path" $ready) $probe) }}
@@ -173,7 +174,7 @@ volumeMounts:
   {{- end }}
 {{- end }}
 
-{{/* Its volumes. Takes the chart's context and a directory of the node, which may be empty. */}}
+{{/* The agent's volumes. Takes the chart's context and an optional host directory. */}}
 {{- define "cairn.volumes" -}}
 {{- $root := index . 0 }}{{ $directory := index . 1 }}
 {{- if $directory -}}
@@ -192,7 +193,7 @@ volumeMounts:
 {{- end }}
 
 {{/*
-For the pod of a game whose chart has this one as a dependency, all with the context `.Subcharts.cairn`:
+Templates for the pod of a game whose chart depends on this one. Each takes the context `.Subcharts.cairn`:
 
   securityContext: {{- include "cairn.sidecar.security" .Subcharts.cairn | nindent 8 }}
   initContainers: {{- include "cairn.sidecar" .Subcharts.cairn | nindent 8 }}
@@ -201,12 +202,12 @@ For the pod of a game whose chart has this one as a dependency, all with the con
       volumeMounts: {{- include "cairn.sidecar.mounts" .Subcharts.cairn | nindent 12 }}
   volumes: {{- include "cairn.sidecar.volumes" .Subcharts.cairn | nindent 8 }}
 
-The game reads http://127.0.0.1:7600, the socket /run/cairn/cairn.sock or, by the SDK, /var/lib/cairn/state.
-It starts after the agent and ends before it.
+The game reads http://127.0.0.1:7600, the socket /run/cairn/cairn.sock or, through the SDK, /var/lib/cairn/state.
+It starts after the agent and stops before it.
 */}}
 {{- define "cairn.sidecar" -}}
 {{- if semverCompare "<1.29.0-0" .Capabilities.KubeVersion.Version }}
-{{- fail (printf "a sidecar takes Kubernetes 1.29 or newer, this is %s: use agents.mode daemonset" .Capabilities.KubeVersion.Version) }}
+{{- fail (printf "a sidecar requires Kubernetes 1.29 or newer, found %s: use agents.mode daemonset" .Capabilities.KubeVersion.Version) }}
 {{- end }}
 {{- include "cairn.secrets" . -}}
 - {{ include "cairn.agent" (list . "0.0.0.0" "metadata.name" "/readyz") | nindent 2 | trim }}

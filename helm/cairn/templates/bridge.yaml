@@ -48,12 +48,12 @@ spec:
           volumeMounts:
             - {name: bridge-keys, mountPath: /etc/cairn/keys, readOnly: true}
             - {name: bridge-account, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
-        # One of the fleet, for the bridge alone. It is there to bring the first version, too.
+        # The bridge's own agent. Its readiness needs no live version, because it also deploys the first one.
         - {{ include "cairn.agent" (list . "0.0.0.0" "metadata.name" "/livez" "no-games") | nindent 10 | trim }}
       volumes:
         {{- include "cairn.volumes" (list . "") | nindent 8 }}
         - {name: bridge-keys, secret: {secretName: {{ .Values.bridge.secret }}, defaultMode: 0440}}
-        # What a pod finds there by itself, for this container and not for its neighbour.
+        # The standard service account files, mounted in the bridge container only.
         - name: bridge-account
           projected:
             defaultMode: 0440

@@ -9,7 +9,7 @@ spec:
   secretName: {{ include "cairn.name" $ }}-agent-tls
   issuerRef: {name: {{ .name }}, kind: {{ .kind }}, group: {{ .group }}}
   dnsNames:
-    # By this name agents know each other.
+    # Agents authenticate each other by this name.
     - cairn-agent.{{ $.Release.Namespace }}.svc
     - {{ include "cairn.name" $ }}-agents.{{ $.Release.Namespace }}.svc
   usages: [server auth, client auth]

@@ -1,6 +1,6 @@
 {{- if and .Values.networkPolicy.enabled .Values.bridge.enabled }}
-# For the pods of the bridge: agents of a DaemonSet are on the node's network, where no policy counts, and what
-# a game's pod may is for the game to say.
+# Covers only the bridge's pods. DaemonSet agents use the host network, where network policies do not apply, and
+# the policy for a game's pod belongs in the game's chart.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -13,7 +13,7 @@ spec:
       app.kubernetes.io/component: bridge
   policyTypes: [Ingress, Egress]
   ingress:
-    # Both want proof of who comes: a certificate of the cluster, a token.
+    # Both ports require authentication: a cluster certificate for gossip, a token for the API.
     - ports: [{port: 7601, protocol: TCP}, {port: 7600, protocol: TCP}]
   egress:
     - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]

@@ -1,5 +1,5 @@
 {{- if ne .Values.agents.mode "sidecar" }}
-# A name for whoever joins while etcd is away.
+# The seed address for agents that join while etcd is unavailable.
 apiVersion: v1
 kind: Service
 metadata:

@@ -14,7 +14,7 @@ spec:
       initContainers: {{- include "cairn.sidecar" .Subcharts.cairn | nindent 8 }}
       containers:
         - name: game
-          image: {{ required "image is missing: it names the game's image" .Values.image }}
+          image: {{ required "image is missing: set it to the game's image" .Values.image }}
           resources: {{ toJson .Values.resources }}
           volumeMounts: {{- include "cairn.sidecar.mounts" .Subcharts.cairn | nindent 12 }}
       volumes: {{- include "cairn.sidecar.volumes" .Subcharts.cairn | nindent 8 }}
