@@ -1,4 +1,4 @@
-//! Options that say which agent a verb talks to.
+//! Flags that several subcommands share: agent connection, channel, audit record and signing keys.
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::fs::MetadataExt as _;
@@ -14,25 +14,25 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use clap::Args;
 
-/// Which agent, and how long to wait for it.
+/// The agent to connect to, and the timeout.
 #[derive(Clone, Debug, Args)]
 pub struct NodeArgs {
-    /// The agent: http://127.0.0.1:PORT, unix:PATH or, on another machine, https://HOST:PORT
+    /// Address of the agent: `http://127.0.0.1:PORT`, `unix:PATH`, or `https://HOST:PORT` for a remote agent
     #[arg(long, env = "CAIRN_ADDR", value_name = "ADDRESS")]
     addr: Option<Address>,
-    /// The agent's Unix socket, when --addr is not given
+    /// Unix socket of the agent, used if --addr is not given
     #[arg(long, env = "CAIRN_SOCKET", value_name = "PATH")]
     socket: Option<PathBuf>,
-    /// How long to wait for an answer, or for what was asked to happen
+    /// How long to wait for a response, or for the operation to complete
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration::parse)]
     pub timeout: Duration,
-    /// What an agent on another machine wants to see; `cairn token` makes one
+    /// Bearer token for a remote agent (create one with `cairn token`)
     #[arg(long, env = "CAIRN_TOKEN", value_name = "TOKEN", hide_env_values = true)]
     token: Option<String>,
-    /// Directory with the cluster.key that an agent on another machine has, too
+    /// Directory with the cluster.key that verifies a remote agent's certificate
     #[arg(long, env = "CAIRN_TRUST", value_name = "DIR")]
     trust: Option<PathBuf>,
-    /// PEM file with the authority of the agents' certificates, where cluster.key is not used
+    /// CA certificate (PEM) that verifies a remote agent, instead of cluster.key
     #[arg(long, env = "CAIRN_CA", value_name = "FILE")]
     ca: Option<PathBuf>,
 }
@@ -86,12 +86,13 @@ impl NodeArgs {
         }
         let unknown = |message: &str| {
             Failure::usage(message).hint(
-                "give --trust (CAIRN_TRUST), a directory with the cluster's cluster.key, or --ca \
-                 (CAIRN_CA), the authority of the agent's certificate",
+                "pass --trust (CAIRN_TRUST), a directory with the cluster's cluster.key, or --ca \
+                 (CAIRN_CA), the CA of the agent's certificate",
             )
         };
         let dir = self.trust.as_ref();
-        let dir = dir.ok_or_else(|| unknown("nothing says which agents to believe over https"))?;
+        let dir =
+            dir.ok_or_else(|| unknown("cannot verify an https agent without --trust or --ca"))?;
         let trusted = directory::open_with(dir, None).map_err(|error| keys::failed(&error))?;
         let secret = dir.join("cluster.key");
         let files = CredentialFiles { secret, pki: None, cluster: trusted.cluster() };
@@ -106,26 +107,26 @@ impl NodeArgs {
 /// The same failure, for verbs that do without an agent when they are given rules.
 pub fn or_rules(mut failure: Failure) -> Failure {
     if let (Exit::Unreachable, Some(hint)) = (failure.exit, &mut failure.hint) {
-        hint.push_str("; rules in a folder, or a bundle, need none: --rules PATH");
+        hint.push_str("; to use a folder of rules or a bundle without an agent, pass --rules PATH");
     }
     failure
 }
 
-/// Which channel.
+/// The channel to operate on.
 #[derive(Clone, Debug, Args)]
 pub struct ChannelArgs {
-    /// The channel, RULESET/NAME; needed when the agent serves several
+    /// Channel, as RULESET/NAME; required if the agent serves several
     #[arg(long, env = "CAIRN_CHANNEL", value_name = "CHANNEL")]
     pub channel: Option<String>,
 }
 
-/// Who changes what is live, and why. Both go on record.
+/// The actor and the reason of a change, both recorded in the history.
 #[derive(Clone, Debug, Args)]
 pub struct RecordArgs {
-    /// Why, for the record
+    /// Reason to record in the audit history
     #[arg(long, value_name = "TEXT", value_parser = said)]
     pub reason: String,
-    /// Who, for the record; without it, $USER
+    /// Actor to record in the audit history [default: $USER]
     #[arg(long, env = "CAIRN_ACTOR", value_name = "NAME", value_parser = said)]
     actor: Option<String>,
 }
@@ -153,15 +154,15 @@ pub fn actor(given: Option<&str>) -> String {
 /// When it does not.
 pub fn said(text: &str) -> Result<String, String> {
     match text.trim() {
-        "" => Err("it is empty; the record wants words".to_owned()),
+        "" => Err("it must not be empty".to_owned()),
         text => Ok(text.to_owned()),
     }
 }
 
-/// Where the keys are.
+/// The location of the signing keys.
 #[derive(Clone, Debug, Args)]
 pub struct KeyArgs {
-    /// Directory with the keys to sign with (`cairn dev` prints one; `cairn keys new DIR` makes one)
+    /// Directory with the signing keys (`cairn keys new DIR` creates one; `cairn dev` prints its own)
     #[arg(long, env = "CAIRN_KEYS", value_name = "DIR")]
     pub keys: Option<PathBuf>,
 }

@@ -1,4 +1,4 @@
-//! The binary `cairn`; everything is in the library.
+//! The entry point of the `cairn` binary; the implementation is in the library.
 
 fn main() -> std::process::ExitCode {
     cairn::cli::main()

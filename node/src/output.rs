@@ -1,4 +1,4 @@
-//! What a verb prints: data on stdout, as a table for people or as JSON for programs.
+//! Output of the subcommands: data on stdout, as a table or as JSON.
 
 use std::io::{self, Write as _};
 use std::sync::atomic::AtomicU8;
@@ -16,25 +16,25 @@ pub enum Format {
     /// Aligned columns.
     #[default]
     Table,
-    /// One JSON document (one a line where a verb follows something).
+    /// One JSON document, or one per line for commands that stream.
     Json,
 }
 
-/// What `-o` may say: the formats of every verb, and those that belong to one.
+/// The values of `-o`: the formats of every subcommand, and those specific to one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum Output {
-    /// Aligned columns.
+    /// Human-readable text
     #[default]
     Table,
-    /// One JSON document (one a line where a verb follows something).
+    /// One JSON document, or one per line for commands that stream
     Json,
-    /// JUnit's XML, of `cairn test` alone.
+    /// JUnit XML
     Junit,
-    /// Annotations of GitHub Actions, of `cairn check` alone.
+    /// GitHub Actions annotations
     Github,
-    /// SARIF 2.1.0 for code scanning, of `cairn check` alone.
+    /// SARIF 2.1.0, for code scanning
     Sarif,
-    /// Rows for a spreadsheet, of `cairn sim` alone.
+    /// CSV, for spreadsheets
     Csv,
 }
 
@@ -47,13 +47,13 @@ impl Output {
         match self {
             Output::Table => Ok(Format::Table),
             Output::Json => Ok(Format::Json),
-            Output::Junit => Err(Failure::usage("junit is written by `cairn test` alone")
+            Output::Junit => Err(Failure::usage("only `cairn test` supports -o junit")
                 .hint("use -o table or -o json")),
             Output::Github | Output::Sarif => {
-                Err(Failure::usage("github and sarif are written by `cairn check` alone")
+                Err(Failure::usage("only `cairn check` supports -o github and -o sarif")
                     .hint("use -o table or -o json"))
             }
-            Output::Csv => Err(Failure::usage("csv is written by `cairn sim` alone").hint(
+            Output::Csv => Err(Failure::usage("only `cairn sim` supports -o csv").hint(
                 "use -o table or -o json; `cairn export table` writes loot tables for a spreadsheet",
             )),
         }
@@ -139,7 +139,7 @@ pub fn note(text: &str) {
 /// Prints one JSON document on one line.
 pub fn json<T: Serialize>(value: &T) -> Result<(), Failure> {
     let text = serde_json::to_string(value)
-        .map_err(|error| Failure::internal(format!("the answer is not JSON: {error}")))?;
+        .map_err(|error| Failure::internal(format!("cannot encode the output as JSON: {error}")))?;
     line(&text);
     Ok(())
 }

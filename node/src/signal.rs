@@ -1,4 +1,4 @@
-//! The signals that ask a process to end.
+//! Handles the signals that request a graceful shutdown.
 
 use std::io::IsTerminal as _;
 
@@ -21,7 +21,9 @@ impl Stop {
     /// When the system refuses.
     pub fn install() -> Result<Stop, Failure> {
         let taken = |kind| {
-            signal(kind).map_err(|error| Failure::internal(format!("cannot take signals: {error}")))
+            signal(kind).map_err(|error| {
+                Failure::internal(format!("cannot install signal handlers: {error}"))
+            })
         };
         Ok(Stop {
             interrupt: taken(SignalKind::interrupt())?,

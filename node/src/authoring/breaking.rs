@@ -1,4 +1,4 @@
-//! `cairn breaking`: what breaks for games and services that were built for an older version.
+//! `cairn breaking`: reports changes that break games and services built for an older version.
 
 use std::path::PathBuf;
 
@@ -12,30 +12,30 @@ use super::version::Version;
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
-  cairn breaking hunt-1.4.1.bundle rules/          before a release
-  cairn breaking old/ new/ --style github          annotations for a pull request
-  cairn breaking old/ new/ -o json                 for a pipeline; exit code 3 when something breaks";
+  cairn breaking hunt-1.4.1.bundle rules/  # check a change before a release
+  cairn breaking old/ new/ --style github  # annotate a pull request
+  cairn breaking old/ new/ -o json         # for CI; exits with 3 on a breaking change";
 
-/// Say what breaks for games and services that were built for an older version
+/// Report changes that break games and services built for an older version
 #[derive(Debug, clap::Args)]
-#[command(before_help = EXAMPLES, after_help = "Exit codes: 0 compatible, 3 something breaks")]
+#[command(before_help = EXAMPLES, after_help = "Exit codes: 0 compatible, 3 breaking changes found")]
 pub struct Args {
-    /// The version that others were built for: a folder, a rule file, a bundle file
+    /// Version that games and services were built for: a directory, a rule file or a bundle
     old: PathBuf,
-    /// The version to be released
+    /// Version to release
     new: PathBuf,
-    /// How findings are written as text
+    /// Style of the text output
     #[arg(long, value_enum, default_value_t)]
     style: Style,
 }
 
-/// How findings are written as text.
+/// The style of the text output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 enum Style {
-    /// Sentences for people.
+    /// Plain text
     #[default]
     Plain,
-    /// Workflow commands, which GitHub shows beside the change.
+    /// GitHub Actions annotations
     Github,
 }
 

@@ -1,4 +1,4 @@
-//! `cairn build`: rules to a bundle file.
+//! `cairn build`: compiles rules to a bundle file.
 
 use std::path::PathBuf;
 use std::time::Instant;
@@ -20,22 +20,22 @@ use crate::flags::KeyArgs;
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
-  cairn build rules/ --version 1.4.2                            the digest, nothing written
-  cairn build rules/ --version 1.4.2 --out hunt-1.4.2.bundle    a file to publish later";
+  cairn build rules/ --version 1.4.2                          # print the digest only
+  cairn build rules/ --version 1.4.2 --out hunt-1.4.2.bundle  # write a bundle to publish later";
 
-/// Compile rules to a bundle: equal sources give equal digests, everywhere
+/// Compile rules to a reproducible bundle
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
-    /// Folder with *.rules.hcl files, or one such file
+    /// Directory of *.rules.hcl files, or a single rule file
     rules: PathBuf,
-    /// The version to give it, as in 1.4.2
+    /// Semantic version of the bundle, such as 1.4.2
     #[arg(long, value_name = "VERSION", default_value = "0.0.0")]
     version: String,
-    /// File to write the bundle to; signed when --keys is given
+    /// Write the bundle to this file; it is signed if --keys is given
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// Revision of the source to record, for example a git commit
+    /// Source revision to record, such as a git commit
     #[arg(long, env = "CAIRN_REVISION", value_name = "TEXT", default_value = "")]
     revision: String,
     #[command(flatten)]
@@ -148,5 +148,5 @@ pub fn check_version(version: &str) -> Result<(), Failure> {
         return Ok(());
     }
     Err(Failure::usage(format!("`{version}` is not a version"))
-        .hint("write a semantic version, as in 1.4.2 or 1.5.0-rc.1"))
+        .hint("use a semantic version, such as 1.4.2 or 1.5.0-rc.1"))
 }

@@ -1,4 +1,4 @@
-//! `cairn calendar`: when timers are active, and which of them at once.
+//! `cairn calendar`: lists when timers are active and where they overlap.
 
 mod page;
 
@@ -18,34 +18,37 @@ use super::version::Version;
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
+  # list December in Paris time
   cairn calendar rules/ --from 2026-12-01 --to 2026-12-31 --zone Europe/Paris
+  # list one timer
   cairn calendar rules/ --from 2026-12-24 --to 2026-12-26 --timer night_hunt
-  cairn calendar rules/ --from 2026-12-01 --to 2026-12-31 --ics > events.ics    for any calendar program
-  cairn calendar rules/ --from 2026-12-01 --to 2026-12-31 --page december.html        to send to a colleague";
+  # export to a calendar application
+  cairn calendar rules/ --from 2026-12-01 --to 2026-12-31 --ics > events.ics
+  # write an HTML report
+  cairn calendar rules/ --from 2026-12-01 --to 2026-12-31 --page december.html";
 
-/// List when timers are active in a period, and which of them are active at once
+/// List when timers are active in a period, and where they overlap
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
-    /// A folder of rules, a rule file or a bundle file
+    /// Directory of rules, rule file or bundle
     rules: PathBuf,
-    /// First day, or a time such as 2026-12-01T18:00:00Z
+    /// First day, or a timestamp such as 2026-12-01T18:00:00Z
     #[arg(long, value_name = "DATE")]
     from: String,
-    /// Last day, which is included, or a time
+    /// Last day (inclusive), or a timestamp
     #[arg(long, value_name = "DATE")]
     to: String,
-    /// Whose days and times are meant and shown; without it the timers' own, if they have one alone,
-    /// else UTC
+    /// Time zone for input and output [default: the timers' zone if they all share one, otherwise UTC]
     #[arg(long, value_name = "ZONE")]
     zone: Option<String>,
-    /// Only this timer; repeat it
+    /// List only this timer (repeatable)
     #[arg(long, value_name = "TIMER")]
     timer: Vec<String>,
-    /// Write iCalendar (RFC 5545) instead
+    /// Print iCalendar (RFC 5545) instead of a table
     #[arg(long)]
     ics: bool,
-    /// Write it to one page that opens in any browser, to send to a colleague
+    /// Write a self-contained HTML report to this file
     #[arg(long, value_name = "FILE.html", conflicts_with = "ics")]
     page: Option<PathBuf>,
 }
@@ -68,7 +71,7 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let wrong = |error: PeriodError| {
         let hint = match &error {
             PeriodError::Zone { zone } => near_zone(zone),
-            _ => "write it as in --from 2026-12-01 --to 2026-12-31".to_owned(),
+            _ => "example: --from 2026-12-01 --to 2026-12-31".to_owned(),
         };
         Failure::usage(error.to_string()).hint(hint)
     };
@@ -131,7 +134,7 @@ fn near_zone(written: &str) -> String {
     };
     match near {
         Some(near) => format!("did you mean `{near}`?"),
-        None => "name a city of the zone, such as `Europe/Paris`, or `UTC`".to_owned(),
+        None => "use an IANA time zone, such as `Europe/Paris` or `UTC`".to_owned(),
     }
 }
 
@@ -163,7 +166,7 @@ fn show(calendar: &Calendar, zone: TimeZone) -> String {
         })
         .collect();
     if !rows.is_empty() {
-        text.push_str(&output::table(&["FROM", "UNTIL", "LASTS", "AT ONCE"], &rows));
+        text.push_str(&output::table(&["FROM", "UNTIL", "LASTS", "OVERLAP"], &rows));
         text.push_str("\n\n");
     }
     for timer in &calendar.always {

@@ -1,4 +1,4 @@
-//! `cairn check`: every mistake at once.
+//! `cairn check`: reports all errors and warnings in a rule set.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -18,25 +18,25 @@ use crate::authoring::{compile, github, sarif};
 use crate::output::{self, Output};
 
 const EXAMPLES: &str = "Examples:
-  cairn check rules/                 all files of a rule set
-  cairn check rules/ --cost          what each fragment costs, and which rules cost most
-  cairn check rules/ --deny-warnings exit code 3 for warnings, too
-  cairn check rules/ -o json         for an editor or a pipeline
-  cairn check rules/ -o github       beside the lines of a pull request
-  cairn check rules/ -o sarif        for code scanning";
+  cairn check rules/                  # check all files of a rule set
+  cairn check rules/ --cost           # show the cost of fragments and rules
+  cairn check rules/ --deny-warnings  # exit with 3 on warnings too
+  cairn check rules/ -o json          # for editors and CI
+  cairn check rules/ -o github        # annotate a pull request
+  cairn check rules/ -o sarif         # for code scanning";
 
-/// Check rules: every mistake at once, with its cause and its fix
+/// Check rules and report every error with its cause and fix
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
-    /// Folder with *.rules.hcl files, or one such file
+    /// Directory of *.rules.hcl files, or a single rule file
     rules: PathBuf,
 
-    /// Exit with 3 when there are warnings, too
+    /// Exit with 3 on warnings too
     #[arg(long)]
     deny_warnings: bool,
 
-    /// Show what each fragment costs in the worst case, and which rules cost most
+    /// Show the worst-case cost of each fragment and the most expensive rules
     #[arg(long)]
     cost: bool,
 }

@@ -1,4 +1,4 @@
-//! `cairn codegen`: source code for games that hold a rule set's names as types.
+//! `cairn codegen`: generates typed bindings of a rule set for game code.
 
 use std::path::PathBuf;
 
@@ -11,23 +11,26 @@ use super::version::Version;
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
+  # generate Rust from sources
   cairn codegen rules/ --lang rust --out src/hunt.rs
+  # generate TypeScript from a bundle
   cairn codegen hunt-1.4.1.bundle --lang ts > hunt.ts
-  cairn codegen rules/ --lang cpp --out include/hunt.hpp --check    exit code 3 when it is out of date";
+  # exit with 3 if the file is out of date
+  cairn codegen rules/ --lang cpp --out include/hunt.hpp --check";
 
-/// Generate enums, contexts, parameters and outcomes as types of a programming language
+/// Generate typed bindings for a rule set's enums, contexts, parameters and outcomes
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
-    /// A folder of rules, a rule file or a bundle file
+    /// Directory of rules, rule file or bundle
     rules: PathBuf,
-    /// The language
+    /// Target language
     #[arg(long, value_enum)]
     lang: Lang,
-    /// File to write; stdout when left out
+    /// Output file [default: stdout]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// Write nothing: exit with 3 when the file differs from what would be generated
+    /// Write nothing; exit with 3 if the output file is out of date
     #[arg(long, requires = "out")]
     check: bool,
 }
@@ -89,7 +92,7 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         } else {
             std::fs::write(path, &source).map_err(|error| {
                 Failure::internal(format!("cannot write {}: {error}", path.display()))
-                    .hint("name a file in a folder that exists and may be written")
+                    .hint("choose a file in an existing, writable directory")
             })?;
         }
     }

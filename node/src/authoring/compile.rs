@@ -1,5 +1,5 @@
-//! From a rule folder to a program, and from a program to a bundle, with everything that can be
-//! wrong on the way. The command line and `dev` build through this one door.
+//! Compiles a rule directory to a program, and a program to a bundle. Every subcommand, including `dev`,
+//! builds through this module.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! What rules cost, for people and for programs.
+//! The cost report of `cairn check --cost`, as text and as JSON.
 
 use cairn_ruleset::cost::{Cost, FragmentCost};
 use cairn_types::text::{self, plural};
@@ -55,7 +55,7 @@ pub fn summary(cost: &Cost) -> String {
     let bytes: u64 = cost.fragments.iter().map(|fragment| fragment.wasm_bytes).sum();
     let worst = cost.fragments.first().map_or_else(String::new, |fragment| {
         format!(
-            "at most {} ({} instructions) an evaluation in {}, ",
+            "at most {} ({} instructions) per evaluation in {}, ",
             plural(fragment.operations as usize, "operation"),
             fragment.instructions,
             fragment.name

@@ -1,4 +1,4 @@
-//! Rows for spreadsheets.
+//! CSV output for spreadsheets.
 
 use cairn_ruleset::import::sheet::guarded;
 use cairn_types::failure::Failure;
@@ -9,7 +9,8 @@ use cairn_types::failure::Failure;
 /// # Errors
 /// None that a write into memory can have.
 pub(super) fn text(head: &[&str], rows: &[Vec<String>], separator: u8) -> Result<String, Failure> {
-    let failed = |reason: String| Failure::internal(format!("the rows are no CSV: {reason}"));
+    let failed =
+        |reason: String| Failure::internal(format!("cannot encode the rows as CSV: {reason}"));
     let mut writer = csv::WriterBuilder::new().delimiter(separator).from_writer(Vec::new());
     writer.write_record(head).map_err(|error| failed(error.to_string()))?;
     for row in rows {

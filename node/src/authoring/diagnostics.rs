@@ -1,4 +1,4 @@
-//! The compiler's findings for people (file, line, caret, code, cause, fix) and for programs.
+//! Renders compiler diagnostics as text (file, line, caret, code, cause, fix) and as JSON.
 
 use std::io::IsTerminal as _;
 use std::ops::Range;

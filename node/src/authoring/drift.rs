@@ -1,4 +1,4 @@
-//! `cairn drift`: what differs between the values of two environments and should not.
+//! `cairn drift`: reports unexpected differences between the Helm values of two environments.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -12,17 +12,20 @@ use serde::Serialize;
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
-  cairn drift staging.yaml prod.yaml       files of values that the chart `cairn` is installed with
-  helm get values cairn --all --kube-context prod > prod.yaml     what it was installed with
-  cairn drift staging.yaml prod.yaml -o json                      for a pipeline";
+  # compare two values files of the `cairn` chart
+  cairn drift staging.yaml prod.yaml
+  # export the values of an installed release
+  helm get values cairn --all --kube-context prod > prod.yaml
+  # for CI
+  cairn drift staging.yaml prod.yaml -o json";
 
-/// Say what two environments differ in, but for replicas and resources
+/// Compare the Helm values of two environments, ignoring replicas and resources
 #[derive(Debug, clap::Args)]
-#[command(before_help = EXAMPLES, after_help = "Exit codes: 0 no drift, 3 something differs")]
+#[command(before_help = EXAMPLES, after_help = "Exit codes: 0 no drift, 3 drift found")]
 pub struct Args {
-    /// A file of values: YAML, or JSON by its name
+    /// Values file of the first environment: YAML, or JSON if its name ends in .json
     a: PathBuf,
-    /// That of the other environment
+    /// Values file of the second environment
     b: PathBuf,
 }
 

@@ -1,4 +1,4 @@
-//! `cairn explain`: what an error code means and how to fix it, without a network.
+//! `cairn explain`: describes an error code and its fix, offline.
 
 use cairn_ruleset::lang::{self, Code};
 use cairn_types::exit::Exit;
@@ -9,18 +9,18 @@ use crate::authoring::diagnostics;
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
-  cairn explain C0412                what the code means, an example, the fix
-  cairn explain 412 602              short forms, several at once
-  cairn explain                      all codes";
+  cairn explain C0412    # show the meaning, an example and the fix
+  cairn explain 412 602  # explain several codes, in short form
+  cairn explain          # list all codes";
 
 /// Most codes of one call: all of them, once.
 const CODE_COUNT_MAX: usize = Code::ALL.len();
 
-/// Explain an error code: what it means, why the language refuses it, how to fix it
+/// Explain a compiler error code and how to fix it
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
-    /// Codes such as C0412, c412 or 412; all are listed when none is given
+    /// Error codes, such as C0412, c412 or 412 [default: list all codes]
     #[arg(value_name = "CODE")]
     codes: Vec<String>,
 }
@@ -80,7 +80,7 @@ fn list(format: Format) -> Result<Exit, Failure> {
         Format::Table => {
             let rows: Vec<Vec<String>> =
                 rows.map(|row| vec![row.code, row.title.to_owned()]).collect();
-            output::line(&output::table(&["CODE", "MISTAKE"], &rows));
+            output::line(&output::table(&["CODE", "ERROR"], &rows));
         }
     }
     Ok(Exit::Ok)

@@ -1,4 +1,4 @@
-//! `cairn export`: rules for programs that others work with.
+//! `cairn export`: writes rules in formats that other tools read.
 
 use std::path::{Path, PathBuf};
 
@@ -17,11 +17,11 @@ use crate::flags::{ChannelArgs, NodeArgs, or_rules};
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
-  cairn export table --rules rules/ --out loot.csv    every loot table, for a spreadsheet
-  cairn export table crypt_rare                       one of those that are live on the agent
-  cairn import table loot.csv --out rules/            the edited sheet back into the rules";
+  cairn export table --rules rules/ --out loot.csv  # export all loot tables for a spreadsheet
+  cairn export table crypt_rare                     # export one table of the agent's live version
+  cairn import table loot.csv --out rules/          # import the edited sheet into the rules";
 
-/// Write loot tables as a sheet, which `cairn import table` reads again
+/// Export loot tables to a spreadsheet that `cairn import table` can read
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
@@ -31,23 +31,23 @@ pub struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum What {
-    /// Loot tables as CSV: items, weights and counts
+    /// Export loot tables as CSV: items, weights and counts
     #[command(before_help = EXAMPLES)]
     Table(TableArgs),
 }
 
 #[derive(Debug, clap::Args)]
 struct TableArgs {
-    /// Loot tables, by their names or by what the game calls them; all when left out
+    /// Loot tables, by name or by the game's ID [default: all]
     #[arg(value_name = "TABLE")]
     tables: Vec<String>,
-    /// Read this folder, rule file or bundle file instead of what is live on the agent
+    /// Read this directory, rule file or bundle instead of the agent's live version
     #[arg(long, value_name = "PATH")]
     rules: Option<PathBuf>,
-    /// File to write; with tabs between the cells when it ends in .tsv
+    /// Output file; tab-separated if its name ends in .tsv
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// Replace the file if it exists
+    /// Overwrite the output file if it exists
     #[arg(long)]
     force: bool,
     #[command(flatten)]

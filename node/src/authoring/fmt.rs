@@ -1,4 +1,4 @@
-//! `cairn fmt`: the canonical layout of rule files.
+//! `cairn fmt`: formats rule files in the canonical layout.
 
 use std::collections::BTreeSet;
 use std::io::{self, Read as _, Write as _};
@@ -20,11 +20,10 @@ use crate::authoring::diagnostics;
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
-  cairn fmt rules/                   format every file of a folder, tests too; what they import
-                                     from beside the folder is formatted when it is named
-  cairn fmt --check rules/           exit code 3 and the names, when one is not formatted
-  cairn fmt --diff rules/            show what would change
-  cairn fmt - < crypt.rules.hcl      stdin to stdout";
+  cairn fmt rules/               # format rules and tests, but not imports outside rules/
+  cairn fmt --check rules/       # list unformatted files and exit with 3
+  cairn fmt --diff rules/        # show what would change
+  cairn fmt - < crypt.rules.hcl  # format stdin to stdout";
 
 /// Most paths of one call; shells and pre-commit hand over fewer.
 const PATH_COUNT_MAX: usize = 4_096;
@@ -33,17 +32,17 @@ const DIFF_TIME_MAX: Duration = Duration::from_secs(2);
 /// What stdin is called.
 const STDIN: &str = "<stdin>";
 
-/// Format rule files: layout alone changes, never the meaning
+/// Format rule files without changing their meaning
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
-    /// Folders, files, or - for stdin
+    /// Directories, files, or - for stdin
     #[arg(required = true, value_name = "PATH")]
     paths: Vec<PathBuf>,
-    /// Write nothing; list the files that are not formatted, with exit code 3
+    /// Write nothing; list unformatted files and exit with 3 if there are any
     #[arg(long)]
     check: bool,
-    /// Write nothing; show what would change, with exit code 3 when something would
+    /// Write nothing; print a diff and exit with 3 if there is one
     #[arg(long)]
     diff: bool,
 }
@@ -102,7 +101,7 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     }
     let stdin = args.paths.iter().any(|path| path.as_os_str() == "-");
     if stdin && args.paths.len() > 1 {
-        return Err(Failure::usage("`-` stands for stdin, and beside it stand other paths")
+        return Err(Failure::usage("`-` (stdin) cannot be combined with other paths")
             .hint("format stdin by itself"));
     }
     let outcomes = if stdin { vec![read_stdin()?] } else { read(&args.paths)? };
@@ -200,7 +199,7 @@ fn summary(report: &Report, only_looks: bool, stdin: bool) {
     codes.sort_unstable();
     codes.dedup();
     if let Some(explain) = diagnostics::explained(codes) {
-        output::note("files with mistakes are left as they are");
+        output::note("files with errors are left as they are");
         output::note(&explain);
     }
     let (changed, files) = (report.changed.len(), plural(report.files, "file"));
@@ -238,7 +237,7 @@ fn read(paths: &[PathBuf]) -> Result<Vec<Outcome>, Failure> {
     for path in paths {
         let is_folder = path.is_dir();
         if !is_folder && path.exists() && !cairn_sources::is_ours(path) {
-            let message = format!("{} is no rule file", path.display());
+            let message = format!("{} is not a rule file", path.display());
             return Err(Failure::usage(message).hint("rules end in .rules.hcl, tests in .test.hcl"));
         }
         let found =

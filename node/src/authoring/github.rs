@@ -1,5 +1,5 @@
-//! Findings as workflow commands of GitHub Actions, which shows them beside the lines they are
-//! about: <https://docs.github.com/actions/reference/workflow-commands-for-github-actions>.
+//! Renders diagnostics as GitHub Actions workflow commands, which annotate the affected lines:
+//! <https://docs.github.com/actions/reference/workflow-commands-for-github-actions>.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -1,14 +1,14 @@
-//! Options that say what a game keeps beside a trigger's fields: counts, and which timers are active.
+//! Flags for the state that a game supplies besides a trigger's fields: counters and active timers.
 
 use serde_json::{Map, Value};
 
 /// Counters and timers.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct GivenArgs {
-    /// A counter's value, NAME=N; repeat it
+    /// Set the value of a counter (repeatable)
     #[arg(long, value_name = "NAME=N", value_parser = count)]
     counter: Vec<(String, u64)>,
-    /// Whether a timer is active, NAME=true; repeat it
+    /// Set whether a timer is active, such as night_hunt=true (repeatable)
     #[arg(long, value_name = "NAME=BOOL", value_parser = active)]
     active: Vec<(String, bool)>,
 }
@@ -44,6 +44,6 @@ fn active(text: &str) -> Result<(String, bool), String> {
 
 fn pair<T: std::str::FromStr>(text: &str, wanted: &str) -> Result<(String, T), String> {
     let (name, value) = text.split_once('=').ok_or_else(|| format!("write {wanted}"))?;
-    let value = value.parse().map_err(|_| format!("`{value}` does not fit; write {wanted}"))?;
+    let value = value.parse().map_err(|_| format!("`{value}` is not valid; write {wanted}"))?;
     Ok((name.to_owned(), value))
 }

@@ -1,4 +1,4 @@
-//! `cairn init`: a small rule set to start from.
+//! `cairn init`: creates a starter rule set.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -14,8 +14,8 @@ use super::import::write;
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
-  cairn init my-game     a new folder with a spawn rate, a loot table, a timer and their tests
-  cairn init             the same in the current folder, when it is empty";
+  cairn init my-game  # create a directory with a spawn rate, a loot table, a timer and tests
+  cairn init          # use the current directory, which must be empty";
 
 const FILES: [(&str, &str); 4] = [
     ("game.rules.hcl", include_str!("init/game.rules.hcl")),
@@ -26,11 +26,11 @@ const FILES: [(&str, &str); 4] = [
 /// What the rule set is called in [`FILES`].
 const NAME: &str = "my_game";
 
-/// Write a small rule set to start from
+/// Create a starter rule set
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
-    /// Folder to write it to, new or empty; the rule set is named after it
+    /// New or empty directory; the rule set is named after it
     #[arg(default_value = ".")]
     folder: PathBuf,
 }
@@ -81,7 +81,7 @@ fn check_empty(folder: &Path) -> Result<(), Failure> {
     for entry in entries {
         let name = entry.map_err(unreadable)?.file_name();
         if !name.as_encoded_bytes().starts_with(b".") {
-            let message = format!("{} holds {} already", folder.display(), name.display());
+            let message = format!("{} already contains {}", folder.display(), name.display());
             return Err(Failure::new(Exit::Conflict, message)
                 .hint("nothing was written; name a new folder: `cairn init my-game`"));
         }

@@ -1,4 +1,4 @@
-//! Compiling on this machine, with mistakes shown as they should be.
+//! Compiles rules locally and renders the diagnostics.
 
 use std::path::Path;
 
@@ -65,7 +65,7 @@ pub fn of_upload(upload: Upload, evaluates: bool) -> Result<Live, Failure> {
     let built = Built { manifest: upload.manifest, blobs: upload.blobs };
     let digest = Digest::derive(MANIFEST_DOMAIN, &[&built.manifest.encode()]);
     Live::local(&built.manifest, &built.blobs, digest, evaluates).map_err(|reason| {
-        Failure::new(Exit::Findings, format!("a node would refuse this version: {reason}"))
+        Failure::new(Exit::Findings, format!("a node would reject this version: {reason}"))
             .hint("build it again with this version of cairn")
     })
 }
@@ -87,9 +87,9 @@ pub fn wrong(path: &Path, judged: &Judged) -> Failure {
     let tally = Tally::of(&judged.diagnostics);
     let mut failure =
         Failure::new(Exit::Findings, format!("{} has {}", path.display(), tally.show()))
-            .hint("mend what is shown above");
+            .hint("fix the errors above");
     if let Some(explain) = diagnostics::explain(&judged.diagnostics) {
-        failure = failure.hint(format!("mend what is shown above\n  {explain}"));
+        failure = failure.hint(format!("fix the errors above\n  {explain}"));
     }
     failure.findings = diagnostics::findings(&judged.sources, &judged.diagnostics);
     failure.shown = Some(diagnostics::render(&judged.sources, &judged.diagnostics, false));
@@ -109,7 +109,7 @@ pub fn unreadable(path: &Path, error: &SourcesError) -> Failure {
             Failure::usage(error.to_string()).hint(hint)
         }
         SourcesError::TestsOnly { is_folder: true, .. } => Failure::usage(error.to_string())
-            .hint("give the folder of the rules; their tests lie there, or in folders below"),
+            .hint("pass the folder of the rules; tests are found in it and in its subfolders"),
         SourcesError::TestsOnly { path, is_folder: false } => {
             let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
             Failure::usage(error.to_string()).hint(format!(

@@ -6,17 +6,17 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
 const EXAMPLES: &str = "Examples:
-  cairn lsp                          started by an editor; see editors/README.md
+  cairn lsp  # started by an editor; see editors/README.md
 
-Settings, as the editor's initialization options:
-  { \"rules\": [\"rules\"] }            folders that are rule sets; without it, the nearest folder
-                                     at or above a file with the `ruleset` block";
+Settings (the editor's initialization options):
+  { \"rules\": [\"rules\"] }    rule set directories; the default is the nearest directory
+                            at or above a file that has the `ruleset` block";
 
-/// Serve an editor: diagnostics while typing, hover, completion, rename and more
+/// Run the language server: diagnostics, hover, completion, rename and more
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
-    /// What editors pass that speak over stdin and stdout; there is no other way
+    /// Accepted for editors that pass it; stdio is the only transport
     #[arg(long)]
     stdio: bool,
 }

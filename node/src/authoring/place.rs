@@ -1,4 +1,4 @@
-//! Options that say where games run, for parameters with overrides.
+//! Flags that select a zone and a shard, for parameters with overrides.
 
 use cairn_ruleset::scope::{self, Scope};
 use serde_json::{Map, Value};
@@ -6,10 +6,10 @@ use serde_json::{Map, Value};
 /// A zone and a shard.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct PlaceArgs {
-    /// The zone where it happens, for parameters with overrides; without it, that of the agent
+    /// Zone whose parameter overrides apply [default: the agent's zone]
     #[arg(long, value_name = "NAME", value_parser = zone)]
     zone: Option<String>,
-    /// The shard where it happens; without it, that of the agent
+    /// Shard whose parameter overrides apply [default: the agent's shard]
     #[arg(long, value_name = "NAME", value_parser = shard)]
     shard: Option<String>,
 }

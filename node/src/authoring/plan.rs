@@ -1,4 +1,4 @@
-//! `cairn plan`: what a change would change, in the designers' words.
+//! `cairn plan`: shows the semantic difference between two versions.
 
 use std::fmt::Write as _;
 use std::path::PathBuf;
@@ -16,10 +16,10 @@ use crate::flags::{ChannelArgs, NodeArgs};
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
-  cairn plan rules/                                what differs from the live version
-  cairn plan hunt-1.4.1.bundle rules/              between a bundle and a folder
-  cairn plan old/ new/ --at 2026-12-01T00:00:00Z   timers told from that time on
-  cairn plan rules/ -o json                        for a pipeline; exit code 3 when anything differs";
+  cairn plan rules/                               # compare with the live version
+  cairn plan hunt-1.4.1.bundle rules/             # compare a bundle with a directory
+  cairn plan old/ new/ --at 2026-12-01T00:00:00Z  # compare timers from this time on
+  cairn plan rules/ -o json                       # for CI; exits with 3 on any difference";
 
 /// Most changes, and details of one change, that are shown without --full.
 const CHANGE_COUNT_SHOWN: usize = 50;
@@ -27,18 +27,18 @@ const DETAIL_COUNT_SHOWN: usize = 12;
 /// Most characters of one value that are shown without --full.
 const VALUE_CHARS_SHOWN: usize = 160;
 
-/// Show what a change means: values, odds, dates, and inputs that are decided differently
+/// Show the effect of a change on values, odds, dates and rule decisions
 #[derive(Debug, clap::Args)]
-#[command(before_help = EXAMPLES, after_help = "Exit codes: 0 no difference in meaning, 3 a difference")]
+#[command(before_help = EXAMPLES, after_help = "Exit codes: 0 no semantic difference, 3 the versions differ")]
 pub struct Args {
-    /// The old version (a folder, a rule file, a bundle file); with one argument, the new one
+    /// Old version (a directory, rule file or bundle); if it is the only argument, the new version
     first: PathBuf,
-    /// The new version; without it the first is compared with what is live on the agent
+    /// New version; if omitted, FIRST is compared with the agent's live version
     second: Option<PathBuf>,
-    /// The time that timers are told from: RFC 3339, a date or milliseconds; now when left out
+    /// Compare timers from this time on: RFC 3339, a date or Unix milliseconds [default: now]
     #[arg(long, value_name = "TIME")]
     at: Option<String>,
-    /// Show every change, every detail and every value whole
+    /// Show all changes, details and values without truncation
     #[arg(long)]
     full: bool,
     #[command(flatten)]
@@ -144,7 +144,7 @@ pub fn instant(text: Option<&str>) -> Result<i64, Failure> {
         return Ok(i64::try_from(now.as_millis()).unwrap_or(i64::MAX));
     };
     let wrong = |reason: String| {
-        Failure::usage(reason).hint("write it as in 2026-12-01T00:00:00Z, from 1970 to 9999")
+        Failure::usage(reason).hint("use a time such as 2026-12-01T00:00:00Z, from 1970 to 9999")
     };
     super::eval::instant(text).map_err(wrong)
 }
@@ -201,7 +201,7 @@ fn paint(text: &mut String, change: &Change, full: bool, colour: bool) {
         let _ = write!(text, "\n    … and {more} more (--full shows them)");
     }
     for breaks in &change.breaks {
-        let _ = write!(text, "\n    ! breaking: {breaks} (`cairn breaking` says for whom)");
+        let _ = write!(text, "\n    ! breaking: {breaks} (see `cairn breaking`)");
     }
     match &change.decision {
         Some(Decision::Differs(witness)) => {

@@ -1,9 +1,7 @@
-//! Replacing a file by another text, as a whole: whoever reads it sees the old text or the new one,
-//! and a crash leaves one of the two.
+//! Replaces a file atomically: a reader sees either the old or the new text, also after a crash.
 //!
-//! What replaces the file has its permissions and its owner. A file that cannot be replaced without
-//! a loss is left alone: one that nobody may write, and one with other names, which would keep the
-//! old text.
+//! The new file keeps the permissions and owner of the old one. Read-only files are not replaced, and neither
+//! are files with several hard links, whose other names would keep the old text.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -35,7 +33,7 @@ pub(super) fn replace(path: &Path, name: &str, old: &str, new: &str) -> Result<(
     }
     if about.nlink() > 1 {
         let reason = format!("has {} names (hard links), limit 1", about.nlink());
-        return Err(refused(reason, "a copy of it has one"));
+        return Err(refused(reason, "replace it with a copy, which has a single link"));
     }
     let mut file = tempfile::NamedTempFile::new_in(folder).map_err(failed)?;
     file.write_all(new.as_bytes()).map_err(failed)?;

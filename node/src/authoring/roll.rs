@@ -22,43 +22,46 @@ use crate::flags::{ChannelArgs, NodeArgs, or_rules};
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
+  # roll ten times on the agent's live version
   cairn roll crypt_rare --seed 7 --count 10
-  cairn roll crypt_rare --seed 7 --rules rules/      on a folder, without an agent
-  cairn roll crypt_rare --trigger boss_kill --context fight.json --at 2026-12-24    with what is conditional
-  cairn roll crypt_rare --pity player.json -o json   with what a player has missed so far";
+  # roll on local sources, without an agent
+  cairn roll crypt_rare --seed 7 --rules rules/
+  # include conditional entries
+  cairn roll crypt_rare --trigger boss_kill --context fight.json --at 2026-12-24
+  # start from a player's pity counters
+  cairn roll crypt_rare --pity player.json -o json";
 
-/// Roll a loot table: one seed, one result, everywhere
+/// Roll a loot table; the same seed always gives the same result
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
-    /// The loot table, by its name or by what the game calls it
+    /// Loot table, by name or by the game's ID
     table: String,
-    /// What is drawn from
+    /// Random seed
     #[arg(long, value_name = "N", default_value_t = 0, allow_negative_numbers = true)]
     seed: u64,
-    /// How often
+    /// Number of rolls
     #[arg(long, value_name = "N", default_value_t = 1, allow_negative_numbers = true)]
     count: u32,
-    /// A trigger, to judge conditional entries by its fields; without it they are left out
+    /// Trigger for which conditional entries are evaluated; without it they are left out
     #[arg(long, value_name = "TRIGGER")]
     trigger: Option<String>,
-    /// The trigger's fields: JSON, a file, or - for stdin
+    /// Fields of the trigger: inline JSON, a file, or - for stdin
     #[arg(long, value_name = "JSON|FILE")]
     context: Option<String>,
-    /// Whose roll it is, for conditions that ask for a bucket
+    /// Player ID, for conditions that use a bucket
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     player: Option<u64>,
-    /// The time at which conditions are judged, as 2026-11-20T20:00:00Z, 2026-11-20 or in
-    /// milliseconds since the Unix epoch; now when left out
+    /// Evaluation time for conditions: 2026-11-20T20:00:00Z, 2026-11-20 or Unix milliseconds [default: now]
     #[arg(long, value_name = "TIME", value_parser = instant)]
     at: Option<i64>,
     #[command(flatten)]
     given: GivenArgs,
-    /// What the player has missed so far: JSON {"TABLE": {"ENTRY": MISSES}}, a file that holds it,
-    /// or - for stdin. The answer has it as it stands after the roll
+    /// The player's pity counters, as {"TABLE": {"ENTRY": MISSES}}: inline JSON, a file, or - for stdin. The
+    /// result includes the updated counters
     #[arg(long, value_name = "JSON|FILE", default_value = "{}")]
     pity: String,
-    /// Roll on this folder, rule file or bundle file instead of what is live on the agent
+    /// Use this directory, rule file or bundle instead of the agent's live version
     #[arg(long, value_name = "PATH")]
     rules: Option<PathBuf>,
     #[command(flatten)]
@@ -105,8 +108,9 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     match format {
         Format::Json => output::json(&answer)?,
         Format::Table => {
-            let fallen: Fallen = serde_json::from_value(answer)
-                .map_err(|error| Failure::internal(format!("the answer is no roll: {error}")))?;
+            let fallen: Fallen = serde_json::from_value(answer).map_err(|error| {
+                Failure::internal(format!("the response is not a valid roll: {error}"))
+            })?;
             output::line(&show(&fallen));
             warn_of(&fallen.unknown_pity);
             if let Some(note) = left_out(args, &fallen.left_out) {
@@ -190,13 +194,13 @@ fn left_out(args: &Args, all: &[Absent]) -> Option<String> {
     if !unjudged.is_empty() {
         lines.push(match &args.trigger {
             None => format!(
-                "left out: {}: no condition is judged without a trigger\n  hint: give --trigger, its \
-                 --context, and --at or --active for timers",
+                "left out: {}: no condition is evaluated without a trigger\n  hint: give \
+                 --trigger, its --context, and --at or --active for timers",
                 listed(&unjudged)
             ),
             Some(trigger) => format!(
-                "left out: {}: the table is not on {trigger} and no rule on it rolls it, so its conditions \
-                 are not judged",
+                "left out: {}: the table is not on {trigger} and no rule on it rolls it, so its \
+                 conditions are not evaluated",
                 listed(&unjudged)
             ),
         });
@@ -216,8 +220,8 @@ pub(super) fn needs_trigger(trigger: Option<&str>, given: &[(&str, bool)]) -> Re
     }
     let verb = if given.len() == 1 { "needs" } else { "need" };
     Err(Failure::usage(format!(
-        "{} {verb} --trigger: conditions of entries are judged by the rules of a trigger, and left \
-         out without one",
+        "{} {verb} --trigger: conditions of entries are evaluated by the rules of a trigger, and \
+         left out without one",
         given.join(", ")
     ))
     .hint("add --trigger TRIGGER, whose rules roll the table, with its --context"))

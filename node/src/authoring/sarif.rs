@@ -1,4 +1,4 @@
-//! Findings as SARIF 2.1.0, for code scanning:
+//! Renders diagnostics as SARIF 2.1.0, for code scanning:
 //! <https://docs.oasis-open.org/sarif/sarif/v2.1.0/sarif-v2.1.0.html>.
 
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! `cairn sim`: a loot table by the million.
+//! `cairn sim`: Monte Carlo simulation of a loot table.
 
 mod page;
 mod rate;
@@ -41,14 +41,22 @@ use crate::output::{self, Format, Output};
 use crate::signal::Stop;
 
 const EXAMPLES: &str = "Examples:
-  cairn sim crypt_rare --runs 1000000 --seed 7        what is live on the agent
-  cairn sim crypt_rare --rules hunt-1.4.1.bundle      a bundle file, or a folder of rules
-  cairn sim crypt_rare --rules rules/ --trigger boss_kill --context fight.json --at 2026-12-24    with what is conditional
-  cairn sim crypt_rare --rules rules/ --trigger boss_kill --context fight.json --counter claims=3 --active night_hunt=true
-  cairn sim crypt_rare --rules rules/ --values prices.json --plot odds.svg        worth, and a picture
-  cairn sim crypt_rare --rules rules/ -o csv > odds.csv                           for a spreadsheet
-  cairn sim crypt_rare --rules rules/ --page odds.html                            one page to send to a colleague
-  cairn sim --rules rules/ --rate boss_kill=12 --rate chest=90 --context day.json    what an hour of an event gives";
+  # simulate the agent's live version
+  cairn sim crypt_rare --runs 1000000 --seed 7
+  # simulate a bundle or a directory of rules
+  cairn sim crypt_rare --rules hunt-1.4.1.bundle
+  # include conditional entries
+  cairn sim crypt_rare --rules rules/ --trigger boss_kill --context fight.json --at 2026-12-24
+  # set a counter that conditions read; --active does the same for timers
+  cairn sim crypt_rare --trigger boss_kill --context fight.json --counter claims=3
+  # compute the value per roll and plot the odds
+  cairn sim crypt_rare --rules rules/ --values prices.json --plot odds.svg
+  # export to a spreadsheet
+  cairn sim crypt_rare --rules rules/ -o csv > odds.csv
+  # write an HTML report
+  cairn sim crypt_rare --rules rules/ --page odds.html
+  # estimate the drops per hour of an event
+  cairn sim --rules rules/ --rate boss_kill=12 --rate chest=90 --context day.json";
 
 /// Rolls where nobody says how many.
 const RUNS: u64 = 1_000_000;
@@ -60,59 +68,58 @@ const BAR_PERIOD: Duration = Duration::from_millis(100);
 /// Largest file of values.
 const VALUES_BYTES_MAX: u64 = 1 << 20;
 
-/// Roll a loot table by the million: observed against declared odds, droughts, worth
+/// Simulate a loot table: observed and declared odds, droughts and value
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
-    /// The loot table, by its name or by what the game calls it
+    /// Loot table, by name or by the game's ID
     #[arg(required_unless_present = "rate")]
     table: Option<String>,
-    /// Instead of a table: how often a trigger happens in an hour; repeat it. Says what falls in an hour by
-    /// all rules of these triggers
+    /// Instead of a table, simulate the hourly drops of all rules of a trigger that fires this often
+    /// (repeatable)
     #[arg(long, value_name = "TRIGGER=PER_HOUR", value_parser = rate::parse)]
     #[arg(conflicts_with_all = ["table", "trigger", "values", "plot", "page", "threads"])]
     rate: Vec<(String, f64)>,
-    /// Roll on this folder, rule file or bundle file instead of what is live on the agent
+    /// Use this directory, rule file or bundle instead of the agent's live version
     #[arg(long, value_name = "PATH")]
     rules: Option<PathBuf>,
-    /// Rolls in all, 1,000,000 when left out; with --rate what happens of each trigger, 100,000 when
-    /// left out
+    /// Total number of rolls, or with --rate the evaluations per trigger [default: 1,000,000; with --rate
+    /// 100,000]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=RUNS_MAX))]
     runs: Option<u64>,
-    /// What every draw follows; equal seeds give equal answers on any number of cores
+    /// Random seed; the result does not depend on the number of threads
     #[arg(long, value_name = "N", default_value_t = 0, allow_negative_numbers = true)]
     seed: u64,
-    /// Rolls of one player, who carries pity from one to the next: declared odds depend on it
+    /// Rolls per simulated player. Pity carries over between them, so this affects the declared odds
     #[arg(long, value_name = "N", default_value_t = ROLLS_PER_PLAYER)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(ROLLS_PER_PLAYER_MAX)))]
     rolls_per_player: u32,
-    /// A trigger, to judge conditional entries by its fields; without it they are left out
+    /// Trigger for which conditional entries are evaluated; without it they are left out
     #[arg(long, value_name = "TRIGGER")]
     trigger: Option<String>,
-    /// The trigger's fields: JSON, a file, or - for stdin. With the sources at hand, those that
-    /// conditions of the table read; for a bundle all of them
+    /// Fields of the trigger: inline JSON, a file, or - for stdin. Sources need only the fields that the
+    /// table's conditions read; a bundle needs all
     #[arg(long, value_name = "JSON|FILE")]
     context: Option<String>,
     #[command(flatten)]
     place: PlaceArgs,
-    /// The time at which conditions are judged, as 2026-11-20T20:00:00Z, 2026-11-20 or in
-    /// milliseconds since the Unix epoch; now when left out
+    /// Evaluation time for conditions: 2026-11-20T20:00:00Z, 2026-11-20 or Unix milliseconds [default: now]
     #[arg(long, value_name = "TIME", value_parser = super::eval::instant)]
     at: Option<i64>,
     #[command(flatten)]
     given: GivenArgs,
-    /// What an item is worth: JSON {"ITEM": VALUE} in a file, values with up to six decimals
+    /// JSON file of item values, as {"ITEM": VALUE} with up to six decimals
     #[arg(long, value_name = "FILE")]
     values: Option<PathBuf>,
-    /// Draw observed and declared odds to this file
+    /// Write a plot of observed and declared odds to this file
     #[arg(long, value_name = "FILE.svg")]
     plot: Option<PathBuf>,
-    /// Write everything to one page that opens in any browser, to send to a colleague; with --rules also what
-    /// changes of what is live
+    /// Write a self-contained HTML report to this file; with --rules it includes the changes from the live
+    /// version
     #[arg(long, value_name = "FILE.html")]
     page: Option<PathBuf>,
-    /// Threads; all cores when left out
+    /// Number of threads [default: one per core]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1_024))]
     threads: Option<u16>,
     #[command(flatten)]

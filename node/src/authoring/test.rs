@@ -1,4 +1,4 @@
-//! `cairn test`: the tests of a rule folder.
+//! `cairn test`: runs the tests of a rule set.
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -15,25 +15,25 @@ use crate::output::{self, Output};
 use crate::signal::Stop;
 
 const EXAMPLES: &str = "Examples:
-  cairn test rules/                        every `test` block of the folder
-  cairn test rules/ --filter lich          those with `lich` in their name
-  cairn test rules/ --watch                again after every edit
-  cairn test rules/ --coverage             and what no test has exercised
-  cairn test rules/ -o junit > tests.xml   for a pipeline";
+  cairn test rules/                       # run every `test` block
+  cairn test rules/ --filter lich         # run the tests with `lich` in their name
+  cairn test rules/ --watch               # rerun after every edit
+  cairn test rules/ --coverage            # report clauses that no test covers
+  cairn test rules/ -o junit > tests.xml  # write a JUnit report for CI";
 
 /// Run the tests of a rule set
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
-    /// Folder with *.rules.hcl and *.test.hcl files
+    /// Directory of *.rules.hcl and *.test.hcl files
     rules: PathBuf,
-    /// Run those whose name contains this
+    /// Run only tests whose name contains this text
     #[arg(long, value_name = "TEXT")]
     filter: Option<String>,
-    /// Show which clauses the tests have not seen both true and false, with their lines
+    /// Report the clauses that tests have not evaluated to both true and false
     #[arg(long)]
     coverage: bool,
-    /// Run again after every edit, until Ctrl-C
+    /// Rerun after every edit, until Ctrl-C
     #[arg(long)]
     watch: bool,
 }

@@ -1,4 +1,4 @@
-//! A version that a tool looks into: a folder of rules, a bundle file, or what is live on an agent.
+//! Opens a version for inspection: a directory of rules, a bundle file, or an agent's live version.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -217,7 +217,7 @@ async fn fetched(node: &NodeArgs, channel: &ChannelArgs) -> Result<bytes::Bytes,
 
 fn decoded(bytes: &[u8], label: &str) -> Result<Upload, Failure> {
     Upload::decode(bytes).map_err(|error: BundleError| {
-        Failure::new(Exit::Findings, format!("{label} is no bundle: {error}")).hint(error.hint())
+        Failure::new(Exit::Findings, format!("{label} is not a bundle: {error}")).hint(error.hint())
     })
 }
 
@@ -226,7 +226,7 @@ fn digest(manifest: &Manifest) -> Digest {
 }
 
 fn unfit(error: &ImageError) -> Failure {
-    Failure::new(Exit::Findings, format!("a node would refuse this version: {error}"))
+    Failure::new(Exit::Findings, format!("a node would reject this version: {error}"))
         .hint("build it again with this version of cairn")
 }
 

@@ -1,13 +1,12 @@
-//! Following a folder: an edit counts when the rules read differently than before.
+//! Watches a rule directory and reports an edit when the content of its sources changes.
 //!
-//! Editors write in several steps, save several files at once, and touch files without changing
-//! them. What decides is a digest of all sources: the same content is one edit however often it is
-//! saved. The folder is read once it has been quiet for a moment, so that a rename through a backup
-//! file or "save all" is one edit and not two, of which the first is broken.
+//! Editors write in several steps, save several files at once, and touch files without changing them. Edits
+//! are therefore detected by a digest of all sources, and reads are debounced, so that a rename through a
+//! backup file or "save all" counts as one edit instead of a broken one followed by a good one.
 //!
-//! A watch holds on to a folder, not to its name. So it is looked at all the time which folder the name
-//! stands for: when that is another one (a checkout, a move somewhere above, a `current` link that was
-//! switched, deleted and made again), that one is followed from then on.
+//! A filesystem watch follows a directory, not its path. The path is therefore polled: when it resolves to
+//! another directory (after a checkout, a move of a parent, a switched `current` symlink, or deletion and
+//! re-creation), the watch moves there.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;

@@ -1,4 +1,4 @@
-//! `cairn completions` and the man pages: both are generated from the command line itself.
+//! `cairn completions` and the man pages, both generated from the clap definitions.
 
 use std::path::PathBuf;
 
@@ -14,11 +14,11 @@ const EXAMPLES: &str = "Examples:
   cairn completions zsh > ~/.zfunc/_cairn
   cairn completions fish > ~/.config/fish/completions/cairn.fish";
 
-/// Print what makes a shell complete verbs and flags
+/// Print a shell completion script
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
-    /// The shell
+    /// Shell to generate the script for
     #[arg(value_enum)]
     shell: Shell,
 }
@@ -34,10 +34,10 @@ pub fn run(args: &Args, mut command: Command) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-/// Arguments of the verb that packages are built with.
+/// Arguments of the hidden subcommand that writes man pages for packages.
 #[derive(Debug, clap::Args)]
 pub struct ManArgs {
-    /// An existing directory
+    /// Existing output directory
     dir: PathBuf,
 }
 

@@ -1,9 +1,12 @@
 //! The command line: one binary, `cairn`, its arguments and the dispatch to a subcommand.
 //!
-//! Data goes to stdout, progress and hints to stderr, and the exit code says how it ended, see
-//! [`Exit`]. With `-o json` an error is one JSON document on stdout.
+//! Data goes to stdout, progress and hints to stderr, and the exit code reports the outcome, see [`Exit`].
+//! With `-o json` an error is one JSON document on stdout.
 
 pub mod completions;
+mod help;
+#[cfg(test)]
+mod reference;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -35,34 +38,30 @@ pub use {
     cairn_client::{channel, directive, signer},
 };
 
-/// Examples come first: most people copy one and change it.
-const TEMPLATE: &str =
-    "{about-with-newline}\n{before-help}{usage-heading} {usage}\n\n{all-args}{after-help}\n";
-
 const EXAMPLES: &str = "Examples:
-  cairn init my-game                             a small rule set to start from
-  cairn dev examples/treasure-hunt --nodes 5     a fleet on this machine that follows your edits
-  cairn import minecraft data/ --out rules/      loot tables of another format as rules
-  cairn check rules/                             every mistake at once, with cause and fix
-  cairn test rules/                              the cases of *.test.hcl, with what differs
-  cairn publish rules/ --version 1.4.2           compile, sign, upload
-  cairn rollout 1.4.2 --reason \"autumn event\"    make it live on the whole channel
-  cairn rollback --reason \"drops too high\"       go back, without a download
-  cairn kill crypt_drop --reason \"drops twice\"   one rule off everywhere, the rest goes on
-  cairn history                                  what was live, by whom and why
-  cairn status                                   what is live, and who is behind
-  cairn console                                  the same in a browser, to look at and to act
-  cairn doctor                                   what is wrong on this host, and what to do";
+  cairn init my-game                            # create a starter rule set
+  cairn dev examples/treasure-hunt --nodes 5    # run a local fleet that follows your edits
+  cairn check rules/                            # report all errors, with cause and fix
+  cairn test rules/                             # run the tests
+  cairn publish rules/ --version 1.4.2          # compile, sign and upload a version
+  cairn rollout 1.4.2 --reason \"autumn event\"   # deploy it to the channel
+  cairn rollback --reason \"drops too high\"      # roll back to the previous version
+  cairn kill crypt_drop --reason \"drops twice\"  # disable one rule on every node
+  cairn status                                  # show live versions and lagging nodes
+  cairn console                                 # open the web console
+  cairn doctor                                  # diagnose this host";
 
-const EXITS: &str = "Exit codes: 0 ok, 1 internal, 2 usage, 3 findings or difference, \
-                     4 rollout failed, 5 timeout, 6 unreachable, 7 conflict";
+const EXITS: &str = "Run `cairn COMMAND --help` for the flags and examples of a command.
 
-/// Rules for live games: authored, checked, released and rolled back without a restart.
+Exit codes: 0 ok, 1 internal, 2 usage, 3 findings or difference,
+4 rollout failed, 5 timeout, 6 unreachable, 7 conflict";
+
+/// Author, test, roll out and roll back the rules of live games without a restart
 #[derive(Debug, Parser)]
 #[command(name = "cairn", version, long_version = versions())]
 #[command(before_help = EXAMPLES, after_help = EXITS)]
 struct Cli {
-    /// How to print the answer, errors included
+    /// Output format, also for errors
     #[arg(short = 'o', long = "output", value_name = "FORMAT", global = true, value_enum)]
     #[arg(default_value_t)]
     output: Output,
@@ -109,7 +108,7 @@ enum Verb {
     Bridge(bridge::Args),
     Chart(chart::Args),
     Drift(drift::Args),
-    /// Show the settings that an agent would start with, who said each, and what is wrong with them
+    /// Show and validate the agent's effective configuration, with the source of each value
     #[command(before_help = config::EXAMPLES)]
     Config(agent::Args),
     Doctor(doctor::Args),
@@ -216,24 +215,14 @@ fn run(cli: Cli, settings: &Settings, defects: Defects) -> Result<Exit, Failure>
                 Verb::Chart(args) => chart::run(&args, format).await,
                 Verb::Agent(args) => agent::run(args, settings, command, format, defects).await,
                 Verb::Doctor(args) => doctor::run(&args, settings, format).await,
-                _ => Err(Failure::internal("this verb needs no runtime")),
+                _ => Err(Failure::internal("this subcommand does not use the async runtime")),
             }
         }),
     }
 }
 
 fn command() -> clap::Command {
-    with_template(Cli::command())
-}
-
-fn with_template(command: clap::Command) -> clap::Command {
-    let names: Vec<String> =
-        command.get_subcommands().map(|verb| verb.get_name().to_owned()).collect();
-    let mut command = command.help_template(TEMPLATE);
-    for name in names {
-        command = command.mut_subcommand(name, with_template);
-    }
-    command
+    help::with_layout(Cli::command())
 }
 
 /// Help and version are answers; anything else is a mistake on the command line.

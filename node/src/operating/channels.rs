@@ -10,8 +10,8 @@ use crate::flags::{KeyArgs, NodeArgs, RecordArgs};
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
-  cairn channels                                       all channels of the cluster
-  cairn channels delete hunt/pr-412 --reason merged    one that no agent serves any more";
+  cairn channels                                     # list all channels of the cluster
+  cairn channels delete hunt/pr-412 --reason merged  # delete a channel that no agent serves";
 
 /// List the channels of the cluster, or delete an unused one
 #[derive(Debug, clap::Args)]
@@ -32,7 +32,7 @@ enum Action {
 
 #[derive(Debug, clap::Args)]
 struct DeleteArgs {
-    /// The channel
+    /// Channel to delete
     #[arg(value_name = "RULESET/NAME", value_parser = name)]
     name: String,
     #[command(flatten)]

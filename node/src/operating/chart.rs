@@ -1,4 +1,4 @@
-//! `cairn chart`: a published version as a Helm chart.
+//! `cairn chart`: packages a published version as a Helm chart.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -17,15 +17,19 @@ use crate::flags::{ChannelArgs, NodeArgs};
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Example:
-  cairn chart package 1.4.2 --channel treasure_hunt/prod     writes treasure_hunt-1.4.2.tgz";
+  cairn chart package 1.4.2 --channel treasure_hunt/prod  write treasure_hunt-1.4.2.tgz";
 
 const PACKAGE_EXAMPLES: &str = "Examples:
-  cairn chart package 1.4.2                                  the only channel of the agent
+  # use the agent's only channel
+  cairn chart package 1.4.2
+  # write the chart to charts/
   cairn chart package 1.4.2 --channel treasure_hunt/prod --out charts/
-  cairn chart package 1.4.2 --steps 1%,10%,100% --bake 10m   released step by step
+  # package a staged rollout
+  cairn chart package 1.4.2 --steps 1%,10%,100% --bake 10m
+  # install the chart to start the rollout
   helm upgrade --install rules treasure_hunt-1.4.2.tgz --namespace cairn";
 
-/// Make Helm charts of rule sets
+/// Package published versions as Helm charts
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
@@ -38,19 +42,19 @@ enum Verb {
     Package(PackageArgs),
 }
 
-/// Write the chart of a published version: to install it is to release that version
+/// Write a Helm chart that rolls out a published version when it is installed
 #[derive(Debug, clap::Args)]
 #[command(before_help = PACKAGE_EXAMPLES)]
 pub struct PackageArgs {
-    /// A published version
+    /// Published version to package
     version: String,
-    /// Directory to write the chart to
+    /// Output directory
     #[arg(long, value_name = "DIR", default_value = ".")]
     out: PathBuf,
-    /// Release it step by step, as `cairn rollout --steps` does
+    /// Steps of a staged rollout, as for `cairn rollout --steps`
     #[arg(long, value_name = "STEPS", value_delimiter = ',')]
     steps: Vec<Step>,
-    /// How long a step must hold before the next one
+    /// How long a step must be healthy before the next one starts
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = duration::parse, requires = "steps")]
     bake: Duration,
     #[command(flatten)]

@@ -1,5 +1,5 @@
-//! `cairn console`: the fleet in a browser on the operator's own machine, with forms that do what the
-//! command line does. The key is read here, for each change, and goes nowhere.
+//! `cairn console`: a web console on the operator's own machine, with forms that run the same operations as
+//! the command line. The signing key is read locally for each change and is never sent anywhere.
 
 mod change;
 mod desk;
@@ -27,9 +27,9 @@ use crate::signal::Stop;
 use desk::Desk;
 
 const EXAMPLES: &str = "Examples:
-  cairn console                                       the agent on this machine
-  cairn console --addr https://game-1:7600            one elsewhere, with --trust and --token
-  cairn console --keys keys/                          and change what is live, with your key";
+  cairn console                             # view the local agent
+  cairn console --addr https://game-1:7600  # view a remote agent (needs --trust and --token)
+  cairn console --keys keys/                # also make changes, signed with your key";
 
 /// The port of a page whose settings name none.
 const PORT: u16 = 7603;
@@ -37,11 +37,11 @@ const PORT: u16 = 7603;
 /// Changes that run at once, and as many again that wait. A form that asks for more is refused.
 const CHANGES_MAX: usize = 8;
 
-/// Show the fleet in a browser; release, go back and switch rules off there with your own key
+/// Open a web console to view the fleet, roll out, roll back and disable rules
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
-    /// The port of the page on this machine; 0 takes one that is free
+    /// Local port of the console; 0 picks a free port
     #[arg(long, value_name = "PORT", default_value_t = PORT)]
     port: u16,
     #[command(flatten)]
@@ -66,7 +66,7 @@ pub async fn run(args: Args, format: Format) -> Result<Exit, Failure> {
     let client = args.node.client()?;
     let taken = |error: std::io::Error| {
         Failure::usage(format!("cannot listen on port {}: {error}", args.port))
-            .hint("another console may run; --port 0 takes a free one")
+            .hint("another console may be running; --port 0 picks a free port")
     };
     let listener = TcpListener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, args.port))).await;
     let listener = listener.map_err(taken)?;
@@ -81,7 +81,9 @@ pub async fn run(args: Args, format: Format) -> Result<Exit, Failure> {
         Format::Json => output::json(&Ready { url: &url })?,
         Format::Table => {
             output::line(&url);
-            output::note("open it in a browser; whoever has this address can act with your key");
+            output::note(
+                "open it in a browser; anyone with this URL can make changes with your key",
+            );
         }
     }
     let mut serving =
@@ -90,7 +92,7 @@ pub async fn run(args: Args, format: Format) -> Result<Exit, Failure> {
     loop {
         tokio::select! {
             served = &mut serving => {
-                let ended = |error| Failure::internal(format!("the page ended: {error}"));
+                let ended = |error| Failure::internal(format!("the console server stopped: {error}"));
                 return served.map(|()| Exit::Ok).map_err(ended);
             }
             Some((id, change)) = changes.recv(), if under_way.len() < CHANGES_MAX => under_way.push(async move {

@@ -1,4 +1,4 @@
-//! Waiting until the coordinator has a decision that took effect through gossip.
+//! Waits until the coordinator has stored a change that took effect through gossip.
 
 use std::time::{Duration, Instant};
 

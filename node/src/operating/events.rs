@@ -1,4 +1,4 @@
-//! `cairn events`: publish a cluster event, follow events.
+//! `cairn events`: publishes and follows cluster events, and handles dead-lettered ones.
 
 use cairn_client::escape;
 use cairn_types::aside::{self, Decided, Decision};
@@ -13,22 +13,24 @@ use crate::flags::NodeArgs;
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
-  cairn events publish dragon.spawn '{\"zone\":\"crypt\"}'
-  cairn events tail --consumer shard-7 --ack
-  cairn events aside                 what an agent took while it was alone for days";
+  cairn events publish dragon.spawn '{\"zone\":\"crypt\"}'  # publish an event
+  cairn events tail --consumer shard-7 --ack            # follow and acknowledge events
+  cairn events aside                                    # list dead-lettered events";
 const PUBLISH_EXAMPLES: &str = "Examples:
+  # publish an event
   cairn events publish dragon.spawn '{\"zone\":\"crypt\"}'
+  # deduplicate by key and wait for replication
   cairn events publish dragon.spawn '{}' --key night_hunt:1767225600000 --level replicated:2";
 const TAIL_EXAMPLES: &str = "Examples:
-  cairn events tail --consumer shard-7                  from where its cursor is, or from now
-  cairn events tail --consumer shard-7 --ack --count 1";
+  cairn events tail --consumer shard-7                  # start at the stored cursor, or now
+  cairn events tail --consumer shard-7 --ack --count 1  # acknowledge one event and exit";
 
 const ASIDE_EXAMPLES: &str = "Examples:
-  cairn events aside                 shows them
-  cairn events aside --publish       every consumer gets them now, once
-  cairn events aside --drop          nobody gets them any more";
+  cairn events aside            # list dead-lettered events
+  cairn events aside --publish  # republish them to every consumer
+  cairn events aside --drop     # discard them";
 
-/// Publish and follow cluster events
+/// Publish and follow cluster events, and handle dead-lettered ones
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
@@ -43,60 +45,61 @@ enum Action {
     Aside(Aside),
 }
 
-/// Publish one event: every consumer gets it once
+/// Publish an event, which every consumer receives once
 #[derive(Debug, clap::Args)]
 #[command(before_help = PUBLISH_EXAMPLES)]
 struct Publish {
-    /// What consumers filter by
+    /// Topic that consumers filter by
     topic: String,
-    /// The payload, as JSON
+    /// Payload, as JSON
     payload: String,
-    /// Names one thing that must happen once, however often it is announced: SCOPE:NUMBER
+    /// Deduplication key, as SCOPE:NUMBER; events with the same key are delivered once
     #[arg(long, value_name = "SCOPE:N", value_parser = parse_key)]
     key: Option<(String, u64)>,
-    /// What must be durable before this returns: local or replicated:R
+    /// Durability to wait for: local or replicated:R
     #[arg(long, value_name = "LEVEL", default_value = "local")]
     level: String,
-    /// A retry with the same key returns the first id
+    /// Idempotency key; a retry with the same key returns the original event ID
     #[arg(long, value_name = "TEXT")]
     idempotency_key: Option<String>,
     #[command(flatten)]
     node: NodeArgs,
 }
 
-/// Follow events, one line each
+/// Follow events, one per line
 #[derive(Debug, clap::Args)]
 #[command(before_help = TAIL_EXAMPLES)]
 struct Tail {
-    /// Name under which the agent keeps the cursor
+    /// Consumer name under which the agent stores the cursor
     #[arg(long, value_name = "NAME")]
     consumer: String,
-    /// Where to go on; wins over the stored cursor
+    /// Start at this cursor instead of the stored one
     #[arg(long, value_name = "CURSOR")]
     cursor: Option<String>,
-    /// Topics, separated by commas; all when left out
+    /// Comma-separated topics to follow [default: all]
     #[arg(long, value_name = "TOPICS", default_value = "")]
     topics: String,
-    /// Move the stored cursor after each line
+    /// Advance the stored cursor after each event
     #[arg(long)]
     ack: bool,
-    /// End after so many events
+    /// Exit after this many events
     #[arg(long, value_name = "N")]
     count: Option<u64>,
     #[command(flatten)]
     node: NodeArgs,
 }
 
-/// Show events that an agent took while it was alone for longer than events are kept
+/// List, republish or discard dead-lettered events
 ///
-/// All others have forgotten the days that they are from, so they reach nobody by themselves.
+/// An agent dead-letters the events that it accepted while it was partitioned for longer than the retention
+/// period. The other nodes have expired that period, so these events are not delivered automatically.
 #[derive(Debug, clap::Args)]
 #[command(before_help = ASIDE_EXAMPLES)]
 struct Aside {
-    /// Publish all of them again, under new ids
+    /// Republish all dead-lettered events with new IDs
     #[arg(long, conflicts_with = "drop")]
     publish: bool,
-    /// Forget all of them
+    /// Discard all dead-lettered events
     #[arg(long)]
     drop: bool,
     #[command(flatten)]
@@ -139,7 +142,7 @@ async fn publish_one(args: &Publish, format: Format) -> Result<Exit, Failure> {
         Format::Table => output::line(&format!(
             "{}{} ({})",
             accepted.id,
-            if accepted.repeated { " again: it was published before" } else { "" },
+            if accepted.repeated { " (duplicate: it was already published)" } else { "" },
             accepted.level
         )),
     }
@@ -166,8 +169,8 @@ async fn decide(args: &Aside, format: Format) -> Result<Exit, Failure> {
     match format {
         Format::Json => output::json(&done)?,
         Format::Table => output::line(&match action {
-            Decision::Publish => format!("{} events are published again", done.count),
-            Decision::Drop => format!("{} events are forgotten", done.count),
+            Decision::Publish => format!("{} events republished", done.count),
+            Decision::Drop => format!("{} events discarded", done.count),
         }),
     }
     Ok(Exit::Ok)
@@ -175,7 +178,7 @@ async fn decide(args: &Aside, format: Format) -> Result<Exit, Failure> {
 
 fn show_aside(aside: &aside::Aside) -> String {
     if aside.events.is_empty() {
-        return "no events are set aside".to_owned();
+        return "no dead-lettered events".to_owned();
     }
     let mut lines: Vec<String> = aside
         .events
@@ -211,15 +214,16 @@ async fn follow(args: &Tail, format: Format) -> Result<Exit, Failure> {
         if let Some(gap) = polled.gap {
             output::note(&match gap.events {
                 Some(events) => {
-                    format!("{events} events were dropped before this consumer took them")
+                    format!("{events} events were dropped before this consumer received them")
                 }
-                None => "this consumer was away for so long that events may be missing".to_owned(),
+                None => {
+                    "this consumer was offline for so long that events may be missing".to_owned()
+                }
             });
         }
         for raw in &polled.events {
-            let event: Delivered = serde_json::from_str(raw.get()).map_err(|error| {
-                Failure::internal(format!("an event is not what this version expects: {error}"))
-            })?;
+            let event: Delivered = serde_json::from_str(raw.get())
+                .map_err(|error| Failure::internal(format!("cannot decode an event: {error}")))?;
             match format {
                 Format::Json => output::line(raw.get()),
                 Format::Table => {

@@ -1,4 +1,4 @@
-//! `cairn history`: what was live on a channel, and what two of its versions differ in.
+//! `cairn history`: lists the generations of a channel, or compares two of its versions.
 
 use cairn_client::{Client, channel};
 use cairn_gossip::BundleRef;
@@ -15,26 +15,26 @@ use crate::flags::{ChannelArgs, NodeArgs};
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
-  cairn history                    every generation, newest first
-  cairn history 1.4.1 1.4.2        what the second changes of the first
-  cairn history -o json            with digests, for a pipeline";
+  cairn history              # list generations, newest first
+  cairn history 1.4.1 1.4.2  # compare two versions
+  cairn history -o json      # include digests, for scripts";
 
-/// Show what was live: since when, by whom and why; or what two versions differ in
+/// Show a channel's audit history, or compare two published versions
 #[derive(Debug, clap::Args)]
 #[command(
     before_help = EXAMPLES,
-    after_help = "Exit codes: with two versions 3 when they differ in meaning, else 0"
+    after_help = "Exit codes: 3 if two compared versions differ semantically, otherwise 0"
 )]
 pub struct Args {
-    /// A version
+    /// Old version to compare
     #[arg(requires = "new")]
     old: Option<String>,
-    /// The version to compare it with
+    /// New version to compare
     new: Option<String>,
-    /// How many generations to show
+    /// Number of generations to show
     #[arg(long, value_name = "COUNT", default_value_t = 20)]
     limit: usize,
-    /// Show every difference, every detail and every value whole
+    /// Show all differences, details and values without truncation
     #[arg(long)]
     full: bool,
     #[command(flatten)]

@@ -1,4 +1,5 @@
-//! `cairn kill` and `cairn unkill`: one rule or fragment off everywhere, whatever version is live.
+//! `cairn kill` and `cairn unkill`: kill switches, which disable a rule or fragment on every node regardless
+//! of the live version.
 
 use std::time::{Duration, Instant};
 
@@ -23,10 +24,10 @@ use crate::flags::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs, actor, said};
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
-  cairn kill crypt_drop --reason \"drops twice\"             off everywhere, the rest goes on
-  cairn kill crypt_drop --reason \"drops twice\" --for 2h    on again by itself
-  cairn kill bosses/boss_kill --reason \"crashes raids\"     all rules of a file on a trigger
-  cairn kill                                               what is off, and who is behind";
+  cairn kill crypt_drop --reason \"drops twice\"           # disable one rule on every node
+  cairn kill crypt_drop --reason \"drops twice\" --for 2h  # enable it again after two hours
+  cairn kill bosses/boss_kill --reason \"crashes raids\"   # disable a file's rules on a trigger
+  cairn kill                                             # list the active kill switches";
 
 const UNKILL_EXAMPLES: &str = "Example:
   cairn unkill crypt_drop --reason \"fixed in 1.4.3\"";
@@ -38,23 +39,23 @@ const ATTEMPTS_MAX: usize = 5;
 /// After how long it is said for whom the command waits.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// Switch a rule off on every node, also in versions to come; without a rule, show what is off
+/// Disable a rule on every node with a kill switch, or list the active kill switches
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
-    /// The rule, or the fragment as `cairn build` lists it
+    /// Rule, or fragment as listed by `cairn build`. It stays disabled in later versions too
     #[arg(requires = "reason")]
     rule: Option<String>,
-    /// Why, for the record; needed with a rule
+    /// Reason to record in the audit history; required with a rule
     #[arg(long, value_name = "TEXT", value_parser = said, requires = "rule")]
     reason: Option<String>,
-    /// Who, for the record; without it, $USER
+    /// Actor to record in the audit history [default: $USER]
     #[arg(long, env = "CAIRN_ACTOR", value_name = "NAME", value_parser = said)]
     actor: Option<String>,
-    /// Switch it on again after this time, as 30m or 2h; the agent that leads does
+    /// Have the leader enable the rule again after this time, such as 30m or 2h
     #[arg(long = "for", value_name = "DURATION", value_parser = lasting, requires = "rule")]
     lasts: Option<Duration>,
-    /// Take a name that the version live at this agent does not have: one in a canary, or to come
+    /// Accept a name that is not in this agent's live version, such as a rule of a canary or a future version
     #[arg(long, requires = "rule")]
     unchecked: bool,
     #[command(flatten)]
@@ -65,11 +66,11 @@ pub struct Args {
     node: NodeArgs,
 }
 
-/// Switch a rule on again that `cairn kill` switched off
+/// Enable a rule that `cairn kill` disabled
 #[derive(Debug, clap::Args)]
 #[command(before_help = UNKILL_EXAMPLES)]
 pub struct UnkillArgs {
-    /// The rule or fragment
+    /// Rule or fragment to enable
     rule: String,
     #[command(flatten)]
     record: RecordArgs,
@@ -85,7 +86,9 @@ pub struct UnkillArgs {
 fn lasting(text: &str) -> Result<Duration, String> {
     match duration::parse(text)? {
         Duration::ZERO => {
-            Err("nothing is off for no time; leave --for out to end it by hand".into())
+            Err("the duration must not be zero; omit --for to disable the rule until `cairn \
+                 unkill`"
+                .into())
         }
         lasts => Ok(lasts),
     }
@@ -122,7 +125,8 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
                     known.kills.iter().find(is_permanent).filter(|_| lasts_ms.is_some())
                 {
                     output::note(&format!(
-                        "warning: {} had killed `{rule}` without a time limit; kill it again without --for to keep it off",
+                        "warning: {} had killed `{rule}` without a time limit; kill it again \
+                         without --for to keep it disabled",
                         words(&before.actor)
                     ));
                 }
@@ -192,7 +196,8 @@ async fn submit(client: &Client, key_args: &KeyArgs, kill: &Kill) -> Result<(), 
     let dir = directive::key_dir(key_args.path())?;
     let key = directory::secret(&dir, Role::Operator).map_err(|error| keys::failed(&error))?;
     let signed = cairn_trust::kill::sign(kill, &key).map_err(|fault| {
-        Failure::usage(format!("the record does not fit: {fault}")).hint("shorten --reason")
+        Failure::usage(format!("the kill switch record is invalid: {fault}"))
+            .hint("shorten --reason")
     })?;
     let headers = [("content-type", "application/octet-stream".to_owned())];
     let sent = client.send(Method::POST, "/v1/kills", &headers, signed.body).await;
@@ -208,7 +213,7 @@ async fn wait(
     format: Format,
 ) -> Result<Exit, Failure> {
     let (channel, rule, off) = (kill.channel.clone(), kill.rule.clone(), kill.off);
-    let word = if off { "off" } else { "on" };
+    let word = if off { "disabled" } else { "enabled" };
     let mut said = format != Format::Table;
     loop {
         let known = read(client, Some(&channel)).await?;
@@ -257,7 +262,7 @@ async fn wait(
                     words(&now.behind.join(", "))
                 ),
             )
-            .hint("it goes on without you: `cairn kill` shows how far it is"));
+            .hint("the change continues to propagate; `cairn kill` shows its progress"));
         }
         tokio::time::sleep(POLL_PERIOD).await;
     }
@@ -283,7 +288,7 @@ fn show(kills: &[KillStatus]) -> String {
             let nodes = format!("{}/{}", kill.confirmed, kill.nodes);
             let behind = match kill.behind.is_empty() {
                 true => nodes,
-                false => format!("{nodes}, not {}", kill.behind.join(", ")),
+                false => format!("{nodes}, waiting for {}", kill.behind.join(", ")),
             };
             vec![
                 kill.channel.clone(),
@@ -297,8 +302,10 @@ fn show(kills: &[KillStatus]) -> String {
         })
         .collect();
     match rows.is_empty() {
-        true => "nothing is switched off".to_owned(),
-        false => output::table(&["CHANNEL", "OFF", "SINCE", "FOR", "NODES", "BY", "REASON"], &rows),
+        true => "no rules are disabled".to_owned(),
+        false => {
+            output::table(&["CHANNEL", "DISABLED", "SINCE", "FOR", "NODES", "BY", "REASON"], &rows)
+        }
     }
 }
 

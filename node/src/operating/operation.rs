@@ -1,4 +1,4 @@
-//! What the commands that change a channel share: recording a change, and retrying after a conflict.
+//! Shared logic of the commands that change a channel: recording a change, and retrying after a conflict.
 
 use std::time::Duration;
 

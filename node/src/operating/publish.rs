@@ -1,4 +1,4 @@
-//! `cairn publish`: compile, sign, upload. A version is created once and never changes.
+//! `cairn publish`: compiles, signs and uploads a version. Published versions are immutable.
 
 use std::collections::BTreeMap;
 use std::io::Read as _;
@@ -30,19 +30,19 @@ use crate::flags::{KeyArgs, NodeArgs};
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
-  cairn publish rules/ --version 1.4.2      compile, sign, upload
-  cairn publish hunt-1.4.2.bundle           a file that `cairn build --out` wrote";
+  cairn publish rules/ --version 1.4.2  # compile, sign and upload
+  cairn publish hunt-1.4.2.bundle       # upload a bundle from `cairn build --out`";
 
-/// Compile, sign and upload a version; it is created once and never changes
+/// Compile, sign and upload an immutable version
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
-    /// Folder with *.rules.hcl files, one such file, or a bundle file
+    /// Directory of *.rules.hcl files, a single rule file, or a bundle
     source: PathBuf,
-    /// The version to give it, as in 1.4.2; a bundle file has its own
+    /// Semantic version, such as 1.4.2; required unless the source is a bundle
     #[arg(long, value_name = "VERSION")]
     version: Option<String>,
-    /// Revision of the source to record, for example a git commit
+    /// Source revision to record, such as a git commit
     #[arg(long, env = "CAIRN_REVISION", value_name = "TEXT", default_value = "")]
     revision: String,
     #[command(flatten)]
@@ -120,8 +120,8 @@ fn older_ones(manifest: &Manifest, blobs: &BTreeMap<Digest, Vec<u8>>) -> Option<
     // What neither the first format of these segments nor that of the image has room for.
     if [loot, of_kind(FragmentKind::Timers)].iter().any(|one| one.first() == Some(&BESIDE_FORMAT)) {
         return Some(
-            "games that are linked with an older SDK stay on the version that they have, and older agents \
-             refuse this one: it has an `id` of a loot table, an `or_better` or an `until`\n  hint: update \
+            "older agents reject this version, and games linked with an older SDK stay on their \
+             current one: it uses a loot table `id`, `or_better` or `until`\n  hint: update \
              agents and games first"
                 .to_owned(),
         );
@@ -129,8 +129,8 @@ fn older_ones(manifest: &Manifest, blobs: &BTreeMap<Digest, Vec<u8>>) -> Option<
     let count = LootTables::decode(loot).map_or(0, |loot| loot.tables.len());
     (count > TABLES_OF_FIRST).then(|| {
         format!(
-            "older agents refuse this version and stay on the one that they have: it has {count} loot \
-             tables, they take {TABLES_OF_FIRST}\n  hint: update agents first"
+            "older agents reject this version and stay on their current one: it has {count} loot \
+             tables, their limit is {TABLES_OF_FIRST}\n  hint: update agents first"
         )
     })
 }
@@ -141,7 +141,8 @@ fn content(args: &Args) -> Result<Content, Failure> {
         return file(&args.source, args.version.as_deref());
     }
     let version = args.version.as_deref().ok_or_else(|| {
-        Failure::usage("--version is missing").hint("a folder has none: add --version 1.4.2")
+        Failure::usage("--version is missing")
+            .hint("sources have no version of their own: add --version 1.4.2")
     })?;
     build::check_version(version)?;
     let program = local::program(&args.source)?;
@@ -164,7 +165,7 @@ fn file(path: &Path, version: Option<&str>) -> Result<Content, Failure> {
             Exit::Findings,
             format!("{} is more than {UPLOAD_BYTES_MAX} bytes", path.display()),
         )
-        .hint("this is no bundle that cairn built"));
+        .hint("this is not a bundle that cairn built"));
     }
     let damaged = |error: BundleError| {
         let failure = refused(&error);
@@ -174,11 +175,11 @@ fn file(path: &Path, version: Option<&str>) -> Result<Content, Failure> {
     let manifest = upload.manifest;
     if let Some(wanted) = version.filter(|wanted| *wanted != manifest.version) {
         return Err(Failure::usage(format!(
-            "{} is version {}, --version says {wanted}",
+            "{} is version {}, but --version is {wanted}",
             path.display(),
             manifest.version
         ))
-        .hint("leave --version out, or build the folder again"));
+        .hint("omit --version, or build the folder again"));
     }
     Ok((manifest, upload.blobs))
 }

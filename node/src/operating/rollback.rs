@@ -1,4 +1,4 @@
-//! `cairn rollback`: a new generation that names an old version. Nothing is downloaded.
+//! `cairn rollback`: records a new generation that names an earlier version. Nothing is downloaded.
 
 use cairn_client::channel;
 use cairn_control::command::{self, Strategy};
@@ -16,31 +16,36 @@ use crate::flags::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs};
 use crate::output::Format;
 
 const EXAMPLES: &str = "Examples:
-  cairn rollback --reason \"drops too high\"                      to the version before
+  # roll back to the previous version
+  cairn rollback --reason \"drops too high\"
+  # roll back to a specific version
   cairn rollback --reason \"drops too high\" --to 1.4.0
-  cairn rollback --reason \"drops too high\" --plan               show what would change
-  cairn rollback --reason \"drops too high\" --staged --bake 1m   step by step
-  cairn rollback --reason \"drops too high\" --break-glass        while etcd is down; freezes the channel";
+  # dry run: show what would change
+  cairn rollback --reason \"drops too high\" --plan
+  # roll back in stages
+  cairn rollback --reason \"drops too high\" --staged --bake 1m
+  # roll back while etcd is down; this freezes the channel
+  cairn rollback --reason \"drops too high\" --break-glass";
 
-/// Go back to an earlier version, at once and everywhere; what it leaves is not rolled out again by mistake
+/// Roll back to an earlier version and quarantine the current one
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES, mut_arg("reason", |reason| {
     // A plan puts nothing on record.
     reason.required(false).required_unless_present("plan").default_value_if("plan", "true", "plan")
 }))]
 pub struct Args {
-    /// The version to go back to; without it, the one that was live before and is not quarantined
+    /// Version to roll back to [default: the previous version that is not quarantined]
     #[arg(long, value_name = "VERSION")]
     to: Option<String>,
-    /// Only show where it would go, and what that changes
+    /// Dry run: show the target version and what would change
     #[arg(long)]
     plan: bool,
-    /// Go step by step, as a release does
+    /// Roll back in stages, like a staged rollout
     #[arg(long)]
     staged: bool,
     #[command(flatten)]
     steps: StepArgs,
-    /// Sign straight into gossip, past a coordinator that is down
+    /// Emergency rollback through gossip, bypassing an unreachable coordinator; freezes the channel
     #[arg(long)]
     break_glass: bool,
     #[command(flatten)]
@@ -98,12 +103,11 @@ pub(super) async fn apply(
         Some(change) => {
             let from = operation.now.version.as_deref().unwrap_or("nothing");
             operation.note(&format!(
-                "generation {} goes back from {from} to {}",
+                "generation {} rolls back from {from} to {}",
                 goal.generation, goal.version
             ));
             if change.break_glass && change.freeze == Some(true) {
-                operation
-                    .note("the channel is frozen from now on: `cairn rollout unfreeze` ends that");
+                operation.note("the channel is now frozen; `cairn rollout unfreeze` unfreezes it");
             }
         }
     }

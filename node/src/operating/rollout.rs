@@ -1,4 +1,4 @@
-//! `cairn rollout`: make a version live, on the whole channel at once or step by step.
+//! `cairn rollout`: deploys a version to a channel, at once or as a staged rollout.
 
 use cairn_client::channel;
 use cairn_control::command::{self, Change, Goal, Strategy};
@@ -14,13 +14,18 @@ use crate::flags::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs, actor, said};
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
+  # deploy to all nodes at once
   cairn rollout 1.4.2 --reason \"autumn event\"
+  # start with a canary, advance automatically and watch the progress
   cairn rollout 1.4.2 --reason \"autumn event\" --steps 1%,10%,50%,100% --bake 5m --watch
+  # start in one zone and promote manually
   cairn rollout 1.4.2 --reason \"autumn event\" --steps zone=test,100% --manual
+  # watch a running rollout
   cairn rollout status --watch
+  # advance to the next step now
   cairn rollout promote --reason \"looks good\"";
 
-/// Make a version live and wait until it is; step by step it stops and goes back by itself
+/// Deploy a version to a channel, at once or as a canary with automatic rollback
 #[derive(Debug, clap::Args)]
 #[command(
     before_help = EXAMPLES,
@@ -30,19 +35,20 @@ const EXAMPLES: &str = "Examples:
 pub struct Args {
     #[command(subcommand)]
     action: Option<Action>,
-    /// A published version
+    /// Published version to deploy
     #[arg(required = true)]
     version: Option<String>,
-    /// Why, for the record
+    /// Reason to record in the audit history
     #[arg(long, value_name = "TEXT", required = true, value_parser = said)]
     reason: Option<String>,
-    /// Who, for the record; without it, $USER
+    /// Actor to record in the audit history [default: $USER]
     #[arg(long, env = "CAIRN_ACTOR", value_name = "NAME", value_parser = said)]
     actor: Option<String>,
-    /// Release a version that was rolled back
+    /// Allow a version that was quarantined by a rollback
     #[arg(long = "override")]
     overrides: bool,
-    /// Follow all steps, however long they take; exit code 4 after a rollback, 5 when stalled, 7 when superseded
+    /// Watch the rollout until it ends; exit with 4 if it is rolled back, 5 if it stalls, 7 if it is
+    /// superseded
     #[arg(long)]
     watch: bool,
     #[command(flatten)]
@@ -57,33 +63,33 @@ pub struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Action {
-    /// Show how the release in steps does
+    /// Show the progress of a staged rollout
     #[command(before_help = "Examples:\n  cairn rollout status\n  cairn rollout status --watch")]
     Status(rollout_status::Args),
-    /// Take the next step now
+    /// Advance a staged rollout to its next step now
     #[command(before_help = "Examples:\n  cairn rollout promote --reason \"looks good\"
   cairn rollout promote --all --reason \"looks good\"")]
     Promote(PromoteArgs),
-    /// Take no further step; it still goes back by itself
+    /// Pause a staged rollout; automatic rollback stays active
     #[command(before_help = "Example:\n  cairn rollout pause --reason \"weekend\"")]
     Pause(ActionArgs),
-    /// Go on after a pause
+    /// Resume a paused rollout
     #[command(before_help = "Example:\n  cairn rollout resume --reason \"monday\"")]
     Resume(ActionArgs),
-    /// Go back to the version that the other nodes are on
+    /// Abort a staged rollout and roll back to the version that the other nodes serve
     #[command(before_help = "Example:\n  cairn rollout abort --reason \"drops too high\"")]
     Abort(ActionArgs),
-    /// Take no new version on the channel; going back works
+    /// Freeze the channel: reject new versions, but allow rollbacks
     #[command(before_help = "Example:\n  cairn rollout freeze --reason \"tournament\"")]
     Freeze(ActionArgs),
-    /// Take new versions again
+    /// Unfreeze the channel, so that it accepts new versions again
     #[command(before_help = "Example:\n  cairn rollout unfreeze --reason \"tournament is over\"")]
     Unfreeze(ActionArgs),
 }
 
 #[derive(Debug, clap::Args)]
 struct PromoteArgs {
-    /// All steps that are left, at once
+    /// Skip all remaining steps and deploy to every node
     #[arg(long)]
     all: bool,
     #[command(flatten)]
@@ -141,7 +147,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
 
 async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
     let (Some(wanted), Some(reason)) = (&args.version, &args.reason) else {
-        return Err(Failure::usage("name a version and --reason"));
+        return Err(Failure::usage("specify a version and --reason"));
     };
     let pace = args.steps.pace(false)?;
     let author = author(actor(args.actor.as_deref()), reason);

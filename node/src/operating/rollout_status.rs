@@ -24,7 +24,8 @@ const NAMED_MAX: usize = 10;
 #[derive(Debug, clap::Args)]
 #[group(skip)]
 pub(super) struct Args {
-    /// Follow it to its end; exit code 4 after a rollback, 5 when stalled, 7 when superseded
+    /// Watch the rollout until it ends; exit with 4 if it is rolled back, 5 if it stalls, 7 if it is
+    /// superseded
     #[arg(long)]
     watch: bool,
     #[command(flatten)]
@@ -160,9 +161,9 @@ fn sentence(progress: &Progress) -> String {
         _ if progress.stalled => "; it is stalled".to_owned(),
         "holds" => {
             let bake = Duration::from_millis(rollout.bake_ms.into());
-            format!("; it goes on when that has held for {}", duration::show(bake))
+            format!("; it advances after {} of healthy bake time", duration::show(bake))
         }
-        "fails" => "; it goes back".to_owned(),
+        "fails" => "; rolling back".to_owned(),
         _ => String::new(),
     };
     format!(

@@ -1,4 +1,4 @@
-//! `cairn status`: what is live, and who is behind.
+//! `cairn status`: shows live versions, members and problems.
 
 use std::time::Duration;
 
@@ -17,17 +17,17 @@ use crate::flags::NodeArgs;
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
-  cairn status                     what this agent knows
-  cairn status --check             for monitoring: exit code 3 when somebody should look
-  cairn status -o json             for a pipeline";
+  cairn status          # show this agent's view of the fleet
+  cairn status --check  # for monitoring: exit with 3 if there is a problem
+  cairn status -o json  # for scripts";
 /// Most problems that a table begins with.
 const PROBLEMS_SHOWN_MAX: usize = 10;
 
-/// Show what is live, what should be, and who is behind
+/// Show desired and live versions, lagging nodes and problems
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
-    /// End with exit code 3 when anything is wrong with the fleet, as this agent sees it
+    /// Exit with 3 if this agent sees any problem in the fleet
     #[arg(long)]
     check: bool,
     #[command(flatten)]
@@ -44,15 +44,15 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     match format {
         Format::Json => output::json(&json)?,
         Format::Table => output::line(&show(&Status::deserialize(&json).map_err(|error| {
-            Failure::internal(format!("the status is not what this version expects: {error}"))
+            Failure::internal(format!("cannot decode the agent's status: {error}"))
         })?)),
     }
     match json["problems"].as_array() {
         _ if !args.check => Ok(Exit::Ok),
         Some(problems) if problems.is_empty() => Ok(Exit::Ok),
         Some(_) => Ok(Exit::Findings),
-        None => Err(Failure::usage("the agent is of a release that does not judge itself")
-            .hint("update it, or leave --check out")),
+        None => Err(Failure::usage("this agent's release does not support --check")
+            .hint("upgrade the agent, or omit --check")),
     }
 }
 
@@ -71,7 +71,7 @@ fn show(status: &Status) -> String {
     let killed = status.kills.iter().map(|kill| {
         let KillStatus { rule, channel, confirmed, nodes, actor, reason, .. } = kill;
         let line = format!(
-            "! {rule} is switched off on {channel}, on {confirmed}/{nodes} nodes, by {actor}: {reason}"
+            "! {rule} is disabled on {channel}, on {confirmed}/{nodes} nodes, by {actor}: {reason}"
         );
         words(&line).into_owned()
     });
@@ -82,12 +82,12 @@ fn show(status: &Status) -> String {
     for trial in &status.trials {
         let channel = words(&trial.channel);
         parts.push(format!(
-            "{channel}: a release in steps is under way, see `cairn rollout status`"
+            "{channel}: a staged rollout is in progress, see `cairn rollout status`"
         ));
     }
     for channel in status.channels.iter().filter(|channel| channel.frozen) {
         parts.push(format!(
-            "{} is frozen: it takes no new version, `cairn history` says since when and by whom",
+            "{} is frozen: it accepts no new version; `cairn history` shows when and by whom",
             words(&channel.channel)
         ));
     }
@@ -111,7 +111,7 @@ fn channel_row(channel: &ChannelStatus) -> Vec<String> {
         format!("{} ms", channel.staleness_ms),
         match &channel.rejected {
             Some(Rejection { code, reason }) => {
-                let verdict = if is_passing(code) { "trying on" } else { "rejected" };
+                let verdict = if is_passing(code) { "retrying" } else { "rejected" };
                 format!("{verdict}: {reason} ({code})")
             }
             None => or_dash(channel.reason.as_deref()),
@@ -156,10 +156,10 @@ fn summary(status: &Status) -> String {
     let alive = status.members.len() - down - count(MemberState::Stopped);
     let unwell = alive - count(MemberState::Up);
     let coordinator = match (status.coordinator.reachable, &status.coordinator.leader) {
-        (true, Some(leader)) => format!("coordinator reachable, led by {}", short(leader)),
-        (true, None) => "coordinator reachable, nobody leads".to_owned(),
+        (true, Some(leader)) => format!("coordinator reachable, leader {}", short(leader)),
+        (true, None) => "coordinator reachable, no leader".to_owned(),
         (false, _) => format!(
-            "coordinator UNREACHABLE ({}): what is live stays live",
+            "coordinator UNREACHABLE ({}): live versions keep serving",
             or_dash(status.coordinator.detail.as_deref())
         ),
     };
@@ -168,7 +168,7 @@ fn summary(status: &Status) -> String {
         words(&status.name),
         short(&status.node),
         plural(alive, "other node"),
-        if unwell == 0 { String::new() } else { format!(", {unwell} of them unwell") },
+        if unwell == 0 { String::new() } else { format!(", {unwell} of them unhealthy") },
         if down == 0 { String::new() } else { format!(", {down} DOWN") },
         short(&status.root.to_string()),
     )

@@ -11,28 +11,29 @@ use cairn_types::failure::Failure;
 /// The default of `--bake`.
 const BAKE: Duration = Duration::from_secs(300);
 
-/// How a version goes through the channel.
+/// The strategy of a staged rollout.
 #[derive(Clone, Debug, clap::Args)]
 pub struct StepArgs {
-    /// Go step by step, as in 1%,10%,100%; a step may also be zone=NAME or label=NAME
+    /// Steps of a staged rollout, such as 1%,10%,100%; a step can also be zone=NAME or label=NAME
     #[arg(long, value_name = "STEPS", value_delimiter = ',')]
     steps: Vec<Step>,
-    /// How long a step must be healthy before the next one [default: 5m]
+    /// How long a step must be healthy before the next one starts [default: 5m]
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     bake: Option<Duration>,
-    /// Take further steps by `cairn rollout promote` alone
+    /// Advance only on `cairn rollout promote`
     #[arg(long)]
     manual: bool,
-    /// Nodes that may fail before an automatic rollback: a count, or a percentage of the step's nodes [default: 0]
+    /// Failing nodes tolerated before an automatic rollback: a count, or a percentage of the step's nodes
+    /// [default: 0]
     #[arg(long, value_name = "COUNT|PERCENT", value_parser = failing)]
     max_failing: Option<Failing>,
-    /// Evaluations that a node may refuse beyond those that it refused before [default: 1%]
+    /// Fail a node whose evaluation error rate rises by more than this [default: 1%]
     #[arg(long, value_name = "PERCENT")]
     max_refused: Option<Share>,
-    /// What 99 of 100 evaluations may take on a node, as in 2ms
+    /// Fail a node whose p99 evaluation latency exceeds this, such as 2ms
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     max_p99: Option<Duration>,
-    /// Report a step as stalled when it takes this long, bake time not included [default: 10m]
+    /// Report a step as stalled after this time, excluding bake time [default: 10m]
     #[arg(long, value_name = "DURATION", value_parser = deadline_ms)]
     progress_deadline: Option<u32>,
 }

@@ -1,4 +1,4 @@
-//! `cairn token`: what opens an agent's API to another machine.
+//! `cairn token`: creates bearer tokens for remote access to an agent's API.
 
 use std::time::{Duration, SystemTime};
 
@@ -15,17 +15,17 @@ use crate::flags::KeyArgs;
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
-  export CAIRN_TOKEN=$(cairn token --keys keys/)           read for an hour
-  cairn token --keys keys/ --role publisher --ttl 8h       publish events and versions, too";
+  export CAIRN_TOKEN=$(cairn token --keys keys/)      # read access for one hour
+  cairn token --keys keys/ --role publisher --ttl 8h  # also publish events and versions";
 
-/// Make a token for the API of agents on other machines
+/// Create a bearer token for the API of remote agents
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
-    /// What it lets its holder do
+    /// Role that the token grants
     #[arg(long, value_enum, default_value_t = TokenRole::Reader)]
     role: TokenRole,
-    /// How long it is good for; at most 24h
+    /// Lifetime of the token, at most 24h
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = ttl)]
     ttl: Duration,
     #[command(flatten)]
@@ -65,7 +65,9 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
 fn ttl(text: &str) -> Result<Duration, String> {
     match duration::parse(text)? {
         ttl if ttl > TTL_MAX => Err(format!("{text} is more than 24h, the limit")),
-        ttl if ttl < Duration::from_secs(1) => Err("a token lasts a second at least".to_owned()),
+        ttl if ttl < Duration::from_secs(1) => {
+            Err("a token must be valid for at least one second".to_owned())
+        }
         ttl => Ok(ttl),
     }
 }

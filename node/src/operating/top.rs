@@ -1,4 +1,4 @@
-//! `cairn top`: the console's first screen in a terminal.
+//! `cairn top`: the console's overview in a terminal.
 
 use std::io::IsTerminal as _;
 
@@ -13,9 +13,9 @@ use crate::output::{self, Format};
 use crate::signal::Stop;
 
 const EXAMPLES: &str = "Examples:
-  cairn top                        how the fleet is, kept up to date; Ctrl-C ends it
-  cairn top | cat                  the same once
-  cairn top -o json                once, for a pipeline";
+  cairn top          # refresh continuously, until Ctrl-C
+  cairn top | cat    # print once
+  cairn top -o json  # print once, for scripts";
 
 /// Where the terminal does not say how wide it is.
 const COLUMNS: usize = 100;
@@ -27,7 +27,7 @@ const CLEAR_REST: &str = "\u{1b}[J";
 const ENTER: &str = "\u{1b}[?1049h\u{1b}[?25l";
 const LEAVE: &str = "\u{1b}[?25h\u{1b}[?1049l";
 
-/// Show how the fleet is, in one screen that is kept up to date
+/// Show a live overview of the fleet in the terminal
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {

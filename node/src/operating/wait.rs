@@ -1,4 +1,4 @@
-//! Waiting until a generation answers reads on every node that can be seen, one line per node.
+//! Waits until a generation is active on every reachable node, and prints one line per node.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -154,7 +154,7 @@ impl Wait {
                     words(&pending.join(", "))
                 );
                 return Err(Failure::new(Exit::Timeout, message)
-                    .hint("it goes on without you: `cairn status` shows how far it is"));
+                    .hint("the change continues to propagate; `cairn status` shows its progress"));
             }
             tokio::time::sleep(poll_period(status.members.len())).await;
         }

@@ -1,4 +1,4 @@
-//! `cairn agent`: one node.
+//! `cairn agent`: runs one node.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -35,121 +35,123 @@ use crate::serving::settings::Settings;
 use crate::signal::Stop;
 
 const EXAMPLES: &str = "Examples:
+  # run a controller that uses etcd
   cairn agent --state /var/lib/cairn --trust /etc/cairn/trust --channel treasure_hunt/prod \\
               --etcd http://127.0.0.1:2379 --seed 127.0.0.1:7601
+  # run a single controller without etcd
   cairn agent --state state/ --trust keys/ --channel treasure_hunt/prod --embedded
+  # run an agent that joins through a seed
   cairn agent --state state/ --trust trust/ --channel treasure_hunt/prod --seed controller-1:7601
 
-Every setting can also come from the environment, as CAIRN_STATE, CAIRN_TRUST and so on, and from
-/etc/cairn/cairn.toml, as state, trust and so on: `cairn config` shows what counts. SIGHUP reads `log`,
-keys and certificates again; everything else waits for the next start.";
+Every setting also has an environment variable (CAIRN_STATE) and a key in /etc/cairn/cairn.toml
+(state). Flags override variables, which override the file; `cairn config` shows the result.
+SIGHUP reloads `log`, keys and certificates. All other settings require a restart.";
 
 /// The smallest event log: some of the largest batches.
 const LOG_BYTES_MIN: u64 = 1 << 20;
 
-/// Run one node: receive rule sets and events, serve them to this machine
+/// Run a node that receives rule sets and events and serves them to local games
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
-    /// File with settings; /etc/cairn/cairn.toml when it exists
+    /// Configuration file [default: /etc/cairn/cairn.toml, if it exists]
     #[arg(long, env = "CAIRN_CONFIG", value_name = "FILE")]
     pub(super) config: Option<PathBuf>,
-    /// Directory with this node's identity and data; created with mode 0700
+    /// State directory for this node's identity and data, created with mode 0700 (required)
     #[arg(long, env = "CAIRN_STATE", value_name = "DIR")]
     pub(super) state: Option<PathBuf>,
-    /// Directory with root.pub and keys.list
+    /// Trust directory that contains root.pub and keys.list (required)
     #[arg(long, env = "CAIRN_TRUST", value_name = "DIR")]
     pub(super) trust: Option<PathBuf>,
-    /// Channels to serve, RULESET/NAME; repeat it or separate by commas
+    /// Channels to serve, as RULESET/NAME (required; repeatable or comma-separated)
     #[arg(long, env = "CAIRN_CHANNELS", value_name = "CHANNEL", value_delimiter = ',')]
     channel: Vec<String>,
     #[command(flatten)]
     pub(super) coordinator: coordinator::Args,
-    /// Where to listen for peers: 0.0.0.0:7601, or the same of IPv6, for other machines, which takes
-    /// cluster.key; port 0 asks the system
+    /// Listen address for gossip. A non-loopback address such as 0.0.0.0:7601 requires cluster.key or
+    /// --tls-cert; port 0 picks a free port
     #[arg(long, env = "CAIRN_GOSSIP", value_name = "ADDR",
           default_value_t = SocketAddr::from((Ipv4Addr::LOCALHOST, GOSSIP_PORT)))]
     gossip: SocketAddr,
-    /// What peers are told to dial, when it differs: HOST:PORT, a name or an address
+    /// Host name or address that peers connect to, if it differs from the listen address
     #[arg(long, env = "CAIRN_ADVERTISE", value_name = "HOST:PORT")]
     advertise: Option<Address>,
-    /// Peers to join, HOST:PORT each; repeat it or separate by commas
+    /// Seed nodes to join (repeatable or comma-separated)
     #[arg(long, env = "CAIRN_SEEDS", value_name = "HOST:PORT", value_delimiter = ',')]
     pub(super) seed: Vec<Address>,
-    /// The cluster's secret, which lets this node in [default: cluster.key in --trust]
+    /// File with the cluster secret, which authenticates this node to its peers [default: cluster.key in
+    /// --trust]
     #[arg(long, env = "CAIRN_CLUSTER_KEY", value_name = "FILE")]
     cluster_key: Option<PathBuf>,
     #[command(flatten)]
     pki: Pki,
-    /// Where to serve the API; port 0 asks the system. Requests from other machines need TLS and a
-    /// token of `cairn token`
+    /// Listen address for the API; port 0 picks a free port. Remote requests require TLS and a token from
+    /// `cairn token`
     #[arg(long, env = "CAIRN_API", value_name = "ADDR",
           default_value_t = SocketAddr::from((Ipv4Addr::LOCALHOST, API_PORT)))]
     pub(super) api: SocketAddr,
-    /// PEM file with a certificate for the API and its issuers; without it, one that cluster.key in
-    /// the trust directory makes. Read again when it changes
+    /// TLS certificate chain for the API (PEM), reloaded when it changes [default: derived from cluster.key]
     #[arg(long, env = "CAIRN_API_CERT", value_name = "FILE")]
     api_cert: Option<PathBuf>,
-    /// PEM file with the certificate's key
+    /// Private key for --api-cert (PEM)
     #[arg(long, env = "CAIRN_API_KEY", value_name = "FILE")]
     api_key: Option<PathBuf>,
-    /// A Unix socket to serve the API on, too
+    /// Also serve the API on this Unix socket
     #[arg(long, env = "CAIRN_SOCKET", value_name = "PATH")]
     pub(super) socket: Option<PathBuf>,
-    /// A directory for games of other users on this machine, or in other containers: everybody may read the
-    /// rules there, and the SDK opens it like the state directory
+    /// World-readable directory that the SDK opens like the state directory, for games that run as other
+    /// users or in other containers
     #[arg(long, env = "CAIRN_GAMES", value_name = "DIR")]
     games: Option<PathBuf>,
-    /// No game reads from this agent, so it is never a canary
+    /// Declare that no game reads from this agent, which excludes it from canaries
     #[arg(long, env = "CAIRN_NO_GAMES", value_parser = clap::builder::BoolishValueParser::new())]
     no_games: bool,
-    /// Where to answer GET /metrics, /livez and /readyz, and nothing else, to everybody who can reach it,
-    /// without TLS and token: 0.0.0.0:7602 for a Prometheus on another machine
+    /// Listen address for /metrics, /livez and /readyz only, without TLS or authentication, such as
+    /// 0.0.0.0:7602 for a remote Prometheus
     #[arg(long, env = "CAIRN_METRICS", value_name = "ADDR")]
     metrics: Option<SocketAddr>,
-    /// A name for people [default: the host's]
+    /// Display name of this node [default: the host name]
     #[arg(long, env = "CAIRN_NAME", value_name = "NAME")]
     name: Option<String>,
-    /// The zone of the games it serves: decides parameters with overrides where a request names none
+    /// Zone of this node's games; selects parameter overrides when a request names no zone
     #[arg(long, env = "CAIRN_ZONE", value_name = "NAME", value_parser = place::zone)]
     zone: Option<String>,
-    /// The shard of the games it serves, if it serves one alone
+    /// Shard of this node's games, if they all belong to one
     #[arg(long, env = "CAIRN_SHARD", value_name = "NAME", value_parser = place::shard)]
     shard: Option<String>,
-    /// Labels of this node, for releases that begin with some nodes; repeat it or separate by commas
+    /// Node labels that rollout steps can select (repeatable or comma-separated)
     #[arg(long, env = "CAIRN_LABELS", value_name = "NAME", value_delimiter = ',', value_parser = label)]
     label: Vec<String>,
-    /// How long events are kept for consumers that are away, 4d at most
+    /// Event retention for offline consumers, from 1m to 4d
     #[arg(long, env = "CAIRN_KEEP_EVENTS", value_name = "DURATION", default_value = "3d",
           value_parser = kept)]
     keep_events: Duration,
-    /// How many bytes of events are kept at most: the oldest go first
+    /// Maximum size of the event log; the oldest events are deleted first
     #[arg(long, env = "CAIRN_EVENT_LOG", value_name = "SIZE", default_value = "1GiB",
           value_parser = log_size)]
     event_log: u64,
-    /// Log lines to write: error, warn, info, debug or trace, for a part also as MODULE=LEVEL
+    /// Log level: error, warn, info, debug or trace, or MODULE=LEVEL for one module
     #[arg(long, env = "RUST_LOG", value_name = "FILTER", default_value = "info", value_parser = filter)]
     log: String,
-    /// File to write once the node listens
+    /// File to write once the node is listening
     #[arg(long, env = "CAIRN_READY_FILE", value_name = "PATH")]
     ready_file: Option<PathBuf>,
 }
 
-/// Certificates of a company's own authority, instead of the cluster's secret or beside it
+/// Certificates from your own CA, used instead of the cluster secret or in addition to it.
 #[derive(Clone, Debug, clap::Args)]
 #[group(skip)]
 struct Pki {
-    /// This node's certificate for gossip, its issuers after it (PEM)
+    /// This node's certificate chain for mutual TLS between peers (PEM)
     #[arg(long, env = "CAIRN_TLS_CERT", value_name = "FILE")]
     tls_cert: Option<PathBuf>,
-    /// Its key (PEM)
+    /// Private key for --tls-cert (PEM)
     #[arg(long, env = "CAIRN_TLS_KEY", value_name = "FILE")]
     tls_key: Option<PathBuf>,
-    /// The authorities that sign agents (PEM)
+    /// CA certificates that verify peers (PEM)
     #[arg(long, env = "CAIRN_TLS_CA", value_name = "FILE")]
     tls_ca: Option<PathBuf>,
-    /// Which names in certificates are agents', such as *.cairn.game.example; repeat it or separate
-    /// by commas
+    /// Certificate names to accept as peers, such as *.cairn.game.example (repeatable or comma-separated)
     #[arg(long, env = "CAIRN_TLS_NAMES", value_name = "PATTERN", value_delimiter = ',')]
     tls_names: Vec<NamePattern>,
 }
@@ -180,7 +182,7 @@ fn together(settings: &[(&str, bool)]) -> Result<(), Failure> {
     match given.zip(lacks) {
         Some(((given, _), (lacks, _))) => {
             let failure = Failure::usage(format!("the setting {lacks} is missing"));
-            Err(failure.hint(format!("{given} counts only with it")))
+            Err(failure.hint(format!("{given} requires it")))
         }
         None => Ok(()),
     }
@@ -272,7 +274,7 @@ impl Process<'_> {
             None => Ok(false),
             Some(ended) if ended.start_again => Ok(true),
             Some(ended) => Err(Failure::internal(format!("the agent stopped: {}", ended.reason))
-                .hint("look at its log; what it had stored is intact, start it again")),
+                .hint("check its log and restart it; its stored data is intact")),
         }
     }
 }
@@ -290,7 +292,7 @@ async fn reload(
     running.reload(&args.log).await.map_err(|error| refused(&error))?;
     for key in settings.changed(started_with) {
         if !RELOADED.contains(&key) {
-            tracing::warn!("the setting `{key}` changes at the next start");
+            tracing::warn!("the setting `{key}` takes effect after a restart");
         }
     }
     Ok(())
@@ -307,11 +309,9 @@ fn kept(text: &str) -> Result<Duration, String> {
     let (shortest, longest) = (Duration::from_secs(60), Duration::from_secs(4 * 24 * 3_600));
     match duration::parse(text)? {
         kept if kept < shortest => {
-            Err(format!("`{text}` is too short: events are kept for 1m at least"))
+            Err(format!("`{text}` is too short: the minimum retention is 1m"))
         }
-        kept if kept > longest => {
-            Err(format!("`{text}` is too long: after 4d the fleet forgets which events there were"))
-        }
+        kept if kept > longest => Err(format!("`{text}` is too long: the maximum retention is 4d")),
         kept => Ok(kept),
     }
 }
@@ -320,7 +320,7 @@ fn log_size(text: &str) -> Result<u64, String> {
     let bytes = size::parse(text)?;
     match bytes >= LOG_BYTES_MIN {
         true => Ok(bytes),
-        false => Err(format!("`{text}` is too small: 1MiB is the least")),
+        false => Err(format!("`{text}` is too small: the minimum is 1MiB")),
     }
 }
 
@@ -382,12 +382,15 @@ pub fn check(args: &Args, settings: &Settings) -> Result<Checked, Failure> {
     let trust_dir = required(
         args.trust.as_ref(),
         "--trust (CAIRN_TRUST)",
-        "a directory with root.pub and keys.list, as `cairn keys new DIR` makes one",
+        "a directory with root.pub and keys.list, as created by `cairn keys new DIR`",
     )?;
     let channels: Vec<String> =
         args.channel.iter().filter(|channel| !channel.is_empty()).cloned().collect();
     if channels.is_empty() {
-        return Err(missing("--channel (CAIRN_CHANNELS)", "RULESET/NAME of what to serve"));
+        return Err(missing(
+            "--channel (CAIRN_CHANNELS)",
+            "the channels to serve, as RULESET/NAME",
+        ));
     }
     agent::check_channels(&channels).map_err(|error| refused(&NodeError::Agent(error)))?;
     let secret = args.cluster_key.clone().unwrap_or_else(|| trust_dir.join("cluster.key"));
@@ -494,7 +497,7 @@ fn controller(file: &Path) -> Option<Arc<SecretKey>> {
     }
     // The first release never read this file, so one that cannot be used stops no agent.
     let key = directory::read_key(file);
-    key.inspect_err(|error| output::note(&format!("this agent signs no epochs: {error}")))
+    key.inspect_err(|error| output::note(&format!("this agent cannot sign epochs: {error}")))
         .ok()
         .map(Arc::new)
 }
@@ -504,7 +507,7 @@ fn required<T>(value: Option<T>, setting: &str, what: &str) -> Result<T, Failure
 }
 
 pub(super) fn missing(setting: &str, what: &str) -> Failure {
-    Failure::usage(format!("the setting {setting} is missing")).hint(format!("it names {what}"))
+    Failure::usage(format!("the setting {setting} is missing")).hint(format!("set it to {what}"))
 }
 
 fn host_name() -> String {

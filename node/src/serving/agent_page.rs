@@ -1,6 +1,6 @@
-//! `/console`: the agent's own page. It reads what the API answers, and changes nothing.
+//! `/console`: the agent's built-in, read-only web page, rendered from the API's responses.
 //!
-//! It is there for this machine alone: a browser has no token to show.
+//! It is only available locally, because a browser presents no bearer token.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! `cairn bridge`: its options, and how it starts.
+//! `cairn bridge`: the flags and startup of the Kubernetes controller.
 
 use std::path::{Path, PathBuf};
 
@@ -15,34 +15,36 @@ use crate::output::{self, Format};
 use crate::signal::Stop;
 
 const EXAMPLES: &str = "Examples:
-  cairn bridge --keys bridge/     in a pod, with its service account; the chart `cairn` does it
+  # run in a pod with its service account, as the `cairn` chart does
+  cairn bridge --keys bridge/
+  # run outside Kubernetes
   cairn bridge --keys bridge/ --kube https://10.0.0.1:6443 --kube-token token --kube-ca ca.crt \\
                --namespace games
 
-The directory has bridge.key and bridge.policy (`cairn keys allow` makes that), or an operator.key.";
+The key directory contains bridge.key and bridge.policy (see `cairn keys allow`), or operator.key.";
 
 /// Where a pod finds its service account.
 const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
-/// Release what the RulesetReleases of a Kubernetes namespace ask for, and tell them how far that is
+/// Run the Kubernetes controller that reconciles RulesetRelease objects
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
-    /// The API server, https://HOST:PORT [default: that of the pod]
+    /// Kubernetes API server, as `https://HOST:PORT` [default: the pod's API server]
     #[arg(long, env = "CAIRN_KUBE", value_name = "URL")]
     kube: Option<Address>,
-    /// File with the token to show there
+    /// File with the bearer token for the API server
     #[arg(long, env = "CAIRN_KUBE_TOKEN", value_name = "FILE",
           default_value_os_t = Path::new(ACCOUNT).join("token"))]
     kube_token: PathBuf,
-    /// PEM file with the authority of its certificate
+    /// CA certificate of the API server (PEM)
     #[arg(long, env = "CAIRN_KUBE_CA", value_name = "FILE",
           default_value_os_t = Path::new(ACCOUNT).join("ca.crt"))]
     kube_ca: PathBuf,
-    /// The namespace whose RulesetReleases count [default: that of the pod]
+    /// Namespace to watch for RulesetReleases [default: the pod's namespace]
     #[arg(long, env = "CAIRN_NAMESPACE", value_name = "NAME")]
     namespace: Option<String>,
-    /// Log lines to write: error, warn, info, debug or trace, for a part also as MODULE=LEVEL
+    /// Log level: error, warn, info, debug or trace, or MODULE=LEVEL for one module
     #[arg(long, env = "RUST_LOG", value_name = "FILTER", default_value = "info")]
     log: String,
     #[command(flatten)]
@@ -72,7 +74,7 @@ pub async fn run(args: Args, format: Format) -> Result<Exit, Failure> {
         telemetry::init(logs, &args.log).map_err(|error| Failure::usage(error.to_string()))?;
     let mut stop = Stop::install()?;
     output::note(&format!(
-        "follows the RulesetReleases of {} at {}",
+        "watching the RulesetReleases of {} at {}",
         server.namespace, server.host
     ));
     let bridge = Bridge { server, agent: args.node.client()?, keys };
@@ -94,7 +96,7 @@ fn host(named: Option<Address>) -> Result<String, Failure> {
             let host = variable("KUBERNETES_SERVICE_HOST").zip(variable("KUBERNETES_SERVICE_PORT"));
             let (host, port) = host.ok_or_else(|| {
                 Failure::usage(missing)
-                    .hint("outside of a pod nothing else says where Kubernetes is")
+                    .hint("outside a pod, set it to the URL of the Kubernetes API server")
             })?;
             Ok(if host.contains(':') {
                 format!("[{host}]:{port}")
@@ -112,8 +114,10 @@ fn namespace(named: Option<String>) -> Result<String, Failure> {
     let is_name = name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
     match name.as_str() {
         "" => Err(Failure::usage("the setting --namespace (CAIRN_NAMESPACE) is missing")
-            .hint("it names where the RulesetReleases are")),
-        _ if !is_name => Err(Failure::usage(format!("`{name}` is no namespace of Kubernetes"))),
+            .hint("set it to the namespace of the RulesetReleases")),
+        _ if !is_name => {
+            Err(Failure::usage(format!("`{name}` is not a valid Kubernetes namespace")))
+        }
         _ => Ok(name),
     }
 }

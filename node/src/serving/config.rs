@@ -1,4 +1,4 @@
-//! `cairn config`: the settings that an agent would start with, and who said each.
+//! `cairn config`: shows the agent's effective configuration and the source of each value.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -15,8 +15,8 @@ use crate::serving::settings::{ConfigError, Layer, Settings};
 
 /// Shown before the usage.
 pub const EXAMPLES: &str = "Examples:
-  cairn config                             every setting, its value and who said it
-  cairn config && systemctl restart cairn  a wrong setting ends with exit code 2, as the agent would";
+  cairn config                             # list every setting with its value and source
+  cairn config && systemctl restart cairn  # validate first: an invalid setting exits with 2";
 
 /// Why the settings cannot be had.
 pub enum Refused {

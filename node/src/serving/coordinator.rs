@@ -1,4 +1,4 @@
-//! The settings that say who orders directives: etcd, or a coordinator inside the agent.
+//! The settings that select the coordinator, which orders directives: etcd, or one embedded in the agent.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,38 +13,39 @@ use zeroize::Zeroizing;
 
 use crate::serving::settings::Settings;
 
-/// With one of them this node is a controller.
+/// Either `--etcd` or `--embedded` makes this node a controller.
 #[derive(Debug, clap::Args)]
 #[group(skip)]
 pub struct Args {
-    /// etcd endpoints, which make this node a controller; repeat it or separate by commas
+    /// etcd endpoints, which make this node a controller (repeatable or comma-separated)
     #[arg(long = "etcd", env = "CAIRN_ETCD_ENDPOINTS", value_name = "URL", value_delimiter = ',')]
     etcd: Vec<String>,
-    /// First part of every key in etcd; fleets that share an etcd differ here
+    /// Key prefix in etcd; fleets that share an etcd need different prefixes
     #[arg(long, env = "CAIRN_ETCD_PREFIX", value_name = "PATH", default_value = "/cairn")]
     etcd_prefix: String,
-    /// User for etcd
+    /// User name for etcd authentication
     #[arg(long, env = "CAIRN_ETCD_USER", value_name = "NAME")]
     etcd_user: Option<String>,
-    /// Its password. Others on this machine can read a command line: prefer --etcd-password-file
+    /// Password of the etcd user. Other local users can read a command line, so prefer --etcd-password-file
     #[arg(long, env = "CAIRN_ETCD_PASSWORD", value_name = "TEXT", hide_env_values = true)]
     etcd_password: Option<String>,
-    /// File with its password
+    /// File that contains the password of the etcd user
     #[arg(long, env = "CAIRN_ETCD_PASSWORD_FILE", value_name = "FILE")]
     etcd_password_file: Option<PathBuf>,
-    /// Certificate authority of etcd's servers, PEM; needed for https
+    /// CA certificate of the etcd servers (PEM); required for https
     #[arg(long, env = "CAIRN_ETCD_CA_FILE", value_name = "FILE")]
     etcd_ca_file: Option<PathBuf>,
-    /// This agent's certificate for etcd, PEM, together with its key
+    /// Client certificate for etcd (PEM); requires --etcd-key-file
     #[arg(long, env = "CAIRN_ETCD_CERT_FILE", value_name = "FILE")]
     etcd_cert_file: Option<PathBuf>,
-    /// The key of that certificate, PEM
+    /// Private key for --etcd-cert-file (PEM)
     #[arg(long, env = "CAIRN_ETCD_KEY_FILE", value_name = "FILE")]
     etcd_key_file: Option<PathBuf>,
-    /// How many bytes of versions etcd stores at most; use the same value on all controllers
+    /// Maximum total size of the versions stored in etcd; use the same value on all controllers
     #[arg(long, env = "CAIRN_ETCD_BUDGET", value_name = "SIZE", default_value = "64MiB", value_parser = cairn_types::size::parse)]
     pub(super) etcd_budget: u64,
-    /// Be the fleet's only controller, with the coordinator in the state directory instead of etcd
+    /// Run as the fleet's only controller, with an embedded coordinator in the state directory instead of
+    /// etcd
     #[arg(long, env = "CAIRN_EMBEDDED", value_parser = BoolishValueParser::new())]
     embedded: bool,
 }
@@ -86,8 +87,8 @@ impl Args {
             }
             return Err(super::agent::missing(
                 "--etcd (CAIRN_ETCD_ENDPOINTS)",
-                "the endpoints of the coordinator; use --embedded for a controller without etcd, or --seed without \
-                 etcd credentials for an agent that is no controller",
+                "the endpoints of the coordinator; use --embedded for a controller without etcd, \
+                 or --seed without etcd credentials for an agent that is not a controller",
             ));
         }
         let mut config = EtcdConfig::new(endpoints);
@@ -124,7 +125,7 @@ impl Choice {
         // With the mode that the agent itself would give it.
         let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(state_dir);
         made.map_err(|error| {
-            Failure::usage(format!("cannot make {}: {error}", state_dir.display()))
+            Failure::usage(format!("cannot create {}: {error}", state_dir.display()))
                 .hint("choose another directory with --state")
         })?;
         let opened = Embedded::open(&state_dir.join("coordinator"));
@@ -142,8 +143,8 @@ fn prefers(settings: &Settings, one: &str, other: &str) -> Result<bool, Failure>
     match (settings.said(one), settings.said(other)) {
         (Some(a), Some(b)) if a.origin == b.origin => {
             let names = [a, b].map(|setting| setting.name_at_origin());
-            Err(Failure::usage(format!("{} and {} exclude each other", names[0], names[1]))
-                .hint("give one of them"))
+            Err(Failure::usage(format!("{} and {} are mutually exclusive", names[0], names[1]))
+                .hint("set only one of them"))
         }
         (Some(a), Some(b)) => Ok(a.origin > b.origin),
         (one, _) => Ok(one.is_some()),

@@ -1,7 +1,7 @@
-//! One whole node: an agent, its local API and, where it may lead, its controller.
+//! A complete node: an agent, its local API and, if it can be the leader, its controller.
 //!
-//! `cairn agent` runs one in a process, `cairn dev` several. Both start and stop here, so that
-//! what is tried in `dev` is what runs in production.
+//! `cairn agent` runs one node per process and `cairn dev` runs several. Both start and stop them through
+//! this module, so `dev` exercises the production code path.
 
 use std::net::SocketAddr;
 use std::path::Path;

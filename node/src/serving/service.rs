@@ -1,6 +1,6 @@
 //! A node under a supervisor: systemd's notification protocol, `sd_notify(3)`.
 //!
-//! Without `NOTIFY_SOCKET` in the environment all of it is silent.
+//! Notifications are skipped when `NOTIFY_SOCKET` is not set.
 
 use std::io;
 use std::os::linux::net::SocketAddrExt as _;
@@ -115,7 +115,7 @@ impl Supervisor {
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("not read within {TELL_TIMEOUT:?}"),
         };
-        tracing::warn!(message, error, "the supervisor was not told");
+        tracing::warn!(message, error, "cannot notify the supervisor");
     }
 }
 

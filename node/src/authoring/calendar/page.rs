@@ -1,4 +1,4 @@
-//! The calendar as one page: every timer's period as a line, then the list.
+//! The calendar as an HTML page: a timeline for each timer, then the list of occurrences.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -42,7 +42,7 @@ fn markup(
     }
     html! {
         h1 { (title) }
-        p { (zone.text(from_ms)) " to " (zone.text(to_ms)) ", times of " (zone_name) }
+        p { (zone.text(from_ms)) " to " (zone.text(to_ms)) ", time zone " (zone_name) }
         @for timer in &calendar.always { p { strong { (timer) } " is active throughout." } }
         @if !timers.is_empty() {
             h2 { "At a glance" }
@@ -58,7 +58,7 @@ fn markup(
         }
         @if calendar.windows.is_empty() { p { "No timer is active in this period." } }
         @if !calendar.overlaps.is_empty() {
-            h2 { "At once" }
+            h2 { "Overlaps" }
             details {
                 summary { (plural(calendar.overlaps.len(), "overlap")) }
                 ul {
@@ -73,7 +73,7 @@ fn markup(
                 }
             }
         }
-        @if !timers.is_empty() { h2 { "Every time" } }
+        @if !timers.is_empty() { h2 { "All occurrences" } }
         @for (timer, windows) in &timers {
             details {
                 summary { strong { (timer) } ", " (plural(windows.len(), "time")) }

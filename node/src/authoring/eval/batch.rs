@@ -1,8 +1,7 @@
-//! Many evaluations in one run: one JSON request a line in, one JSON result a line out.
+//! Batch evaluation: reads one JSON request per line and writes one JSON result per line.
 //!
-//! A line is what `POST /v1/evaluate` takes as one request. Lines go in batches, so a run of any
-//! length needs the memory of one batch, and every result says which version gave it: it may
-//! change while a long run is under way.
+//! Each line is one request of `POST /v1/evaluate`. Lines are sent in batches, so memory use is bounded by
+//! one batch. Every result names its version, because the live version can change during a long run.
 
 use std::io::BufRead;
 use std::path::Path;
@@ -74,7 +73,7 @@ impl Refused {
     fn all(self) -> Result<(), Failure> {
         let Some(mut first) = self.first else { return Ok(()) };
         if self.more > 0 {
-            first.message.push_str(&format!("; {} more lines were refused", self.more));
+            first.message.push_str(&format!("; {} more lines were rejected", self.more));
         }
         Err(first)
     }
@@ -100,7 +99,8 @@ pub(super) async fn run(evaluator: &Evaluator<'_>, lines: impl BufRead) -> Resul
         }
         let request: Box<RawValue> = serde_json::from_str(text.trim()).map_err(|error| {
             Failure::usage(format!("line {number} is not JSON: {error}")).hint(
-                "one request a line, as in {\"rule\":\"crypt_drop\",\"context\":{\"level\":50}}",
+                "write one request per line, such as \
+                 {\"rule\":\"crypt_drop\",\"context\":{\"level\":50}}",
             )
         })?;
         if !batch.has_room(request.get().len()) {
@@ -173,7 +173,7 @@ async fn ask(
     let answer: Answer<Box<RawValue>> = answer.decode()?;
     let (asked, given) = (batch.requests.len(), answer.results.len());
     if asked != given {
-        let message = format!("the agent gave {given} results for {asked} requests");
+        let message = format!("the agent returned {given} results for {asked} requests");
         return Err(Failure::internal(message));
     }
     for result in &answer.results {

@@ -1,4 +1,4 @@
-//! What a name stands for that is to be explained: its expressions, trigger by trigger.
+//! Resolves the name given to `--explain` to its expressions, for each trigger.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -50,7 +50,7 @@ impl Judged {
     pub(super) fn told(&self, mut failure: Failure) -> Failure {
         if self.names.len() > 1 {
             let hint = failure.hint.take().map_or(String::new(), |hint| format!("{hint}; "));
-            failure.hint = Some(format!("{hint}judged for {self}"));
+            failure.hint = Some(format!("{hint}evaluated for {self}"));
         }
         failure
     }
@@ -108,13 +108,13 @@ pub(super) fn find<'a>(
         let owner = Owner::Entry(table.to_owned(), entry.to_owned());
         let clauses = trace.clauses.iter().filter(fits).filter(|clause| clause.owner == owner);
         let found =
-            each(clauses.map(|clause| (clause.on, &clause.root)), ("may fall", "cannot fall"));
+            each(clauses.map(|clause| (clause.on, &clause.root)), ("may drop", "cannot drop"));
         if found.is_empty() {
             return Err(Failure::usage(format!(
                 "no entry `{entry}` of `{table}` has a `when` that a rule {}reaches",
                 at(program, wanted)
             ))
-            .hint("an entry without `when` always takes part; is the name TABLE.ENTRY?"));
+            .hint("an entry without `when` is always eligible; is the name TABLE.ENTRY?"));
         }
         return Ok(found);
     }
@@ -133,7 +133,7 @@ pub(super) fn find<'a>(
             "the rule `{name}` is on {}",
             on_text(program, fragment.on)
         ))
-        .hint("leave out --trigger"));
+        .hint("omit --trigger"));
     }
     let owner = Owner::Rule(name.to_owned());
     let own = trace.clauses.iter().filter(|clause| clause.owner == owner);

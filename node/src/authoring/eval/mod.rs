@@ -1,4 +1,4 @@
-//! `cairn eval`: what would a rule do.
+//! `cairn eval`: evaluates rules against a context.
 
 use std::io::{BufReader, Read};
 use std::path::PathBuf;
@@ -30,57 +30,62 @@ use crate::flags::{ChannelArgs, NodeArgs, or_rules};
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
-  cairn eval crypt_drop --context fight.json --seed 7          every field of its trigger is named there
-  cairn eval --trigger boss_kill --context fight.json          all rules of a trigger
-  cairn eval crypt_drop --context fight.json --rules rules/    on a folder, without an agent
-  cairn eval crypt_drop --explain --rules rules/ --context fight.json    which clause decided
-  cairn eval crypt_drop --context fight.json --zone eu-west     as games in that zone decide
-  cairn eval --batch fights.jsonl                              one request a line, one result a line";
+  # evaluate one rule; fight.json has every field of its trigger
+  cairn eval crypt_drop --context fight.json --seed 7
+  # evaluate all rules of a trigger
+  cairn eval --trigger boss_kill --context fight.json
+  # evaluate local sources, without an agent
+  cairn eval crypt_drop --context fight.json --rules rules/
+  # show which clause decided the result
+  cairn eval crypt_drop --explain --rules rules/ --context fight.json
+  # apply the overrides of a zone
+  cairn eval crypt_drop --context fight.json --zone eu-west
+  # evaluate one request per line
+  cairn eval --batch fights.jsonl";
 
 /// Largest context that is read, and longest line of a batch.
 const CONTEXT_BYTES_MAX: u64 = 1 << 20;
 
-/// Evaluate a rule, on a node or on a folder
+/// Evaluate rules against a context, on an agent or from local sources
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
-    /// The rule; without it, all rules of --trigger
+    /// Rule to evaluate [default: all rules of --trigger]
     #[arg(required_unless_present_any = ["trigger", "batch"])]
     rule: Option<String>,
-    /// What happened; needed when no rule is named. With --explain, for which trigger a condition or
-    /// an entry is judged
+    /// Trigger to evaluate; required if no rule is named. With --explain, the trigger for which a condition
+    /// or loot entry is evaluated
     #[arg(long, value_name = "TRIGGER")]
     trigger: Option<String>,
-    /// The trigger's fields: JSON, a file, or - for stdin
+    /// Fields of the trigger: inline JSON, a file, or - for stdin
     #[arg(long, value_name = "JSON|FILE", default_value = "{}")]
     context: String,
-    /// What chance is drawn from
+    /// Random seed
     #[arg(long, value_name = "N", default_value_t = 0, allow_negative_numbers = true)]
     seed: u64,
-    /// Whose evaluation it is
+    /// Player ID
     #[arg(long, value_name = "N", default_value_t = 0, allow_negative_numbers = true)]
     player: u64,
     #[command(flatten)]
     place: PlaceArgs,
-    /// The time, as 2026-11-20T20:00:00Z, 2026-11-20 or in milliseconds since the Unix epoch; now
-    /// when left out
+    /// Evaluation time: 2026-11-20T20:00:00Z, 2026-11-20 or Unix milliseconds [default: now]
     #[arg(long, value_name = "TIME", value_parser = instant)]
     at: Option<i64>,
-    /// Say which clause decided, and the value of every part: for a rule, `condition.NAME` or
-    /// `TABLE.ENTRY`; needs --rules
+    /// Show the deciding clause and the value of every subexpression of a rule, `condition.NAME` or
+    /// `TABLE.ENTRY`; requires --rules
     #[arg(long, conflicts_with = "batch")]
     explain: bool,
     #[command(flatten)]
     given: GivenArgs,
-    /// What the player has missed so far: JSON {"TABLE": {"ENTRY": MISSES}}, a file that holds it,
-    /// or - for stdin. The answer has it as it stands after the rolls
+    /// The player's pity counters, as {"TABLE": {"ENTRY": MISSES}}: inline JSON, a file, or - for stdin. The
+    /// result includes the updated counters
     #[arg(long, value_name = "JSON|FILE", default_value = "{}")]
     pity: String,
-    /// Evaluate this folder instead of what is live on the agent
+    /// Evaluate this directory instead of the agent's live version
     #[arg(long, value_name = "DIR")]
     rules: Option<PathBuf>,
-    /// Evaluate every line of a file (- for stdin): a JSON object as POST /v1/evaluate takes it,
-    /// {"trigger" or "rule", "context", "seed", "player", "zone", "shard", "now_ms", "counters", "active", "pity"}
+    /// Evaluate each line of a file (- for stdin) as a request of POST /v1/evaluate: {"trigger" or "rule",
+    /// "context", "seed", "player", "zone", "shard", "now_ms", "counters", "active", "pity"}
     #[arg(long, value_name = "FILE", conflicts_with_all = [
         "rule", "trigger", "context", "seed", "player", "zone", "shard", "at", "counter", "active",
         "pity",
@@ -235,12 +240,12 @@ pub fn object(what: &str, argument: &str, example: &str) -> Result<Box<RawValue>
         inline if inline.trim_start().starts_with('{') => inline.to_owned(),
         path => std::fs::File::open(path).and_then(bounded).map_err(|error| {
             Failure::usage(format!("cannot read the {what} {path}: {error}"))
-                .hint(format!("write JSON, as in '{example}', or name a file that holds it"))
+                .hint(format!("pass JSON such as '{example}', or the path of a JSON file"))
         })?,
     };
     let wrong = |error: serde_json::Error| {
         Failure::usage(format!("the {what} is not a JSON object: {error}"))
-            .hint(format!("write it as in '{example}'"))
+            .hint(format!("example: '{example}'"))
     };
     let object: std::collections::BTreeMap<String, Box<RawValue>> =
         serde_json::from_str(&text).map_err(wrong)?;
@@ -319,7 +324,10 @@ fn show(answer: &str) -> String {
 
 /// Says that rules are off, and where to look why.
 pub(super) fn switched_off(rules: &[String]) -> String {
-    format!("switched off: {} (`cairn kill` says by whom and why)", rules.join(", "))
+    format!(
+        "disabled by a kill switch: {} (`cairn kill` shows the actor and reason)",
+        rules.join(", ")
+    )
 }
 
 /// A date begins at midnight in UTC.
@@ -340,7 +348,8 @@ pub(super) fn misses(pity: &PityMap) -> Option<String> {
 pub(super) fn warn_of(unknown: &[Unknown]) {
     for Unknown { table, entry, hint } in unknown {
         output::note(&format!(
-            "warning: no pity is called {table}.{entry} here: its misses stay as they are\n  hint: {hint}"
+            "warning: there is no pity counter {table}.{entry} in this version; its misses are \
+             unchanged\n  hint: {hint}"
         ));
     }
 }

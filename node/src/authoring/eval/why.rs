@@ -1,7 +1,7 @@
-//! `cairn eval --explain`: why a rule fires or not, part by part.
+//! `cairn eval --explain`: shows why a rule does or does not fire, subexpression by subexpression.
 //!
-//! Compiled fragments hold no places and no words, so this needs the sources. It evaluates each
-//! part by itself, off the hot path.
+//! Compiled fragments contain no source spans or text, so this needs the sources. Each subexpression is
+//! evaluated separately, off the hot path.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -67,12 +67,15 @@ struct Answer {
 /// What is missing to explain what an agent runs.
 pub(super) fn needs_sources(args: &Args) -> Failure {
     let name = args.rule.as_deref().unwrap_or("RULE");
-    Failure::usage("an explanation needs the sources: an agent holds compiled fragments, without words and places")
-        .hint(format!(
-            "check out the sources of the version that `cairn status` shows as live, and run \
+    Failure::usage(
+        "an explanation needs the sources: an agent has only compiled fragments, without source \
+         text",
+    )
+    .hint(format!(
+        "check out the sources of the version that `cairn status` shows as live, and run \
              `cairn eval {name} --explain --rules DIR` with the same context; the same sources \
              build to the same fragments, as the digests of `cairn build DIR` show"
-        ))
+    ))
 }
 
 /// Explains and prints.
@@ -91,7 +94,7 @@ pub(super) fn run(args: &Args, dir: &Path, format: Format) -> Result<Exit, Failu
     };
     if !trace.complete {
         return Err(Failure::usage("the rule set is too large to be explained as a whole")
-            .hint("explain it in a folder that holds fewer of its files"));
+            .hint("run it on a directory with fewer of its files"));
     }
     let wanted = match &args.trigger {
         None => None,
@@ -171,12 +174,11 @@ pub(super) fn run(args: &Args, dir: &Path, format: Format) -> Result<Exit, Failu
         Format::Table => {
             let mut text = show(sources, name, found.verb, holds, &explained);
             if let Some(at) = judged_at_ms.map(value::instant_text) {
-                let _ =
-                    write!(text, "\n\njudged at {at}, which is now; for another time: --at TIME");
+                let _ = write!(text, "\n\nevaluated at {at} (now); use --at TIME for another time");
             }
             // A rule has one trigger, and says which.
             if !is_rule(name) {
-                let _ = write!(text, "\n\njudged for {judged_for}");
+                let _ = write!(text, "\n\nevaluated for {judged_for}");
             }
             output::line(&text);
         }

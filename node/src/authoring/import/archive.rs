@@ -1,4 +1,4 @@
-//! Data packs and mods as they are shared: one archive.
+//! Reads data packs and mods from .zip and .jar archives.
 
 use std::fs::File;
 use std::io::{BufReader, Read as _};
@@ -30,7 +30,7 @@ pub(super) fn read(path: &Path) -> Result<Vec<Found>, Failure> {
     let file = File::open(path).map_err(|error| folder::unreadable(path, &error))?;
     let broken = |error: ZipError| {
         Failure::new(Exit::Findings, format!("{}: {error}", path.display()))
-            .hint("load the archive again, or unpack it and name its folder")
+            .hint("download the archive again, or unpack it and name its folder")
     };
     let mut archive = ZipArchive::new(BufReader::new(file)).map_err(broken)?;
     if archive.len() > ENTRY_COUNT_MAX {

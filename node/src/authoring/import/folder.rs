@@ -1,4 +1,4 @@
-//! Loot tables of folders, archives and files, with the ids that others know them by.
+//! Finds loot tables in directories, archives and files, and derives their IDs.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -51,7 +51,7 @@ pub(super) fn read(paths: &[PathBuf]) -> Result<Vec<Input>, Failure> {
     walk.files.dedup_by(|a, b| a.0 == b.0);
     let count = walk.files.len() + found.len();
     if count == 0 {
-        return Err(Failure::usage("no *.json file in what was named")
+        return Err(Failure::usage("no *.json file in the given paths")
             .hint("name loot tables, the folder that holds them, or a .zip or .jar of them"));
     }
     if count > DOCUMENT_COUNT_MAX {

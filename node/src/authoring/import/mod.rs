@@ -1,4 +1,4 @@
-//! `cairn import`: rules from what other formats say.
+//! `cairn import`: converts other formats to rules.
 
 mod archive;
 mod folder;
@@ -18,30 +18,45 @@ use serde::Serialize;
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
-  cairn import minecraft data/                      what would be carried over, and what not
-  cairn import minecraft pack.zip --out rules/      write it: *.rules.hcl, formatted and checked
-  cairn import minecraft crypt.json --out rules/ --strict    exit code 3 when anything is left out
-  cairn import values game.yaml --suggest > map.yaml         a first mapping, to be reviewed
+  # dry run: report what can be imported
+  cairn import minecraft data/
+  # write formatted and checked *.rules.hcl files
+  cairn import minecraft pack.zip --out rules/
+  # exit with 3 if anything is left out
+  cairn import minecraft crypt.json --out rules/ --strict
+  # generate a draft mapping to review
+  cairn import values game.yaml --suggest > map.yaml
+  # import values with that mapping
   cairn import values game.yaml --mapping map.yaml --out rules/
-  cairn import table loot.xlsx --out rules/                  loot tables of a spreadsheet";
+  # import loot tables from a spreadsheet
+  cairn import table loot.xlsx --out rules/";
 
 const MINECRAFT_EXAMPLES: &str = "Examples:
-  cairn import minecraft data/                              what would be carried over, and what not
-  cairn import minecraft data/ --out rules/                 write it: *.rules.hcl, formatted and checked
-  cairn import minecraft pack.zip mod.jar --out rules/      packs and mods as they are shared
-  cairn import minecraft crypt.json mine.json --out rules/  some tables, also into rules that are there
-  cairn import minecraft data/ --out rules/ --strict        exit code 3 when anything is left out
-  cairn import minecraft data/ --all -o json                every item with its place, for programs";
+  # dry run: report what can be imported
+  cairn import minecraft data/
+  # write formatted and checked *.rules.hcl files
+  cairn import minecraft data/ --out rules/
+  # import data packs and mods from archives
+  cairn import minecraft pack.zip mod.jar --out rules/
+  # import single tables, also into an existing rule set
+  cairn import minecraft crypt.json mine.json --out rules/
+  # exit with 3 if anything is left out
+  cairn import minecraft data/ --out rules/ --strict
+  # list every item with its location, as JSON
+  cairn import minecraft data/ --all -o json";
 
 const VALUES_EXAMPLES: &str = "Examples:
-  cairn import values game.yaml --suggest > map.yaml               a first mapping, to be reviewed
-  cairn import values game.yaml --mapping map.yaml                 what would be carried over, and what not
-  cairn import values game.toml --mapping map.yaml --out rules/    write it: *.rules.hcl, formatted and checked";
+  # generate a draft mapping to review
+  cairn import values game.yaml --suggest > map.yaml
+  # dry run: report what can be imported
+  cairn import values game.yaml --mapping map.yaml
+  # write formatted and checked *.rules.hcl files
+  cairn import values game.toml --mapping map.yaml --out rules/";
 
 /// Most items that are listed for people; JSON has them all.
 const LISTED_COUNT_MAX: usize = 200;
 
-/// Carry tables and values of other formats over; what has no counterpart is listed with its place
+/// Import loot tables and values from other formats, and report what is unsupported
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
@@ -51,26 +66,26 @@ pub struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum From {
-    /// Loot tables in Minecraft's JSON: pools, rolls, weights, counts and conditions
+    /// Import Minecraft JSON loot tables: pools, rolls, weights, counts and conditions
     #[command(before_help = MINECRAFT_EXAMPLES)]
     Minecraft(MinecraftArgs),
-    /// Parameters, weights and conditions of a YAML, JSON, TOML, .properties or .ini file, by a mapping
+    /// Import parameters, weights and conditions from YAML, JSON, TOML, .properties or .ini with a mapping
     #[command(before_help = VALUES_EXAMPLES)]
     Values(ValuesArgs),
-    /// Loot tables of a spreadsheet, also into rules that are there: numbers change in place
+    /// Import loot tables from a spreadsheet; existing tables are updated in place
     #[command(before_help = table::EXAMPLES)]
     Table(table::Args),
 }
 
 #[derive(Debug, clap::Args)]
 struct ValuesArgs {
-    /// The document: .json, .toml, .properties, .ini or .cfg, else YAML
+    /// Input file: .json, .toml, .properties, .ini or .cfg; anything else is read as YAML
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// Which path is which parameter, weight or condition
+    /// File that maps input paths to parameters, weights and conditions
     #[arg(long, value_name = "FILE", required_unless_present = "suggest")]
     mapping: Option<PathBuf>,
-    /// Print a first mapping for the document instead: types and ranges are guesses
+    /// Print a draft mapping instead of importing; its types and ranges are guesses
     #[arg(long, conflicts_with_all = ["mapping", "out"])]
     suggest: bool,
     #[command(flatten)]
@@ -79,32 +94,32 @@ struct ValuesArgs {
 
 #[derive(Debug, clap::Args)]
 struct MinecraftArgs {
-    /// Loot tables, or folders and archives (.zip, .jar) with loot tables; a folder `data` gives them their ids
+    /// Loot table files, directories or archives (.zip, .jar); table IDs come from the path below `data`
     #[arg(required = true, value_name = "PATH")]
     paths: Vec<PathBuf>,
     #[command(flatten)]
     into: Into,
 }
 
-/// Where the result goes.
+/// The destination of an import.
 #[derive(Debug, clap::Args)]
 struct Into {
-    /// Folder to write the rules to, which may hold a rule set; nothing is written without it
+    /// Output directory, which may already contain a rule set; omit it for a dry run
     #[arg(long, value_name = "FOLDER")]
     out: Option<PathBuf>,
-    /// Name of the rule set [default: that of the folder, or imported]
+    /// Name of the rule set [default: that of the output directory, or imported]
     #[arg(long, value_name = "NAME")]
     ruleset: Option<String>,
     /// Name and version of the context that games supply [default: the rule set's name, version 1]
     #[arg(long, value_name = "NAME@VERSION")]
     context: Option<String>,
-    /// Write nothing and exit with 3 when anything is left out
+    /// Write nothing and exit with 3 if anything is left out
     #[arg(long)]
     strict: bool,
-    /// Replace files that exist
+    /// Overwrite existing files
     #[arg(long)]
     force: bool,
-    /// List what was carried over, too
+    /// Also list the items that were imported unchanged
     #[arg(long)]
     all: bool,
 }

@@ -1,5 +1,5 @@
-//! Sheets of cells from files: workbooks, and text in every encoding and with every separator that spreadsheets
-//! save it with.
+//! Reads sheets of cells from workbooks and from delimited text, in the encodings and with the separators
+//! that spreadsheet applications use.
 
 use std::fs::File;
 use std::io::{Cursor, Read as _};
@@ -41,7 +41,7 @@ pub(super) fn read(
     file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(unreadable)?;
     if bytes.len() as u64 > FILE_BYTES_MAX {
         let message = format!("{}: more than {FILE_BYTES_MAX} bytes", path.display());
-        return Err(Failure::usage(message).hint("save the sheet with the loot alone, as CSV"));
+        return Err(Failure::usage(message).hint("save only the loot sheet, as CSV"));
     }
     let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
     // Archives of XML, and what Excel saved before 2007.
@@ -49,18 +49,19 @@ pub(super) fn read(
         if is_larger(&bytes, UNPACKED_BYTES_MAX) {
             let message =
                 format!("{}: more than {UNPACKED_BYTES_MAX} bytes unpacked", path.display());
-            return Err(Failure::new(Exit::Findings, message)
-                .hint("save the sheet with the loot alone, as CSV"));
+            return Err(
+                Failure::new(Exit::Findings, message).hint("save only the loot sheet, as CSV")
+            );
         }
         return workbook(&bytes, &name).map_err(|error| {
-            let message = format!("{} is no workbook that can be read: {error}", path.display());
+            let message = format!("{} is not a readable workbook: {error}", path.display());
             Failure::new(Exit::Findings, message).hint("save it as .xlsx, .ods or .csv")
         });
     }
     let (text, guessed) = decoded(&bytes, encoding).ok_or_else(|| {
         let encoding = encoding.map_or("", Encoding::name);
         Failure::usage(format!("{} is not in {encoding}", path.display()))
-            .hint("leave --encoding out, or save the file as UTF-8")
+            .hint("omit --encoding, or save the file as UTF-8")
     })?;
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let cut = |separator| Sheet {
@@ -190,7 +191,8 @@ fn workbook(bytes: &[u8], name: &str) -> Result<Vec<Titled>, calamine::Error> {
     let mut sheets = Vec::new();
     for title in titles {
         if area(&mut book, &title)? > CELL_COUNT_MAX {
-            let reason = "a value stands so far from the others that there are millions of cells between them";
+            let reason =
+                "a value is so far from the others that there are millions of cells between them";
             return Err(calamine::Error::Msg(reason));
         }
         let range = book.worksheet_range(&title)?;

@@ -1,4 +1,4 @@
-//! `cairn import table`: loot tables from a spreadsheet, into rules that may be there already.
+//! `cairn import table`: imports loot tables from a spreadsheet into a new or existing rule set.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -20,9 +20,13 @@ use crate::authoring::{compile, local};
 use crate::output::{self, Format};
 
 pub(super) const EXAMPLES: &str = "Examples:
-  cairn import table loot.xlsx                                what would be read, and what is unclear
-  cairn import table loot.csv --out rules/                    write it, or change the numbers of tables that are there
-  cairn import table loot.csv --table harbour --out rules/    the table's name, where no column says it
+  # dry run: report what is read and what is ambiguous
+  cairn import table loot.xlsx
+  # write new tables and update the numbers of existing ones
+  cairn import table loot.csv --out rules/
+  # name the table if no column does
+  cairn import table loot.csv --table harbour --out rules/
+  # assign columns whose headings are not recognized
   cairn import table loot.csv --column item=Beute --column weight=Los --out rules/";
 
 /// Most questions that are shown at once.
@@ -40,41 +44,41 @@ enum Decimal {
 /// `--rest`.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Remainder {
-    /// The rest gives nothing
+    /// The remainder drops nothing
     Nothing,
-    /// They are parts of their sum
+    /// Scale the chances to their sum
     Shared,
 }
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// The sheet: .csv, .tsv, .txt, .xlsx, .xls or .ods
+    /// Spreadsheet file: .csv, .tsv, .txt, .xlsx, .xls or .ods
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// Folder of the rules, new or not; nothing is written without it
+    /// Directory of a new or existing rule set; omit it for a dry run
     #[arg(long, value_name = "FOLDER")]
     out: Option<PathBuf>,
-    /// Name of the loot table where no column says it [default: that of the file, or of the sheet where there
-    /// are several]
+    /// Name of the loot table if no column has it [default: the file name, or the sheet name if there are
+    /// several]
     #[arg(long, value_name = "NAME")]
     table: Option<String>,
-    /// Which column is which, where its heading does not tell: item, entry, weight, chance, min, max, count or
-    /// table; repeat it
+    /// Assign a column by its heading; WHAT is item, entry, weight, chance, min, max, count or table
+    /// (repeatable)
     #[arg(long, value_name = "WHAT=HEADING", value_parser = column)]
     column: Vec<(Column, String)>,
-    /// What stands before decimals, where the numbers do not tell
+    /// Decimal separator, if the numbers are ambiguous
     #[arg(long, value_enum)]
     decimal: Option<Decimal>,
-    /// What chances mean that are not 100 % together
+    /// How to treat chances that do not add up to 100%
     #[arg(long, value_enum)]
     rest: Option<Remainder>,
-    /// Encoding of a text file that is not in Unicode, as in windows-1252, shift_jis or gbk
+    /// Encoding of a non-Unicode text file, such as windows-1252, shift_jis or gbk
     #[arg(long, value_name = "NAME", value_parser = encoding)]
     encoding: Option<&'static Encoding>,
-    /// Name of the rule set, where the folder has none
+    /// Name of the rule set, if the directory has none
     #[arg(long, value_name = "NAME", default_value = "imported")]
     ruleset: String,
-    /// Name and version of the context that games supply, where the folder has none [default: the rule set's
+    /// Name and version of the context that games supply, if the directory has none [default: the rule set's
     /// name, version 1]
     #[arg(long, value_name = "NAME@VERSION")]
     context: Option<String>,
@@ -89,7 +93,8 @@ fn column(text: &str) -> Result<(Column, String), String> {
 
 fn encoding(text: &str) -> Result<&'static Encoding, String> {
     Encoding::for_label(text.as_bytes()).ok_or_else(|| {
-        "it is not known; write windows-1252, windows-1251, shift_jis, gbk or the like".to_owned()
+        "unknown encoding; use a name such as windows-1252, windows-1251, shift_jis or gbk"
+            .to_owned()
     })
 }
 
@@ -240,8 +245,8 @@ fn nameless(file: &Path, sheets: &[Titled]) -> Failure {
         file.display()
     );
     Failure::new(Exit::Findings, message).hint(
-        "write `Item` and `Weight` above them, or say which they are: --column item=HEADING --column \
-         weight=HEADING",
+        "add the headings `Item` and `Weight`, or specify the columns: --column item=HEADING \
+         --column weight=HEADING",
     )
 }
 
@@ -259,8 +264,8 @@ fn show(line: &Line) -> String {
     let named = [
         (&line.changed[..], "changed"),
         (added, "added"),
-        (&line.kept, "left as they are, for the sheet does not name them:"),
-        (&line.never, "not written, as they never fall:"),
+        (&line.kept, "unchanged, because the sheet does not list them:"),
+        (&line.never, "not written, because they never drop:"),
     ];
     let mut parts: Vec<String> = (named.iter().filter(|(names, _)| !names.is_empty()))
         .map(|(names, what)| format!("{what} {}", names.join(", ")))

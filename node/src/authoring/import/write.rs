@@ -1,4 +1,4 @@
-//! Files that appear whole, and all of them or none.
+//! Writes a set of files atomically: all of them or none.
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -42,7 +42,7 @@ fn move_all(
 ) -> Result<(), Failure> {
     let refused = |place: &Path, error: &io::Error| {
         Failure::internal(format!("cannot write {}: {error}", place.display()))
-            .hint("nothing was written; name a folder that may be written to")
+            .hint("nothing was written; choose a writable directory")
     };
     fs::create_dir_all(folder).map_err(|error| refused(folder, &error))?;
     let mut ready = Vec::new();

@@ -1,4 +1,4 @@
-//! A simulation as one page for who has no command line: odds, waits, and what changes.
+//! The simulation report as an HTML page: odds, droughts and changes from the live version.
 
 use std::path::Path;
 
@@ -40,14 +40,14 @@ fn markup(
             (grouped(answer.runs)) " rolls by " (grouped(answer.players)) " players on " (answer.ruleset) ", seed "
             (answer.seed) ". "
             @match outside {
-                0 => "What fell is what the rules declare.",
-                _ => strong { (outside) " entries fell more or less often than declared." }
+                0 => "The observed odds match the declared odds.",
+                _ => strong { (outside) " entries dropped more or less often than declared." }
             }
         }
         div class="scroll" { table {
             tr {
                 th { "Entry" } th class="number" { "Declared" } th class="number" { "Fell" } th {}
-                th class="number" { "Items a roll" } th class="number" { "Typical wait" }
+                th class="number" { "Items per roll" } th class="number" { "Typical wait" }
                 th class="number" { "Unlucky wait" }
             }
             @for line in &answer.entries { (entry(line, answer.rolls_per_player)) }
@@ -55,11 +55,11 @@ fn markup(
         @if let Some(worth) = &answer.value_per_roll { p { "A roll is worth " (format!("{:.4}", worth.mean)) "." } }
         p class="soft" {
             "A wait is a player's longest run of rolls without the entry, in " (answer.rolls_per_player)
-            " rolls: of half the players at most the typical one, of 1 in 100 longer than the unlucky one."
+            " rolls. The typical wait is the median; the unlucky wait is the 99th percentile."
         }
         @for line in absences { p class="soft" { (sentence(line)) } }
         @if let Some(compared) = compared {
-            h2 { "What changes of what is live" }
+            h2 { "Changes from the live version" }
             @match compared {
                 Ok(plan) => (changes(plan)),
                 Err(reason) => p { "Not compared: " (reason) },

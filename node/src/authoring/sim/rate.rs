@@ -1,4 +1,4 @@
-//! `cairn sim --rate`: what falls in an hour, over everything that happens in it.
+//! `cairn sim --rate`: estimates the drops per hour across several triggers.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +29,7 @@ const PER_HOUR_MAX: f64 = 1e9;
 pub(super) fn parse(text: &str) -> Result<(String, f64), String> {
     let wanted = "write TRIGGER=PER_HOUR, as in boss_kill=12 or chest=0.5";
     let (trigger, rate) = text.split_once('=').ok_or(wanted)?;
-    let rate: f64 = rate.parse().map_err(|_| format!("`{rate}` is no number; {wanted}"))?;
+    let rate: f64 = rate.parse().map_err(|_| format!("`{rate}` is not a number; {wanted}"))?;
     if !(0.0..=PER_HOUR_MAX).contains(&rate) {
         return Err(format!("{rate} is outside 0 to {PER_HOUR_MAX}"));
     }
@@ -184,7 +184,7 @@ fn show(answer: &Answer) -> String {
     let rates: Vec<String> =
         answer.rates.iter().map(|(trigger, rate)| format!("{rate} {trigger}")).collect();
     format!(
-        "{}\n\nin an hour of {}, judged at {}; {} evaluations of each, seed {}",
+        "{}\n\nin an hour of {}, evaluated at {}; {} evaluations of each, seed {}",
         output::table(&["ITEM", "PER HOUR", "99.9 %"], &rows.collect::<Vec<_>>()),
         rates.join(", "),
         value::instant_text(answer.judged_at_ms),

@@ -1,4 +1,4 @@
-//! What a simulation found, as a table or a sheet.
+//! Renders the result of a simulation as a table or as CSV.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ pub(super) fn absences(answer: &Answer, opened: &Version) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(at) = answer.judged_at_ms.filter(|_| !failed.is_empty()) {
         lines.push(format!(
-            "left out: {}: does not hold, judged at {}\n  hint: {}",
+            "left out: {}: does not hold, evaluated at {}\n  hint: {}",
             listed(&failed),
             value::instant_text(at),
             turns(answer, opened)
@@ -36,15 +36,17 @@ pub(super) fn absences(answer: &Answer, opened: &Version) -> Vec<String> {
     }
     if !unjudged.is_empty() {
         let why = match &answer.trigger {
-            None => "no condition is judged without --trigger and its --context".to_owned(),
+            None => "no condition is evaluated without --trigger and its --context".to_owned(),
             Some(trigger) => {
-                format!("not judged, as the table is not on {trigger} and no rule on it rolls it")
+                format!(
+                    "not evaluated, as the table is not on {trigger} and no rule on it rolls it"
+                )
             }
         };
         lines.push(format!("left out: {}: {why}", listed(&unjudged)));
     }
     if let Some(at) = answer.judged_at_ms.filter(|_| failed.is_empty()) {
-        lines.push(format!("conditions judged at {}", value::instant_text(at)));
+        lines.push(format!("conditions evaluated at {}", value::instant_text(at)));
     }
     lines
 }
@@ -82,7 +84,7 @@ fn turns(answer: &Answer, opened: &Version) -> String {
         given.push("--zone and --shard for overrides".to_owned());
     }
     match given.is_empty() {
-        true => "nothing that can be given here changes that".to_owned(),
+        true => "no flag of this command changes that".to_owned(),
         false => format!("give another {}", given.join(", ")),
     }
 }

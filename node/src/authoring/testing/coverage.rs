@@ -1,4 +1,4 @@
-//! What the tests have exercised, clause by clause.
+//! Clause coverage of the tests.
 
 use std::fmt::Write as _;
 
@@ -52,7 +52,7 @@ impl Coverage {
     ) -> Result<Coverage, Failure> {
         if !trace.complete {
             return Err(Failure::usage("the rule set is too large for --coverage")
-                .hint("run it on a folder that holds fewer of its files"));
+                .hint("run it on a directory with fewer of its files"));
         }
         let mut seen = Seen::new(program, trace);
         for case in cases {
@@ -100,7 +100,7 @@ impl Coverage {
         let percent = (100 * self.seen).checked_div(self.ways).unwrap_or(100);
         let _ = writeln!(
             text,
-            "\ncoverage: {} of {} ways of clauses, {percent} %; each may be true and false",
+            "\ncoverage: {} of {} clause outcomes, {percent} %; each clause can be true and false",
             self.seen, self.ways
         );
     }

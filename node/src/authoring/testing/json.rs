@@ -1,4 +1,4 @@
-//! The report for programs.
+//! The test report as JSON.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! The report as JUnit's XML: one suite per file, one test case per case.
+//! The test report as JUnit XML: one suite per file, one test case per case.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

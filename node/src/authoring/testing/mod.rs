@@ -1,8 +1,7 @@
-//! Running the cases of a rule set, and reports of what came of them.
+//! Runs the test cases of a rule set and reports the results.
 //!
-//! Every case is decided twice: by the reference interpreter, and by the compiled fragments that
-//! ship, in the evaluator that games run. A case passes when both decide the same and it is what
-//! the test expects.
+//! Every case is evaluated twice: by the reference interpreter, and by the compiled fragments in the
+//! evaluator that games use. A case passes when both results match the expectation.
 
 mod coverage;
 pub mod json;
@@ -170,7 +169,7 @@ impl<'a> Compiled<'a> {
         for (name, slots) in outputs {
             let index = self.program.fragments.iter().position(|def| def.name == name);
             let index = index.ok_or_else(|| {
-                Failure::internal(format!("the bundle holds a fragment {name} of no source"))
+                Failure::internal(format!("the bundle has a fragment {name} without a source"))
             })?;
             decision.slots.insert(index, slots);
         }

@@ -1,4 +1,4 @@
-//! Where something stands, for reports.
+//! Source locations for reports.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! The report for people: one line per case, what differs side by side, the summary last.
+//! The test report as text: one line per case, differences side by side, then a summary.
 
 use std::fmt::Write as _;
 

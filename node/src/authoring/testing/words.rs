@@ -1,4 +1,4 @@
-//! What a span says, on one line, for reports.
+//! The source text of a span on one line, for reports.
 
 use cairn_ruleset::lang::{Source, Span};
 

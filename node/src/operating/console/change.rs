@@ -1,4 +1,4 @@
-//! A change that a form asks for, parsed and run as the command line would.
+//! A change submitted through a form, parsed and run like a command line.
 
 use std::ffi::OsString;
 

@@ -1,4 +1,4 @@
-//! The operator's side: who may send forms, and what became of them.
+//! Authorizes form submissions and tracks their results.
 
 use std::collections::VecDeque;
 use std::ffi::OsString;
@@ -77,7 +77,7 @@ impl Desk {
     fn keyless(&self) -> Option<String> {
         let signer = directive::key_dir(self.keys.path()).and_then(|dir| Signer::open(&dir));
         let failure = signer.err()?;
-        Some(format!("Nothing can be changed from here: {}.", failure.message))
+        Some(format!("This console is read-only: {}.", failure.message))
     }
 
     /// Hands over what a form asked for. It goes on when the browser is closed.
@@ -98,7 +98,7 @@ impl Desk {
             let waiting = self.asked.max_capacity();
             Failure::new(
                 Exit::Conflict,
-                format!("{waiting} changes wait already, which is the limit"),
+                format!("{waiting} changes are already queued, which is the limit"),
             )
             .hint("nothing was changed; try again when they are done")
         })?;

@@ -1,4 +1,4 @@
-//! The form of each act: what it does, to whom, and why it is done. Pure.
+//! Renders the form of each action: its effect, its scope and the reason field. Pure.
 
 use cairn_client::escape;
 use cairn_console::actions::Act;
@@ -56,50 +56,57 @@ impl Form<'_> {
         let next = release.as_ref().and_then(|release| release.steps.get(release.step));
         match self.act {
             Act::Back => (
-                format!("Go back to {}", self.field("version")),
+                format!("Roll back to {}", self.field("version")),
                 format!(
-                    "The nodes that serve {now} leave it at once. Nothing is downloaded. {now} is not released \
-                         again by mistake."
+                    "Nodes that serve {now} switch immediately, without a download. {now} is \
+                     quarantined, so that it is not rolled out again by accident."
                 ),
             ),
             Act::Release => (
-                format!("Release {}", self.field("version")),
+                format!("Roll out {}", self.field("version")),
                 format!("{nodes} nodes serve this channel; {now} is live."),
             ),
             Act::Promote => (
-                "Take the next step".to_owned(),
+                "Promote".to_owned(),
                 match next {
                     Some(step) => {
-                        format!("{now} goes on to {step} now, however long this step has held.")
+                        format!(
+                            "{now} advances to {step} now, regardless of the remaining bake time."
+                        )
                     }
                     None => {
-                        format!("{now} becomes what all {nodes} nodes serve, and the release ends.")
+                        format!(
+                            "{now} goes live on all {nodes} nodes, which completes the rollout."
+                        )
                     }
                 },
             ),
             Act::Pause => (
                 "Pause".to_owned(),
-                format!("{now} takes no further step. It still goes back by itself when it fails."),
-            ),
-            Act::Resume => ("Go on".to_owned(), format!("{now} takes its steps again.")),
-            Act::Kill => (
-                "Switch a rule off".to_owned(),
                 format!(
-                    "It is off on all {nodes} nodes, in this version and in those to come. Everything else \
-                         goes on."
+                    "The rollout of {now} stops advancing. It is still rolled back automatically \
+                     if it fails."
+                ),
+            ),
+            Act::Resume => ("Resume".to_owned(), format!("The rollout of {now} continues.")),
+            Act::Kill => (
+                "Disable a rule".to_owned(),
+                format!(
+                    "The rule is disabled on all {nodes} nodes, in this version and in later \
+                     ones. Other rules are not affected."
                 ),
             ),
             Act::Unkill => (
-                format!("Switch {} on again", self.field("rule")),
-                format!("It is on again on all {nodes} nodes."),
+                format!("Enable {}", self.field("rule")),
+                format!("The rule is enabled again on all {nodes} nodes."),
             ),
             Act::Freeze => (
                 "Freeze".to_owned(),
-                "The channel takes no new version until somebody unfreezes it. Going back works."
+                "The channel accepts no new version until it is unfrozen. Rollbacks still work."
                     .to_owned(),
             ),
             Act::Unfreeze => {
-                ("Unfreeze".to_owned(), "The channel takes new versions again.".to_owned())
+                ("Unfreeze".to_owned(), "The channel accepts new versions again.".to_owned())
             }
         }
     }
@@ -121,14 +128,14 @@ impl Form<'_> {
                 input type="hidden" name="token" value=(self.token);
                 (self.own())
                 p {
-                    label for="reason" { "Why, for the record" }
+                    label for="reason" { "Reason" }
                     input id="reason" name="reason" required autocomplete="off" value=(self.field("reason"));
                 }
                 button class="main" { (title) }
             }
-            @if let Some(changes) = &self.changes { section id="changes" { h2 { "What it changes" } (changes) } }
+            @if let Some(changes) = &self.changes { section id="changes" { h2 { "Changes" } (changes) } }
             @if let Some(command) = self.command() {
-                h2 { "The same as a command" }
+                h2 { "Equivalent command" }
                 pre { (command) }
             }
         }
@@ -145,7 +152,8 @@ impl Form<'_> {
                     p {
                         input type="checkbox" id="break-glass" name="break-glass" value="yes" checked;
                         label class="inline" for="break-glass" {
-                            " Go past the coordinator, which does not answer. The channel is frozen then."
+                            " Break-glass rollback: bypass the unreachable coordinator. This \
+                             freezes the channel."
                         }
                     }
                 }
@@ -153,7 +161,7 @@ impl Form<'_> {
             Act::Unkill => hidden("rule"),
             Act::Kill => html! {
                 p {
-                    label for="rule" { "Which rule, or all rules of a file on a trigger" }
+                    label for="rule" { "Rule, or fragment (all rules of a file on one trigger)" }
                     select id="rule" name="rule" required {
                         option value="" { "Choose one" }
                         @for rule in &self.view.rules {
@@ -162,7 +170,7 @@ impl Form<'_> {
                     }
                 }
                 p {
-                    label for="for" { "For how long, as in 2h; empty until somebody switches it on again" }
+                    label for="for" { "Duration, such as 2h; leave empty to disable it until it is enabled again" }
                     input id="for" name="for" autocomplete="off" value=(self.field("for"));
                 }
             },
@@ -186,11 +194,11 @@ impl Form<'_> {
                     legend { "How" }
                     p {
                         input type="radio" id="how-steps" name="how" value="steps" checked[in_steps];
-                        label class="inline" for="how-steps" { " in steps; it goes back by itself when a node fails" }
+                        label class="inline" for="how-steps" { " as a staged rollout, with automatic rollback if a node fails" }
                     }
                     p { label for="steps" { "Steps" } input id="steps" name="steps" value=(given("steps", STEPS)); }
                     p {
-                        label for="bake" { "How long each must hold" }
+                        label for="bake" { "Bake time per step" }
                         input id="bake" name="bake" value=(given("bake", BAKE));
                     }
                     p {
@@ -203,7 +211,7 @@ impl Form<'_> {
                 p {
                     input type="checkbox" id="override" name="override" value="yes" required;
                     label class="inline" for="override" {
-                        " Somebody went back from it: “" (left.reason) "”. Release it all the same."
+                        " This version was rolled back: “" (left.reason) "”. Roll it out anyway."
                     }
                 }
             }
@@ -231,8 +239,8 @@ pub(super) fn versions(view: &View, versions: &[Version], quarantined: &[Quarant
     let left = |version: &Version| quarantined.iter().find(|left| left.digest == version.digest);
     html! {
         (cancel(view, Act::Release))
-        h1 { "Release a version" }
-        @if versions.is_empty() { p { "None was published yet: " code { "cairn publish RULES --version 1.0.0" } } }
+        h1 { "Roll out a version" }
+        @if versions.is_empty() { p { "No version has been published yet: " code { "cairn publish RULES --version 1.0.0" } } }
         ul class="changes" {
             @for version in versions.iter().rev() {
                 li {
@@ -240,13 +248,13 @@ pub(super) fn versions(view: &View, versions: &[Version], quarantined: &[Quarant
                         strong { (version.version) } " is live"
                     } @else {
                         a href=(format!("/do/release?channel={}&version={}", escape(&view.channel),
-                            escape(&version.version))) { "Release " (version.version) "…" }
+                            escape(&version.version))) { "Roll out " (version.version) "…" }
                     }
                     span class="soft" {
                         ", published " time datetime=(when(version.published_ms).utc) {
                             (ago(view.now_ms.saturating_sub(version.published_ms)))
                         }
-                        @if let Some(left) = left(version) { ", gone back from: “" (left.reason) "”" }
+                        @if let Some(left) = left(version) { ", rolled back: “" (left.reason) "”" }
                     }
                 }
             }

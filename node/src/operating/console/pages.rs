@@ -1,4 +1,4 @@
-//! The console's addresses: the page, a form for each act, and what two versions differ in.
+//! The console's routes: the main page, a form for each action, and the comparison of two versions.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -75,8 +75,8 @@ async fn admit(State(desk): State<Arc<Desk>>, request: Request, next: Next) -> R
         return next.run(request).await;
     }
     let body = html! {
-        h1 { "This page has another address" }
-        p { "Open the one that " code { "cairn console" } " printed when it was started, and keep the cookie that it sets." }
+        h1 { "This URL is not authorized" }
+        p { "Open the URL that " code { "cairn console" } " printed at startup, and allow the cookie that it sets." }
     };
     (StatusCode::FORBIDDEN, Html(beside("Cairn", "", false, &body))).into_response()
 }
@@ -118,7 +118,7 @@ async fn act(
     let Some(act) = Act::of(&slug) else { return refused(&unknown(&slug), "") };
     if fields.remove("token") != Some(console.desk.token(act, &channel)) {
         let failed = Failure::usage(
-            "this form is of another page, or of an earlier start of `cairn console`",
+            "this form comes from another page, or from an earlier run of `cairn console`",
         )
         .hint("nothing was changed; open the page again");
         return (StatusCode::FORBIDDEN, refused(&failed, "")).into_response();
@@ -135,7 +135,7 @@ async fn act(
 }
 
 fn unknown(slug: &str) -> Failure {
-    Failure::usage(format!("nothing here is called `{slug}`"))
+    Failure::usage(format!("there is no action `{slug}`"))
 }
 
 impl Console {
@@ -192,9 +192,9 @@ impl Console {
             Ok(Err(failure)) => html! { p { "Not shown: " (failure.message) } },
             Err(_) => html! {
                 p {
-                    "It took too long to compare them: "
+                    "The comparison timed out: "
                     a href=(format!("/changes?channel={}&old={}&new={}", escape(channel), escape(old), escape(new))) {
-                        "what " (new) " changes of " (old)
+                        "changes in " (new) " from " (old)
                     }
                 }
             },
@@ -229,7 +229,7 @@ async fn compare(State(console): State<Arc<Console>>, Query(two): Query<Two>) ->
     let changes = console.compared(channel, old, new, ASKED_TIMEOUT).await;
     let body = html! {
         p { a class="button" autofocus href=(format!("/?channel={}#history", escape(channel))) { "Back" } }
-        h1 { "What " (new) " changes of " (old) }
+        h1 { "Changes in " (new) " from " (old) }
         (changes)
     };
     Html(beside("Changes – Cairn", "", false, &body)).into_response()

@@ -1,4 +1,4 @@
-//! From a form to the words of a command line. Pure.
+//! Converts a form to command-line arguments. Pure.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ pub(super) fn words(act: Act, channel: &str, fields: &Fields) -> Result<Vec<Stri
     let needed = |name: &str, what: &str| {
         // Where it stands a word that begins so would be an option.
         let said = given(name).filter(|text| !text.starts_with('-'));
-        said.map(str::to_owned).ok_or_else(|| Failure::usage(format!("say {what}")))
+        said.map(str::to_owned).ok_or_else(|| Failure::usage(format!("specify {what}")))
     };
     let option = |name: &str| given(name).map(|text| format!("--{name}={text}"));
     let of = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect::<Vec<String>>();
@@ -49,7 +49,7 @@ pub(super) fn words(act: Act, channel: &str, fields: &Fields) -> Result<Vec<Stri
         }
         Act::Unkill => vec!["unkill".to_owned(), needed("rule", "which rule")?],
     };
-    let reason = given("reason").ok_or_else(|| Failure::usage("say why, for the record"))?;
+    let reason = given("reason").ok_or_else(|| Failure::usage("a reason is required"))?;
     words.push(format!("--reason={reason}"));
     words.push(format!("--channel={channel}"));
     Ok(words)

@@ -1,4 +1,4 @@
-//! `cairn keys allow`: what a bridge may release.
+//! `cairn keys allow`: signs the policy that limits what a bridge may release.
 
 use std::fs;
 use std::path::PathBuf;
@@ -16,28 +16,31 @@ use crate::operating::step_args::StepArgs;
 use crate::output;
 
 const EXAMPLES: &str = "Examples:
+  # allow one channel
   cairn keys allow keys/ bridge --channel treasure_hunt/prod --out bridge/bridge.policy
-  cairn keys allow keys/ bridge --channel 'treasure_hunt/*' --publisher ci --steps 1%,10%,100% --bake 10m \\
-               --out bridge/bridge.policy
+  # allow staged rollouts of one publisher's versions on all channels of a rule set
+  cairn keys allow keys/ bridge --channel 'treasure_hunt/*' --publisher ci \\
+      --steps 1%,10%,100% --bake 10m --out bridge/bridge.policy
 
-A policy holds for as long as the keys of the bridge and of the operator are listed. To take something back,
-revoke the bridge's key and make another one.";
+A policy is valid while the keys of the bridge and the operator are in the key list. To withdraw
+a permission, revoke the bridge's key and create a new one.";
 
-/// Sign what a bridge may release: going back is always among it, and nothing else of what operators may
+/// Sign a policy that limits what a bridge may roll out; rollbacks are always allowed, other operator actions
+/// never
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub(super) struct AllowArgs {
-    /// The key directory, with operator.key
+    /// Key directory that contains operator.key
     dir: PathBuf,
-    /// Name or id of the bridge's key, as `cairn keys add` listed it
+    /// Name or ID of the bridge's key, as added with `cairn keys add`
     key: String,
-    /// A channel, RULESET/NAME, or RULESET/* for all of a rule set; repeat it for several
+    /// Allowed channel, as RULESET/NAME or RULESET/* (repeatable)
     #[arg(long, value_name = "CHANNEL", required = true, value_parser = channel)]
     channel: Vec<String>,
-    /// Whose versions, by the name of the key; repeat it for several. Without it, every publisher's
+    /// Allow only versions signed by the publisher key of this name (repeatable) [default: all publishers]
     #[arg(long, value_name = "NAME")]
     publisher: Vec<String>,
-    /// File for the policy, beside bridge.key; one that is there is replaced
+    /// Output file for the policy, next to bridge.key; an existing file is overwritten
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
     #[command(flatten)]
@@ -110,7 +113,7 @@ pub(super) fn run(args: &AllowArgs, format: Format) -> Result<Exit, Failure> {
                 bridge.name
             ));
             output::note(&format!(
-                "next: {file} goes beside the key that it is for, as bridge.policy"
+                "next: install {file} next to the bridge's key, as bridge.policy"
             ));
         }
     }

@@ -1,4 +1,4 @@
-//! `cairn keys add` and `cairn keys revoke`: who may sign what from now on.
+//! `cairn keys add` and `cairn keys revoke`: change which keys are authorized to sign.
 
 use std::path::{Path, PathBuf};
 
@@ -20,31 +20,35 @@ use crate::flags::NodeArgs;
 use crate::output;
 
 const ADD: &str = "Examples:
+  # authorize an existing public key
   cairn keys add keys/ alice --role publisher --public alice.pub
+  # generate a key with two roles
   cairn keys add keys/ ci --role publisher --role operator --out ci/publisher.key
+  # limit an operator to some channels
   cairn keys add keys/ hunt-team --role operator --channel 'hunt/*' --public team.pub
+  # sign the key list with an offline root key
   cairn keys add keys/ bob --role operator --public bob.pub --root /media/stick/root.key";
 
-/// List a key, so that what it signs is believed
+/// Add a key to the key list and assign its roles
 #[derive(Debug, clap::Args)]
 #[command(before_help = ADD)]
 #[group(id = "source", required = true, multiple = false, args = ["public", "out"])]
 pub(super) struct AddArgs {
-    /// The key directory
+    /// Key directory
     dir: PathBuf,
-    /// Whose key it is
+    /// Name of the key's owner
     #[arg(value_parser = name)]
     name: String,
-    /// What it may do: publisher, operator, controller or bridge; repeat it for several
+    /// Role to grant: publisher, operator, controller or bridge (repeatable)
     #[arg(long, value_name = "ROLE", required = true, value_parser = role)]
     role: Vec<Role>,
-    /// Limit its operator and bridge roles to a channel, RULESET/NAME or RULESET/*; repeat it for several
+    /// Limit the operator and bridge roles to a channel, as RULESET/NAME or RULESET/* (repeatable)
     #[arg(long, value_name = "CHANNEL", value_parser = allow::channel)]
     channel: Vec<String>,
-    /// The public half of a key that somebody made with `cairn keys make`
+    /// Public key file, as created by `cairn keys make`
     #[arg(long, value_name = "FILE")]
     public: Option<PathBuf>,
-    /// Make the key here, in this new file
+    /// Generate the key and write it to this new file
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     #[command(flatten)]
@@ -52,22 +56,22 @@ pub(super) struct AddArgs {
 }
 
 const REVOKE: &str = "Examples:
-  cairn keys revoke keys/ alice --keep-live          what is live stays valid, says the agent here
-  cairn keys revoke keys/ alice --keep 7c1e…         the same for a digest that you name
-  cairn keys revoke keys/ 697d954fb927b78f117d79992f2d011f";
+  cairn keys revoke keys/ alice --keep-live                 # keep live versions valid
+  cairn keys revoke keys/ alice --keep 7c1e…                # keep one digest valid
+  cairn keys revoke keys/ 697d954fb927b78f117d79992f2d011f  # revoke a key by its ID";
 
-/// Revoke a key: what it signed is refused, but for what you keep
+/// Revoke a key; its signatures are rejected, except those that you keep
 #[derive(Debug, clap::Args)]
 #[command(before_help = REVOKE)]
 pub(super) struct RevokeArgs {
-    /// The key directory
+    /// Key directory
     dir: PathBuf,
-    /// The key's name or id; a key that is revoked already keeps more
+    /// Name or ID of the key; for a key that is already revoked, this adds to what is kept
     key: String,
-    /// Digest of a bundle or a directive that stays valid; repeat it for several
+    /// Digest of a bundle or directive that stays valid (repeatable)
     #[arg(long, value_name = "DIGEST")]
     keep: Vec<Digest>,
-    /// Keep what the cluster's channels name: what is live, and the versions to go back to
+    /// Keep the live versions and rollback targets of all channels valid
     #[arg(long)]
     keep_live: bool,
     #[command(flatten)]
@@ -91,7 +95,7 @@ pub(super) fn add(args: &AddArgs, format: Format) -> Result<Exit, Failure> {
         && !args.role.iter().any(|role| matches!(role, Role::Operator | Role::Bridge))
     {
         return Err(Failure::usage("--channel limits only the operator and bridge roles")
-            .hint("add --role operator or --role bridge, or leave --channel out"));
+            .hint("add --role operator or --role bridge, or omit --channel"));
     }
     let change = Change::begin(&args.dir).map_err(|error| failed(&error))?;
     // Before a key is made for nothing.
@@ -110,7 +114,9 @@ pub(super) fn add(args: &AddArgs, format: Format) -> Result<Exit, Failure> {
     let id = key.id();
     if let Some(entry) = listed.iter().find(|entry| entry.key == key) {
         let message = format!("this key, {id}, is listed already, as {}", entry.name);
-        return Err(Failure::new(Exit::Conflict, message).hint("one person, one key"));
+        return Err(
+            Failure::new(Exit::Conflict, message).hint("use a separate key for each person")
+        );
     }
     if change.keyring().revoked().iter().any(|revoked| revoked.entry.key == key) {
         return Err(Failure::new(Exit::Conflict, format!("this key, {id}, was revoked"))
@@ -130,7 +136,7 @@ pub(super) fn add(args: &AddArgs, format: Format) -> Result<Exit, Failure> {
     if let (Format::Table, Some(path)) = (format, &args.out) {
         let file = entry.roles.first().map_or("", |role| directory::key_file(*role));
         output::note(&format!(
-            "{} signs for {}: in a directory of their own, as {file}, --keys finds it",
+            "{} signs for {}: save it as {file} in its owner's directory and pass that to --keys",
             path.display(),
             entry.name
         ));
@@ -154,11 +160,11 @@ pub(super) fn revoke(args: &RevokeArgs, format: Format) -> Result<Exit, Failure>
     done(&args.dir, &keyring, &revoked.entry, Some(&revoked.valid), format)?;
     if format == Format::Table && revoked.entry.roles == [Role::Controller] {
         output::note(
-            "controllers with another valid controller.key sign again what this one has decided",
+            "controllers with another valid controller.key re-sign the records of this key",
         );
     } else if format == Format::Table && revoked.valid.is_empty() {
         output::note(
-            "nothing that it signed stays valid: if some of that is live, run this again with \
+            "nothing that it signed stays valid: if any of it is live, run this again with \
              --keep-live before you send the list",
         );
     }
@@ -261,7 +267,8 @@ fn done(
 }
 
 fn refused(error: &TrustError) -> Failure {
-    Failure::new(Exit::Findings, error.to_string()).hint("keep less, or found a new cluster")
+    Failure::new(Exit::Findings, error.to_string())
+        .hint("keep fewer digests, or create a new cluster")
 }
 
 fn name(text: &str) -> Result<String, String> {

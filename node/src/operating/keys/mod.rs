@@ -1,4 +1,4 @@
-//! `cairn keys`: who may sign what in a cluster, and what lets a machine join it.
+//! `cairn keys`: manages a cluster's signing keys and the secret that admits machines to it.
 
 use std::path::PathBuf;
 
@@ -20,15 +20,22 @@ mod show;
 pub use show::{Problem, problems};
 
 const EXAMPLES: &str = "Examples:
-  cairn keys new keys/                                          the keys of a new cluster
-  cairn keys show keys/                                         what a directory is good for, what is missing
-  cairn keys make me/publisher.key                              a key of your own; only its .pub leaves you
+  # create the keys of a new cluster
+  cairn keys new keys/
+  # inspect a key directory
+  cairn keys show keys/
+  # generate a personal key pair
+  cairn keys make me/publisher.key
+  # authorize a public key
   cairn keys add keys/ alice --role publisher --public alice.pub
+  # sign a policy for a bridge
   cairn keys allow keys/ bridge --channel hunt/prod --out bridge/bridge.policy
-  cairn keys revoke keys/ alice --keep-live                     alice signs nothing more; what is live stays
-  cairn keys send keys/                                         tell the running agents";
+  # revoke a key, but keep live versions valid
+  cairn keys revoke keys/ alice --keep-live
+  # distribute the key list to running agents
+  cairn keys send keys/";
 
-/// Make, list and revoke keys; change the root and the secret that joins machines
+/// Create, authorize, revoke and rotate keys and the cluster secret
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
@@ -68,10 +75,11 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     }
 }
 
-/// Root keys that are kept elsewhere.
+/// Root keys that are stored outside the key directory.
 #[derive(Clone, Debug, clap::Args)]
 struct RootFiles {
-    /// A secret root key that is not in DIR, for example on a stick; repeat it where two must sign
+    /// Private root key stored outside DIR, such as on removable media; repeat it when two root keys must
+    /// sign
     #[arg(long = "root", value_name = "FILE")]
     files: Vec<PathBuf>,
 }

@@ -1,4 +1,4 @@
-//! `cairn keys new` and `cairn keys make`: the keys of a cluster, and one of a person.
+//! `cairn keys new` and `cairn keys make`: generate the keys of a cluster, or a personal key pair.
 
 use std::fs;
 use std::os::unix::fs::DirBuilderExt as _;
@@ -14,13 +14,13 @@ use super::{Exit, Failure, Format, Key};
 use crate::output;
 
 const NEW: &str = "Example:
-  cairn keys new keys/     root, publisher, operator and controller keys in a new directory";
+  cairn keys new keys/  create root, publisher, operator and controller keys";
 
-/// Make the keys of a new cluster: roots, one key per role, the signed list, the joining secret
+/// Create the keys of a new cluster: root keys, one key per role, the key list and the cluster secret
 #[derive(Debug, clap::Args)]
 #[command(before_help = NEW)]
 pub(super) struct NewArgs {
-    /// A directory that is empty or does not exist yet
+    /// New or empty directory
     dir: PathBuf,
 }
 
@@ -38,13 +38,14 @@ pub(super) fn new(args: &NewArgs, format: Format) -> Result<Exit, Failure> {
     match format {
         Format::Json => output::json(&Made { dir: dir.to_string(), root, keys })?,
         Format::Table => {
-            let mut rows = vec![vec!["root".to_owned(), root, "lists the keys".to_owned()]];
+            let mut rows = vec![vec!["root".to_owned(), root, "signs the key list".to_owned()]];
             rows.extend(keys.iter().map(Key::row));
-            output::line(&output::table(&["KEY", "ID", "MAY"], &rows));
+            output::line(&output::table(&["KEY", "ID", "ROLES"], &rows));
             output::note(&format!(
                 "agents need root.pub, keys.list and cluster.key of {dir}, and controllers also \
-                 {};\nkeep root.key offline, and root-2.key, which can replace it, in another \
-                 place\n`cairn keys show {dir}` tells what a directory is good for",
+                 {};\n\
+                 keep root.key offline, and store root-2.key, which can replace it, separately\n\
+                 `cairn keys show {dir}` shows what a directory can be used for",
                 directory::key_file(Role::Controller)
             ));
         }
@@ -53,13 +54,13 @@ pub(super) fn new(args: &NewArgs, format: Format) -> Result<Exit, Failure> {
 }
 
 const MAKE: &str = "Example:
-  cairn keys make me/publisher.key     the secret key, and me/publisher.pub to send away";
+  cairn keys make me/publisher.key  also writes the public key, me/publisher.pub";
 
-/// Make a key of your own; only its public half has to leave you
+/// Generate a personal key pair; only the public key needs to be shared
 #[derive(Debug, clap::Args)]
 #[command(before_help = MAKE)]
 pub(super) struct MakeArgs {
-    /// File for the secret key; the public half goes beside it, ending in .pub
+    /// File for the private key; the public key is written next to it, with the extension .pub
     file: PathBuf,
 }
 
@@ -87,10 +88,10 @@ pub(super) fn make(args: &MakeArgs, format: Format) -> Result<Exit, Failure> {
         Format::Json => output::json(&Own { id, secret, public })?,
         Format::Table => {
             let row = vec![id, secret, public.clone()];
-            output::line(&output::table(&["ID", "SECRET KEY", "PUBLIC HALF"], &[row]));
+            output::line(&output::table(&["ID", "SECRET KEY", "PUBLIC KEY"], &[row]));
             output::note(&format!(
-                "next: send {public} to who keeps the root key, who runs\n  \
-                 cairn keys add DIR NAME --role publisher --public {public}"
+                "next: send {public} to the holder of the root key, who runs\n  cairn keys add \
+                 DIR NAME --role publisher --public {public}"
             ));
         }
     }
@@ -102,7 +103,7 @@ pub(super) fn create(path: &Path) -> Result<SecretKey, Failure> {
     if let Some(folder) = path.parent().filter(|folder| !folder.as_os_str().is_empty()) {
         let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(folder);
         made.map_err(|error| {
-            Failure::usage(format!("cannot make {}: {error}", folder.display()))
+            Failure::usage(format!("cannot create {}: {error}", folder.display()))
                 .hint("choose another file")
         })?;
     }

@@ -1,4 +1,4 @@
-//! `cairn keys root`: who lists keys, and who will after that.
+//! `cairn keys root`: root key rotation.
 
 use std::path::PathBuf;
 
@@ -11,27 +11,30 @@ use super::{Exit, Failure, Format, RootFiles};
 use crate::output;
 
 const EXAMPLES: &str = "Examples:
-  cairn keys root keys/ --replace --root /media/safe/root-2.key    the announced next root takes over
-  cairn keys root keys/ --announce                                 another next root: both have to sign
-  cairn keys root keys/ --announce --public auditor.pub            the same with somebody else's key
+  # promote the announced successor to root
+  cairn keys root keys/ --replace --root /media/safe/root-2.key
+  # announce a different successor; both keys must sign
+  cairn keys root keys/ --announce
+  # announce an existing public key as the successor
+  cairn keys root keys/ --announce --public auditor.pub
 
-Every list names the only key that can become the next root. So a root key that was stolen or lost is
-replaced by the next one alone, and whoever stole it cannot choose another successor.";
+Every key list names the only key that can become the next root. The successor alone can replace
+a lost or stolen root key, and a thief cannot choose a different successor.";
 
-/// Replace the root key, or announce another next one
+/// Rotate the root key, or announce a different successor
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 #[group(id = "step", required = true, multiple = false, args = ["replace", "announce"])]
 pub(super) struct RootArgs {
-    /// The key directory
+    /// Key directory
     dir: PathBuf,
-    /// Make the announced next root the root, and announce the one after it
+    /// Promote the announced successor to root, and announce a new successor
     #[arg(long)]
     replace: bool,
-    /// Announce another next root; takes the root's key and that of the announced one, if any
+    /// Announce a different successor; requires the root key and the key of the current successor, if any
     #[arg(long)]
     announce: bool,
-    /// The public half of the key to announce; without it a new key is made in DIR
+    /// Public key of the successor [default: generate a new key in DIR]
     #[arg(long, value_name = "FILE")]
     public: Option<PathBuf>,
     #[command(flatten)]

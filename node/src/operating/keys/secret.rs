@@ -1,4 +1,4 @@
-//! `cairn keys secret`: what lets machines join, and its rotation without an interruption.
+//! `cairn keys secret`: shows the cluster secret and rotates it without downtime.
 
 use std::path::PathBuf;
 
@@ -11,27 +11,27 @@ use super::{Exit, Failure, Format};
 use crate::output;
 
 const EXAMPLES: &str = "Examples:
-  cairn keys secret keys/                          which secrets there are
-  cairn keys secret keys/ --add                    1. a new one, accepted beside the old one
-  cairn keys secret keys/ --present 7c1e09b2f4a8   2. it is presented, the old one still accepted
-  cairn keys secret keys/ --remove-old             3. only the presented one is left
+  cairn keys secret keys/                         # list the secrets
+  cairn keys secret keys/ --add                   # 1. add a secret; both are accepted
+  cairn keys secret keys/ --present 7c1e09b2f4a8  # 2. present the new one; both are accepted
+  cairn keys secret keys/ --remove-old            # 3. remove the old one
 
-After each step copy cluster.key to every machine. Agents read it again by themselves, and none
-loses its peers as long as all have one step before the next.";
+After each step, copy cluster.key to every machine. Agents reload it automatically. No agent loses
+its peers, provided that each step reaches all machines before the next one starts.";
 
-/// Show or rotate the secret that lets machines join the cluster
+/// Show or rotate the cluster secret, which authenticates machines to each other
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub(super) struct SecretArgs {
-    /// The directory with cluster.key
+    /// Directory that contains cluster.key
     dir: PathBuf,
-    /// Add a new secret, or make the first one
+    /// Add a new secret, or create the first one
     #[arg(long, group = "step")]
     add: bool,
-    /// Present the secret of this name; the others are accepted still
+    /// Authenticate with the secret of this name; the others are still accepted
     #[arg(long, group = "step", value_name = "NAME")]
     present: Option<String>,
-    /// Remove every secret but the presented one
+    /// Remove all secrets except the presented one
     #[arg(long, group = "step")]
     remove_old: bool,
 }
@@ -51,7 +51,7 @@ pub(super) fn run(args: &SecretArgs, format: Format) -> Result<Exit, Failure> {
         None if args.add => ClusterSecrets::create(&args.dir).map_err(|error| failed(&error))?,
         None => {
             return Err(Failure::usage(format!("{dir} has no cluster.key"))
-                .hint(format!("`cairn keys secret {dir} --add` makes one")));
+                .hint(format!("`cairn keys secret {dir} --add` creates one")));
         }
         Some(mut secrets) => {
             change(&mut secrets, args)?;
@@ -61,7 +61,7 @@ pub(super) fn run(args: &SecretArgs, format: Format) -> Result<Exit, Failure> {
     let secrets = secrets.fingerprints();
     let copy = "copy cluster.key to every machine";
     let next = match secrets.as_slice() {
-        [_] if args.add || args.remove_old => format!("{copy}; nothing else is to be done"),
+        [_] if args.add || args.remove_old => format!("{copy}; no further step is needed"),
         [.., added] if args.add => {
             format!("{copy}; when all have it: cairn keys secret {dir} --present {added}")
         }
@@ -69,9 +69,9 @@ pub(super) fn run(args: &SecretArgs, format: Format) -> Result<Exit, Failure> {
             format!("{copy}; when all have it: cairn keys secret {dir} --remove-old")
         }
         [_, _, ..] => {
-            "a rotation is under way: go on with --present NAME or --remove-old".to_owned()
+            "a rotation is in progress: continue with --present NAME or --remove-old".to_owned()
         }
-        _ => "a machine that is to join needs cluster.key; --add begins a rotation".to_owned(),
+        _ => "a machine needs cluster.key to join; --add starts a rotation".to_owned(),
     };
     match format {
         Format::Json => output::json(&Shown { dir, secrets, next })?,

@@ -1,4 +1,4 @@
-//! `cairn keys send`: a new key list to running agents.
+//! `cairn keys send`: distributes a new key list to running agents.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -22,16 +22,16 @@ use crate::flags::NodeArgs;
 use crate::output;
 
 const EXAMPLES: &str = "Example:
-  cairn keys send keys/     one agent takes the list and tells the others";
+  cairn keys send keys/  send the list to one agent, which gossips it to the others";
 
 /// How long controllers get to sign a record again before it is reported as revoked.
 const COUNTERSIGNED_WITHIN: Duration = Duration::from_secs(3);
 
-/// Tell the running agents a new key list; one of them passes it on to all
+/// Distribute a new key list to the running agents
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub(super) struct SendArgs {
-    /// The directory with the new keys.list
+    /// Directory that contains the new keys.list
     dir: PathBuf,
     #[command(flatten)]
     node: NodeArgs,
@@ -59,18 +59,18 @@ pub(super) fn run(args: &SendArgs, format: Format) -> Result<Exit, Failure> {
         Ok::<_, Failure>(Sent { renewed, durable })
     })?;
     let said = match renewed.result {
-        Renewed::Taken => "is in force and on its way to all agents",
-        Renewed::Known => "was there already",
+        Renewed::Taken => "is in effect and propagating to all agents",
+        Renewed::Known => "was already in effect",
         // Whoever changes a list from an older one loses what others changed.
         Renewed::Older => {
             let newer = renewed.serial;
             return Err(Failure::new(
                 Exit::Conflict,
-                format!("the agents have key list {newer}, which stands before this one, {serial}"),
+                format!("the agents have key list {newer}, which supersedes this one, {serial}"),
             )
             .hint(format!(
-                "somebody changed the keys elsewhere: copy keys.list from the state directory of an \
-                 agent into {}, then change that",
+                "the keys were changed elsewhere: copy keys.list from an agent's state directory \
+                 into {}, then repeat your change",
                 args.dir.display()
             )));
         }

@@ -1,4 +1,4 @@
-//! `cairn keys show`: what a key directory is good for, and what is wrong with it.
+//! `cairn keys show`: lists the keys of a directory, the operations that it allows, and its problems.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
@@ -15,14 +15,14 @@ use super::{Exit, Failure, Format, Key};
 use crate::output;
 
 const EXAMPLES: &str = "Examples:
-  cairn keys show keys/             who may sign what, and what this directory can do
-  cairn keys show keys/ -o json     the same for programs";
+  cairn keys show keys/          # list keys, roles and possible operations
+  cairn keys show keys/ -o json  # for scripts";
 
-/// Show who may sign what, what a directory is good for, and what is wrong with it
+/// Show the keys and roles in a directory, what it can be used for, and any problems
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub(super) struct ShowArgs {
-    /// A key directory, or the trust directory of an agent
+    /// Key directory, or an agent's trust directory
     dir: PathBuf,
 }
 
@@ -183,7 +183,7 @@ fn examine(dir: &Path, keyring: &Keyring) -> Result<Shown, Failure> {
         job: "run an agent",
         ready: true,
         with: match secrets.len() {
-            0 => "root.pub, keys.list; without cluster.key on this machine alone".to_owned(),
+            0 => "root.pub, keys.list; loopback only without cluster.key".to_owned(),
             _ => "root.pub, keys.list, cluster.key".to_owned(),
         },
     }];
@@ -242,7 +242,7 @@ fn text(shown: &Shown) -> String {
     let mut rows = vec![vec![
         "root".to_owned(),
         shown.root.id.clone(),
-        "lists the keys".to_owned(),
+        "signs the key list".to_owned(),
         place(&shown.root.file),
     ]];
     if let Some(next) = &shown.next_root {
@@ -265,7 +265,7 @@ fn text(shown: &Shown) -> String {
         "cluster {}, key list {}, {secrets}\n\n{}\n\n",
         shown.cluster,
         shown.serial,
-        output::table(&["KEY", "ID", "MAY", "SECRET KEY"], &rows)
+        output::table(&["KEY", "ID", "ROLES", "SECRET KEY"], &rows)
     );
     let jobs = shown.can.iter().map(|job| {
         let ready = if job.ready { "yes" } else { "no" };

@@ -9,27 +9,29 @@ use crate::authoring::place;
 use crate::output::Format;
 
 const EXAMPLES: &str = "Examples:
-  cairn dev examples/treasure-hunt --nodes 5         edit a rule, save, see it live on all five
-  cairn dev rules/ --nodes 4 --zone eu-west,us-east  two nodes in each zone
-  cairn dev rules/ --ready-file ready.json           for a test: the file names every node";
+  # run five nodes; every saved edit goes live
+  cairn dev examples/treasure-hunt --nodes 5
+  # run two nodes in each of two zones
+  cairn dev rules/ --nodes 4 --zone eu-west,us-east
+  # write the nodes' addresses to a file, for tests
+  cairn dev rules/ --ready-file ready.json";
 
-/// Run a local fleet that follows every edit of a rule folder
+/// Run a local fleet that deploys every edit of a rule directory
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
-    /// Folder with *.rules.hcl files
+    /// Directory of *.rules.hcl files
     rules: PathBuf,
-    /// How many nodes, 1 to 32
+    /// Number of nodes, from 1 to 32
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..=32))]
     nodes: u16,
-    /// Zones that the nodes take in turn, for parameters with overrides; repeat it or separate by
-    /// commas
+    /// Zones to assign to the nodes in turn, for parameter overrides (repeatable or comma-separated)
     #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = place::zone)]
     zone: Vec<String>,
-    /// File to write, once every node is active
+    /// File to write once every node is active
     #[arg(long, value_name = "PATH")]
     ready_file: Option<PathBuf>,
-    /// End as soon as every node is active
+    /// Exit as soon as every node is active
     #[arg(long)]
     exit_after_ready: bool,
 }

@@ -39,8 +39,8 @@ impl Fleet {
     /// The directory and the keys; nothing runs yet.
     pub(super) fn new() -> Result<Fleet, Failure> {
         let dir = tempfile::Builder::new().prefix("cairn-dev-").tempdir().map_err(|error| {
-            Failure::internal(format!("cannot make a temporary directory: {error}"))
-                .hint("set TMPDIR to a directory that you may write to")
+            Failure::internal(format!("cannot create a temporary directory: {error}"))
+                .hint("set TMPDIR to a writable directory")
         })?;
         let keys = dir.path().join("keys");
         let trust = directory::create(&keys).map_err(|error| keys::failed(&error))?;
@@ -78,7 +78,7 @@ impl Fleet {
                 ..AgentConfig::new(state, name, trust, coordinator, channels)
             };
             std::fs::create_dir_all(&home).map_err(|error| {
-                Failure::internal(format!("cannot make {}: {error}", home.display()))
+                Failure::internal(format!("cannot create {}: {error}", home.display()))
             })?;
             let socket = home.join("api.sock");
             let fits = socket.as_os_str().len() <= SOCKET_PATH_BYTES_MAX;

@@ -1,9 +1,9 @@
 //! `cairn dev`: the same agents, coordinator trait and code path as production, on one machine.
 //!
-//! It makes throwaway keys, starts agents with stores and ports of their own and real TCP between
-//! them, publishes the folder, makes it live, and then follows it: an edit becomes the next
-//! version, a broken edit is shown and changes nothing. Everything it writes lies in one temporary
-//! directory that goes when it ends.
+//! It generates throwaway keys, starts agents with their own stores and ports, connected over TCP, then
+//! publishes the rule directory, activates it and watches it. Each edit becomes the next version; an edit
+//! with errors is reported and changes nothing. All files are in one temporary directory that is removed on
+//! exit.
 
 mod args;
 mod fleet;

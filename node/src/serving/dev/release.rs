@@ -1,4 +1,4 @@
-//! Publishing and activating on the fleet of `dev`, with the time that each step took.
+//! Publishes and activates versions on the `dev` fleet, and times each step.
 
 use std::time::{Duration, Instant};
 
@@ -128,7 +128,7 @@ impl<'a> Releases<'a> {
         report.say(&Step::Activated { version: &version, generation, why: "edit", nodes: &nodes });
         if nodes.iter().any(|node| node.after.is_none()) {
             return Err(Failure::new(Exit::Timeout, format!("{version} is not active everywhere"))
-                .hint("`cairn status` says why; RUST_LOG=info shows more"));
+                .hint("`cairn status` shows why; RUST_LOG=info logs more"));
         }
         Ok(())
     }

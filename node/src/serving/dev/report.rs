@@ -1,4 +1,4 @@
-//! What `dev` prints: one line per step, or one JSON object per step.
+//! The output of `dev`: one line or one JSON object per step.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -103,8 +103,8 @@ fn text(step: &Step<'_>) -> String {
         }
         Step::Ready { rules, api, keys, games } => format!(
             "ready      export CAIRN_ADDR={api} CAIRN_KEYS={keys} CAIRN_GAMES={games}\n\
-             look       {api}/console (`cairn console` also changes what is live)\n\
-             watching   {} (edit and save; Ctrl-C ends and removes everything)",
+             console    {api}/console (read-only; use `cairn console` to make changes)\n\
+             watching   {} (edit and save; Ctrl-C stops the fleet and removes its files)",
             rules.display()
         ),
         Step::Warned { judged } => {
@@ -121,13 +121,13 @@ fn text(step: &Step<'_>) -> String {
                 Tally::of(&judged.diagnostics).show()
             )
         }
-        Step::Unreadable { reason } => format!("unreadable {reason}; what is live stays live"),
+        Step::Unreadable { reason } => format!("unreadable {reason}; live versions keep serving"),
         Step::Overlooked { found } => {
             let lines = found.iter().map(|one| format!("left out   {one}; {}", one.hint()));
             lines.collect::<Vec<_>>().join("\n")
         }
         Step::Unchanged { version } => {
-            format!("unchanged  the rules mean what {version} means, which stays live")
+            format!("unchanged  the rules are equivalent to {version}, which stays live")
         }
         Step::Refused { failure } => format!("refused    {}", failure.to_text()),
         Step::Stopped { took } => format!("stopped    in {}, nothing left behind", show(*took)),

@@ -1,4 +1,4 @@
-//! What the agent knows of itself and its peers. Pure: its status in, checks out.
+//! Checks of the agent and its peers. Pure: derives the checks from the agent's status.
 
 use cairn_types::durability::{Durability, Skipped};
 use cairn_types::status::{
@@ -12,7 +12,7 @@ use super::Check;
 const CLOCK_MS_MAX: i64 = 2_000;
 
 pub(super) fn look(status: &Status, seeds_count: usize) -> Vec<Check> {
-    let mut checks = vec![Check::ok("agent", format!("{} answers", status.name))];
+    let mut checks = vec![Check::ok("agent", format!("{} is reachable", status.name))];
     checks.extend(status.channels.iter().map(channel));
     checks.extend(members(status, seeds_count));
     checks.push(clock(&status.members));
@@ -32,13 +32,16 @@ fn channel(channel: &ChannelStatus) -> Check {
     match &channel.rejected {
         Some(Rejection { code, reason }) if code == FETCH_CODE => Check::finding(
             CHECK,
-            format!("{name}: {desired} cannot be had: {reason}"),
-            "start a member that has it, or publish it again; it is asked for by itself",
+            format!("{name}: {desired} cannot be fetched: {reason}"),
+            "start a member that has it, or publish it again; the agent retries automatically",
         ),
         Some(Rejection { code, reason }) if is_passing(code) => Check::finding(
             CHECK,
             format!("{name}: {desired} is not live here yet: {reason} ({code})"),
-            format!("{active} stays live; look after this machine, it is tried again by itself"),
+            format!(
+                "{active} stays live; fix the cause on this machine, and the agent retries \
+                 automatically"
+            ),
         ),
         Some(Rejection { code, reason }) => Check::finding(
             CHECK,
@@ -49,14 +52,14 @@ fn channel(channel: &ChannelStatus) -> Check {
             Check::ok(CHECK, format!("{name}: nothing was ever released"))
         }
         None if channel.active_generation < channel.generation => {
-            Check::ok(CHECK, format!("{name}: {active} is live, {desired} is on its way"))
+            Check::ok(CHECK, format!("{name}: {active} is live, {desired} is pending"))
         }
         None => {
             let back: Vec<_> =
                 channel.staged.iter().filter(|one| *one != active).cloned().collect();
             let back = match back.len() {
                 0 => String::new(),
-                _ => format!("; ready to go back to {}", back.join(", ")),
+                _ => format!("; ready to roll back to {}", back.join(", ")),
             };
             Check::ok(CHECK, format!("{name}: {active} is live{back}"))
         }
@@ -82,7 +85,7 @@ fn members(status: &Status, seeds_count: usize) -> Vec<Check> {
         checks.push(Check::finding(
             CHECK,
             format!("down: {}", names.join(", ")),
-            "look at these hosts; one that was taken away is forgotten after an hour",
+            "check these hosts; a decommissioned one expires after an hour",
         ));
     }
     let alive = members.len();
@@ -91,9 +94,9 @@ fn members(status: &Status, seeds_count: usize) -> Vec<Check> {
         let reasons: String = reasons.collect();
         checks.push(Check::finding(
             CHECK,
-            format!("no other agent is there, though the settings name seeds{reasons}"),
-            "the agent's log says for each address why: another cluster.key or root.pub, another \
-             release, or nobody at TCP port 7601",
+            format!("no peer is connected, although seeds are configured{reasons}"),
+            "the agent's log has the cause for each address: a different cluster.key or root.pub, \
+             an incompatible release, or nothing listening on TCP port 7601",
         ));
     }
     if checks.is_empty() {
@@ -117,8 +120,8 @@ fn clock(members: &[MemberStatus]) -> Check {
     let way = if middle > 0 { "behind" } else { "ahead of" };
     Check::finding(
         CHECK,
-        format!("{seconds} s {way} the peers': schedules, timers and tokens go by it"),
-        "let the system set it from the network: `timedatectl set-ntp true`",
+        format!("{seconds} s {way} the peers' clocks: schedules, timers and tokens depend on it"),
+        "enable NTP: `timedatectl set-ntp true`",
     )
 }
 
@@ -136,7 +139,7 @@ fn durability(status: &Durability) -> Vec<Check> {
             format!("the coordinator has not confirmed the current {} yet", kinds.join(", ")),
         ),
         (None, Some(content)) => Check::ok(CHECK, content.to_string()),
-        (None, None) => Check::ok(CHECK, "the coordinator has every decision"),
+        (None, None) => Check::ok(CHECK, "the coordinator has stored every change"),
     }];
     checks.extend(status.skipped.iter().map(|Skipped { key, reason }| {
         Check::finding(
@@ -152,7 +155,7 @@ fn log(status: &Status) -> Check {
     const CHECK: &str = "log";
     let log = &status.log;
     if *log == LogStatus::default() {
-        return Check::skipped(CHECK, "the agent is of a release that does not tell");
+        return Check::skipped(CHECK, "this agent's release does not report it");
     }
     match &log.problem {
         None => {
@@ -162,7 +165,7 @@ fn log(status: &Status) -> Check {
         Some(problem) => Check::finding(
             CHECK,
             problem.clone(),
-            "docs/events.md says how long events are kept, and by which settings",
+            "see docs/events.md for event retention and its settings",
         ),
     }
 }
@@ -172,14 +175,16 @@ fn coordinator(status: &CoordinatorStatus) -> Option<Check> {
     let why = status.detail.as_deref().unwrap_or(NO_ANSWER_YET);
     Some(match (&status.leader, status.reachable) {
         (_, false) if why == NO_ANSWER_YET => Check::skipped(CHECK, "the agent has just started"),
-        (Some(leader), true) => {
-            Check::ok(CHECK, format!("{} leads", leader.chars().take(12).collect::<String>()))
-        }
+        (Some(leader), true) => Check::ok(
+            CHECK,
+            format!("{} is the leader", leader.chars().take(12).collect::<String>()),
+        ),
         (None, true) => return None,
         (_, false) => Check::finding(
             CHECK,
-            format!("the agents do not reach their coordinator: {why}"),
-            "nothing to do for what is live; to go back meanwhile: `cairn rollback --break-glass`",
+            format!("the agents cannot reach their coordinator: {why}"),
+            "live versions keep serving; to roll back in the meantime, use `cairn rollback \
+             --break-glass`",
         ),
     })
 }

@@ -1,5 +1,4 @@
-//! What this machine shows by itself: settings, keys, state directory, disk, and whether etcd answers
-//! from here.
+//! Local checks of this host: settings, keys, state directory, disk space and etcd connectivity.
 
 use std::path::Path;
 use std::time::Duration;
@@ -23,7 +22,7 @@ pub(super) fn look(args: &Args, settings: &Settings) -> Vec<Check> {
     let mut checks = vec![said(args, settings)];
     checks.extend(match &args.trust {
         Some(dir) => trusted(dir, !matches!(args.coordinator.choose(settings), Ok(Choice::None))),
-        None => vec![Check::skipped("keys", "the settings name no trust directory")],
+        None => vec![Check::skipped("keys", "no trust directory is configured")],
     });
     match args.state.as_deref().filter(|dir| dir.exists()) {
         Some(dir) => checks.extend([state(dir), disk(dir)]),
@@ -42,7 +41,7 @@ fn said(args: &Args, settings: &Settings) -> Check {
         Ok(_) => {
             let file = settings.file.as_deref();
             let file = file.map_or_else(|| format!("no {FILE}"), |file| file.display().to_string());
-            Check::ok(CHECK, format!("an agent starts with them ({file})"))
+            Check::ok(CHECK, format!("the settings are valid ({file})"))
         }
     }
 }
@@ -60,10 +59,10 @@ fn trusted(dir: &Path, is_controller: bool) -> Vec<Check> {
         checks.push(Check::finding(
             CHECK,
             format!(
-                "{controller} is missing: this agent leads only while no other can, and then moves no \
-                 release in steps and forgets no old events"
+                "{controller} is missing: this agent becomes the leader only if no other can, and \
+                 then cannot advance staged rollouts or expire old events"
             ),
-            format!("copy it to {} from where the cluster's keys were made", dir.display()),
+            format!("copy it to {} from the cluster's key directory", dir.display()),
         ));
     }
     if checks.is_empty() {
@@ -94,9 +93,15 @@ fn disk(dir: &Path) -> Check {
     if free >= FREE_BYTES_MIN {
         return Check::ok(CHECK, found);
     }
-    let cause =
-        format!("{found}: on a full disk an agent takes no events and versions, reads go on");
-    Check::finding(CHECK, cause, "free some, or move the directory to a larger disk (--state)")
+    let cause = format!(
+        "{found}: on a full disk the agent rejects new events and versions, but still serves \
+             reads"
+    );
+    Check::finding(
+        CHECK,
+        cause,
+        "free disk space, or move the directory to a larger disk (--state)",
+    )
 }
 
 /// Reads the registry, which every agent may read.
@@ -112,7 +117,7 @@ pub(super) async fn ask_coordinator(
         Ok(Ok(nodes)) => {
             let names: Vec<_> = nodes.iter().map(|node| node.name.as_str()).collect();
             let names = if names.is_empty() { "nobody".to_owned() } else { names.join(", ") };
-            Check::ok(CHECK, format!("answers this host; watched by {names}"))
+            Check::ok(CHECK, format!("reachable from this host; watched by {names}"))
         }
         Ok(Err(error)) => Check::finding(CHECK, error.to_string(), error.hint()),
         Err(_) => {
@@ -120,7 +125,8 @@ pub(super) async fn ask_coordinator(
             Check::finding(
                 CHECK,
                 format!("no answer from {} within {timeout:?}", at.join(", ")),
-                "check etcd_endpoints and the way there; what is live stays live meanwhile",
+                "check etcd_endpoints and the network path; live versions keep serving in the \
+                 meantime",
             )
         }
     })

@@ -1,6 +1,6 @@
-//! `cairn doctor`: what is wrong on a host that runs an agent, why, and what to do about it.
+//! `cairn doctor`: diagnoses a host that runs an agent, and reports the cause and fix of each problem.
 //!
-//! It asks nobody but the agent and the coordinator of the settings, and changes nothing.
+//! It contacts only the agent and the configured coordinator, and changes nothing.
 
 mod fleet;
 mod host;
@@ -20,24 +20,24 @@ use crate::output::{self, Format};
 use crate::serving::settings::Settings;
 
 const EXAMPLES: &str = "Examples:
-  cairn doctor                           this host: settings, keys, disk, agent, clock, members, etcd
-  cairn doctor -o json                   the same for programs: cause and fix of each finding
-  cairn doctor --config new.toml         before an agent starts with these settings";
+  cairn doctor                    # check settings, keys, disk, agent, clock, members and etcd
+  cairn doctor -o json            # print the cause and fix of each finding as JSON
+  cairn doctor --config new.toml  # check a configuration before an agent uses it";
 
-/// Look for what is wrong on this host, and say why and what to do
+/// Diagnose problems on this host and suggest fixes
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 #[group(skip)]
 pub struct Args {
     #[command(flatten)]
     agent: agent::Args,
-    /// The agent to ask [default: where its settings say that it listens]
+    /// Address of the agent [default: the listen address in its settings]
     #[arg(long, env = "CAIRN_ADDR", value_name = "ADDRESS")]
     addr: Option<Address>,
-    /// What an agent at an https address wants to see; `cairn token` makes one
+    /// Bearer token for an https address (create one with `cairn token`)
     #[arg(long, env = "CAIRN_TOKEN", value_name = "TOKEN", hide_env_values = true)]
     token: Option<String>,
-    /// How long to wait for the agent, and for etcd, which has 6 s to say what is wrong
+    /// How long to wait for the agent and for etcd; diagnosing an etcd failure takes up to 6s
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration::parse)]
     timeout: Duration,
 }
@@ -76,7 +76,7 @@ impl Check {
             _ if failure.message.contains("Permission denied") => {
                 "run this as root or as the agent's user".to_owned()
             }
-            hint => hint.unwrap_or_else(|| "look at the agent's log".to_owned()),
+            hint => hint.unwrap_or_else(|| "check the agent's log".to_owned()),
         };
         Check::finding(check, failure.message, fix)
     }
@@ -120,7 +120,7 @@ async fn ask_agent(args: &Args) -> Vec<Check> {
     match asked.await {
         Ok(status) => fleet::look(&status, args.agent.seed.len()),
         Err(failure) => {
-            let why = "the agent does not answer";
+            let why = "the agent is unreachable";
             let rest = ["channels", "members", "clock", "log"];
             let rest = rest.into_iter().map(|check| Check::skipped(check, why));
             std::iter::once(Check::failed("agent", failure)).chain(rest).collect()
@@ -156,7 +156,7 @@ fn without_echoes(checks: Vec<Check>) -> Vec<Check> {
 
 fn text(findings: usize, checks: &[Check]) -> String {
     let mut lines = vec![match findings {
-        0 => "Nothing is wrong here.".to_owned(),
+        0 => "No problems found.".to_owned(),
         1 => "1 finding".to_owned(),
         count => format!("{count} findings"),
     }];
@@ -164,7 +164,7 @@ fn text(findings: usize, checks: &[Check]) -> String {
     for Check { check, outcome } in checks {
         match outcome {
             Outcome::Ok { found } => lines.push(format!("ok  {check:<9} {found}")),
-            Outcome::Skipped { why } => lines.push(format!("-   {check:<9} not looked at: {why}")),
+            Outcome::Skipped { why } => lines.push(format!("-   {check:<9} skipped: {why}")),
             Outcome::Finding { cause, fix } => {
                 lines.push(format!("!   {check:<9} {cause}"));
                 lines.push(format!("    {:<9} fix: {fix}", ""));

@@ -1,4 +1,4 @@
-//! A settings file as text: TOML without tables.
+//! Reads the configuration file, which is TOML without tables.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -25,7 +25,7 @@ pub(super) fn read(path: &Path) -> Result<String, ConfigError> {
         path: path.to_owned(),
         line: None,
         reason,
-        hint: "--config (CAIRN_CONFIG) names another file; /dev/null stands for none".to_owned(),
+        hint: "--config (CAIRN_CONFIG) selects another file; use /dev/null for none".to_owned(),
     };
     let mut text = String::new();
     File::open(path)

@@ -1,9 +1,9 @@
 //! The settings of `cairn agent`: flag > variable > file > default.
 //!
-//! The definition of the command line is the one table. A setting has a flag and a variable there,
-//! and its key in the file is the variable's name without its first word, in small letters:
-//! `--seed`, `CAIRN_SEEDS`, `seeds`. What the file says becomes the flag's default for the parse that
-//! counts, so every value goes through the same parser, whoever said it.
+//! The clap definition is the single list of settings. Each has a flag and an environment variable there, and
+//! its file key is the variable's name in lowercase without the prefix: `--seed`, `CAIRN_SEEDS`, `seeds`.
+//! File values become the flags' defaults for the final parse, so every value passes through the same parser
+//! regardless of its source.
 
 mod file;
 mod resolved;
@@ -82,9 +82,9 @@ impl Layer {
             };
             if secret(arg) {
                 return Err(failed(
-                    format!("`{}` is a secret, and this file is none", entry.key),
+                    format!("`{}` is a secret and is not allowed in this file", entry.key),
                     format!(
-                        "write {}_file = \"FILE\", a file that only the agent reads",
+                        "write {}_file = \"FILE\", a file that only the agent can read",
                         entry.key
                     ),
                 ));
@@ -114,17 +114,18 @@ impl Layer {
 }
 
 /// The arguments of `agent` that are settings.
-fn settings(agent: &Command) -> impl Iterator<Item = &Arg> {
+pub(crate) fn settings(agent: &Command) -> impl Iterator<Item = &Arg> {
     agent.get_arguments().filter(|arg| key(arg).is_some())
 }
 
-fn key(arg: &Arg) -> Option<String> {
+/// The key of a setting in the file; `None` for an argument that is not a setting.
+pub(crate) fn key(arg: &Arg) -> Option<String> {
     let variable = arg.get_env()?.to_str().filter(|variable| *variable != NAMES_THE_FILE)?;
     PREFIXES.iter().find_map(|prefix| variable.strip_prefix(prefix)).map(str::to_lowercase)
 }
 
-/// Whoever hides a variable's value from the help has a secret in it.
-fn secret(arg: &Arg) -> bool {
+/// Whether a setting is a secret, which is the case if the help hides its variable's value.
+pub(crate) fn secret(arg: &Arg) -> bool {
     arg.is_hide_env_values_set()
 }
 
@@ -150,10 +151,10 @@ fn texts(arg: &Arg, value: &DeValue<'_>) -> Result<Vec<String>, &'static str> {
         DeValue::Array(values) if is_list(arg) => {
             let texts: Option<Vec<String>> =
                 values.iter().map(|value| one(value.get_ref())).collect();
-            texts.ok_or("a list of texts: [\"…\", \"…\"]")
+            texts.ok_or("a list of strings: [\"…\", \"…\"]")
         }
         value if is_list(arg) => one(value).map(|text| vec![text]).ok_or("a list: [\"…\", \"…\"]"),
-        value => one(value).map(|text| vec![text]).ok_or("a text in quotes: \"…\""),
+        value => one(value).map(|text| vec![text]).ok_or("a quoted string: \"…\""),
     }
 }
 

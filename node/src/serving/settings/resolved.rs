@@ -1,4 +1,4 @@
-//! Every setting with the value that counts and who said it.
+//! The effective value and the source of every setting.
 
 use std::path::PathBuf;
 
