@@ -1,4 +1,4 @@
-//! `bench`: the figures of `docs/figures.md`, each from a harness in the repository.
+//! `bench`: the figures of `docs/benchmarks.md`, each from a harness in the repository.
 
 use std::path::PathBuf;
 use std::process::Command;

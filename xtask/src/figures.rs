@@ -1,4 +1,4 @@
-//! The table of `docs/figures.md`.
+//! The table of `docs/benchmarks.md`.
 //!
 //! A bench prints each headline figure as a line `figure: WHAT | VALUE`, with `| BUDGET` where there is
 //! one. These lines replace the rows that have the bench's name in the last column.
@@ -8,7 +8,7 @@ use std::num::NonZeroUsize;
 
 use crate::step::root;
 
-const PAGE: &str = "docs/figures.md";
+const PAGE: &str = "docs/benchmarks.md";
 const FIGURE: &str = "figure: ";
 const MACHINE: &str = "Machine of the last run: ";
 

@@ -1,7 +1,7 @@
-//! The few commands of this repository. `cargo xtask` lists them.
+//! The repository's development commands. `cargo xtask` lists them.
 //!
-//! Everything is a child process with its output passed through, so what a person sees here is
-//! what the tool itself prints. `verify` never writes outside `target/`.
+//! Each step is a child process whose output is passed through unchanged. `verify` never writes
+//! outside `target/`.
 
 #![expect(clippy::disallowed_methods, reason = "a shell: it times what it runs")]
 
@@ -41,20 +41,20 @@ Usage: cargo xtask <command>
                   tests, unless CAIRN_PREVIOUS names its binary
   verify --ci     the part of verify that `cargo test --workspace` does not cover; needs root
   fix             format and apply the lints' own suggestions
-  tools           fetch what the tests need and this machine lacks (etcd, Node, Go, Mono, Chromium,
+  tools           fetch what the tests need and is not installed (etcd, Node, Go, Mono, Chromium,
                   Helm, a Kubernetes API server)
   sim [args]      run the simulation: --seed N replays one, --seeds A..B a range, --help lists more
-  agree [args]    hold the back ends against each other on random rule sets: --programs N,
+  agree [args]    differential test of the back ends on random rule sets: --programs N,
                   --inputs N, --seed N repeats one, --help lists more
-  bench [name]    run benches and write their rows of docs/figures.md: trie, eval, follow, api, fleet,
+  bench [name]    run benches and write their rows of docs/benchmarks.md: trie, eval, follow, api, fleet,
                   catching_up (default: these), and the long ones: seeds, regions, month, agree
   bench spread [part]
-                  fifty processes of ours, of another version that CAIRN_RIVAL names, of serf and of
-                  chitchat: idle, event, weight; takes root; a part alone writes no rows
+                  compare fifty processes each of this version, the one in CAIRN_RIVAL, serf and
+                  chitchat: idle, event, weight; needs root; a single part writes no rows
   bench rivals [section]
-                  ours beside other engines, and the compiler's figures: decide, compile, sim
+                  compare with other engines, and benchmark the compiler: decide, compile, sim
   package [deb|tar|image]
-                  what ships, below target/package; --help lists more
+                  build the release packages in target/package; --help lists more
   version X.Y.Z   set the release number of the crates, packages, charts and docs
   golden          write the golden corpus of the current bundle format; see sdk/tests/golden
   fuzz TARGET     run a fuzz target: lexer, parser, compiler, loader, decoder; see docs/fuzz.md

@@ -1,6 +1,6 @@
 //! The short run: random rule sets, evaluated alike by every back end.
 //!
-//! `cargo xtask agree --programs 20000` is the long one; its figure is in `docs/figures.md`.
+//! `cargo xtask agree --programs 20000` is the long one; its figure is in `docs/benchmarks.md`.
 
 use cairn_agree::{Backend, Case, compare, shrink};
 

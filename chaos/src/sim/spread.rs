@@ -1,5 +1,5 @@
-//! How fast news crosses a large fleet in three regions, and what that costs each node: everything as it
-//! ships, and nothing broken until a fifth of the fleet is lost at once.
+//! Measures propagation latency and per-node cost in a large fleet across three regions. It uses the
+//! production configuration, with no faults until a fifth of the fleet fails at once.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -114,7 +114,7 @@ pub fn spread(seed: u64, nodes: u32) -> Spread {
     waves.push(world.wave("changed weight", NOT_SENT, &idle, &operator, |world, node| {
         world.make_live_at_all(|world| world.hot_fix(node, PARTS))
     }));
-    waves.push(world.wave("way back", NOT_SENT, &idle, &operator, |world, node| {
+    waves.push(world.wave("rollback", NOT_SENT, &idle, &operator, |world, node| {
         world.make_live_at_all(|world| world.go_back(node))
     }));
     let agreed = world.lose_some();

@@ -1,12 +1,12 @@
-//! What it takes to tell a whole fleet something: 50 processes of this version, 50 of another one, in turn;
-//! then 50 of each other program that spreads messages. Those come one after the other: chitchat at rest takes
-//! a whole processor, which would be in everybody's times.
+//! Benchmarks fleet-wide propagation: 50 processes of this version alternating with 50 of another, then 50 of
+//! each baseline program. The baselines run sequentially, because idle chitchat uses a whole core and would
+//! distort the other timings.
 //!
 //! `cargo xtask bench spread [part…]`; the parts are in [`PARTS`]. `CAIRN_UNDER_TEST` names another build
-//! of this version. `CAIRN_RIVAL` names another `cairn`, `CAIRN_SERF` serf's program, `CAIRN_CHITCHAT`
-//! the one of `benches/rivals/chitchat`; each is left out without it. Every fleet has a host of its own
-//! with a loopback of its own, all of them share this machine's processors, and their files are on a
-//! memory disk when there is one.
+//! of this version. `CAIRN_RIVAL` names another `cairn`, `CAIRN_SERF` the serf binary, `CAIRN_CHITCHAT`
+//! the one of `benches/rivals/chitchat`; each is skipped if its variable is unset. Every fleet has a host
+//! of its own with a loopback of its own, all of them share this machine's processors, and their files
+//! are on a memory disk when there is one.
 #![allow(clippy::disallowed_methods, reason = "a bench reads the real clock")]
 
 mod agents;
@@ -240,7 +240,7 @@ enum Step {
 const STEPS: [(Step, &str); 3] = [
     (Step::Publish, "one changed weight, published"),
     (Step::RollOut, "one changed weight, live everywhere"),
-    (Step::GoBack, "way back, live everywhere"),
+    (Step::GoBack, "rollback, live everywhere"),
 ];
 
 async fn weights(contenders: &mut [Contender], since: Instant, table: &mut Table) -> Result<()> {

@@ -1,4 +1,4 @@
-//! What was measured, as a table for people and as a drawing of it.
+//! The results, as a table and a chart.
 
 use maud::{Markup, PreEscaped, html};
 
@@ -21,7 +21,7 @@ const BUDGETS: [(&str, &str); 7] = [
     ("event of 500 B, median", "25 ms"),
     ("event of 16 KB, median", "35 ms"),
     ("one changed weight, live everywhere, median", "60 ms"),
-    ("way back, live everywhere, median", "40 ms"),
+    ("rollback, live everywhere, median", "40 ms"),
     ("one changed weight, published and live, on the wire a node", "4 KB"),
 ];
 
@@ -69,7 +69,7 @@ impl Table {
         }
     }
 
-    /// The rows with a budget for `docs/figures.md`, the other contenders as multiples of the first.
+    /// The rows with a budget for `docs/benchmarks.md`, the other contenders as multiples of the first.
     pub(crate) fn print_figures(&self, nodes: usize) {
         for (what, budget) in BUDGETS {
             let Some(row) = self.rows.iter().find(|row| row.what == what) else { continue };

@@ -1,4 +1,4 @@
-//! `sim`: replays one seed and tells its story, judges many of them, or measures a large fleet.
+//! `sim`: replays one seed and prints its trace, checks many seeds, or benchmarks a large fleet.
 #![expect(
     clippy::disallowed_methods,
     reason = "a shell around the simulation: it measures how fast virtual time passes"
@@ -266,7 +266,7 @@ fn judge(options: &Options) -> ExitCode {
     }
 }
 
-/// The rows of `--spread` for `docs/figures.md`.
+/// The rows of `--spread` for `docs/benchmarks.md`.
 fn print_spread_figures(spread: &Spread) {
     let nodes = spread.nodes;
     for wave in &spread.waves {
@@ -284,7 +284,7 @@ fn print_spread_figures(spread: &Spread) {
     println!("figure: {nodes} nodes: convergence after a fifth is lost | {agreed}");
 }
 
-/// The row of `--seeds` for `docs/figures.md`: sizes with `--days`, else speed.
+/// The row of `--seeds` for `docs/benchmarks.md`: sizes with `--days`, else speed.
 fn print_seeds_figure(config: &SimConfig, total: &Total, wall_seconds: f64) {
     if config.epoch.is_some() {
         let days = config.duration.as_secs() / DAY.as_secs();
