@@ -54,7 +54,7 @@ type Rolled struct {
 	Misses Misses
 }
 
-var errCut = errors.New("an answer of the agent ends too early")
+var errCut = errors.New("the agent's response is truncated")
 
 // body reads an answer; after the first mistake everything is zero.
 type body struct {

@@ -106,7 +106,7 @@ func connect(ctx context.Context, options Options) (net.Conn, string, error) {
 	}
 	parsed, err := url.Parse(options.Address)
 	if err != nil || parsed.Host == "" {
-		return nil, "", fmt.Errorf("%q is no address: write http://127.0.0.1:PORT, https://HOST:PORT or unix:PATH", options.Address)
+		return nil, "", fmt.Errorf("%q is not an address: write http://127.0.0.1:PORT, https://HOST:PORT or unix:PATH", options.Address)
 	}
 	if parsed.Scheme == "https" {
 		dialer := &tls.Dialer{Config: options.TLS}
@@ -147,7 +147,7 @@ func (link *link) greet(options Options, host string) error {
 	}
 	if response.StatusCode != http.StatusSwitchingProtocols {
 		defer response.Body.Close()
-		problem := &Problem{Status: response.StatusCode, Detail: "the agent answers " + response.Status}
+		problem := &Problem{Status: response.StatusCode, Detail: "the agent responded with " + response.Status}
 		// An answer of something else than an agent has no more to say.
 		_ = json.NewDecoder(response.Body).Decode(problem)
 		return problem

@@ -266,7 +266,7 @@ func (version *Version) raw(slot slot, given any) (int64, error) {
 	case int, int8, int16, int32, int64, uint, uint8, uint16, uint32, uint64:
 		return number(slot, fmt.Sprint(value))
 	}
-	return 0, fmt.Errorf("a %s is wanted, not a %T", slot.Kind, given)
+	return 0, fmt.Errorf("expected a %s, got a %T", slot.Kind, given)
 }
 
 func (version *Version) parse(slot slot, text string) (int64, error) {
@@ -276,7 +276,7 @@ func (version *Version) parse(slot slot, text string) (int64, error) {
 		if at := indexOf(names, text); at >= 0 {
 			return int64(at), nil
 		}
-		return 0, fmt.Errorf("there are %s", strings.Join(names, ", "))
+		return 0, fmt.Errorf("valid values are %s", strings.Join(names, ", "))
 	case Duration:
 		value, err := time.ParseDuration(text)
 		return value.Milliseconds(), err
@@ -299,10 +299,10 @@ func number(slot slot, text string) (int64, error) {
 			whole, rest = text[:point], text[point+1:]
 		}
 		if len(rest) > 6 {
-			return 0, errors.New("a decimal has six digits behind its point")
+			return 0, errors.New("a decimal has at most six fractional digits")
 		}
 		return strconv.ParseInt(whole+rest+strings.Repeat("0", 6-len(rest)), 10, 64)
 	default:
-		return 0, fmt.Errorf("a %s is wanted, not a number", slot.Kind)
+		return 0, fmt.Errorf("expected a %s, got a number", slot.Kind)
 	}
 }

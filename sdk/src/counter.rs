@@ -96,7 +96,7 @@ impl Window {
         };
         let (bucket_ms, head) = (word(1), word(9));
         if bucket_ms == 0 {
-            return Err(fail("a window of no length"));
+            return Err(fail("zero-length window"));
         }
         let mut hits = [0u16; BUCKETS];
         for (hits, bytes) in hits.iter_mut().zip(bytes.get(17..).unwrap_or(&[]).chunks_exact(2)) {

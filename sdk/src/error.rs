@@ -231,7 +231,7 @@ pub enum Error {
     },
     /// Generated code does not match the fields of a trigger.
     #[error(
-        "`{on}` of {ruleset} {version} has other fields than the generated code; run `cairn codegen` again"
+        "`{on}` of {ruleset} {version} has different fields from the generated code; run `cairn codegen` again"
     )]
     Shape {
         /// The trigger.

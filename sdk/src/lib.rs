@@ -17,7 +17,7 @@
 //! let mut outcome = Outcome::new();
 //! // Once a frame:
 //! if reader.tick()? {
-//!     // A new version is live, or a rule was switched off or on.
+//!     // A new version is live, or a kill switch changed.
 //!     version = reader.pin();
 //! }
 //! // Whenever something happens:

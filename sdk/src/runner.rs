@@ -179,7 +179,7 @@ impl Sandbox {
         let code = match loaded {
             Loaded::Interpreted(module) => Machine::new(module.clone())
                 .map(|machine| Ready::Interpreted(Box::new(machine)))
-                .ok_or_else(|| refuse("the registers", "there is no room".to_owned()))?,
+                .ok_or_else(|| refuse("the registers", "too many constants".to_owned()))?,
             #[cfg(feature = "wasmtime")]
             Loaded::Machine(module) => {
                 let Some(store) = &mut self.store else {

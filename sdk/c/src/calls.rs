@@ -75,7 +75,7 @@ pub unsafe extern "C" fn cairn_open(
 ) -> cairn_status {
     call(|| {
         if rules.is_null() {
-            return Err(Failure::refused("there is no place for the handle"));
+            return Err(Failure::refused("the output pointer for the handle is null"));
         }
         // SAFETY: It is a place for a pointer. A game that closes what did not open closes null.
         unsafe { rules.write(null_mut()) };

@@ -64,7 +64,8 @@ pub(crate) fn call(run: impl FnOnce() -> Result<()>) -> cairn_status {
         Ok(Ok(())) => return cairn_status::CAIRN_OK,
         Ok(Err(failure)) => failure,
         Err(_) => {
-            let text = "a mistake in this library; standard error has where".to_owned();
+            let text =
+                "internal error in the library; see standard error for the location".to_owned();
             Failure { status: cairn_status::CAIRN_FAULT, text }
         }
     };

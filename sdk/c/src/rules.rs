@@ -223,6 +223,6 @@ impl Rules {
 
 fn nothing_begun() -> Failure {
     Failure::refused(
-        "nothing was begun under the version that is live: call cairn_begin, also after a tick that changed it",
+        "no evaluation was begun on the live version: call cairn_begin, also after a tick that changes it",
     )
 }

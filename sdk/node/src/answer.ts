@@ -136,7 +136,7 @@ class Reader {
 
 function known<T>(value: T | undefined): T {
   if (value === undefined) {
-    throw new Error("an answer of the agent does not fit its version");
+    throw new Error("the agent's response does not match its version");
   }
   return value;
 }

@@ -184,7 +184,7 @@ function upgrade(options: Options, timeoutMs: number): Promise<{ socket: Duplex;
       response.on("data", (part: Buffer) => parts.push(part));
       response.on("end", () => {
         const text = Buffer.concat(parts).toString();
-        const detail = `the agent answers ${String(response.statusCode)}: ${text}`;
+        const detail = `the agent responded with ${String(response.statusCode)}: ${text}`;
         // An answer of something else than an agent has no more to say.
         const isProblem = response.headers["content-type"] === "application/problem+json";
         reject(new Problem(isProblem ? (JSON.parse(text) as object) : { detail }));

@@ -179,7 +179,7 @@ const UNITS: Readonly<Record<string, bigint>> = {
 /** A value as a context holds it. Ranges are the agent's to check. */
 function rawOf(version: Version, slot: Slot, value: Plain): bigint {
   const wrong = (): never => {
-    throw new TypeError(`\`${slot.name}\` is ${String(value)}, but a ${slot.type} is wanted`);
+    throw new TypeError(`\`${slot.name}\` is ${String(value)}, expected a ${slot.type}`);
   };
   if (typeof value === "bigint") {
     return value;
@@ -191,7 +191,7 @@ function rawOf(version: Version, slot: Slot, value: Plain): bigint {
       const names = version.about.enums[slot.enum ?? -1]?.values ?? [];
       const at = names.indexOf(String(value));
       if (at < 0) {
-        throw new RangeError(`\`${slot.name}\` is ${String(value)}, there are ${names.join(", ")}`);
+        throw new RangeError(`\`${slot.name}\` is ${String(value)}, valid values are ${names.join(", ")}`);
       }
       return BigInt(at);
     }

@@ -98,7 +98,7 @@ impl Code {
             return Err(bad(format!("{} bytes are too few", file.len())));
         };
         if Digest::derive(DOMAIN, &[fragment.as_bytes(), cwasm]).0 != sealed {
-            return Err(bad("its seal does not match".to_owned()));
+            return Err(bad("its checksum does not match".to_owned()));
         }
         // SAFETY: Foreign machine code is arbitrary code execution, so what matters is who wrote
         // these bytes. The file and its directory belong to this user or root and nobody else may
