@@ -1,8 +1,8 @@
-//! Events that cursors name and that never came here.
+//! Events that cursors reference but that never arrived at this node.
 //!
-//! An effect waits for its causes, and a consumer for what it has seen elsewhere. Some never come: their
-//! node was lost before any other one had them, and whoever was given them there goes on naming them.
-//! After a while nobody waits for those any more.
+//! An event waits for its causal dependencies, and a consumer waits for events it has seen on another
+//! node. Some never arrive: their node was lost before it replicated them, while its clients keep
+//! referencing them. The wait for such events times out.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Where a node can be dialled.
+//! The address at which a node can be dialled.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
@@ -67,7 +67,7 @@ impl FromStr for Address {
             return Err(wrong("the port is missing: write HOST:PORT"));
         };
         if host.contains(':') || host.parse::<Ipv6Addr>().is_ok() {
-            return Err(wrong("an IPv6 address stands in brackets: write [ADDRESS]:PORT"));
+            return Err(wrong("an IPv6 address needs brackets: write [ADDRESS]:PORT"));
         }
         if port.parse::<u16>().ok().filter(|port| *port > 0).is_none() {
             return Err(wrong("the port is not a number from 1 to 65535"));
@@ -78,7 +78,7 @@ impl FromStr for Address {
         };
         let name = host.strip_suffix('.').unwrap_or(host);
         if host.len() > HOST_BYTES_MAX || !name.split('.').all(label) {
-            return Err(wrong("the part before the port is no host name and no IP address"));
+            return Err(wrong("the part before the port is not a host name or an IP address"));
         }
         Ok(Address(text.into()))
     }
@@ -148,9 +148,9 @@ mod tests {
             ("game.example:0", "1 to 65535"),
             ("game.example:70000", "1 to 65535"),
             ("::1:7601", "brackets"),
-            ("game example:1", "no host name"),
+            ("game example:1", "not a host name"),
             ("http://game.example:1", "a URL"),
-            (":7601", "no host name"),
+            (":7601", "not a host name"),
         ] {
             let error = text.parse::<Address>().unwrap_err();
             assert!(error.to_string().contains(named), "{text}: {error}");

@@ -1,10 +1,10 @@
-//! Anti-entropy of events: what peers know, and repair of what they lack.
+//! Anti-entropy for events: tracks what each peer has and repairs what it is missing.
 //!
-//! A *pulse* is two digests. Whoever sees that the vectors differ sends its vector (a *summary*,
-//! in pages) and the other side answers with events, or with its own summary when it is the one
-//! that lacks something. Repair goes in the sender's delivery order, bounded per peer, and
-//! continues when the peer says what is durable: data on its way is not sent again unless
-//! progress stops. Who lacks much is repaired by several peers, each with a [`Part`].
+//! A *pulse* is a heartbeat of two digests. A node that sees a different vector digest sends its
+//! version vector (a *summary*, in pages). The peer replies with events, or with its own summary if
+//! it is the one behind. Repair follows the sender's delivery order, is bounded per peer, and
+//! continues as the peer acknowledges durable events; data in flight is retransmitted only if
+//! progress stalls. Several peers repair a node that is far behind, each sending one [`Part`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

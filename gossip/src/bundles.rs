@@ -1,9 +1,10 @@
-//! Which bundles this node keeps, what it holds of them, and from whom to get the rest.
+//! Bundle retention: which bundles this node keeps, which parts it has, and where to fetch the
+//! rest.
 //!
-//! Retained are the bundles that channels name and the newest ones of each rule set: a pure function of
-//! the merged state, so every node retains the same heads. A node with [`Config::fetch_only`] fetches the
-//! content of only some of them. The others count as held in its content root, so that its root equals that
-//! of a node which holds everything.
+//! A node retains the bundles that channels reference and the newest ones of each rule set. That set is a
+//! pure function of the merged state, so every node retains the same heads. A node with
+//! [`Config::fetch_only`] fetches the content of only some of them. The others count as held in its content
+//! root, so that its root equals that of a node which holds everything.
 
 use std::collections::{BTreeMap, BTreeSet};
 

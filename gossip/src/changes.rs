@@ -1,4 +1,4 @@
-//! What nodes say about themselves, told by what changed since they said it last.
+//! Delta encoding of node statuses against their previous versions.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! Channel registers: the highest directive wins, whole.
 //!
-//! The order is (generation, break-glass, digest): total, so that every node that saw the same
-//! directives has the same one in force, in whatever order they came.
+//! Directives are totally ordered by (generation, break-glass, digest), so nodes that received the
+//! same directives agree on the one in effect, regardless of arrival order.
 //!
 //! A record that the current key list no longer authorises is *revoked*. The node keeps it, so that an
 //! operator can still read the history and generations never decrease, but does not gossip it. A new chain
@@ -191,7 +191,7 @@ impl Channels {
             }
             Ok(_) => {}
             Err(error) => {
-                tracing::warn!(channel = name, %error, "stored channel record is refused")
+                tracing::warn!(channel = name, %error, "stored channel record rejected")
             }
         }
     }

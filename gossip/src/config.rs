@@ -1,4 +1,5 @@
-//! Every knob and limit: meaning, trade-off, and what happens when it is reached.
+//! Tuning parameters and limits, each with its meaning, its trade-off and the behaviour at the
+//! limit.
 
 use std::num::{NonZeroU8, NonZeroUsize};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The parts of a replica behind one `handle`: who gets which input.
+//! Dispatches each input of `handle` to the responsible part of the replica.
 
 mod events;
 mod notices;
@@ -542,7 +542,7 @@ impl Core {
     pub(crate) fn refuse(&self, peer: Peer, fault: Fault, fx: &mut Fx<'_>) {
         match fault {
             Fault::KeyNotAllowed { what, reason } if !self.has_agreed => {
-                tracing::debug!(%peer, what, reason, "not taken before the key lists were compared");
+                tracing::debug!(%peer, what, reason, "record ignored until the key lists are synchronized");
             }
             fault => fx.fault(peer, fault),
         }

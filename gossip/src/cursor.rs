@@ -1,11 +1,11 @@
-//! Cursors: what a consumer or publisher has seen, short enough for a URI.
+//! Cursors: the events that a consumer or publisher has seen, encoded compactly enough for a URI.
 //!
-//! A cursor names streams by their [`Tag`] and leaves out what other entries imply, so it has about
-//! one entry of 8 bytes and a number a publisher. Any node that knows the streams makes a vector of
-//! it again: [`Lives::resolve`](crate::Lives::resolve).
+//! A cursor identifies streams by their [`Tag`] and omits entries implied by others, so it holds
+//! about one entry (8 bytes and a number) per publisher. Any node that knows the streams can expand
+//! it to a version vector with [`Lives::resolve`](crate::Lives::resolve).
 //!
-//! A life that may have begun nowhere but at one node, whose disk may be lost with it, is named in
-//! full, and what it continues keeps an entry of its own. So no node has to wait until it hears of it.
+//! A stream incarnation that may exist on only one node, and could be lost with its disk, is named in
+//! full, and its predecessor keeps its own entry. No node therefore has to wait to learn of it.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
-//! Trie comparisons: finding which records of a peer differ from ours.
+//! Trie comparison: finds the records in which a peer differs from this node.
 //!
-//! The side that lacks something pulls. One session a pair, a bounded number a node; a session
-//! whose peer changed meanwhile or fell silent is dropped, the next pulse starts another.
+//! The lagging side pulls. There is one session per pair of nodes and a bounded number per node. A
+//! session is dropped if the peer changes or stops responding; the next pulse starts a new one.
 
 use std::collections::BTreeMap;
 
@@ -119,7 +119,7 @@ pub(crate) fn answer(
 ) {
     if prefixes.len() > ASKS_PER_FRAME {
         let (actual, max) = (prefixes.len() as u64, ASKS_PER_FRAME as u64);
-        fx.fault(from, Fault::OverLimit { what: "trie nodes asked for", actual, max });
+        fx.fault(from, Fault::OverLimit { what: "requested trie node count", actual, max });
         return;
     }
     let own = content.root();

@@ -1,4 +1,5 @@
-//! Directives: the signed, whole desired state of a channel, and the chain of the last of them.
+//! Directives: signed records of a channel's complete desired state, and the chain of the most
+//! recent ones.
 
 mod extension;
 mod glass;
@@ -294,7 +295,7 @@ impl Directive {
             || (is_mandated && self.plan.is_some())
             || (self.deleted && (is_delegated || self.rollout.is_some()))
         {
-            let reason = format!("format {} with what another one has", self.format);
+            let reason = format!("format {} with fields of another format", self.format);
             return Err(Fault::Malformed { what: "directive", reason });
         }
         over("versions before", self.before.len(), BEFORE_MAX)?;

@@ -1,7 +1,8 @@
-//! What stays known of events that a node does not hold any more.
+//! Metadata of events whose payloads this node has dropped.
 //!
-//! Payloads are each node's own affair and go by age and bytes. That they were seen, and the keys that
-//! they had, is remembered until everybody forgets their epoch: so nothing old comes back.
+//! Each node expires payloads independently, by age and size. It remembers that the events were seen,
+//! and their idempotency keys, until the cluster garbage-collects their epoch, so an old event is
+//! never redelivered.
 
 use serde::{Deserialize, Serialize};
 
@@ -23,7 +24,7 @@ pub struct Dropped {
 
 impl Element for Dropped {
     const IS_INDEPENDENT: bool = true;
-    const WHAT: &'static str = "dropped life";
+    const WHAT: &'static str = "dropped stream incarnation";
 }
 
 impl Dropped {

@@ -1,8 +1,8 @@
-//! What a later release may say more about: each begins with its length and its format.
+//! Extensible wire elements, each prefixed with its length and its format.
 //!
-//! Fields that were added at the end are skipped by whoever does not know them. A change that may
-//! not be skipped takes another format: an element of one that is not known is left out where the
-//! list is of independent records, and refuses the whole list elsewhere.
+//! A reader skips unknown trailing fields. A change that must not be skipped needs a new format. An
+//! element of unknown format is omitted from a list of independent records, and invalidates any
+//! other list.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -62,7 +62,9 @@ impl<'de, T: Element> Visitor<'de> for List<T> {
         while let Some(bytes) = seq.next_element::<&'de [u8]>()? {
             match read(bytes) {
                 Ok(element) => list.push(element),
-                Err(error) if T::IS_INDEPENDENT => tracing::debug!(error, "left out"),
+                Err(error) if T::IS_INDEPENDENT => {
+                    tracing::debug!(error, "unreadable list element skipped")
+                }
                 Err(error) => return Err(A::Error::custom(error)),
             }
         }

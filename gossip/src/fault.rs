@@ -1,4 +1,4 @@
-//! The faults of peers.
+//! Protocol violations by peers.
 
 use std::fmt;
 
@@ -60,7 +60,7 @@ pub enum Fault {
         bytes_max: usize,
     },
     /// A signature that its key did not make.
-    #[error("{what} has a wrong signature")]
+    #[error("{what} has an invalid signature")]
     BadSignature {
         /// What was signed.
         what: &'static str,

@@ -1,4 +1,4 @@
-//! One envelope or blob on its way to us, in pieces.
+//! The piecewise download of one envelope or blob.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -186,7 +186,7 @@ pub(crate) fn check_length(length: u32) -> Result<(), Fault> {
         return Ok(());
     }
     let (actual, max) = (u64::from(length), u64::from(CHUNK_BYTES_MAX));
-    Err(Fault::OverLimit { what: "piece length asked for", actual, max })
+    Err(Fault::OverLimit { what: "requested piece length", actual, max })
 }
 
 #[cfg(test)]

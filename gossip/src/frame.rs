@@ -1,12 +1,12 @@
-//! Frames: what travels between two agents.
+//! Frames: the wire messages between two agents.
 //!
 //! On the wire a frame is `[u32 LE length][u8 kind][u8 flags][trace][fields]`. The length counts
 //! everything after itself and is checked before anything is allocated. The kind is the position in
 //! [`Body`], the fields are its postcard. With [`FLAG_TRACE`] the fields come after a trace
 //! context, `[u8 length][text]`.
 //!
-//! What a later release adds is skipped: a kind or a flag that is not known here passes over the
-//! whole frame, fields behind the known ones are left unread.
+//! For forward compatibility, a frame with an unknown kind or flag is skipped entirely, and unknown
+//! trailing fields are ignored.
 //!
 //! The first frame of both sides is a [`Hello`]; it is written and consumed by the shell.
 //! Everything after it goes through [`crate::Replica`].
@@ -86,10 +86,10 @@ impl FrameError {
     pub fn hint(&self) -> &'static str {
         match self {
             FrameError::TooLarge { .. } | FrameError::TooShort { .. } => {
-                "the other side is not a Cairn agent, or something between damages the stream"
+                "the peer is not a Cairn agent, or a middlebox corrupts the stream"
             }
             FrameError::Malformed { .. } => {
-                "the other side is broken or runs an incompatible release; it is redialled"
+                "the peer is faulty or runs an incompatible release; the agent reconnects"
             }
         }
     }
@@ -492,7 +492,8 @@ impl Frame {
                 let reason = format!("trace context of {length} bytes, limit {TRACE_BYTES_MAX}");
                 return Err(malformed(reason));
             }
-            let text = text.get(..length).ok_or_else(|| malformed("a cut trace context".into()))?;
+            let text =
+                text.get(..length).ok_or_else(|| malformed("truncated trace context".into()))?;
             let text = std::str::from_utf8(text).map_err(|e| malformed(e.to_string()))?;
             trace = Some(text.to_owned());
             fields += 1 + length;

@@ -1,7 +1,7 @@
-//! The newest events of a log: those that no other event there names as its cause.
+//! The causal frontier of a log: the events on which no other event in it depends.
 //!
-//! Whoever has them has everything before them. So an event that was written after all that is in the
-//! log names a handful of others, however many publishers there are.
+//! A node that has the frontier has everything before it. An event that follows the whole log
+//! therefore lists only a few dependencies, however many publishers there are.
 
 use crate::header::BatchHeader;
 use crate::id::Dot;

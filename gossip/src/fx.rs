@@ -1,4 +1,5 @@
-//! What a part of the replica may do: append outputs, arm timers, open tickets, draw chance.
+//! The effects available to a part of the replica: appending outputs, arming timers, opening
+//! tickets and drawing random numbers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Who wrote what: nodes, their runs and lives, streams and dots.
+//! Identifiers of writers and events: nodes, runs, stream incarnations, streams and dots.
 
 use std::fmt;
 use std::str::FromStr;

@@ -1,4 +1,4 @@
-//! A member as it stands in the packets of membership.
+//! A member's identity, as encoded in membership packets.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! Everything that can happen to a replica.
+//! The inputs of a replica.
 
 use std::time::Duration;
 

@@ -1,7 +1,8 @@
-//! The way into the log: ready batches collect while one write is on its way to disk.
+//! The log's write path: ready batches accumulate while one write is in flight.
 //!
-//! One write at a time is group commit: whatever becomes ready meanwhile shares the next fsync.
-//! A batch is *seen*, delivered, acknowledged and (when it is ours) pushed only after its write.
+//! Allowing one write at a time gives group commit: all batches that become ready meanwhile share
+//! the next fsync. A batch is *seen*, delivered, acknowledged and (if it is local) pushed only
+//! after its write completes.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

@@ -1,39 +1,41 @@
 //! The replication core of Cairn: membership, dissemination, version vectors, anti-entropy and
-//! transfer. No I/O, no clock, no chance of its own.
+//! transfer. It does no I/O and has no clock or entropy source of its own.
 //!
-//! [`Replica::handle`] takes one [`Input`] and the time and appends [`Output`]s: data that say
-//! what to send, persist, arm or deliver. Completion comes back as an input, so the order of
-//! fsync and send is visible here and testable. The same seed, store and inputs give the same
+//! [`Replica::handle`] takes one [`Input`] and the time, and appends [`Output`]s: data that
+//! describe what to send, persist, arm or deliver. Completions come back as inputs, so the order of
+//! fsync and send is explicit and testable. The same seed, store and inputs produce the same
 //! outputs in every process.
 //!
 //! # Protocol
-//! - **Links** are one-way TCP connections that carry [`Frame`]s of at most 64 KiB. Answers go
-//!   over the answerer's own link.
-//! - **Membership** is SWIM (Das, Gupta, Motivala, DSN 2002) by `foca`, in our frames. Each node
-//!   keeps links to a bounded *view*: ring neighbours by node id and some random members.
-//! - **Events** stand in streams: (origin, incarnation), sequence numbers from 1. An origin
-//!   signs what one group commit made durable as a [`Batch`] and pushes it eagerly to its view;
-//!   whoever hears of a batch for the first time passes it on before its own fsync. A batch is
-//!   delivered after everything in its causal context, once it is fsynced: *seen* means fsynced.
-//! - **Anti-entropy** repairs what the push lost: pulses of two digests find a difference, version
-//!   vectors (Parker et al., IEEE TSE 1983) say which events a peer lacks, and a diff of Merkle
-//!   tries ([`cairn_merkle`]) says which records. See Demers et al., *Epidemic algorithms for
-//!   replicated database maintenance* (PODC 1987).
-//! - **Channels** are registers: the directive that is highest by (generation, break-glass,
-//!   digest) wins, whole. **Bundles** are kept when a channel's last directives name them or they
-//!   are among the newest of their rule set; their content is pulled by digest from whoever has it, and checked
-//!   before it is written, used or passed on.
+//! - **Links** carry [`Frame`]s of at most 64 KiB. One TLS connection per peer carries both
+//!   directions, whichever side dialled it.
+//! - **Membership** is SWIM (Das, Gupta, Motivala, DSN 2002) as implemented by `foca`, carried in
+//!   Cairn's frames. Each node keeps links to a bounded *view*: ring neighbours by node id and some
+//!   random members.
+//! - **Events** belong to streams, identified by (origin, incarnation), with sequence numbers
+//!   from 1. An origin signs the events of one group commit as a [`Batch`] and pushes it eagerly to
+//!   its view. A node that receives a batch for the first time relays it before its own fsync. A
+//!   batch is delivered after everything in its causal context, once it is fsynced: *seen* means
+//!   fsynced.
+//! - **Anti-entropy** repairs lost pushes: heartbeats of two digests (*pulses*) detect a
+//!   difference, version vectors (Parker et al., IEEE TSE 1983) identify the missing events, and a
+//!   diff of Merkle tries ([`cairn_merkle`]) identifies the missing records. See Demers et al.,
+//!   *Epidemic algorithms for replicated database maintenance* (PODC 1987).
+//! - **Channels** are registers: the highest directive by (generation, break-glass, digest) wins as a whole.
+//!   **Bundles** are retained while a channel's recent directives reference them or they are among the newest
+//!   of their rule set. Their content is pulled by digest from any peer that has it, and verified before it
+//!   is written, used or relayed.
 //!
 //! # State
-//! Channels, heads and held bundles make the content root; events make the version vector. Both are
-//! join-semilattices: merging is commutative, associative and idempotent, so nodes that heard the
-//! same things are equal, whatever the order. Equal [root](Replica::root) and equal
+//! Channels, heads and held bundles form the content root; events form the version vector. Both are
+//! join-semilattices: merging is commutative, associative and idempotent, so nodes that received
+//! the same updates converge, regardless of order. Equal [root](Replica::root) and equal
 //! [vector](Replica::vector) mean equal state.
 //!
-//! # Absences
-//! Nothing here learns what a rule is, reads a clock, draws from the system's randomness, or
-//! forgets by age what it has seen: payloads go, that they were seen stays known. No queue or map grows without a limit of [`Config`] or a
-//! constant beside it that says what happens when it is full.
+//! # Invariants
+//! This crate never interprets a rule, reads a clock or uses the system's randomness. It never expires the
+//! record of a seen event by age: only payloads are dropped. Every queue and map is bounded by a limit in
+//! [`Config`] or a nearby constant, which documents what happens when it is full.
 //!
 //! This crate is internal to Cairn: its API can change in any release.
 

@@ -1,10 +1,11 @@
-//! Which life of a publisher continues which, and the short form of a vector that follows.
+//! The succession of a publisher's stream incarnations (lives), and the compact vector form that it
+//! allows.
 //!
-//! A life's first batch is delivered after everything that it continues. So whoever knows an event
-//! of the life knows all of that, and one entry a publisher says it, however often it started.
-//! Only a life that went on after it was continued (its disk was restored from a copy) keeps an
-//! entry of its own, and one of which no other node may have heard: with its node it would be lost, and
-//! nobody could say any more what it implied.
+//! An incarnation's first batch is delivered after everything that it continues. Any event of the
+//! incarnation therefore implies all of that, and one entry per publisher suffices, however often it
+//! restarted. Two kinds of incarnation keep their own entry: one that kept writing after it was
+//! continued (its disk was restored from a copy), and one that may be unknown to all other nodes,
+//! because what it implies would be lost with its node.
 
 use std::collections::{BTreeMap, BTreeSet};
 

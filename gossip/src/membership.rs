@@ -1,11 +1,11 @@
-//! Membership: foca's SWIM, carried as frames over the links that stand anyway.
+//! Membership: foca's SWIM, carried as frames over the existing links.
 //!
-//! Das, Gupta, Motivala: *SWIM: Scalable Weakly-consistent Infection-style Process Group
-//! Membership Protocol* (DSN 2002). foca holds no clock and no socket, so it lives inside the
-//! core: its timers are ours, its packets are [`Body::Swim`], its chance is our seed's.
+//! Das, Gupta, Motivala: *SWIM: Scalable Weakly-consistent Infection-style Process Group Membership
+//! Protocol* (DSN 2002). foca holds no clock and no socket, so it lives inside the core: it uses
+//! the core's timers and seeded RNG, and its packets are [`Body::Swim`].
 //!
-//! foca believes whatever a packet says; only packets whose sender is the peer that the
-//! connection belongs to reach it.
+//! foca trusts every packet, so it receives only those whose sender is the connection's
+//! authenticated peer.
 
 mod probing;
 
@@ -278,7 +278,7 @@ impl Membership {
     pub(crate) fn spread(&mut self, fx: &mut Fx<'_>) {
         self.spreading = false;
         if let Err(error) = self.foca.gossip(&mut self.runtime) {
-            tracing::debug!(%error, "membership news");
+            tracing::debug!(%error, "membership update");
         }
         self.drain(fx);
     }

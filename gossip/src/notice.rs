@@ -1,8 +1,9 @@
-//! Notices: small signed records of the whole cluster, such as its epoch and its key list.
+//! Notices: small, signed, cluster-wide records, such as the epoch and the key list.
 //!
-//! A register per name: the highest order wins, whole; the digest breaks ties. So every node that
-//! heard the same notices has the same ones in force. What a notice says is the verifier's
-//! business, but for the floor of epochs, which the log needs.
+//! Each name is a register: the record with the highest order wins as a whole, and the digest
+//! breaks ties. Nodes that received the same notices therefore agree on those in effect. Only the
+//! verifier interprets a notice, except for the epoch floor (the garbage collection horizon), which
+//! the log needs.
 
 use bytes::Bytes;
 use cairn_merkle::Digest;

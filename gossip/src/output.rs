@@ -1,4 +1,4 @@
-//! Everything a replica wants done, as data.
+//! The effects that a replica requests, as data.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -162,7 +162,7 @@ pub enum PublishError {
         bytes_max: u64,
     },
     /// Too many publishes wait. Nothing was written.
-    #[error("{waiting} publishes wait to be written, limit {waiting_max}")]
+    #[error("{waiting} publishes are waiting to be written, limit {waiting_max}")]
     QueueFull {
         /// How many wait.
         waiting: usize,
@@ -186,7 +186,7 @@ pub enum PublishError {
         count_max: u8,
     },
     /// The publisher has seen events that did not reach this node in time. Nothing was written.
-    #[error("publisher has seen events of {streams} streams that this node lacks")]
+    #[error("publisher has seen events of {streams} streams that this node has not received")]
     ContextAhead {
         /// How many streams are behind here.
         streams: usize,
@@ -202,7 +202,7 @@ pub enum PublishError {
         wanted: u8,
     },
     /// Another node uses this one's key. Nothing was written.
-    #[error("this node takes a new key: {copied}")]
+    #[error("this node is replacing its key: {copied}")]
     KeyRetired {
         /// How that was seen.
         copied: Copied,
@@ -216,12 +216,12 @@ impl PublishError {
             PublishError::TooLarge { .. } => "put large content elsewhere and publish its address",
             PublishError::EmptyTopic => "name the topic that consumers subscribe to",
             PublishError::LogFull { .. } => {
-                "publish more slowly, or raise the limit of the log: the oldest make room once another \
-                 agent has them"
+                "publish more slowly, or raise the limit of the log: the oldest events are dropped \
+                 once another agent has them"
             }
-            PublishError::QueueFull { .. } => "retry with the same idempotency key after a pause",
+            PublishError::QueueFull { .. } => "retry with the same idempotency key after a backoff",
             PublishError::StreamLimit { .. } => "retire agents whose state is gone",
-            PublishError::LevelTooHigh { .. } => "ask for a lower level",
+            PublishError::LevelTooHigh { .. } => "request a lower durability level",
             PublishError::ContextAhead { .. } => {
                 "retry, or publish at the agent the cursor is from"
             }

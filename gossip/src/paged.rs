@@ -1,7 +1,7 @@
-//! A queue of which only the end is in memory: the indexes of the event log, which has millions of entries.
+//! A queue that keeps only its tail in memory, for the indexes of an event log with millions of entries.
 //!
-//! Full pages are handed to the shell's [`Swap`] and read back when a peer or a consumer is far behind. They are
-//! derived from the log at each start, so their bytes are no format.
+//! Full pages are handed to the shell's [`Swap`] and read back when a peer or a consumer is far behind. They
+//! are derived from the log at each start, so their encoding need not be stable.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;

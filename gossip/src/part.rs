@@ -1,9 +1,9 @@
-//! Who sends what to a node that has much to catch up with: several peers at once, each the events of
-//! some publishers.
+//! Parallel catch-up: several peers repair a lagging node at once, each sending the events of some
+//! publishers.
 //!
-//! A publisher's lives continue each other, so all of them come from the same peer. What depends on
-//! another publisher's events waits for them here, in a window that is larger than all that may be on its
-//! way.
+//! A publisher's stream incarnations continue each other, so they all come from the same peer. Events
+//! that depend on another publisher's wait at the receiver, in a window larger than all the data that can
+//! be in flight.
 
 use serde::{Deserialize, Serialize};
 

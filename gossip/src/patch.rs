@@ -1,7 +1,7 @@
-//! Differences: content told as what is copied from other content that both sides have, and what is new.
+//! Delta encoding: content expressed as copies from a base that both sides have, plus new bytes.
 //!
-//! A patch is a list of [`Step`]s. Whoever applies one checks what comes out by its digest or its
-//! signature, so a wrong patch is a wrong answer and nothing worse.
+//! A patch is a list of [`Step`]s. The receiver verifies the result by its digest or signature, so
+//! a bad patch is no worse than any other bad response.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! Where the entries of each stream stand in a log of all streams.
+//! The offsets of each stream's entries in the shared log.
 
 use std::collections::BTreeMap;
 

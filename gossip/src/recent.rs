@@ -1,8 +1,8 @@
-//! Content that came by lately: what others make the next version's from, and are told the next one by.
+//! A cache of recent content, used as the base for encoding and applying deltas.
 //!
-//! A version differs from the one before in a few numbers, and its parts do not. Both ends of a link
-//! mostly have the old part in memory, so the new one travels as a [`crate::patch`]. Whoever has just
-//! begun, or lacks the old part, gets all of it.
+//! Consecutive versions usually differ in a few numbers. Both ends of a link usually have the old
+//! part in memory, so the new one is sent as a [`crate::patch`]. A node that has just started, or is
+//! missing the old part, receives it in full.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -1,4 +1,4 @@
-//! What a replica starts from: a pure function of what is on disk.
+//! A replica's initial state, a pure function of the data on disk.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,10 +1,10 @@
-//! Which events a node keeps: the newest, by age and bytes. Each node decides for itself.
+//! Event retention: each node independently keeps the newest events, limited by age and size.
 //!
-//! What is dropped goes from the beginning of the log. Who asks for it later hears of a gap; a node
-//! takes that for the truth once nobody else has brought the events for a while. Nobody signs a gap, so
-//! where it could silence a publisher one peer's word is not enough.
+//! Events are dropped from the start of the log. A peer that requests them later receives a gap, and
+//! accepts it once no other peer has supplied the events for a while. Gaps are unsigned, so one peer's
+//! report is not enough for a gap that could silence a publisher.
 //!
-//! Own events stay until another node has them.
+//! A node keeps its own events until another node has them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

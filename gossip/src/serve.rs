@@ -1,4 +1,4 @@
-//! What peers asked of us before we had it.
+//! Pending peer requests for content that this node does not have yet.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What nodes say about themselves, and which of them are missing.
+//! Node statuses, and which nodes are missing.
 
 use std::time::Duration;
 

@@ -1,10 +1,10 @@
-//! What nodes say about themselves: one small opaque record per node, the newest wins.
+//! Status replication: one small opaque record per node, of which the newest wins.
 //!
-//! Outside the content root and never on disk: it is about now. What changed is gathered on its way to one
-//! node, which tells it to all of them together. What did not arrive is found by sums that peers compare now
-//! and then, first of all on a new connection. Records are not signed: what a peer relays of another node is
-//! believed as far as the link is. They decide nothing but when a release in steps goes on or back, and of who
-//! is missing only those count there that were members here.
+//! Statuses are ephemeral: they are outside the content root and never stored. Changes are aggregated on
+//! their way to one node, which broadcasts them in batches. Peers detect lost updates by comparing checksums
+//! periodically and on each new connection. Records are unsigned, so a relayed status is trusted as much as
+//! the link. They only determine when a staged rollout advances or rolls back, and there a missing node
+//! counts only if this node knew it as a member.
 
 mod compare;
 mod telling;

@@ -1,4 +1,4 @@
-//! Virtual time: what every decision of the core is given instead of a clock.
+//! Virtual time, which the core receives as an argument instead of reading a clock.
 
 use std::time::Duration;
 

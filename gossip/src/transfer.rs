@@ -1,9 +1,8 @@
-//! Want-lists: envelopes and blobs are pulled in pieces from whoever has them.
+//! Want-lists: envelopes and blobs are pulled in pieces from any peer that has them.
 //!
-//! Nothing here is trusted before it is checked: a piece must be one that was asked for, the
-//! whole must have the announced length and hash to its name (an envelope is checked by the
-//! shell), and only then is it written, used, or given to others. What was checked is passed on
-//! at once, before our own fsync.
+//! Nothing is trusted before it is verified. A piece must have been requested, and the complete
+//! content must have the announced length and digest (the shell verifies envelopes). Only then is
+//! it written, used or served. Verified content is relayed immediately, before the local fsync.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -117,7 +116,7 @@ impl Transfer {
             bundle.starved = true;
             // Served wrongly by some, not at all by the rest: said once.
             if !bundle.bad.is_empty() {
-                self.reject(bundle, "no source is left that serves what was signed", fx);
+                self.reject(bundle, "no remaining peer serves the signed content", fx);
             }
             return false;
         };
@@ -271,7 +270,7 @@ impl Transfer {
             return;
         }
         bundle.blame(contributed.iter().copied(), fx);
-        tracing::warn!(%digest, ?contributed, reason, "content refused");
+        tracing::warn!(%digest, ?contributed, reason, "content rejected");
         if self.source(bundle, &digest, fx).is_none() {
             self.reject(bundle, reason, fx);
         }

@@ -1,4 +1,4 @@
-//! What the trees of links are for that news goes along.
+//! The kinds of broadcast tree.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,10 +1,10 @@
-//! The way of news: each node's own tree of links to all others.
+//! Broadcast trees: one spanning tree of links per originating node.
 //!
-//! Plumtree (Leitão, Pereira, Rodrigues: *Epidemic Broadcast Trees*, SRDS 2007) keeps one tree for
-//! everybody. Between regions that costs whoever is not its root a detour, so here every node that says
-//! something has its own: the links over which its first words came first. Who hears them again tells
-//! that peer to leave this node's news out. The lazy links are the pulses: whatever a broken tree did
-//! not bring is missed within a moment, and whoever brings it then is asked for what follows.
+//! Plumtree (Leitão, Pereira, Rodrigues: *Epidemic Broadcast Trees*, SRDS 2007) shares one tree among
+//! all nodes. Across regions that adds a detour for every sender except the root, so here each origin
+//! has its own tree: the links over which its first messages arrived first. A node that receives a
+//! duplicate prunes that peer for this origin. Pulses serve as the lazy links: they quickly reveal what
+//! a broken tree failed to deliver, and the peer that repairs it is grafted onto the tree.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! What the core asks of the shell's cryptography.
+//! The cryptographic operations that the core needs from the shell.
 
 use crate::directive::{Directive, SignedDirective};
 use crate::event::{Batch, SignedBatch};

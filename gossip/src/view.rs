@@ -1,9 +1,9 @@
 //! The active view: the few peers that we keep a connection to and push to.
 //!
-//! Ring neighbours by node id on both sides keep the graph of all views connected; random ones
-//! keep its diameter at about log n (HyParView, Leitão et al., DSN 2007, keeps its view random
-//! alone and repairs connectivity by shuffles). All but [`FAR`] of those give way to nearer members,
-//! one at a time: news cross a region in few steps then.
+//! Ring neighbours by node id on both sides keep the graph of all views connected; random ones keep
+//! its diameter at about log n (HyParView, Leitão et al., DSN 2007, keeps its view random alone and
+//! repairs connectivity by shuffles). All but [`FAR`] of the random peers are replaced by nearer
+//! members, one at a time, so that updates cross a region in few hops.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Batches that arrived before what they depend on.
+//! A buffer for batches that arrived before their causal dependencies.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! Events through the core: from peers and publishers into the log, and out again.
+//! Event handling in the core: from peers and publishers into the log, and out to peers and
+//! consumers.
 
 use std::time::Duration;
 
@@ -102,7 +103,7 @@ impl Core {
                     // The publisher bounds every part of a batch; its requests time out.
                     Err(error) => {
                         debug_assert!(false, "own batch: {error}");
-                        tracing::error!(%error, "own batch is not writable");
+                        tracing::error!(%error, "cannot encode a local batch");
                     }
                 }
             }

@@ -1,4 +1,5 @@
-//! Notices through the core: a register for each name, from peers and this node's shell, and out.
+//! Notice handling in the core: one register per name, updated by peers and the local shell, and
+//! gossiped.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -49,7 +50,7 @@ impl Notices {
         let noted = match verified.or_else(|error| stored_epoch(&notice).ok_or(error)) {
             Ok(noted) => noted,
             Err(error) => {
-                tracing::warn!(kind = notice.kind, %error, "stored notice is refused");
+                tracing::warn!(kind = notice.kind, %error, "stored notice rejected");
                 return None;
             }
         };

@@ -1,4 +1,5 @@
-//! Channels and bundles through the core: from peers and operators into the registers, and out.
+//! Channel and bundle handling in the core: records from peers and operators are merged and
+//! gossiped.
 
 use crate::membership::Member;
 use cairn_merkle::Digest;
@@ -270,7 +271,8 @@ impl Core {
         let is_news = self.bundles.head(head, Done::Head(digest, trace.clone()), fx);
         self.retain(fx);
         if self.bundles.lacks(&digest) {
-            let reason = "newer bundles fill what nodes keep, and no channel names it".to_owned();
+            let reason =
+                "newer bundles fill the retention limit, and no channel references it".to_owned();
             fx.out.push(Output::BundleRejected { digest, reason });
             return;
         }
@@ -302,7 +304,7 @@ impl Core {
     pub(crate) fn record_ask(&mut self, peer: Peer, keys: &[Digest], fx: &mut Fx<'_>) {
         if keys.len() > fx.config.record_asks_max {
             let (actual, max) = (keys.len() as u64, fx.config.record_asks_max as u64);
-            fx.fault(peer, Fault::OverLimit { what: "records asked for", actual, max });
+            fx.fault(peer, Fault::OverLimit { what: "requested record count", actual, max });
             return;
         }
         let (mut records, mut bytes) = (Vec::new(), 0);

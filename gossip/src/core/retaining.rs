@@ -1,4 +1,4 @@
-//! Retention through the core: what is dropped, which gaps are believed, what is put aside.
+//! Retention in the core: which events are dropped or dead-lettered, and which gaps are trusted.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! Records on their way to all nodes, along the tree of the node that told them first. Of a directive only what
-//! its predecessor does not say.
+//! Broadcasts records along the tree of their originating node. A directive is sent as a delta against its
+//! predecessor.
 
 use std::collections::VecDeque;
 use std::time::Duration;

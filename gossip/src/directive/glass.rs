@@ -1,8 +1,8 @@
-//! Broken glass: a directive that an operator signed past the coordinator.
+//! Break-glass: a directive that an operator signed, bypassing the coordinator.
 //!
-//! Whoever had not heard of it may have gone on meanwhile, with higher generations. Then it is written
-//! again above theirs, by whoever leads and with the operator's own inside, and the channel is frozen:
-//! what brought the bad version must not bring it once more.
+//! Nodes that had not received it may have moved on to higher generations. The leader then reapplies
+//! it above those, embedding the operator's original directive, and freezes the channel so that
+//! whatever released the bad version cannot release it again.
 
 use crate::directive::rollout::{CONTROLLER, PLAN_REACH};
 use crate::directive::{CHAIN_MAX, ChannelRecord, DIRECTIVE_FORMAT, Directive, SignedDirective};
@@ -83,7 +83,11 @@ impl Directive {
             && !self.break_glass
             && glass.plan.is_none()
             && (1..=GLASS_REACH).contains(&above);
-        if is_it { Ok(()) } else { Err("it is not what the operator signed".to_owned()) }
+        if is_it {
+            Ok(())
+        } else {
+            Err("it differs from the break-glass directive that the operator signed".to_owned())
+        }
     }
 }
 

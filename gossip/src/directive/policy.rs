@@ -1,13 +1,15 @@
-//! Policies: what an operator lets another key release, such as that of Helm's bridge.
+//! Policies: what an operator authorizes another key, such as the Kubernetes bridge's, to release.
 //!
-//! A directive that such a key signed carries its [`Mandate`]: the policy, and the publisher's own
-//! announcement of the version. So a node judges it by the key list alone, whenever it meets it.
+//! A directive signed by such a key carries a delegation proof, the [`Mandate`]: the policy and the
+//! publisher's own announcement of the version. A node can therefore verify it at any time with
+//! only the key list.
 //!
 //! Every node enforces the policy's channels and publishers. Steps, freezes and the quarantine are checked
 //! against the preceding directive of the chain.
 //!
-//! Format 3 allows [`BRIDGED_MAX`] directives of bridges in a row, which is why the leader confirms them.
-//! Format 4 has no such limit: it would block rollbacks. A bridge uses it when format 3 would be rejected.
+//! Format 3 allows [`BRIDGED_MAX`] consecutive bridge directives, which is why the leader confirms them.
+//! Format 4 has no such limit, because it would block rollbacks. A bridge uses it when format 3 would be
+//! rejected.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -167,21 +169,21 @@ impl Policy {
         let (ruleset, _) = channel.split_once('/').unwrap_or((channel, ""));
 
         if self.key != *key {
-            return Err("the policy is another key's".to_owned());
+            return Err("the policy belongs to a different key".to_owned());
         }
         if !covers(&self.channels, channel) {
             return Err(format!("the policy is for {}", self.channels.join(", ")));
         }
         if directive.break_glass && directive.format != EXTENDED_FORMAT {
-            return Err("to break the glass takes an operator's key".to_owned());
+            return Err("break-glass requires an operator key".to_owned());
         }
         if head.bundle != directive.target || head.ruleset != ruleset {
             let (found, named) = (&head.bundle.version, &directive.target.version);
-            return Err(format!("it makes {named} live and shows the announcement of {found}"));
+            return Err(format!("it activates {named} but carries the announcement of {found}"));
         }
         if !self.publishers.is_empty() && !self.publishers.contains(&head.key) {
             let version = &head.bundle.version;
-            return Err(format!("the policy names other publishers than that of {version}"));
+            return Err(format!("the policy does not allow the publisher of {version}"));
         }
         Ok(())
     }
@@ -215,17 +217,19 @@ impl Directive {
             && older.generation.checked_add(1) != Some(self.generation)
         {
             let (own, before) = (self.generation, older.generation);
-            return Err(format!("generation {own} of a bridge does not come right after {before}"));
+            return Err(format!("bridge generation {own} does not directly follow {before}"));
         }
         self.keeps_quarantine(older)?;
         if self.break_glass && !was_live(&self.target) {
             return Err("a bridge may use break-glass only to roll back".to_owned());
         }
         if self.freeze != older.freeze && !(self.break_glass && self.freeze) {
-            return Err("to freeze a channel, or to end that, takes an operator's key".to_owned());
+            return Err("freezing or unfreezing a channel requires an operator key".to_owned());
         }
         if !self.rollout.as_ref().is_none_or(|rollout| was_live(&rollout.from)) {
-            return Err("the other nodes would go to a version that was never live".to_owned());
+            return Err(
+                "nodes outside the canary would run a version that was never live".to_owned()
+            );
         }
         // Going back is never in anybody's way.
         if was_live(&self.target) {
@@ -236,7 +240,7 @@ impl Directive {
         }
         match &policy.pace {
             Some(pace) if !self.rollout.as_ref().is_some_and(|rollout| pace.fits(rollout)) => {
-                Err(format!("the policy wants a new version to go through {}", pace.shown()))
+                Err(format!("the policy requires a staged rollout with steps {}", pace.shown()))
             }
             _ => Ok(()),
         }
@@ -249,7 +253,9 @@ impl Directive {
         let (known, target) = (digests(&older.quarantined), &self.target);
         if known.contains(&target.digest) {
             let version = &target.version;
-            return Err(format!("{version} was gone back from: again takes an operator's key"));
+            return Err(format!(
+                "{version} was rolled back; releasing it again requires an operator key"
+            ));
         }
         let left = Quarantined::new(&older.target, "");
         let with_left = digests(&left.onto(older.quarantined.clone(), &target.digest));
@@ -258,7 +264,7 @@ impl Directive {
         if older.format == 1 || own == known || own == with_left {
             return Ok(());
         }
-        Err("it changes what was gone back from".to_owned())
+        Err("it changes the list of quarantined versions".to_owned())
     }
 
     /// Whether a channel may begin with this, which a bridge signed: there is nothing before it.
@@ -268,7 +274,11 @@ impl Directive {
             && self.quarantined.is_empty()
             && self.rollout.is_none()
             && !self.freeze;
-        if is_first { Ok(()) } else { Err("a channel does not begin like this".to_owned()) }
+        if is_first {
+            Ok(())
+        } else {
+            Err("it is not a valid first directive of a channel".to_owned())
+        }
     }
 
     /// What whoever leads puts on record above this directive of a bridge, whose signed form is `signed`:
@@ -298,7 +308,11 @@ impl Directive {
             mandate: None,
             ..plan.clone()
         };
-        if *self == same { Ok(()) } else { Err("it is not what the bridge signed".to_owned()) }
+        if *self == same {
+            Ok(())
+        } else {
+            Err("it differs from the directive that the bridge signed".to_owned())
+        }
     }
 }
 
@@ -317,8 +331,8 @@ impl ChannelRecord {
 pub(crate) fn is_vouched(chain: &[Directive]) -> Result<(), String> {
     if chain.len() > BRIDGED_MAX && chain.iter().all(|one| one.format == MANDATED_FORMAT) {
         return Err(format!(
-            "{BRIDGED_MAX} generations in a row are a bridge's: whoever leads confirms them with \
-             controller.key, or an operator releases next"
+            "{BRIDGED_MAX} consecutive generations were signed by a bridge: the leader must \
+             confirm them with controller.key, or an operator must release next"
         ));
     }
     let first = chain.last().filter(|one| one.format == MANDATED_FORMAT && one.previous.is_none());

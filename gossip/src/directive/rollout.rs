@@ -1,8 +1,9 @@
-//! Releases in steps: who is on which version, and what whoever leads may change of them.
+//! Staged rollouts: which nodes run which version, and which changes the leader may make.
 //!
-//! An operator signs the whole plan. The elected leader moves along it with a key of its own: one
-//! step a generation, the end after the last step, or back to the version that the others stayed
-//! on. Everything that it needs stands in the directive, so whoever leads next goes on from there.
+//! An operator signs the whole plan. The elected leader executes it with its own key: it advances
+//! one step per generation, completes the rollout after the last step, or rolls back to the version
+//! that the other nodes stayed on. The directive holds all the state, so a new leader resumes from
+//! it after a failover.
 
 use std::fmt;
 use std::str::FromStr;
@@ -53,7 +54,7 @@ impl FromStr for Step {
             Some(("label", label)) if !label.is_empty() => Ok(Step::Label(label.to_owned())),
             _ => match text.parse::<Share>() {
                 Ok(Share(0)) | Err(_) => {
-                    Err(format!("`{text}` is no step; write 10%, zone=NAME or label=NAME"))
+                    Err(format!("`{text}` is not a step; write 10%, zone=NAME or label=NAME"))
                 }
                 Ok(Share(part)) => Ok(Step::Part(part)),
             },
@@ -80,7 +81,7 @@ impl FromStr for Share {
 
     /// `10%`, `0.5%` or the same without the sign.
     fn from_str(text: &str) -> Result<Share, String> {
-        let wrong = || format!("`{text}` is no share; write 0% to 100%, as in 0.5%");
+        let wrong = || format!("`{text}` is not a percentage; write 0% to 100%, as in 0.5%");
         let number = text.strip_suffix('%').unwrap_or(text);
         let (whole, decimals) = number.split_once('.').unwrap_or((number, "0"));
         let digits = |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
@@ -184,16 +185,19 @@ impl Rollout {
     pub(crate) fn check(&self, target: &BundleRef) -> Result<(), String> {
         let count = self.steps.len();
         if count == 0 || count > STEPS_MAX {
-            return Err(format!("a release has {count} steps, allowed are 1 to {STEPS_MAX}"));
+            return Err(format!("a rollout has {count} steps; it must have 1 to {STEPS_MAX}"));
         }
         if usize::from(self.step) >= count {
-            return Err(format!("step {} of {count} is in force", u16::from(self.step) + 1));
+            return Err(format!(
+                "current step {} is beyond the last step, {count}",
+                u16::from(self.step) + 1
+            ));
         }
         if self.steps.last() != Some(&Step::Part(WHOLE)) {
-            return Err("the last step of a release does not reach every node".to_owned());
+            return Err("the last step of a rollout does not reach every node".to_owned());
         }
         if self.from.digest == target.digest {
-            return Err("a release leads to the version that it leaves".to_owned());
+            return Err("a rollout starts and ends at the same version".to_owned());
         }
         Ok(())
     }
@@ -288,7 +292,7 @@ impl Directive {
             return self.confirms(plan);
         }
         let Some(planned) = plan.rollout.as_ref().filter(|_| plan.plan.is_none()) else {
-            return Err("it carries on what is no plan of a release in steps".to_owned());
+            return Err("it continues a directive that is not a staged rollout plan".to_owned());
         };
         if plan.freeze {
             return Err("the channel is frozen".to_owned());
@@ -327,7 +331,11 @@ impl Directive {
                     && digests(&self.quarantined) == digests(&quarantined)
             }
         };
-        if holds { Ok(()) } else { Err("the operator's plan does not lead there".to_owned()) }
+        if holds {
+            Ok(())
+        } else {
+            Err("it does not follow the operator's rollout plan".to_owned())
+        }
     }
 }
 

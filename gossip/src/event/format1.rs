@@ -1,6 +1,7 @@
-//! What the first release wrote: read for ever, never written.
+//! The event format of release 0.1: always readable, no longer written.
 //!
-//! Its lives were counted from 1 and knew no epochs: they are [`Life`]s of epoch 0.
+//! Its stream incarnations were numbered from 1 and had no epochs; they map to [`Life`]s of epoch
+//! 0.
 
 use bytes::Bytes;
 use serde::Deserialize;

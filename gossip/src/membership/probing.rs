@@ -1,9 +1,9 @@
-//! Whom SWIM probes, and whom it suspects.
+//! The choice of SWIM's probe targets and suspects.
 //!
-//! foca goes round all members. Over TCP that is a TLS handshake for nearly every probe of a large fleet:
-//! ten times all else that an idle node sends. So while there is no news of members, a node probes its two
-//! neighbours on the ring, whose links stand anyway. Every member has two such observers, and their first
-//! suspicion is news, with which everybody goes round again.
+//! foca probes all members in turn. In a large fleet nearly every probe would then need a TLS handshake,
+//! ten times the rest of an idle node's traffic. While membership is stable, a node therefore probes only
+//! its two ring neighbours, to which it is already connected. Every member has two such observers. Their
+//! first suspicion is a membership update, which makes all nodes resume round-robin probing.
 
 use std::collections::BTreeSet;
 

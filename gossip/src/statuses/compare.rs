@@ -1,4 +1,4 @@
-//! Whether two nodes know the same of all others, and how the one that lacks something gets it.
+//! Anti-entropy for statuses: two nodes compare what they know, and the lagging one catches up.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,9 +1,9 @@
-//! How news of nodes reaches all of them: up a tree to one node, and down again to everybody.
+//! Status dissemination: updates are aggregated up a tree to one node and broadcast back down.
 //!
-//! When a release reaches a fleet every node has something to say, and each wants to hear it of all others.
-//! Told from each to all that would be a crowd of small messages. So the member with the lowest id, whom
-//! everybody knows without asking, gathers what comes and tells it together, in *bulletins* along a tree of
-//! its own. The way up is the same tree. Who does not know it yet tells all of its peers.
+//! During a rollout every node's status changes, and every node needs all the others'. All-to-all gossip
+//! would flood the fleet with small messages. Instead the member with the lowest id, which every node can
+//! determine locally, collects the updates and broadcasts them in batches (*bulletins*) along its own tree.
+//! Updates travel up the same tree. A node that does not know the tree yet sends to all its peers.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What a bridge's key can do to a channel, whatever way its records come.
+//! What a bridge's key is authorized to do to a channel, however its records arrive.
 
 use cairn_gossip::directive::{DIRECTIVE_FORMAT, MANDATED_FORMAT};
 use cairn_gossip::notice::Signed;
@@ -100,18 +100,18 @@ fn a_stolen_key_cannot_make_up_what_stood_before() {
         alone(&|one| one.before = vec![version(3)]),
         alone(&|one| one.freeze = true),
     ] {
-        assert!(said.contains("does not begin like this"), "{said}");
+        assert!(said.contains("not a valid first directive"), "{said}");
     }
     let high = Directive { generation: u64::MAX, ..bridges(Some(&first), 2) };
     let said = refused(&on(Some(&first), &high));
-    assert!(said.contains("does not come right after 1"), "{said}");
+    assert!(said.contains("does not directly follow 1"), "{said}");
 
     // A chain of its own making, which hides where it comes from.
     let mut own = bridged(None, 2);
     for target in 3..6 {
         own = bridged(Some(&own), target);
     }
-    assert!(refused(&own).contains("3 generations in a row"), "{}", refused(&own));
+    assert!(refused(&own).contains("3 consecutive generations"), "{}", refused(&own));
 }
 
 #[test]
@@ -143,10 +143,10 @@ fn what_people_went_back_from_stays_away_from_bridges() {
     let back = operators(Some(&second), 1, 1);
     let quarantined = vec![Quarantined::new(&version(2), "drops twice")];
     let back = on(Some(&second), &Directive { quarantined, ..back });
-    assert!(refused(&bridged(Some(&back), 2)).contains("2.0.0 was gone back from"));
+    assert!(refused(&bridged(Some(&back), 2)).contains("2.0.0 was rolled back"));
     // Nor does it get there in two moves.
     let forgets = Directive { quarantined: Vec::new(), ..bridges(Some(&back), 3) };
-    assert!(refused(&on(Some(&back), &forgets)).contains("what was gone back from"));
+    assert!(refused(&on(Some(&back), &forgets)).contains("list of quarantined versions"));
     let third = bridged(Some(&back), 3);
     assert!(third.check(&Keys([0; 32])).is_ok());
     // It may go back itself, and then leaves a version as anybody does.

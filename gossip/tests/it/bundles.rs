@@ -1,4 +1,4 @@
-//! Bundles among a few replicas: everybody gets them, from whoever has them whole.
+//! Bundle transfer among a few replicas: every node gets them from any peer with a complete copy.
 
 use crate::net::{self, Net, directive, node, sign, stranger};
 use crate::replicas::joined;

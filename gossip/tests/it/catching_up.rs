@@ -1,4 +1,4 @@
-//! A node that lacks much: several peers send it, each a part, and what has come counts meanwhile.
+//! Catch-up of a lagging node: several peers each send a part, and partial progress takes effect.
 
 use cairn_gossip::Level;
 

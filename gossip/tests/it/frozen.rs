@@ -1,5 +1,5 @@
-//! Samples written once by the release that first had a format: every later one reads them, and what
-//! it still writes are the same bytes.
+//! Golden files, written once by the release that introduced a format. Every later release must read
+//! them, and must produce the same bytes for the formats it still writes.
 
 use std::fmt::Debug;
 

@@ -1,4 +1,5 @@
-//! What must hold for all inputs: codecs round-trip, joins are joins, no bytes panic.
+//! Properties for all inputs: codecs round-trip, merges obey the semilattice laws, and no input
+//! panics.
 
 use crate::net::{Net, addr, bundle, directive, event, sign, stranger};
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! A few replicas together: what is published arrives once everywhere, whatever is lost.
+//! A few replicas together: published events arrive exactly once on every node, despite loss.
 
 use std::time::Duration;
 

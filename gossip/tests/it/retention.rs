@@ -1,4 +1,4 @@
-//! Old events go, and everybody knows that they were there.
+//! Old events expire, and every node still records that they were seen.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Random faults on a few replicas: when they end, everybody agrees and nothing came twice.
+//! Random faults on a few replicas: afterwards all nodes converge and nothing was delivered twice.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! What it costs to tell everybody: sends, bytes and time.
+//! The cost of a broadcast in messages, bytes and time.
 
 use bytes::Bytes;
 use cairn_gossip::{ChannelRecord, Input, Level};
