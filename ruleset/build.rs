@@ -1,5 +1,5 @@
-//! Gathers the pages of `errors` into the compiler, so that `cairn explain` needs no files
-//! and no network. Only what is there is gathered; the tests say which page is missing.
+//! Embeds the pages in `errors` in the compiler, so that `cairn explain` needs no files or network.
+//! Missing pages are skipped here and reported by the tests.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};

@@ -1,7 +1,7 @@
-//! What happened in one run, in order: the only thing that the invariants judge.
+//! The ordered history of one run, which is the only input of the invariants.
 //!
-//! The simulation writes it, and so can a test over real processes: nothing in it needs the
-//! inside of a node. Nodes, publishers and consumers are numbered by whoever writes.
+//! Both the simulation and real-process tests can record one, because it needs no access to a
+//! node's internals. The recorder numbers the nodes, publishers and consumers.
 
 use std::collections::BTreeMap;
 

@@ -1,10 +1,10 @@
 //! Seeded simulation of the agent cores, the history checker, and a TCP proxy that breaks connections.
 //!
-//! - [`history`] is what an observer outside the nodes saw; [`invariant`] judges it, one promise
-//!   a file. Both serve the simulation and tests over real processes.
+//! - [`history`] is what an observer outside the nodes saw; [`invariant`] checks it, one property
+//!   per file. Both serve the simulation and real-process tests.
 //! - [`timeline`] is the ground truth of a control-plane run, for the invariants C1 to C4 and C8.
 //! - [`sim`] runs the shipping cores in virtual time under seeded faults.
-//! - [`proxy`] stands between real processes and breaks their connections.
+//! - [`proxy`] sits between real processes and breaks their connections.
 //!
 //! This crate is internal to Cairn: its API can change in any release.
 

@@ -6,8 +6,8 @@
 //! silent (connections stay open, no byte passes). It counts what it did, so that a test can
 //! prove that there was something to survive.
 //!
-//! The choice of victims comes from a seed; the instants at which it strikes come from the real
-//! clock, because what it attacks are real processes.
+//! A seed selects the connections to break. Fault timing comes from the real clock, because the
+//! targets are real processes.
 
 use std::collections::BTreeMap;
 use std::io;

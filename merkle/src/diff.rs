@@ -1,4 +1,4 @@
-//! Finding what another replica has that differs, by asking for summaries.
+//! Finds the entries in which another replica differs, by requesting summaries.
 
 use std::collections::BTreeSet;
 use std::fmt;

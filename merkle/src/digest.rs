@@ -1,4 +1,4 @@
-//! Names for content: 32 bytes of BLAKE3.
+//! Content digests: 32 bytes of BLAKE3.
 
 use std::fmt;
 use std::str::FromStr;

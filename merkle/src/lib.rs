@@ -1,4 +1,4 @@
-//! Digests and the incremental Merkle trie that finds what a replica misses.
+//! Digests, and an incremental Merkle trie that finds the entries a replica is missing.
 //!
 //! # The trie
 //! A hash tree (Merkle, *A Digital Signature Based on a Conventional Encryption Function*, CRYPTO
@@ -12,7 +12,7 @@
 //! rebuilds for a change.
 //!
 //! # The exchange
-//! [`Diff`] is the side that pulls, [`Trie::summary`] the side that answers. Nothing here sends:
+//! [`Diff`] is the pulling side and [`Trie::summary`] the responding side. The crate does no I/O:
 //!
 //! ```
 //! use cairn_merkle::{Diff, Digest, Trie};
@@ -34,11 +34,11 @@
 //! ```
 //!
 //! A diff of d among n keys takes O(d log n) bytes and at most one round trip for each of the
-//! ⌈log₁₆ n⌉ levels. Two devices lower that: the root tells two levels at once, and a part of at
-//! most [`LEAVES_MAX`] entries is told in full. A difference of 10 among 10⁶ keys takes four
-//! round trips and under 20 KB (`benches/trie.rs`).
+//! ⌈log₁₆ n⌉ levels. Two optimizations reduce that: the root's summary covers two levels, and a
+//! subtree of at most [`LEAVES_MAX`] entries is sent in full. A difference of 10 among 10⁶ keys
+//! takes four round trips and under 20 KB (`benches/trie.rs`).
 //!
-//! Whatever the other side answers, a session ends: each answer uses up a question, questions only
+//! A session terminates whatever the peer responds: each response consumes a request, requests only
 //! go deeper, and [`DiffLimits`] bounds their number.
 
 mod diff;

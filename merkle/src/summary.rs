@@ -1,4 +1,4 @@
-//! What one replica tells another about a part of its trie.
+//! The summary of a subtree that one replica sends to another.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,8 +1,8 @@
-//! One version of a rule set, opened up for tools that compare or list: `plan`, `breaking`,
+//! One version of a rule set, decoded for tools that compare or list: `plan`, `breaking`,
 //! `calendar`, `codegen`.
 //!
-//! It is made from a bundle's parts, whoever holds them (a folder that was just compiled, a file,
-//! an agent); sources bring the program and their words along.
+//! It is built from a bundle's parts, whether they come from a freshly compiled folder, a file or
+//! an agent. Sources also provide the program and its original text.
 
 use std::collections::BTreeMap;
 

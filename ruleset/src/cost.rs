@@ -1,9 +1,9 @@
 //! What a rule set costs in the worst case, known before it runs.
 //!
-//! A fragment has no branches and no loops, so its worst case is its only case: the proof of the
-//! loader counts exactly the instructions that one evaluation executes. *Operations* are what the
-//! author can see of that: operators, literals and references of a rule, with the conditions that
-//! it names put in their places. Counters cost memory for each player that an evaluator owns.
+//! A fragment has no branches and no loops, so its worst case is its only case: the loader's
+//! validation counts exactly the instructions that one evaluation executes. *Operations* are the
+//! author-visible measure: operators, literals and references of a rule, with named conditions
+//! inlined. Counters cost memory for each player that an evaluator owns.
 
 use crate::emit;
 use crate::ir::{Expr, FragmentDef, Program};

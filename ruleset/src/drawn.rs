@@ -1,6 +1,6 @@
-//! The names that draws follow: `chance`, `pick` and the rolls of a rule follow the rule's name,
-//! `bucket` that of what holds it, a timer's jitter the timer's. Under another name the odds are the
-//! same and the results are not.
+//! The names that key random draws. `chance`, `pick` and a rule's rolls use the rule's name,
+//! `bucket` the name of its enclosing declaration, and jitter the timer's name. A rename keeps the
+//! odds but changes the results.
 
 use std::collections::BTreeSet;
 

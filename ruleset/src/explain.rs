@@ -1,5 +1,5 @@
-//! Why an expression has its value: every part of it with its own value and place, and which of
-//! them decided.
+//! Explains an expression's value: the value and span of each subexpression, and which ones were
+//! decisive.
 //!
 //! This is off the hot path: it evaluates each part by itself on the reference interpreter, from
 //! the table that [`crate::lang::check_with_trace`] keeps beside the program.

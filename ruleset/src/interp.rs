@@ -1,4 +1,4 @@
-//! The reference interpreter: small, obvious, and what every other back end is held against.
+//! The reference interpreter: small, simple, and the oracle for every other back end.
 //!
 //! It walks the typed tree and writes the same output bytes as a compiled fragment. Both arms of a
 //! conditional are evaluated, as generated code does, so even a fault (which the checker excludes)

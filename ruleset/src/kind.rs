@@ -1,4 +1,4 @@
-//! The kinds of things that a version holds and another one may have changed.
+//! The kinds of items that can differ between two versions.
 
 use serde::Serialize;
 

@@ -1,4 +1,4 @@
-//! The rule language and its tools, and, from [`cairn_bundle`], the bundles that come of it.
+//! The rule language and its tools, with the bundle types re-exported from [`cairn_bundle`].
 
 pub mod breaking;
 pub mod calendar;

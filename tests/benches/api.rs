@@ -1,9 +1,9 @@
-//! What an evaluation costs an agent in processor time, by the door through which it is asked: the socket in
-//! batches, HTTP in batches, HTTP alone. `CAIRN_RIVAL=path/to/another/cairn` is asked the same, in turn, through
-//! the doors that it has. `CAIRN_UNDER_TEST` names another build of this version.
+//! Benchmarks an agent's CPU time per evaluation, by interface: batched socket, batched HTTP and single HTTP
+//! requests. `CAIRN_RIVAL=path/to/another/cairn` names a baseline, which is measured in alternation on the
+//! interfaces that it has. `CAIRN_UNDER_TEST` names another build of this version.
 //!
-//! Processor time is that of the whole agent, as the kernel counts it. On a virtual machine the same work
-//! may take twice as much from one second to the next, so the fastest round stands beside the median.
+//! CPU time is that of the whole agent, as the kernel reports it. On a virtual machine the same work can
+//! take twice as long from one second to the next, so the fastest round is reported with the median.
 #![allow(clippy::disallowed_methods, reason = "a bench starts real processes")]
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};

@@ -1,5 +1,5 @@
-//! How long a new node takes to have 100,000 events that it lacks, and how long its loop, which games and
-//! consumers wait for, leaves a question unanswered meanwhile.
+//! Benchmarks how long a new node takes to catch up on 100,000 events, and the latency of its main loop,
+//! on which games and consumers wait, during that time.
 //!
 //! `cargo xtask bench catching_up`. Four agents have the events and a fifth one joins; all share this
 //! process, this machine's cores and one disk.

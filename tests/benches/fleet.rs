@@ -1,11 +1,11 @@
-//! Figures of whole fleets on the example rule set: sizes, compile time, the time of one delta
+//! Benchmarks of whole fleets on the example rule set: sizes, compile time, the time of one delta
 //! and of a rollback to 5 and to 50 agents, the memory of one agent, simulated node-hours.
 //!
 //! `cargo xtask bench fleet`. All agents of one fleet share this process, this machine's two cores
-//! and one disk (a memory disk when there is one: the output says which), so a figure for 50
-//! agents is 50 times the work of a real node on the cores of one.
+//! and one disk (a memory disk when there is one: the output says which), so a result for 50 agents
+//! is 50 times the work of a real node on the cores of one.
 //!
-//! Only agent 0 talks to the coordinator; the others hear by gossip alone.
+//! Only agent 0 talks to the coordinator; the others learn only through gossip.
 #![allow(clippy::disallowed_methods, reason = "a bench reads the real clock")]
 
 use std::path::{Path, PathBuf};

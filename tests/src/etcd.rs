@@ -1,8 +1,8 @@
-//! Real etcd servers of our own, alone or three that are one etcd: own ports, own data, own names, ended
-//! with their owner.
+//! Real etcd servers, standalone or as a three-member cluster, with private ports, data and names. They
+//! stop when their owner is dropped.
 //!
-//! A fixed port once wrote into somebody else's etcd, so nothing is written before *our* child
-//! has answered with *our* member name.
+//! To avoid writing to an unrelated etcd on the same port, nothing is written until the child
+//! process has responded with the expected member name.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};

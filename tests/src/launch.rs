@@ -1,4 +1,4 @@
-//! Starting a program and knowing when it is there.
+//! Starts a process and waits until it is ready.
 
 use std::process::Stdio;
 

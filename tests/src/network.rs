@@ -1,7 +1,7 @@
-//! Hosts of our own: network namespaces that hear only each other, joined by a switch.
+//! Private test hosts: isolated network namespaces joined by a switch.
 //!
-//! Everything lies inside the namespaces, so nothing of the machine's own network is touched, and
-//! names and addresses meet nobody else's.
+//! Everything stays inside the namespaces, so the machine's own network is untouched and names and
+//! addresses cannot collide.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;

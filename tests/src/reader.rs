@@ -1,4 +1,4 @@
-//! Who reads rules at an agent and wants to know when they change.
+//! A client that reads rules from an agent and watches for changes.
 
 use anyhow::{Context, Result};
 use cairn_merkle::Digest;

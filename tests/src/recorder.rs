@@ -1,5 +1,5 @@
-//! Writes down what an observer outside the agents saw, for the one checker that simulation and
-//! real processes share.
+//! Records what an observer outside the agents saw, for the checker that the simulation and
+//! real-process tests share.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,4 +1,4 @@
-//! The seed of a test over real processes: drawn anew each time, printed, and settable.
+//! The seed of a real-process test: random for each run, printed, and overridable.
 
 use anyhow::{Context, Result};
 

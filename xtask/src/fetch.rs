@@ -1,4 +1,4 @@
-//! Fetches from registries below `target/tools`, and says plainly what it does.
+//! Downloads tools from package registries into `target/tools`, and logs each step.
 //!
 //! Nothing is installed into the system: a Debian package is unpacked, never configured, so that no service
 //! starts and no file lands outside the clone. Progress goes to standard error, because `cargo xtask tools`

@@ -1,8 +1,8 @@
 //! `fuzz`: the targets of `ruleset/src/fuzz` under libFuzzer, on the stable toolchain.
 //!
-//! The coverage that libFuzzer follows comes from a pass of the stable code generator, so no
-//! nightly compiler and no sanitizer is needed: the code under test has no `unsafe`, and what a
-//! fuzzer can find in it are panics, overflows (checked in this profile), hangs and memory.
+//! libFuzzer's coverage instrumentation comes from a pass of the stable code generator, so no
+//! nightly compiler and no sanitizer is needed: the code under test has no `unsafe`, and a fuzzer
+//! can find only panics, overflows (checked in this profile), hangs and excessive memory use.
 
 use std::path::PathBuf;
 
@@ -71,8 +71,8 @@ Usage: cargo xtask fuzz TARGET [--runs N] [--planted]
 
   TARGET       lexer, parser, compiler, loader or decoder
   --runs N     stop after N inputs (default: 10000000)
-  --planted    with the bug that was planted for this target: must end with a finding
-  seeds        write fuzz/corpus anew from the documentation, the examples and what they compile to
+  --planted    enable this target's seeded defect; the run must find it
+  seeds        regenerate fuzz/corpus from the documentation, the examples and what they compile to
 ";
 
 /// Runs one target, or writes the seeds.
@@ -84,7 +84,7 @@ Usage: cargo xtask fuzz TARGET [--runs N] [--planted]
 /// A misuse; a finding; with `--planted`, that there was none.
 pub(crate) fn fuzz(args: &[String]) -> Result<(), String> {
     let mut args = args.iter();
-    let name = args.next().ok_or_else(|| format!("fuzz what?\n\n{USAGE}"))?;
+    let name = args.next().ok_or_else(|| format!("no fuzz target given\n\n{USAGE}"))?;
     if name == "seeds" {
         let mut command = cargo();
         command.args(["run", "--quiet", "--locked", "--example", "seeds"]);
@@ -111,12 +111,12 @@ pub(crate) fn fuzz(args: &[String]) -> Result<(), String> {
     let outcome = launch(target, planted, runs);
     match (planted, outcome) {
         (false, outcome) => outcome,
-        (true, Ok(())) => Err(format!("{name} ran {runs} inputs and missed its planted bug")),
+        (true, Ok(())) => Err(format!("{name} ran {runs} inputs and missed its seeded defect")),
         // It may have failed for another reason: no memory, a dictionary that it cannot read.
         (true, Err(error)) => match crashes(target)?.as_slice() {
-            [] => Err(format!("{error}, and not by its planted bug")),
+            [] => Err(format!("{error}, but not because of its seeded defect")),
             [crash, ..] => {
-                eprintln!("\nfuzz: {name} found the bug planted for it: {}", crash.display());
+                eprintln!("\nfuzz: {name} found its seeded defect: {}", crash.display());
                 Ok(())
             }
         },

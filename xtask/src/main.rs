@@ -41,7 +41,7 @@ Usage: cargo xtask <command>
                   tests, unless CAIRN_PREVIOUS names its binary
   verify --ci     the part of verify that `cargo test --workspace` does not cover; needs root
   fix             format and apply the lints' own suggestions
-  tools           fetch what the tests need and is not installed (etcd, Node, Go, Mono, Chromium,
+  tools           fetch the missing tools that the tests need (etcd, Node, Go, Mono, Chromium,
                   Helm, a Kubernetes API server)
   sim [args]      run the simulation: --seed N replays one, --seeds A..B a range, --help lists more
   agree [args]    differential test of the back ends on random rule sets: --programs N,

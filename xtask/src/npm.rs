@@ -1,4 +1,4 @@
-//! Packages of npm, fetched with a Node that is found or fetched first.
+//! npm packages, fetched with an installed Node or one that is downloaded first.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

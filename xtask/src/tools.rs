@@ -1,4 +1,4 @@
-//! Finds what the tests need, or has it fetched below `target/tools`.
+//! Finds the tools that the tests need, or downloads them into `target/tools`.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};

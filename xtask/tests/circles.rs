@@ -1,7 +1,7 @@
-//! No two top-level modules of a crate need each other, straight or round about: so each can be read
-//! with those below it, and moved.
+//! The top-level modules of a crate have no dependency cycles, so each can be read with only the
+//! modules below it, and moved.
 //!
-//! What a module needs are the paths that it writes from the crate's root. Tests may need anything.
+//! A module's dependencies are the paths that it names from the crate root. Tests are exempt.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;

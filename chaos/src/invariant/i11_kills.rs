@@ -1,5 +1,5 @@
-//! I11: what is switched off is off for every game at a node from the moment that the node knows it,
-//! over activations and restarts, and every node gets to know it.
+//! I11: a kill switch applies to every game on a node from the moment the node receives it, across
+//! activations and restarts, and every node eventually receives it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! I13: whatever floods a node, what it holds stays within its limits.
+//! I13: a node's memory use stays within its limits under any flood.
 
 use super::Violation;
 use crate::history::{Happened, History, Quantity};

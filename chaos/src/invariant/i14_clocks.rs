@@ -1,6 +1,7 @@
-//! I14: wall clocks decide nothing that nodes do with events.
+//! I14: wall clocks do not affect how nodes handle events.
 //!
-//! Looks at the traces of two runs of one seed instead of a history: in one of them clocks jump.
+//! Compares the traces of two runs of one seed, one with clock jumps, instead of checking a
+//! history.
 
 use cairn_gossip::Time;
 

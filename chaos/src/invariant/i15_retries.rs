@@ -1,4 +1,4 @@
-//! I15: what is tried again writes nothing durable.
+//! I15: a retry writes nothing durable.
 
 use super::Violation;
 use crate::history::{Happened, History};

@@ -1,4 +1,4 @@
-//! I16: no input breaks a node, and a bad bundle costs each node one rejection: a sound one none.
+//! I16: no input crashes a node. Each node rejects a bad bundle once, and a valid one never.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,6 @@
 //! I17: what the Merkle exchange finds is exactly what comparing every key finds.
 //!
-//! Looks at two tries instead of a history.
+//! Checks two tries instead of a history.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
 //! I18: the same seed gives the same trace.
 //!
-//! Looks at the hashes of two runs instead of a history.
+//! Compares the hashes of two runs instead of checking a history.
 
 use cairn_gossip::Time;
 

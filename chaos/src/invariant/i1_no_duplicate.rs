@@ -1,9 +1,10 @@
 //! I1: no consumer sees an event twice.
 //!
-//! Within a session never, whatever breaks below it. Over sessions: a consumer that commits the
-//! cursor with its effect never; one whose cursor the node keeps never at or below an ack that
-//! this node answered. Two copies under one key are one event, unless the first was lost with its host
-//! before any other node had it: then nobody can know that it was ever given.
+//! Within a session this holds under any fault. Across sessions it holds for a consumer that commits
+//! the cursor together with its effects; a consumer whose cursor the node stores never sees a
+//! duplicate at or below an ack that this node confirmed. Two copies with one idempotency key are one
+//! event, unless the first was lost with its host before it was replicated, which leaves no record of
+//! its delivery.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,8 +1,8 @@
-//! I2: what was accepted, and what anybody was given, reaches every subscribed consumer.
+//! I2: every event that was accepted, or delivered to anyone, reaches every subscribed consumer.
 //!
-//! Judged at the end, after the fleet had time to settle. A consumer is owed every event outside
-//! the cursor of its first session, on a topic it asked for, and every timer that came due since; a copy
-//! under the same key counts. What nobody was told to be accepted may be lost with its host.
+//! Checked at the end, after the fleet has had time to converge. A consumer must receive every event on
+//! its topics outside the cursor of its first session, and every timer that came due since; a copy with
+//! the same key counts. An unacknowledged event may be lost with its host.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! I4: one id stands for one payload, everywhere and always.
+//! I4: an id identifies the same payload on every node, at all times.
 
 use std::collections::BTreeMap;
 

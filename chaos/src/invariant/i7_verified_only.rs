@@ -1,4 +1,4 @@
-//! I7: only a bundle that is wholly there, verified and staged becomes live.
+//! I7: only a complete, verified and staged bundle becomes live.
 
 use super::Violation;
 use crate::history::{Happened, History};

@@ -1,6 +1,6 @@
-//! One invariant a file. Each is a pure function of a [`History`], so
-//! that the simulation and tests over real processes are judged alike; the three that look at
-//! structures instead of histories (Merkle diff, repeated traces, clocks) say so.
+//! One invariant per file. Each is a pure function of a [`History`], so the simulation and
+//! real-process tests are checked identically. The three that check other structures (Merkle diff,
+//! repeated traces, clocks) note this in their headers.
 //!
 //! The control-plane invariants (`c*`) are pure functions of a [`Timeline`].
 

@@ -1,7 +1,7 @@
-//! Bugs that can be put back, to prove that the checkers see them.
+//! Seeded defects (mutation tests), which prove that the checkers detect bugs.
 //!
-//! Those of the cores stand there as `Defects`. The others are mistakes of a shell or of a client, put
-//! into the simulated ones: the cores must not hide them.
+//! Defects of the cores are defined there, as `Defects`. The others are bugs in a shell or a client,
+//! injected into the simulated ones; the cores must not mask them.
 
 /// A bug that can be put back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! Seeded chance: small, fast, and the same in every process.
+//! A seeded random number generator: small, fast, and identical in every process.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What is simulated, and how badly it is treated.
+//! The simulation's configuration: the fleet and the intensity of faults.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! Clients that consume: one kind trusts the node with its cursor, the other commits it together
-//! with its effect and wanders.
+//! Simulated consumers. One kind stores its cursor on the node; the other commits it together with
+//! its effects and moves between nodes.
 
 use std::time::Duration;
 

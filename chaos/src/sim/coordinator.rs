@@ -1,5 +1,5 @@
-//! A coordinator that orders directives, and what reaches nodes from it: mostly the newest, here and
-//! there something old or nothing, and now and then it was set back itself.
+//! A simulated coordinator that orders directives. Nodes usually receive the newest one, sometimes a
+//! stale one or none, and occasionally the coordinator itself reverts to an older state.
 
 use cairn_gossip::{
     Body, BundleHead, ChannelRecord, Directive, Epoch, Frame, Input, SignedBatch, SignedDirective,

@@ -1,4 +1,4 @@
-//! A disk that tells the truth about fsync: what was not synced may be gone after a crash.
+//! A simulated disk with fsync semantics: unsynced data may be lost in a crash.
 //!
 //! Transactions become durable one after another. A crash keeps a prefix of those in flight; of
 //! the first one lost, files may have been renamed already while the database commit is missing,

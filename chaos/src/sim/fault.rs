@@ -1,4 +1,4 @@
-//! What the world does to the fleet until it stops: who is struck, and what happens to the network.
+//! Fault injection: which nodes are hit, and what happens to the network, until faults stop.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! From a staged version to what games on a machine read: images are a cache that a power failure may
-//! tear, so what is to be mapped is looked at first.
+//! From a staged version to what games on a machine read. Images are a cache that a power failure can
+//! tear, so each is validated before it is mapped.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! A node that tells forged things: what is signed, changed by a byte. Everybody goes on as before.
+//! A node that sends forgeries: signed data with one byte changed. The other nodes must be
+//! unaffected.
 
 use cairn_gossip::{Frame, Input};
 

@@ -1,5 +1,4 @@
-//! What happens to machines: disks that are lost, copied, set back, damaged or full, memory that is
-//! short, clocks that jump.
+//! Machine faults: lost, copied, reverted, corrupt or full disks, low memory, and clock jumps.
 
 use std::time::Duration;
 

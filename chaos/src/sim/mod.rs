@@ -1,14 +1,14 @@
 //! A deterministic simulation of a fleet, in virtual time, on exactly the cores that ship.
 //!
-//! [`run`] drives one [`cairn_core::Agent`] per node through a queue of happenings. One seed
-//! decides everything: latencies, what the world does to machines, disks and the network, what clients
-//! publish and where consumers go. What clients and an outside observer see is written into a
-//! [`History`] and judged by [`crate::invariant`]. Nothing here reads a clock, so a fleet-hour costs
-//! milliseconds and a seed replays in any process.
+//! [`run`] drives one [`cairn_core::Agent`] per node through a queue of simulation events. One seed
+//! decides everything: latencies, the faults of machines, disks and the network, what clients publish
+//! and where consumers go. What clients and an outside observer see is written into a [`History`] and
+//! checked by [`crate::invariant`]. Nothing here reads a clock, so a fleet-hour costs milliseconds and
+//! a seed replays in any process.
 //!
-//! What happens to a fleet is a schedule that is drawn before the run, so [`shrink()`] can leave parts of
-//! it out until only what breaks a promise is left. [`BUGS`] can be put back, to prove that the checkers
-//! see. [`spread()`] measures a large fleet in three regions instead of breaking it.
+//! The fault schedule is drawn before the run, so [`shrink()`] can reduce it to the faults that violate
+//! an invariant. [`BUGS`] are seeded defects that prove the checkers work. [`spread()`] benchmarks a
+//! large fleet in three regions instead of injecting faults.
 //!
 //! [`control`] runs the control plane on the same cores, network and disks.
 

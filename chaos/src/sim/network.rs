@@ -1,10 +1,10 @@
-//! Connections between processes: what travels, what is lost, what comes twice.
+//! Simulated connections between processes, with loss and duplication.
 //!
-//! A connection is TCP between two processes and carries frames in both directions, whoever dialled
+//! A connection is TCP between two processes and carries frames in both directions, whichever dialled
 //! it. In one direction of it frames keep their order; on two connections they overtake each other.
 //! Loss is a connection that breaks with what was in flight. A shell that cannot know whether its
-//! last frames arrived may send them again on the next connection. Whoever reads too slowly lets the
-//! other side's outbox fill.
+//! last frames arrived may send them again on the next connection. A slow reader fills the sender's
+//! outbox.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! One machine and the process on it: what each start begins with, and what a crash takes.
+//! One machine and its process: the state at each start, and what a crash loses.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{Ipv4Addr, SocketAddr};

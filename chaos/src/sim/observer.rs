@@ -1,4 +1,5 @@
-//! An observer who looks into the nodes now and then: how much they keep, and whether their tries agree.
+//! An observer that periodically inspects the nodes: the size of their state, and whether their tries
+//! agree.
 
 use super::coordinator::EPOCHS_KEPT;
 use super::outbox::OUTBOX_BYTES_MAX;

@@ -1,4 +1,4 @@
-//! What waits for one peer: the most urgent first, bounded in bytes, as in the agent's links.
+//! The send queue for one peer: prioritized and bounded in bytes, as in the agent's links.
 
 use std::collections::VecDeque;
 

@@ -1,5 +1,5 @@
-//! Clients that publish, retry with one idempotency key until they know, and sometimes forget
-//! that they knew.
+//! Simulated publishers. They retry with one idempotency key until they learn the outcome, and
+//! sometimes retry even after that.
 
 use std::time::Duration;
 

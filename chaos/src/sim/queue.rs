@@ -1,4 +1,4 @@
-//! Virtual time: what happens next.
+//! The simulation's event queue, in virtual time.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

@@ -1,4 +1,4 @@
-//! Three regions: how far it is from one machine to another.
+//! Three regions, and the latency between machines.
 
 use std::time::Duration;
 

@@ -1,5 +1,4 @@
-//! What the world does to a fleet, and when: decided before a run begins, so that a part of it can be
-//! left out.
+//! The fault schedule. It is drawn before a run begins, so that parts of it can be removed.
 
 use std::fmt;
 use std::time::Duration;

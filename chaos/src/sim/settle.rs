@@ -1,4 +1,4 @@
-//! The end: faults stop, and the fleet has a bounded time to agree (I10).
+//! The final phase: faults stop, and the fleet has a bounded time to converge (I10).
 
 use std::time::Duration;
 

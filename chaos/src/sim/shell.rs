@@ -1,4 +1,4 @@
-//! One node's shell: what tokio, redb and the file system are in the binary.
+//! One node's simulated shell, which replaces tokio, redb and the file system.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};

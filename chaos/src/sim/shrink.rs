@@ -1,4 +1,4 @@
-//! A schedule without what a failure does not need.
+//! Shrinks a fault schedule to the faults that a failure needs.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! How much a node keeps of what must not grow with time.
+//! The size of the node state that must not grow over time.
 
 use super::node::Node;
 

@@ -1,4 +1,4 @@
-//! The trace of a run as one number (I18), and as text when somebody reads along.
+//! The trace of a run as a hash (I18), and optionally as text.
 
 use cairn_gossip::Time;
 

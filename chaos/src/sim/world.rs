@@ -1,4 +1,4 @@
-//! The fleet, its clients and its fate, moved on one happening at a time.
+//! The fleet, its clients and its fault schedule, advanced one simulation event at a time.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;

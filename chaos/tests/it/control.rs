@@ -1,4 +1,4 @@
-//! The control-plane mode: seeds without violations, determinism, and planted bugs.
+//! The control-plane mode: seeds without violations, determinism, and seeded defects.
 
 use cairn_chaos::sim::control::{BUGS, Config, Coverage, hunt, run};
 

@@ -1,4 +1,4 @@
-//! Each invariant on a hand-made history: it sees the broken one and lets the good one pass.
+//! Each invariant on constructed histories: it rejects the faulty one and accepts the correct one.
 
 use cairn_chaos::history::{Happened, History, Keeping, Quantity};
 use cairn_chaos::invariant::{self, i17_merkle_diff, i18_same_trace};

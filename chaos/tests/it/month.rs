@@ -1,5 +1,5 @@
-//! Thirty days in which whoever publishes restarts and hosts come and go: what nodes keep stays
-//! within limits, nothing old comes back, and nothing that was accepted is lost.
+//! Thirty days of publisher restarts and host churn: node state stays within limits, no old event
+//! is redelivered, and no accepted event is lost.
 
 use std::time::Duration;
 

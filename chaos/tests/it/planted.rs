@@ -1,4 +1,4 @@
-//! Every bug of the table, put back, is found within a thousand seeds: the checkers see.
+//! The checkers detect every seeded defect within a thousand seeds.
 
 use cairn_chaos::sim::{BUGS, Planted, SimConfig, hunt};
 

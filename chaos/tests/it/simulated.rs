@@ -1,4 +1,4 @@
-//! How much the tests simulate: `cargo xtask verify` says it at their end.
+//! Records the amount of simulated time, which `cargo xtask verify` reports at the end.
 
 use std::fs;
 use std::path::Path;

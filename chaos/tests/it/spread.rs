@@ -1,7 +1,7 @@
-//! A fleet in three regions, with everything as it ships: news reaches every node, a tree carries it to
-//! each about once, and those who are left agree soon after a fifth of them is lost.
+//! A fleet in three regions with the production configuration: updates reach every node, about once
+//! each over the broadcast tree, and the survivors converge soon after a fifth of the nodes fail.
 //!
-//! `cargo xtask sim --spread` says the same of 500 nodes, in minutes.
+//! `cargo xtask sim --spread` measures the same for 500 nodes, which takes minutes.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Deserialisation that refuses a length before it allocates for it.
+//! Deserialisation that checks a length before allocating for it.
 
 use std::fmt;
 use std::marker::PhantomData;

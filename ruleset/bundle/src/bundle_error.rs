@@ -1,4 +1,4 @@
-//! Why a bundle was refused.
+//! The reasons for rejecting a bundle.
 
 use cairn_merkle::Digest;
 

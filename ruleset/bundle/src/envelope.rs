@@ -1,4 +1,4 @@
-//! The envelope: a manifest's bytes with the signatures under them.
+//! The envelope: a manifest's bytes and their signatures.
 
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};

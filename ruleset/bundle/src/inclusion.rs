@@ -1,9 +1,9 @@
 //! The root over a bundle's fragments, and proofs that one of them belongs to it.
 //!
 //! The tree is `rs_merkle`'s with BLAKE3 and two corrections. Its default hash of a node is the
-//! hash of two hashes, so an inner node passes for a leaf: here a leaf is hashed after a byte 0
-//! and a node after a byte 1, as in RFC 6962, section 2.1. And its root does not tell how many
-//! leaves there are: here the root that is signed is the hash of (tree root, count).
+//! hash of two hashes, so an inner node can pose as a leaf: here a leaf is hashed after a byte 0
+//! and a node after a byte 1, as in RFC 6962, section 2.1. Its root also does not commit to the
+//! number of leaves: here the signed root is the hash of (tree root, count).
 //!
 //! Cost: root and proof O(n) hashes for n fragments; verifying O(log n) hashes, and the proof is
 //! 32 × ⌈log₂ n⌉ bytes at most.

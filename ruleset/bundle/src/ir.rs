@@ -1,8 +1,8 @@
 //! The typed intermediate representation: names resolved to dense indices, every value an `i64`.
 //!
-//! The checker makes one [`Program`] from the sources; the interpreter evaluates it directly and
-//! the emitters translate it. Nothing in here can fail: what could (overflow, division by zero, a
-//! chance outside [0, 1]) was refused by the checker's interval analysis.
+//! The checker builds one [`Program`] from the sources; the interpreter evaluates it directly and
+//! the emitters translate it. Evaluation cannot fail: the checker's interval analysis has rejected
+//! overflow, division by zero and probabilities outside [0, 1].
 //!
 //! # Values
 //! | type | representation |

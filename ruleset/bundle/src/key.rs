@@ -1,8 +1,8 @@
-//! ed25519 keys: who signs, and how a signature is bound to what it is for.
+//! ed25519 keys, and the domain separation that binds a signature to its purpose.
 //!
-//! What is signed is never the bytes alone but [`Digest::derive`] of a domain and the bytes, so a
-//! signature under a directive is worthless under a manifest. Verification is `verify_strict`
-//! (no malleable signatures, no keys of small order).
+//! A signature covers [`Digest::derive`] of a domain and the bytes, never the bytes alone, so a
+//! directive's signature is invalid for a manifest. Verification is `verify_strict` (no malleable
+//! signatures, no keys of small order).
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! Where things lie in a fragment's memory; shared by every back end and by the hosts.
+//! The memory layout of a fragment, shared by every back end and by the hosts.
 //!
 //! | offset | what |
 //! |---|---|

@@ -1,13 +1,13 @@
-//! What a bundle holds, and how it is checked, mapped and read: all that agents and games need of
-//! rules, without the language that they are written in.
+//! The bundle format, and how a bundle is validated, mapped and read. This is all that agents and
+//! games need to run rules; it does not include the rule language.
 //!
-//! | module | noun |
+//! | module | purpose |
 //! |---|---|
-//! | [`ir`], [`meta`] | rules as data: the program, and what is kept beside its code |
+//! | [`ir`], [`meta`] | rules as data: the program and its metadata |
 //! | [`manifest`], [`inclusion`], [`envelope`], [`upload`] | a bundle, from its fragments to the file |
-//! | [`key`], [`trust`] | who signed it |
-//! | [`whitelist`], [`layout`] | what code may do, and where its inputs and outputs stand |
-//! | [`image`], [`page`], [`scope`] | what games map, with the parameters of their place |
+//! | [`key`], [`trust`] | signatures and trusted keys |
+//! | [`whitelist`], [`layout`] | the permitted code, and the layout of its inputs and outputs |
+//! | [`image`], [`page`], [`scope`] | what games map, with the parameters of their zone and shard |
 //! | [`loot`], [`pity`], [`rng`], [`schedule`] | rolls, draws and timers |
 
 mod bounded;

@@ -1,4 +1,4 @@
-//! Every size that a bundle may have. They are checked before memory is spent.
+//! The size limits of a bundle. They are checked before memory is allocated.
 
 /// Largest encoded [`crate::manifest::Manifest`]. A larger one is refused unread.
 pub const MANIFEST_BYTES_MAX: usize = 1 << 20;

@@ -1,5 +1,5 @@
 //! Rolling loot: guaranteed entries, then cumulative weights in declared order among the eligible
-//! entries, with pity for who waited long enough.
+//! entries, with pity after enough misses.
 //!
 //! A roll is a pure function of (tables, seed, rule hash, first draw number, eligibility masks,
 //! misses). It consumes draws one after the other, depth first. A request for rolls of a table
@@ -8,11 +8,11 @@
 //!    that many entries. An entry takes one draw, whether a pity overrules it or not, and one more
 //!    when its count has a range. An entry that gives a table is a request for rolls of that table.
 //!
-//! A pity counts the draws of its own table that missed its entry, and what is better, while that was
-//! eligible. The first declared one that has missed often enough decides the next draw; because each `after` is
-//! at least the number of pities of its table, one that waits behind others misses at most one
-//! draw more for each pity declared before it. Cost is linear in entries looked at and bounded by
-//! [`ROLLS_MAX`]; nothing is allocated but what falls.
+//! A pity counts the draws of its own table that missed its entry, and anything better, while the entry was
+//! eligible. The first declared pity that has reached its threshold decides the next draw. Because each
+//! `after` is at least the number of pities in its table, a pity queued behind others misses at most one
+//! extra draw for each pity declared before it. Cost is linear in the entries visited and bounded by
+//! [`ROLLS_MAX`]; only the drops are allocated.
 
 mod roller;
 

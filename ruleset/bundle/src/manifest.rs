@@ -1,4 +1,4 @@
-//! The manifest: what a bundle holds, in the bytes that are signed.
+//! The manifest: the signed description of a bundle's contents.
 //!
 //! Postcard is not self-describing and accepts more than one encoding of a value, so the bytes
 //! begin with the format's version, must be consumed to the last one, and must equal what

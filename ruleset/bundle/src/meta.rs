@@ -1,4 +1,4 @@
-//! What a bundle carries beside code: a fragment's description and the data segments.
+//! A bundle's metadata: fragment descriptions and data segments.
 //!
 //! A description travels inside its module, in the custom section `cairn`; it names what the
 //! output's bits and slots mean. The segments hold everything that is read without running code.

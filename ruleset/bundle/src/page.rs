@@ -1,4 +1,4 @@
-//! The parameter page at one place: every parameter's value there, and what decided it.
+//! The parameter page of one scope: every parameter's value and the source of that value.
 //!
 //! Resolution is a pure function of the defaults, the overrides and a [`Scope`]; it happens when a
 //! version is loaded, so a read stays an index into a page. The most specific override wins: for

@@ -1,8 +1,9 @@
-//! How long a player has waited: for each `pity` of the tables, how often its entry missed.
+//! A player's pity counters: for each `pity` of the tables, the number of times its entry missed.
 //!
-//! The state belongs to whoever owns the player: a game server keeps it with the player's record,
-//! gives it to every roll and keeps what comes back. By name it is a small map, (table, entry) to
-//! misses; in memory it is one count per pity of one version, and moves to another version by name.
+//! The game server that owns the player stores this state with the player's record, passes it to
+//! every roll and stores the result. Externally it is a small map from (table, entry) to misses. In
+//! memory it is one counter per pity of one version, and it is converted to another version by
+//! name.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! What expressions read: what has to be given to evaluate them, and what another value of can
-//! change their result.
+//! The inputs that expressions read: those required to evaluate them, and those that can affect the
+//! result.
 
 use std::collections::BTreeSet;
 

@@ -2,7 +2,7 @@
 //! weights, schedules and conditions are no part of it, so most releases leave it as it is.
 //!
 //! `cairn codegen` writes it into every file as a constant. A game compares that with the hash of the
-//! version it loads, and refuses or generates again when they differ.
+//! version it loads, and rejects the version or regenerates its code when they differ.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
-//! Where games run: a zone, a shard, both or neither; and what of it decided a value.
+//! A game's scope (a zone, a shard, both or neither), and the part of it that selected a value.
 //!
-//! A name is compared byte by byte. Zones and shards are no declarations: which exist is the
-//! fleet's affair, and a rule set may name one that nobody runs yet.
+//! Names are compared byte by byte. Zones and shards are not declared: the fleet determines which
+//! exist, and a rule set may name one that is not running yet.
 
 use std::fmt;
 

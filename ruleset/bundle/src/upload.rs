@@ -8,9 +8,9 @@
 //! | that many | the envelope |
 //! | the rest | the fragments one after the other, in the manifest's order, each digest once |
 //!
-//! Nothing is said twice: where a fragment begins and ends follows from the signed manifest, so
-//! the length of the whole is known before any of it is read, and every bit of it is covered by a
-//! digest or a signature or is one of the eleven bytes above.
+//! The format has no redundancy. Fragment boundaries follow from the signed manifest, so the total
+//! length is known before any fragment is read, and everything except the eleven header bytes is
+//! covered by a digest or a signature.
 
 use std::collections::{BTreeMap, BTreeSet};
 

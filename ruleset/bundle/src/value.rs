@@ -1,7 +1,7 @@
-//! Values as people write and read them, and as code holds them.
+//! Conversion between human-readable values and their raw representation.
 //!
-//! Inside, every value is an `i64` (see [`crate::ir`]). At an edge it becomes a [`Value`] or a
-//! text; both ways are exact: a decimal never passes through a float.
+//! Internally every value is an `i64` (see [`crate::ir`]). At an interface it becomes a [`Value`]
+//! or a string. Both conversions are exact: a decimal never passes through a float.
 
 use std::fmt;
 

@@ -1,15 +1,16 @@
-//! Proves that a module is one of ours: it ends, its cost is known, it touches nothing outside.
+//! Validates a module: it terminates, its cost is known, and it accesses nothing outside its
+//! sandbox.
 //!
-//! One pass over the bytes, linear in their number. Accepted is exactly the shape of design §3: no
-//! imports, no loops nor any other control flow, calls only to functions with a higher index (so
-//! there is no recursion), no table, no start, no globals, no `memory.grow`, no floats, one memory
-//! of exactly 16 pages, the exports `memory` and `eval(ctx: i32, out: i32)`, and one custom section
-//! `cairn` that describes the output. What remains is straight-line integer code, so the cost of a
-//! call is the number of its instructions, and a bound on it is the last thing proved: forward
-//! calls alone would still allow exponential cost.
+//! One pass over the bytes, linear in their number. It accepts exactly this shape: no imports, no
+//! loops nor any other control flow, calls only to functions with a higher index (so there is no
+//! recursion), no table, no start, no globals, no `memory.grow`, no floats, one memory of exactly
+//! 16 pages, the exports `memory` and `eval(ctx: i32, out: i32)`, and one custom section `cairn`
+//! that describes the output. What remains is straight-line integer code, so the cost of a call is
+//! the number of its instructions, and a bound on it is the last thing proved: forward calls alone
+//! would still allow exponential cost.
 //!
-//! What is not proved is the absence of traps: a pointer outside memory or a division by zero traps
-//! in the sandbox, and a host reports it as a failed evaluation.
+//! Validation does not prove the absence of traps: an out-of-bounds pointer or a division by zero
+//! traps in the sandbox, and the host reports a failed evaluation.
 
 use wasmparser::{
     ExternalKind, FuncValidatorAllocations, FunctionBody, Operator, Parser, Payload, ValType,

@@ -1,5 +1,5 @@
-//! Bytes that may wait in the queue: whoever reads takes a share before it reads, and waits while
-//! there is none; the share comes back when what it is for has been dealt with.
+//! Backpressure for the message queue. The reader reserves bytes before it reads and blocks while
+//! none are available; they are released once the message has been handled.
 
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 

@@ -1,4 +1,4 @@
-//! What the editor said about itself when it began.
+//! The capabilities that the editor reported at initialization.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! The language's spans, findings and answers in the protocol's terms.
+//! Converts the language's spans, diagnostics and query results to protocol types.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
-//! The documents that the editor has open: their text counts, whatever the disk says.
+//! The documents open in the editor. Their text takes precedence over the files on disk.
 //!
-//! A document is known by [`uri::canonical`], so that two ways to write one path are one document,
-//! and the editor is answered in its own spelling.
+//! Documents are keyed by [`uri::canonical`], so two spellings of a path are one document.
+//! Responses use the editor's own spelling.
 
 use std::collections::BTreeMap;
 

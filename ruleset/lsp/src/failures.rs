@@ -1,4 +1,4 @@
-//! What differs from what tests expect, shown where it is expected until something is edited.
+//! Test failures, shown at the failing expectation until the next edit.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

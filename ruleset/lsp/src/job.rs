@@ -1,4 +1,4 @@
-//! One `test` block to be run on the reference interpreter, and how it went.
+//! One `test` block to run on the reference interpreter, and its result.
 
 use std::sync::Arc;
 

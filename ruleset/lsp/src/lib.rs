@@ -1,24 +1,23 @@
 //! `cairn lsp`: the language server, for editors that speak the Language Server Protocol 3.17.
 //!
-//! A thread reads messages, and another one runs tests, which may take long; one loop over one
-//! closed `Event` does everything else, in order. The answers themselves are pure questions to
-//! [`cairn_ruleset::lang::ide`], asked of the whole rule set of a document, unsaved documents
-//! included. Diagnostics follow a change after a short quiet, and no later than `WAIT_MAX` after
-//! the first one, however fast somebody types; a request is answered from the text as it is at that
-//! moment.
+//! One thread reads messages and another runs tests, which may be slow; a single loop over a closed
+//! `Event` enum does everything else, in order. Responses come from pure queries to
+//! [`cairn_ruleset::lang::ide`] over a document's whole rule set, including unsaved documents.
+//! Diagnostics are debounced, but follow the first change within `WAIT_MAX` even during continuous
+//! typing. A request always sees the current text.
 //!
-//! | module | noun |
+//! | module | purpose |
 //! |---|---|
-//! | `frame`, `budget` | messages on a byte stream, bounded; the bytes that may wait |
-//! | `server` | the life of a session: what is known, what an event does |
-//! | `server::answer` | requests to answers |
+//! | `frame`, `budget` | bounded messages on a byte stream; backpressure |
+//! | `server` | session state and event handling |
+//! | `server::answer` | request handlers |
 //! | `documents`, `rulesets` | open texts; the rule sets that they belong to |
-//! | `root`, `set`, `search` | one rule set: where it lies, its files; where there is one |
+//! | `root`, `set`, `search` | a rule set's location and files; rule set discovery |
 //! | `server::navigate`, `server::rename` | a name found, or changed, in every rule set that shares it |
-//! | `client`, `convert`, `uri` | what the editor can do, and its terms |
+//! | `client`, `convert`, `uri` | editor capabilities and protocol types |
 //! | `pages` | pages about codes, as files |
-//! | `server::runs`, `failures` | tests that were asked to run, from a lens; what they found |
-//! | `job`, `worker` | one test, run; the thread that does it |
+//! | `server::runs`, `failures` | tests started from a code lens, and their failures |
+//! | `job`, `worker` | one test run, and the thread that executes it |
 //!
 //! This crate is internal to Cairn: its API can change in any release.
 #![allow(

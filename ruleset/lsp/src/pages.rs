@@ -1,5 +1,6 @@
 //! The pages about error codes as files that an editor can open. They are part of the binary and
-//! written to a temporary folder when a code comes up first; the folder goes with the server.
+//! written to a temporary folder when a code first occurs; the folder is removed when the server
+//! exits.
 
 use std::collections::BTreeMap;
 

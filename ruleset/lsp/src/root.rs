@@ -1,4 +1,4 @@
-//! One rule set as documents and sources know it: where it lies, and what its files are called.
+//! A rule set's location, and the mapping between its documents and source names.
 
 use std::path::{Path, PathBuf};
 

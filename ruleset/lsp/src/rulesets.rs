@@ -1,4 +1,4 @@
-//! Which rule sets a document belongs to, and what was found in each.
+//! The rule sets that a document belongs to, and the analysis of each.
 //!
 //! A document belongs to the rule set around it and to every one that imports it, open or not: a
 //! change of a shared file shows, and a rename edits, in all of them.

@@ -1,5 +1,4 @@
-//! Where rule sets lie: folders that are looked into for a `ruleset` block, on disk and in open
-//! documents.
+//! Rule set discovery: searches folders for a `ruleset` block, on disk and in open documents.
 
 use std::path::{Path, PathBuf};
 

@@ -1,5 +1,4 @@
-//! The files of one rule set: what is on disk, with the open documents over it and what they
-//! import.
+//! The files of one rule set: those on disk, overlaid with the open documents, plus their imports.
 
 use std::collections::BTreeMap;
 use std::path::Path;

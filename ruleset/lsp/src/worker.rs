@@ -1,4 +1,4 @@
-//! The thread that runs tests, so that the session goes on meanwhile.
+//! The thread that runs tests without blocking the session.
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};

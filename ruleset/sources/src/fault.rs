@@ -1,4 +1,4 @@
-//! Why files give no sources, all of them at once, each with what to do about it.
+//! Errors from reading sources, reported together, each with a hint.
 
 use std::path::PathBuf;
 

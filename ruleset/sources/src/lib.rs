@@ -1,13 +1,12 @@
 //! Reading a rule folder: every `*.rules.hcl` below it, and what they import, capped before a byte
 //! is read.
 //!
-//! The command line, the language server, `dev` and build scripts all read through this one door,
-//! so that the same folder is the same rule set to each of them. Names are relative and use `/`,
-//! and the files come sorted by name: where the folder lies and in which order the disk lists it
-//! makes no difference.
+//! The command line, the language server, `dev` and build scripts all read through this crate, so
+//! that the same folder is the same rule set to each of them. Names are relative and use `/`, and
+//! the files come sorted by name: the folder's location and the directory order do not matter.
 //!
-//! Paths are made real once, at the start: `..` behind a symbolic link means what the system means
-//! by it, and a file that is found in two ways has one path.
+//! Paths are canonicalized once, at the start: `..` after a symbolic link resolves as the operating
+//! system resolves it, and a file reachable in two ways has one path.
 
 mod fault;
 mod overlooked;

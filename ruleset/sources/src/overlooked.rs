@@ -1,5 +1,5 @@
-//! Files that were meant as rules and are not read: an editor, a browser or Windows gave them a name that is
-//! nearly right, or they lie behind a link to a folder.
+//! Detects files that look like rules but are not read: an editor, a browser or Windows gave them a slightly
+//! wrong name, or they are behind a symbolic link to a folder.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,4 +1,4 @@
-//! What games supply.
+//! Breaking changes to the context that games supply.
 
 use super::{Finding, Subject};
 use crate::contents::Contents;

@@ -1,7 +1,7 @@
-//! What falls, by the name under which games know it.
+//! Breaking changes to the ids of dropped items.
 //!
-//! Which items fall is a rule, and a version may change any rule: an item that comes or goes breaks
-//! nobody. One that takes another's place is the same item under a name that no game knows.
+//! A version may change any rule, including which items drop, so adding or removing an item breaks
+//! nothing. An item that replaces another is a rename to an id that no game knows.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,12 +1,13 @@
-//! What breaks for games and services that were built for an older version.
+//! Detects changes that break games and services built for an older version.
 //!
-//! A version may change any rule; it may not take away what others hold on to. Four contracts
-//! count: the *context* (what games supply: triggers, fields, enums, counters, timers, each with
-//! its dense index, so order counts, too), *outcomes* (what games and consumers receive, by label and
-//! by item), *parameters* (what the SDK and the API read by name) and *players* (the misses that
-//! hosts keep).
+//! A version may change any rule; it may not remove what clients depend on. There are four contracts:
+//! the *context* (what games supply: triggers, fields, enums, counters, timers, each with its dense
+//! index, so order counts, too), *outcomes* (what games and consumers receive, by label and by item),
+//! *parameters* (what the SDK and the API read by name) and *players* (the pity counters that hosts
+//! store).
 //!
-//! The comparison is one-way: [`compare`] says what users of the first version lose in the second.
+//! The comparison is one-way: [`compare`] reports what users of the first version lose in the
+//! second.
 
 mod context;
 mod item;

@@ -1,4 +1,5 @@
-//! What games and consumers receive, by label: several rules may emit one.
+//! Breaking changes to the outcomes that games and consumers receive, by label. Several rules may
+//! emit the same label.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! What the SDK and the API read by name.
+//! Breaking changes to the parameters that the SDK and the API read by name.
 
 use super::context::narrowed;
 use super::{Finding, Subject};

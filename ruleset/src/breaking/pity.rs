@@ -1,4 +1,4 @@
-//! What hosts keep of players: how often each has missed what a pity owes, by table and entry.
+//! Breaking changes to the pity counters that hosts store for players, by table and entry.
 
 use super::{Finding, Subject};
 use crate::contents::Contents;

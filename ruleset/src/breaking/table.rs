@@ -1,4 +1,4 @@
-//! The loot tables that games roll by themselves, under ids of their own.
+//! Breaking changes to the loot tables that games roll directly, by their game ids.
 
 use std::collections::BTreeSet;
 

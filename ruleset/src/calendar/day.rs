@@ -1,4 +1,4 @@
-//! Days and times of a time zone, for the two ends of a period and for people.
+//! Days and times in a time zone, for the bounds of a period and for display.
 
 use chrono::{NaiveDate, NaiveTime, TimeDelta};
 

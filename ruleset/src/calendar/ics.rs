@@ -1,4 +1,4 @@
-//! A calendar as other calendars read it: iCalendar, RFC 5545.
+//! Calendar export as iCalendar (RFC 5545).
 
 use chrono::{DateTime, Utc};
 

@@ -1,8 +1,8 @@
 //! When timers are active in a period, and which of them are active together.
 //!
-//! Windows come from the same clockwork that fires the timers, so changes to and from summer time,
-//! exceptions and jitter are what they will be. Pure: the period is an argument. Everything is
-//! bounded: a timer that fires more often than can be listed is cut off, and says so.
+//! Windows come from the code that fires the timers, so daylight saving time, exceptions and jitter
+//! are exact. The functions are pure: the period is an argument. Output is bounded: the list for a
+//! timer that fires too often is truncated and marked as such.
 
 mod day;
 mod ics;

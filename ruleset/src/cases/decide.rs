@@ -1,4 +1,4 @@
-//! From a case to what the rules decide about it.
+//! Evaluates the rules on a test case.
 
 use std::collections::BTreeMap;
 

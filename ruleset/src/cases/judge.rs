@@ -1,4 +1,4 @@
-//! What was expected against what came out, value by value.
+//! Compares expected and actual results, value by value.
 
 use super::decide::{Decision, Emitted};
 use super::{Case, Meant, RuleAt, Wanted};

@@ -3,8 +3,8 @@
 //! A `test` block of the sources becomes one [`Case`] for each row of its table (or one, without a
 //! table); names are resolved and values are in range by then, see
 //! [`crate::lang::check_with_cases`]. [`interpret`] runs a case on the reference interpreter, and
-//! [`judge()`] compares what any back end answered with what was expected. Nothing here reads a
-//! clock: a test without `now` stands at the beginning of 1970.
+//! [`judge()`] compares any back end's result with the expectation. Nothing here reads a clock: a
+//! test without `now` runs at the Unix epoch.
 
 mod coverage;
 mod decide;

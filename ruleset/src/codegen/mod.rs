@@ -1,10 +1,10 @@
-//! Source code for games that hold a rule set's names as types: enums, a context of fixed layout
-//! per trigger, parameters by index, outcomes and events.
+//! Generates typed source code for games from a rule set: enums, a fixed-layout context per
+//! trigger, parameters by index, outcomes and events.
 //!
 //! The layout is the one that fragments read, see [`crate::layout`]: what a generated context
-//! writes can be handed to the SDK as it is. Every file carries the schema's hash in its head and
+//! writes can be handed to the SDK as it is. Every file carries the schema's hash in its header and
 //! as a constant; a game compares it with that of the version it loads (see
-//! [`crate::schema_hash`]), and generates again when they differ. Equal schemas give equal bytes.
+//! [`crate::schema_hash`]), and regenerates when they differ. Equal schemas give equal bytes.
 
 mod cpp;
 mod csharp;

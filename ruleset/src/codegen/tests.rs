@@ -1,4 +1,4 @@
-//! What is generated is held in golden files. `tests/it/codegen.rs` compiles and runs it.
+//! Generated code is compared with golden files. `tests/it/codegen.rs` compiles and runs it.
 
 use super::{Language, generate, schema_hash};
 use crate::contents::Contents;

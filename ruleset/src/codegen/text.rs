@@ -1,4 +1,4 @@
-//! Source text: its indentation, and what people wrote inside it.
+//! Generated source text: indentation, and the embedding of user-written strings.
 
 /// The text indented by its brackets: a line that begins with a closing one ends a block, a line that ends with an
 /// opening one begins one. So templates may be indented as suits the place where they stand.

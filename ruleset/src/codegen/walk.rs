@@ -1,4 +1,5 @@
-//! The one walk over a rule set: what is generated, in which order, and what it is called.
+//! The traversal of a rule set shared by all languages: what is generated, in which order, and
+//! under which names.
 
 use cairn_merkle::Digest;
 

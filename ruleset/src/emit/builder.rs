@@ -1,4 +1,4 @@
-//! Bundle after bundle of one rule set: what an edit leaves alone is not compiled again.
+//! Incremental builds of one rule set: parts that an edit did not affect are not recompiled.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
 //! One fragment: a module of straight-line functions that call forward only.
 //!
-//! A small fragment is one function, so that one crossing costs one call. Rules beyond
+//! A small fragment is one function, so that entering the sandbox costs one call. Rules beyond
 //! [`RULES_PER_FUNCTION`] go to functions of their own: register allocation is superlinear, and a
 //! word of the bit set is the natural place to cut.
 

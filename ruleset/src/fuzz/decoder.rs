@@ -1,4 +1,4 @@
-//! Everything that comes from a file or a peer: what is accepted survives its own encoding.
+//! Fuzzes the decoders of data from files and peers: accepted input must round-trip.
 
 use std::fmt::Debug;
 

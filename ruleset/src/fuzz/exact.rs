@@ -1,8 +1,9 @@
-//! Expressions in 128 bits: the interval analysis promised that nothing leaves 64.
+//! Evaluates expressions in 128 bits, to check the interval analysis's guarantee that values fit in
+//! 64.
 //!
 //! Written from the language's definition, not from the interpreter: nothing here wraps, and every
-//! promise that the checker makes (no overflow, no zero divisor, chances and counts in range) is
-//! an assertion at the place where it would break.
+//! guarantee of the checker (no overflow, no zero divisor, chances and counts in range) is an
+//! assertion where it would break.
 
 use crate::context::ContextView;
 use crate::ir::{BinaryOp, DECIMAL_ONE, Expr};

@@ -1,5 +1,5 @@
-//! An image whose checksum holds but whose content is anybody's: it opens or not, and when it
-//! opens, every accessor answers.
+//! Fuzzes images with a valid checksum and arbitrary content: if one opens, every accessor must
+//! succeed.
 
 use cairn_merkle::Digest;
 

@@ -1,4 +1,4 @@
-//! What the whitelist accepts is a valid module, ends, and costs what the proof says.
+//! A module that the whitelist accepts must be valid, terminate, and have the computed cost.
 
 use wasmparser::{Operator, Parser, Payload, Validator};
 

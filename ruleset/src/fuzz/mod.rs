@@ -1,11 +1,11 @@
-//! What the fuzzers call: for each target, what must hold whatever the bytes are.
+//! Fuzz targets: each asserts properties that must hold for any input.
 //!
 //! A finding is a panic. This module exists for `cargo xtask fuzz` (which sets `cfg(fuzzing)`) and
-//! for the unit tests, which replay the corpus in `fuzz/corpus` without any fuzzing engine, so that
-//! what was found once stays found. docs/fuzz.md has the figures.
+//! for the unit tests, which replay the corpus in `fuzz/corpus` without any fuzzing engine, as
+//! regression tests. docs/fuzz.md has the results.
 //!
-//! Each target has a planted bug behind `cfg(cairn_planted = "TARGET")`, which only
-//! `cargo xtask fuzz --planted` sets: a target that finds nothing there proves nothing elsewhere.
+//! Each target has a seeded defect behind `cfg(cairn_planted = "TARGET")`, which only
+//! `cargo xtask fuzz --planted` sets. It shows that the target is able to find bugs.
 
 mod compiler;
 mod decoder;

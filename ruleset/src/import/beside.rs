@@ -1,4 +1,4 @@
-//! The rules of the folder that an import goes to: they stay as they are, and keep their names.
+//! The existing rules in an import's target folder, which stay unchanged and keep their names.
 
 use std::collections::BTreeSet;
 

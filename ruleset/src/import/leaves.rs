@@ -1,4 +1,4 @@
-//! Every value of a document by its path, for who compares two of them.
+//! Every value of a document by its path, for comparing two documents.
 
 use std::collections::BTreeMap;
 

@@ -1,13 +1,13 @@
-//! What other formats say, as source of the rule language.
+//! Imports other formats as rule language source.
 //!
-//! Text in; rule files and a [`Report`] out. Every leaf of what came in has one item in the report:
-//! carried over, carried over in another form, or left out with the reason. Nothing else can
-//! happen to it, because what the importer never looked at is found by a walk over the whole
-//! document and listed as left out. Values pass from text to text: no number becomes a float.
+//! The input is text; the output is rule files and a [`Report`]. Every leaf of the input has one
+//! item in the report: imported, imported in another form, or omitted with a reason. A final walk
+//! over the document lists everything that the importer never visited as omitted. Values are
+//! converted as text, so no number becomes a float.
 //!
-//! What comes out is laid out as `fmt` would and has been checked. A table that the compiler would
-//! refuse (it needs a limit that is not there) is left out like anything else, with the compiler's
-//! words. Time and memory are bounded by the limits below whatever comes in.
+//! The output is formatted like `fmt` output and has been checked. A table that the compiler would
+//! reject (because it exceeds a limit) is omitted, with the compiler's message. The limits below
+//! bound time and memory for any input.
 
 mod beside;
 mod document;

@@ -1,4 +1,4 @@
-//! Names of the language from names of other formats: unique, and not to be confused.
+//! Converts foreign names to unique, unambiguous names of the rule language.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What became of each part of a document.
+//! The import report: what happened to each part of a document.
 
 use std::cmp::Reverse;
 

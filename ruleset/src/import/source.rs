@@ -1,4 +1,4 @@
-//! Declarations to be written, and how they read.
+//! The declarations to generate, and their source text.
 
 use std::fmt::Write as _;
 

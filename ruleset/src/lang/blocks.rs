@@ -1,7 +1,7 @@
 //! Blocks: labels, braces, and where a brace is missing.
 //!
-//! Indentation decides nothing about a file that is well-formed. Where one brace is missing it says
-//! which one was meant, so that the mistake is reported where it is and what follows is read.
+//! Indentation has no meaning in a well-formed file. If a brace is missing, indentation identifies
+//! which one, so that the error is reported at the right position and parsing continues.
 
 use super::lexer::{Token, TokenKind};
 use super::parser::{Layout, Parsed, Parser, TOP_BLOCKS};

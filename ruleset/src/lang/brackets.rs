@@ -1,7 +1,7 @@
 //! Lists and objects, and the brackets that pair around them: which one is missing, and where.
 //!
-//! Indentation decides nothing about what is well-formed. Where a bracket is missing it says which line
-//! the bracket was to stand before, so that what follows is read as what it is.
+//! Indentation has no meaning in well-formed input. If a bracket is missing, indentation identifies the
+//! line that it should precede, so that the rest parses correctly.
 
 use super::blocks::is_block_start;
 use super::lexer::{Lexer, Token, TokenKind};

@@ -1,5 +1,5 @@
-//! `budget { … }` in the `ruleset` block: what the rule set may cost, and who costs most when it is
-//! over.
+//! `budget { … }` in the `ruleset` block: the rule set's cost limits, and the largest contributors
+//! when one is exceeded.
 
 use super::constant;
 use super::declare::schema;

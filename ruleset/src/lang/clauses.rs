@@ -1,8 +1,8 @@
-//! Parts of `&&` and `||` that are the same for every input: they decide nothing.
+//! Detects operands of `&&` and `||` that are constant for every input and so have no effect.
 //!
-//! A clause is read wherever its condition is used, for one trigger or another. It decides nothing
-//! only if it is constant in all of them, and if the ranges of its inputs leave them a choice: what a
-//! parameter, a field or an enum of a single value says is meant to be fixed for now.
+//! A clause is analysed at every use of its condition, for each trigger. It is reported only if it is
+//! constant in all of them and its inputs can vary: a parameter, field or enum with a single value is
+//! assumed to be fixed on purpose.
 
 use std::collections::{BTreeMap, BTreeSet};
 

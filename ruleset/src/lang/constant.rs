@@ -1,4 +1,4 @@
-//! Constants and types in declarations: what stands for a value that nothing computes.
+//! Constants and types in declarations, where values are not computed.
 
 use super::index::Symbol;
 use super::literal::{self, Number};

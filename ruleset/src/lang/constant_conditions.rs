@@ -1,8 +1,8 @@
 //! Conditions that are the same for every input, though no interval shows it.
 //!
-//! Parts joined by `&&` may leave an input no value at all, parts joined by `||` all of its values;
-//! and a part may stand beside its own opposite. The second is the first of what is denied, so one
-//! search finds both. What it finds is so; what it does not find may be so, too.
+//! Operands joined by `&&` may exclude every value of an input, operands joined by `||` may cover
+//! every value, and an operand may appear with its own negation. The `||` case is the negation of
+//! the `&&` case, so one search finds both. The analysis is sound but not complete.
 
 use std::collections::BTreeMap;
 

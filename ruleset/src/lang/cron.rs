@@ -1,7 +1,7 @@
-//! Mistakes in cron expressions: the field, its value, what it may be, and what may have been meant.
+//! Diagnostics for cron expressions: the field, its value, the valid values and a suggestion.
 //!
-//! [`crate::schedule::cron`] finds them. What passes here goes to [`crate::schedule::Plan`], which has the last
-//! word.
+//! [`crate::schedule::cron`] detects the errors. Valid expressions go to [`crate::schedule::Plan`] for the
+//! final check.
 
 use crate::schedule::cron::{DAYS, FIELDS, Field, MONTHS, Mistake, number};
 

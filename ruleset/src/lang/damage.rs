@@ -1,7 +1,7 @@
-//! Which parts of a file could not be read: nothing else is said about them.
+//! The parts of a file that failed to parse. Further diagnostics about them are suppressed.
 //!
-//! A declaration with a mistake in its syntax is half of what its author meant. What it seems to
-//! lack, and what seems wrong about it, may stand in the half that is missing.
+//! A declaration with a syntax error is incomplete, so anything that seems missing or wrong may be
+//! explained by the unparsed part.
 
 /// Parts of one file.
 #[derive(Clone, Debug, Default)]

@@ -1,4 +1,4 @@
-//! What is wrong with a date or an instant, and what was meant by it.
+//! Diagnostics and suggestions for invalid dates and instants.
 
 use chrono::{Datelike, NaiveDate};
 

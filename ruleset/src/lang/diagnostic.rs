@@ -1,4 +1,4 @@
-//! What the compiler reports: plain data, rendered by whoever shows it.
+//! Compiler diagnostics as plain data, which the caller renders.
 
 use super::Code;
 

@@ -1,4 +1,4 @@
-//! The words for malformed tokens.
+//! The messages for malformed tokens.
 
 use super::foreign::Advice;
 use super::limits::NAME_BYTES_MAX;

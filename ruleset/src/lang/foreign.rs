@@ -1,8 +1,7 @@
-//! What other languages and word processors write, and what is meant by it.
+//! Recognizes syntax from other languages and word processors, and its intended equivalent.
 //!
-//! The lexer takes each as what was meant, with a flaw beside it, so that one slip of the pen is one
-//! error and not one more for every token after it. Each look is bounded: none depends on how long
-//! the text is.
+//! The lexer emits the intended token with a flaw attached, so that one typo causes one error
+//! instead of a cascade. Lookahead is bounded, independently of the text's length.
 
 use self::Advice::{Help, Write};
 use super::lexer::TokenKind;

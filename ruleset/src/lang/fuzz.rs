@@ -1,6 +1,6 @@
-//! What holds for the lexer and the parser whatever the text is.
+//! Properties of the lexer and the parser that hold for any text.
 //!
-//! Panics are the findings; see [`crate::fuzz`] for who calls this.
+//! Panics are the findings; see [`crate::fuzz`] for the callers.
 
 use super::lexer::{BYTE_ORDER_MARK, Lexer, Token, TokenKind};
 use super::limits::EXPRESSION_HEIGHT_MAX;

@@ -1,9 +1,9 @@
 //! `import "../shared/zones.rules.hcl" {}`: a file outside the rule set's folder becomes part of it.
 //!
-//! The compiler reads no files. [`imports`] says what a source asks for; whoever reads files supplies
-//! each under the name that it is asked for by, which is relative to the rule set's folder. So a
-//! bundle depends on how folders lie to each other, never on where they stand. Importing a file
-//! twice, or in a circle, is importing it once: all files share one set of names.
+//! The compiler reads no files. [`imports`] lists what a source requests, and the caller supplies
+//! each file under the requested name, which is relative to the rule set's folder. A bundle therefore
+//! depends only on relative paths. Repeated and circular imports load a file once: all files share
+//! one namespace.
 
 use super::declare::schema;
 use super::session::{At, Session};

@@ -1,7 +1,7 @@
 //! Where every name is declared and used, recorded while the checker resolves it.
 //!
-//! Tools never resolve a name a second time: whatever the checker took a name for is what it is.
-//! A broken file is in here as far as it parses. An ordinary check records nothing.
+//! Tools never resolve a name again; they use the checker's resolution. A file with errors is
+//! indexed as far as it parses. An ordinary check records nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 

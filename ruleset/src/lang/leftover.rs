@@ -1,4 +1,4 @@
-//! What is left over behind a value on its line: what is reported, and what was meant by it.
+//! Diagnostics and suggestions for trailing tokens after a value.
 
 use super::builtins::BUILTINS;
 use super::lexer::TokenKind;

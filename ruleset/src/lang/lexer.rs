@@ -1,8 +1,8 @@
 //! Characters to tokens, one at a time: nothing is stored, so a token costs no memory.
 //!
-//! A malformed token still comes out, with its flaw beside it, so that the parser goes on in the
-//! place that the author meant. Names are lexed as HCL does, dashes included, because `a-1` would
-//! otherwise mean one thing here and another in every HCL tool.
+//! A malformed token is still emitted, with its flaw attached, so that the parser continues where
+//! the author intended. Names are lexed as HCL does, dashes included, because `a-1` would otherwise
+//! mean one thing here and another in every HCL tool.
 
 use super::Code;
 use super::foreign;

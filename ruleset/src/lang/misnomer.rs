@@ -1,7 +1,7 @@
-//! Values of a payload that were hardly meant as such: `cuont` beside a `table`.
+//! Detects likely typos in payload names, such as `cuont` next to `table`.
 //!
-//! An outcome holds what a game calls its values, under any names, so a slip of the pen in `count`
-//! is a value more and a roll less, and no error.
+//! A payload may use any names, so a misspelled `count` is not an error: it silently adds a value
+//! and loses rolls.
 
 use super::names;
 use super::session::{At, Session};

@@ -2,9 +2,9 @@
 //!
 //! Phases, one module each: characters to tokens (`lexer`), tokens to an arena tree with error
 //! recovery (`parser`, `expressions`), blocks to declarations (`declare`), names to indices, types and
-//! intervals to lowered expressions (`infer`), declarations to the program (`lower`). All errors
-//! of all files come out of one run: a phase goes on past a mistake with a placeholder that
-//! silences its consequences. A declaration that could not be read whole is such a placeholder
+//! intervals to lowered expressions (`infer`), declarations to the program (`lower`). All errors of
+//! all files come out of one run: a phase continues past an error with a placeholder that suppresses
+//! follow-on errors. A declaration that could not be parsed completely is such a placeholder
 //! (`damage`).
 //!
 //! Nothing here reads a clock, a file or a random source, and the order of the sources does not

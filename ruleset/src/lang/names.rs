@@ -1,4 +1,4 @@
-//! Names: which are well-formed, which look alike, which was meant.
+//! Names: validity, confusable names and suggestions.
 
 use std::collections::BTreeMap;
 

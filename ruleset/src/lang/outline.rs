@@ -1,6 +1,5 @@
-//! What a reader of the sources sees and the program no longer has: named conditions, and the text
-//! of each `when` and of each value that an outcome gives. Tools that speak of a change speak in these
-//! words; nothing here is compiled.
+//! Source-level information that the program no longer has: named conditions, and the text of each
+//! `when` and outcome value. Tools use it to describe changes; none of it is compiled.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! The page about each error code, from `ruleset/errors`: what the mistake is, why the language
-//! refuses it, an example that has it, and how to fix it.
+//! The page for each error code, from `ruleset/errors`: what the error is, why the language rejects
+//! it, an example, and the fix.
 
 use super::Code;
 

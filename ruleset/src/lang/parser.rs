@@ -1,4 +1,4 @@
-//! Tokens to a tree: statements. Expressions are in `expressions`, what follows a mistake in `recovery`.
+//! Tokens to a tree: statements. Expressions are in `expressions`, error recovery in `recovery`.
 
 use super::damage::Damage;
 use super::flaws;

@@ -1,4 +1,4 @@
-//! `pity` blocks: bounds on how long an entry of a loot table stays away.
+//! `pity` blocks: bounds on how many times in a row a loot table entry can miss.
 
 use super::constant;
 use super::index::Symbol;

@@ -1,7 +1,7 @@
-//! After a mistake: where reading goes on.
+//! Error recovery: where parsing resumes after an error.
 //!
-//! A mistake costs its statement, never the file: the parser skips to where the next statement
-//! seems to begin, so that one run reports them all.
+//! An error discards one statement, never the file: the parser skips to the likely start of the
+//! next statement, so one run reports all errors.
 
 use super::lexer::TokenKind;
 use super::parser::Parser;

@@ -1,6 +1,6 @@
-//! Statements that are not written as they should be: what is reported, and what is read instead.
+//! Malformed statements: the diagnostic, and the repaired statement that is parsed instead.
 //!
-//! The statement is kept where it is clear what was meant, so that nothing else seems to be missing.
+//! A statement is kept if its intent is clear, to avoid follow-on errors about missing declarations.
 
 use super::lexer::{Token, TokenKind};
 use super::literal::Number;

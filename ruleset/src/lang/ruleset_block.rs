@@ -1,4 +1,4 @@
-//! The top of files: which blocks stand there, and the one that names the rule set.
+//! Top-level blocks, and the `ruleset` block that names the rule set.
 
 use super::constant::{self, shorten};
 use super::declare::{label, schema};

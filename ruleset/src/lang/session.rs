@@ -1,4 +1,4 @@
-//! What one run reads and what it has found so far.
+//! The sources of one compiler run and its diagnostics so far.
 
 use std::collections::{BTreeMap, BTreeSet};
 

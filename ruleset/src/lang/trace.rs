@@ -1,9 +1,8 @@
-//! Where every part of a lowered expression was written: a table beside the program, not in it.
+//! The source span of every part of a lowered expression, in a table separate from the program.
 //!
-//! A build needs no places, so the program has none and a bundle stays what it is. Explanations and
-//! coverage ask for this table, which keeps each expression that was read with its type and with
-//! what it became. A condition stands in it once for each place that uses it, as it was lowered
-//! there.
+//! A build needs no spans, so the program has none and bundles do not depend on them. Explanations
+//! and coverage use this table, which records each parsed expression with its type and lowered
+//! form. A condition appears once per use, as it was lowered there.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
 //! The syntax tree of one file: one arena of fixed-size nodes, so that its cap in bytes is exact.
 //!
-//! A node knows its first child and its next sibling. What a name or a literal says is read from
+//! A node knows its first child and its next sibling. The text of a name or literal is read from
 //! the source through its span.
 
 use super::limits::TREE_BYTES_MAX;

@@ -1,14 +1,14 @@
-//! What no rule evaluates: conditions that nothing uses, entries of tables that no rule rolls.
+//! Checks expressions that no rule evaluates: unused conditions, and entries of tables that no rule
+//! rolls.
 //!
-//! No rule says for which trigger such an expression is meant, so what is said of it has to be so for
-//! all that have the fields it reads. Two looks are enough to say nothing else, however many triggers
-//! they are: what holds always, or never, where each field may have any value between those that the
-//! triggers allow, does so for each of them; and what is wrong where a field may only have the values
-//! that all of them allow is wrong for each. The second look is taken where the first one found mistakes.
-//! What both miss is told once a rule says for which trigger it is.
+//! Such an expression has no known trigger, so a diagnostic must hold for every trigger that has the
+//! fields it reads. Two passes ensure this for any number of triggers. An expression that is always true
+//! or always false over the hull of the triggers' field ranges is so for each trigger. An error that
+//! occurs within the intersection of those ranges occurs for each trigger. The second pass runs only if
+//! the first found errors. Anything that both miss is reported once a rule uses the expression.
 //!
-//! Of the conditions that it names nothing is learned: rules judge those that they use, and each of the
-//! others is judged like this one, so that the order of declarations decides nothing.
+//! This check records nothing about the conditions that an expression references. Rules check those
+//! that they use, and the others are checked like this one, so declaration order does not matter.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;

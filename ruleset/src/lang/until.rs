@@ -1,4 +1,4 @@
-//! `until = "2026-11-08 20:00"`: when a timer ends, by the clocks of its zone.
+//! `until = "2026-11-08 20:00"`: when a timer ends, in its local time.
 
 use chrono::NaiveDateTime;
 

@@ -1,5 +1,4 @@
-//! Where declarations are used, read off the syntax: what nothing uses, and what uses something
-//! that is on its way out.
+//! Syntactic use analysis: unused declarations, and uses of deprecated ones.
 
 use super::names;
 use super::session::{At, Session};

@@ -1,5 +1,5 @@
-//! What is worth a look and stops nothing. Warnings are given for rule sets without an error alone:
-//! beside a mistake they would mostly be its consequences.
+//! Warnings. They are reported only for rule sets without errors, because otherwise most would be
+//! follow-on effects.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Where the loot tables of a source are written, for who changes their numbers and nothing else.
+//! The source locations of loot tables, for tools that edit only their numbers.
 
 use std::ops::Range;
 

@@ -1,9 +1,9 @@
-//! Rules where a version came without its sources: what its compiled fragments do.
+//! Compares rules by running their compiled fragments, when a version has no sources.
 //!
-//! Fragments with equal digests decide alike under equal parameters and are not run. For the others
-//! inputs are drawn from the same space as in the guided search, with the numbers that stand in
-//! both modules; from inputs on which a rule fires, one input after the other is varied. All rules
-//! of a fragment are judged by each run.
+//! Fragments with equal digests behave identically under equal parameters and are not run. For the
+//! others, inputs are drawn from the same space as in the guided search, using the constants in
+//! both modules. Starting from inputs on which a rule fires, one input at a time is varied. Each
+//! run tests all rules of a fragment.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -4,8 +4,8 @@
 //! The distance of an expression from true or false is the branch distance of search-based testing
 //! (Korel 1990; Tracey et al. 1998): a comparison is as far as its sides are apart, `&&` adds, `||`
 //! takes the nearer side. The search is the alternating variable method: one input after the other
-//! is moved to whichever of its values brings the goal nearest, until nothing helps, then again
-//! from another place. Seeds are not searched for but solved, see [`super::seed`].
+//! is moved to whichever of its values brings the goal nearest, until nothing helps, then the
+//! search restarts from another point. Seeds are not searched for but solved, see [`super::seed`].
 
 use std::collections::BTreeSet;
 

@@ -1,8 +1,8 @@
-//! What expressions mean, as texts that can be compared.
+//! A canonical text form of expressions, for semantic comparison.
 //!
-//! Two expressions with one text decide alike, whatever the indices behind their names are: that is
-//! how `plan` sees a change. Constants are numbers here, but for values of enums and symbols; people
-//! read the words of the source.
+//! Two expressions with the same text evaluate identically, whatever the indices behind their names;
+//! `plan` detects changes this way. Constants are raw numbers here, except for enum values and
+//! symbols. Users see the source text instead.
 
 use super::guided::walk;
 use crate::contents::Contents;

@@ -1,4 +1,4 @@
-//! What changes between two versions of a rule set, in the words of its designers.
+//! The semantic diff of two versions of a rule set, in game designers' terms.
 //!
 //! [`plan`] compares what two versions mean, not how they are written: layout, comments, the order
 //! of files and the indices behind names do not count. For a rule or condition whose logic changed

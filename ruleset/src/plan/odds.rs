@@ -1,8 +1,8 @@
 //! What a roll gives, before and after: the odds that `cairn sim` declares.
 //!
-//! Shares of weights (`loot`) say what one draw gives. A roll may draw more than once, gives its
-//! guaranteed entries, rolls on the tables that entries give, and knows pity. So a table of which
-//! one of these is true is told twice: per draw, and per roll.
+//! Shares of weights (`loot`) describe one draw. A roll may draw more than once, gives its
+//! guaranteed entries, rolls on the tables that entries give, and applies pity. A table that does
+//! any of these is reported twice: per draw, and per roll.
 
 use std::collections::{BTreeMap, BTreeSet};
 

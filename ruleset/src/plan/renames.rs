@@ -1,5 +1,5 @@
-//! What was given another name: a thing that is gone and a thing that is new, alike in everything
-//! else. A plan compares by name, so without this a rename reads as a loss.
+//! Rename detection: a removed item and an added item that are otherwise identical. A plan compares
+//! by name, so a rename would otherwise look like a removal.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
-//! Seeds that make a draw fall where it is wanted: the mixing of [`crate::rng`] is a bijection, so
-//! it can be run backwards. A chance of one in a million needs one try, not a million.
+//! Seeds that produce a chosen draw: the mixing of [`crate::rng`] is a bijection, so it can be run
+//! backwards. A chance of one in a million needs one try, not a million.
 
 use crate::rng::{GAMMA, MIX_1, MIX_2, draw_step};
 

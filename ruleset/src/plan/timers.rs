@@ -1,4 +1,4 @@
-//! Timers: what they say, and when they fire next.
+//! Timers: their schedules, and when they fire next.
 
 use super::{Action, Change, Detail, Kind, paired};
 use crate::calendar::TimeZone;

@@ -1,4 +1,4 @@
-//! How much looking for witnesses may cost, over all changes of one plan.
+//! The work budget of the witness search, shared by all changes of one plan.
 
 use std::collections::BTreeSet;
 

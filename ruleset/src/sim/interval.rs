@@ -1,4 +1,4 @@
-//! How far an observed share may be from the true one.
+//! Confidence intervals for observed shares.
 
 /// The normal quantile that leaves 0.05 % on each side: an interval of 99.9 %.
 pub const Z_999: f64 = 3.290_526_731_491_926;

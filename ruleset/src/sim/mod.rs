@@ -1,5 +1,5 @@
-//! Loot by the million: what falls, how often, and after how long a wait, beside what the table
-//! declares.
+//! Loot simulation: drops, frequencies and waiting times over millions of rolls, compared with the
+//! declared odds.
 //!
 //! A simulation is a number of rolls, each of which asks for one roll of a table with a seed of its
 //! own, as `cairn roll` would. Players roll one after the other, so many times each, and carry
@@ -7,8 +7,8 @@
 //! Sums are of whole numbers, so players may be simulated in any order and on any number of
 //! threads: the tally is the same.
 //!
-//! What is declared is computed exactly by [`odds`], not measured. [`interval`] says how far the
-//! two may be apart, and [`plot`] draws both.
+//! [`odds`] computes the declared odds exactly. [`interval`] bounds how far the observed odds may
+//! deviate, and [`plot`] draws both.
 
 pub mod interval;
 mod kernel;

@@ -1,4 +1,4 @@
-//! What fell, in whole numbers that can be added in any order.
+//! Drop tallies, as integers that can be summed in any order.
 
 use std::collections::BTreeMap;
 

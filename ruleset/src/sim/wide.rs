@@ -1,4 +1,4 @@
-//! Whole numbers of 256 bits: squares of what rolls were worth, and their sums.
+//! 256-bit integers, for the squares of roll values and their sums.
 
 use std::ops::{AddAssign, Sub};
 

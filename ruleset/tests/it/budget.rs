@@ -1,4 +1,4 @@
-//! Budgets: at N nothing is said, at one more an error marks who costs most.
+//! Budgets: N is accepted; N + 1 is an error that marks the largest contributors.
 
 #![cfg(feature = "compile")]
 

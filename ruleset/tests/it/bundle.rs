@@ -1,4 +1,4 @@
-//! What a bundle must survive: every cut, every flipped bit, every limit, every wrong signer.
+//! Bundles under every truncation, flipped bit, exceeded limit and wrong signer.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What `codegen` writes, tried with the compilers of its languages, every warning an error.
+//! Compiles the output of `codegen` in each language, with warnings as errors.
 //!
 //! One program in each language fills contexts with the same values, edges included, and prints
 //! their bytes: they must be those of this crate's own encoder, or a refusal where a value is out

@@ -1,5 +1,5 @@
-//! Every error code has a page that is true: its example yields exactly that code, its fix
-//! compiles, and no page is left over.
+//! Every error code has an accurate page: its example yields exactly that code, its fix compiles,
+//! and no page is left over.
 
 use cairn_ruleset::lang::limits::{
     ERROR_COUNT_MAX, FILE_COUNT_MAX, RULESET_BYTES_MAX, SOURCE_BYTES_MAX,

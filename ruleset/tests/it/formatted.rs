@@ -1,4 +1,5 @@
-//! What we show is formatted: the example rule set, the fixtures, every example of the documents.
+//! All published rule source is formatted: the example rule set, the fixtures and the examples in
+//! the docs.
 //!
 //! `CAIRN_FORMAT=1 cargo test -p cairn-ruleset --test it formatted` formats all of them; for rule
 //! files alone there is `cairn fmt`.

@@ -1,5 +1,5 @@
-//! Key lists: those of every earlier format open, revoked keys keep what the list names, and every
-//! node ends at the same list.
+//! Key lists: every earlier format opens, revoked keys stay valid for what the list names, and all
+//! nodes converge on the same list.
 
 use cairn_merkle::Digest;
 use cairn_ruleset::key::{PublicKey, SecretKey};

@@ -1,5 +1,5 @@
-//! The guide to the language is true: its blocks are one rule set whose tests pass, and its mistakes
-//! are the ones it names.
+//! The language guide is accurate: its blocks form one rule set whose tests pass, and its error
+//! examples yield the errors that it names.
 
 use std::collections::BTreeSet;
 use std::path::Path;

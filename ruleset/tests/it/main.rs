@@ -1,4 +1,5 @@
-//! The integration tests: one binary, because every further one is linked with all it depends on.
+//! The integration tests, in one binary because each additional binary links all dependencies
+//! again.
 
 mod budget;
 mod bundle;

@@ -1,4 +1,4 @@
-//! One mistake is one error, on its line: what follows from a mistake is not reported.
+//! One defect yields one error, on its line, without follow-on errors.
 
 #![cfg(feature = "compile")]
 

@@ -1,4 +1,4 @@
-//! The public names of the first release. That they are there is what this file says by being compiled.
+//! Compile-time check that the public names of release 0.1 still exist.
 
 #![allow(unused_imports, reason = "naming them is the test")]
 

@@ -1,4 +1,4 @@
-//! What is worth a look and stops nothing: which warnings come up, where, and when none does.
+//! Warnings: which are reported, where, and when there are none.
 
 #![cfg(feature = "compile")]
 

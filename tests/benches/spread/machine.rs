@@ -1,4 +1,4 @@
-//! The machine of one fleet: a host whose loopback nobody else uses, and what its processes cost.
+//! The host of one fleet, with a private loopback interface, and the resource use of its processes.
 
 use std::path::Path;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Messages from one node to a listener at every node, whatever the nodes are.
+//! Messages from one node to a listener on every node, for any node implementation.
 
 use std::time::{Duration, Instant};
 

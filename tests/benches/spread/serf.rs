@@ -1,4 +1,4 @@
-//! Fifty agents of serf, spoken to as its own clients do: msgpack over TCP.
+//! Fifty serf agents, driven through serf's client protocol: msgpack over TCP.
 //!
 //! Only the host beside the fleet reaches those ports without the fleet's loopback, so a process there
 //! listens for all: this program again, with [`LISTENER`] as its first argument.

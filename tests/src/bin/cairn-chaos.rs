@@ -1,4 +1,4 @@
-//! `cairn-chaos run scenarios/`: faults on real processes, and one page that tells how it went.
+//! `cairn-chaos run scenarios/`: injects faults into real processes and writes a one-page report.
 #![allow(clippy::disallowed_methods, reason = "a seed that nobody chose is drawn by the system")]
 
 use std::io::Write as _;

@@ -1,4 +1,5 @@
-//! The shipped binary plus one thing: fixed bugs can be put back, to prove that the tests see them.
+//! The shipped binary plus seeded defects, which reintroduce fixed bugs to prove that the tests
+//! detect them.
 //!
 //! `CAIRN_TEST_DEFECT` names one defect. The shipped `cairn` reads no such setting.
 

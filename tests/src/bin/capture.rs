@@ -1,4 +1,4 @@
-//! Writes everything that passes the network that it runs in to a file: `capture FILE`.
+//! Captures all traffic of the network that it runs in to a file: `capture FILE`.
 
 use std::io::{Read as _, Write as _};
 

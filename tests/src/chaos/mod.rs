@@ -1,4 +1,4 @@
-//! Scenarios on real processes: faults in a fleet of hosts of its own, judged as the simulation is.
+//! Fault scenarios on real processes, in a fleet of private hosts, checked like the simulation.
 //!
 //! `cairn-chaos` runs them; `docs/chaos.md` says how to write one.
 

@@ -1,4 +1,4 @@
-//! What a scenario showed, ready to be told.
+//! The results of a scenario, ready for the report.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

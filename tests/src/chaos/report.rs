@@ -1,5 +1,4 @@
-//! One page that tells how scenarios went: it needs no network and no script, and what people wrote stays
-//! text in it.
+//! The one-page scenario report. It needs no network or script, and user-written text is escaped.
 
 use std::time::Duration;
 

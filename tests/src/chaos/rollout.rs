@@ -1,4 +1,4 @@
-//! The verdict on staged rollouts: each has ended, and its exit code agrees with what the hosts serve.
+//! Checks staged rollouts: each has ended, and its exit code agrees with what the hosts serve.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! Runs one scenario: faults by the clock, games that publish and consume meanwhile, and a verdict.
+//! Runs one scenario: timed faults, games that publish and consume meanwhile, and the final checks.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

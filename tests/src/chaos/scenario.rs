@@ -1,4 +1,4 @@
-//! A scenario: what is done to a fleet, and when. Written by people, in TOML.
+//! A scenario: a TOML file that specifies the faults applied to a fleet, and their timing.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -1,5 +1,5 @@
-//! The Debian package, by Debian's own `dpkg-deb`: what `cargo-deb` would add to these lines is a
-//! build of two hundred crates.
+//! Builds the Debian package with `dpkg-deb`. `cargo-deb` would add only a build of two hundred
+//! crates.
 
 use std::process::Command;
 

@@ -1,8 +1,8 @@
-//! `package games`: what game servers link or import, for Linux on x86-64 from glibc 2.28 on, and, without
-//! native code, everywhere.
+//! `package games`: the SDK packages for game servers. Those with native code target Linux on x86-64 with
+//! glibc 2.28 or later; the others are portable.
 //!
-//! One library, in the three shapes in which people expect it. Zig links it against an older glibc than this
-//! machine may have; its cargo command and the wheel's build tool come from PyPI.
+//! One native library is packaged in three forms. Zig links it against a glibc that may be older than the
+//! build machine's; its cargo subcommand and the wheel's build tool come from PyPI.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -19,8 +19,8 @@ Usage: cargo xtask package games [c|csharp|wheel|go|npm]... [--library FILE] [--
   wheel           cairn_game-VERSION-py3-none-manylinux_2_28_x86_64.whl
   go              cairn-go-VERSION.tar.gz: a module of source code
   npm             cairn-VERSION.tgz: JavaScript and its types
-  --library FILE  package this shared library, quickly and without a static one, instead of building
-  --into DIR      where they go (default: target/package/games)
+  --library FILE  package this shared library instead of building (faster; no static library)
+  --into DIR      output directory (default: target/package/games)
 ";
 
 const TARGET: &str = "x86_64-unknown-linux-gnu";

@@ -1,5 +1,5 @@
-//! The container image, built by `podman`: the program and the libraries of this Debian that it is
-//! linked with. A static program would need none of them and a second build of everything.
+//! The container image, built by `podman`: the binary and the Debian libraries that it links. A
+//! static binary would not need them, but would require a second full build.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

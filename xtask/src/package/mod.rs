@@ -1,6 +1,6 @@
-//! `package`: what ships, as a Debian package, an archive and a container image.
+//! `package`: builds the Debian package, the archive and the container image.
 //!
-//! All three hold the same program; completions and man pages are what it writes about itself.
+//! All three contain the same binary, which generates its own completions and man pages.
 
 mod deb;
 mod games;
@@ -19,12 +19,12 @@ pub(crate) const USAGE: &str = "\
 Usage: cargo xtask package [deb|tar|image]... [--binary FILE] [--into DIR]
        cargo xtask package games [c|csharp|wheel|go|npm]... [--library FILE] [--into DIR]
 
-  deb            cairn_VERSION_ARCH.deb: program, unit, settings file, completions, man pages
+  deb            cairn_VERSION_ARCH.deb: binary, unit, configuration file, completions, man pages
   tar            the same files for other systems, as cairn-VERSION-ARCH.tar.gz
   image          cairn-VERSION-ARCH.oci.tar, for `podman load` and `docker load`
-  --binary FILE  package this program, quickly and less small, instead of building the one that ships
-  --into DIR     where they go (default: target/package)
-  games          what game servers link or import, below target/package/games; see `package games --help`
+  --binary FILE  package this binary instead of building the release one (faster, but larger)
+  --into DIR     output directory (default: target/package)
+  games          the game SDK packages, in target/package/games; see `package games --help`
 ";
 
 const KINDS: [&str; 3] = ["deb", "tar", "image"];

@@ -1,4 +1,4 @@
-//! The packages without native code, made of sources alone.
+//! The source-only packages, which contain no native code.
 
 use std::path::Path;
 

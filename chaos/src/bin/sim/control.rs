@@ -1,4 +1,4 @@
-//! `sim --control`: replays or checks seeds of the control-plane mode, or finds its planted bugs.
+//! `sim --control`: replays or checks seeds of the control-plane mode, or finds its seeded defects.
 
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};

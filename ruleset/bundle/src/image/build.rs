@@ -1,4 +1,4 @@
-//! An image from a manifest and its blobs.
+//! Builds an image from a manifest and its blobs.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! The one check of an image: every reference lies inside. Linear; allocates only while it decodes
-//! the fragments' descriptions.
+//! Image validation: every reference must be in bounds. It runs once, in linear time, and allocates
+//! only to decode the fragment descriptions.
 
 use zerocopy::little_endian::{I64, U16, U64};
 use zerocopy::{FromBytes, Immutable, KnownLayout, Unaligned};

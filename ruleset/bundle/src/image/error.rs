@@ -1,4 +1,4 @@
-//! What can be wrong with an image or with the bundle it is built from.
+//! Errors in an image or in the bundle that it is built from.
 
 use cairn_merkle::Digest;
 

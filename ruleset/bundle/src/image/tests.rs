@@ -1,4 +1,4 @@
-//! An image holds what the program says, and no damaged one opens.
+//! An image matches its program, and a corrupt image does not open.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What an image answers. No accessor allocates unless it says so.
+//! The accessors of an image. None allocates unless its documentation says so.
 
 use cairn_merkle::Digest;
 use zerocopy::little_endian::{I64, U16, U64};

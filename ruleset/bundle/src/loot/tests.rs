@@ -1,4 +1,4 @@
-//! Rolls by hand, rolls against a second implementation, and the promises of a pity.
+//! Worked examples of rolls, comparison with a second implementation, and the guarantees of a pity.
 
 use proptest::prelude::*;
 

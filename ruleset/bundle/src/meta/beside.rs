@@ -1,8 +1,7 @@
-//! What loot tables and timers say that their first format has no room for, in lists beside them.
+//! Extension lists for the loot table and timer fields that the first format cannot hold.
 //!
-//! A segment that says nothing of it is written in [`FORMAT`]: its bytes, and so its digest, are what
-//! they always were. A build that does not know these lists refuses their version by its number
-//! instead of leaving out what they say.
+//! A segment that uses none of them is written in [`FORMAT`], so its bytes and digest are unchanged.
+//! A build that does not know these lists rejects their format version instead of ignoring them.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The parameter segment: values, and what they are by zone and shard.
+//! The parameter segment: default values, and overrides by zone and shard.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What a change of summer time does to a schedule, in the years that people plan for.
+//! The effect of daylight saving time (DST) transitions on a schedule, over the planning horizon.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
-//! The one reader of cron: the five fields of an expression as sets of numbers. The library sees only those,
-//! so that what never comes is known without a search of centuries. What an author may have meant by a
-//! [`Mistake`] is the compiler's business.
+//! The cron parser: converts the five fields of an expression to sets of numbers. The library sees only
+//! those sets, so a schedule that never fires is detected without searching centuries. The compiler suggests
+//! fixes for a [`Mistake`].
 
 /// One of the five fields, and what it may hold.
 #[derive(Debug)]

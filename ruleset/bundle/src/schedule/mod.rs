@@ -1,16 +1,16 @@
-//! When timers fire: cron in an IANA time zone, or every so many milliseconds, less the dates that
-//! are excepted, each instant moved by its jitter.
+//! When timers fire: on a cron schedule in an IANA time zone or at a fixed interval, except on
+//! excluded dates, with each instant shifted by its jitter.
 //!
 //! [`Plan`] is the schedule as written. [`Clockwork`] is what a timer follows:
-//! - an instant whose local date is excepted does not happen, and none from the timer's end on;
+//! - an instant is skipped if its local date is excluded, or if it is at or after the timer's end;
 //! - every other one is moved by an offset in `[0, jitter)`, a pure function of the rule set's
 //!   name, the timer's name and the instant as planned: every node agrees on it, and a new version
 //!   of the rules moves nothing. The offset also stays below the distance to the next planned
-//!   instant. So instants keep their order even where a change of summer time brings two of them
-//!   closer together than the jitter is long.
+//!   instant. So instants keep their order even where a daylight saving time (DST) transition
+//!   brings two of them closer together than the jitter.
 //!
 //! Every function is total: an instant outside 1970 to 9999 or a schedule that does not parse
-//! answers `None`.
+//! yields `None`.
 
 mod calendar;
 mod change;

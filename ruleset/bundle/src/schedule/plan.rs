@@ -1,11 +1,11 @@
 //! The instants of a schedule as it is written: before jitter, without exceptions.
 //!
 //! Cron fields are matched against local wall-clock time; local times become instants by two rules,
-//! so that a change to or from summer time loses nothing and repeats nothing:
+//! so that a daylight saving time (DST) transition loses nothing and repeats nothing:
 //! - a local time that is skipped fires as long after the change as it lies after the gap's start
 //!   (02:30 in a gap from 02:00 to 03:00 fires at 03:30), the convention of `java.time`;
 //! - a local time that occurs twice fires at its first occurrence, unless the hour field is `*`: an
-//!   hourly job keeps its hourly pace and fires at both.
+//!   hourly job stays hourly and fires at both.
 
 use chrono::{DateTime, Duration, NaiveDateTime, Timelike, Utc};
 use croner::{Cron, parser::CronParser};

@@ -1,4 +1,4 @@
-//! Instants as planned, moved and left out; and against a plain list of what should happen.
+//! Planned, jittered and excluded instants, also checked against a plain list of expected ones.
 
 use chrono::DateTime;
 use proptest::prelude::*;

@@ -1,4 +1,4 @@
-//! Which timers are active, remembered until one of them begins or ends.
+//! The set of active timers, cached until one of them starts or ends.
 
 use std::ops::Range;
 use std::sync::Arc;

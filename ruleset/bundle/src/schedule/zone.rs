@@ -1,5 +1,5 @@
-//! Time zones of the IANA database that this build carries: no file of the machine is read, so that one
-//! instant has one local time on every node and in every game.
+//! Time zones from the embedded IANA database. No system file is read, so an instant has the same local
+//! time on every node and in every game.
 
 use std::sync::{LazyLock, OnceLock};
 

@@ -1,8 +1,8 @@
-//! What a list of format 2 says, as a value that can be changed and signed.
+//! The contents of a format 2 key list, as a value that can be edited and signed.
 //!
 //! The list and each of its parts begin with a format and a length. A later version may add fields
-//! at the end of a part: this one skips them, and refuses to write such a list anew. What must not
-//! be skipped gets a higher format, which is refused by name.
+//! at the end of a part: this one skips them, and refuses to rewrite such a list. A change that
+//! must not be skipped gets a higher format, which is rejected with an error that names it.
 
 use std::collections::BTreeMap;
 

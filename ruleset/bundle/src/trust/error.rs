@@ -1,4 +1,4 @@
-//! Why something signed is not believed.
+//! The reasons for which signed data fails verification.
 
 use crate::key::KeyId;
 

@@ -1,4 +1,4 @@
-//! A key list opened whole.
+//! A fully decoded key list.
 
 use cairn_merkle::Digest;
 

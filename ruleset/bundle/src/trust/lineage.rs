@@ -1,9 +1,9 @@
-//! How a cluster came to its present root: every change of the root, or of the announced next one,
-//! in order, each with its signatures.
+//! The history of a cluster's root key rotations: every change of the root or of the announced next
+//! root, in order, with its signatures.
 //!
-//! Each list carries the whole of it. So a node that was away while the root was replaced, or that
-//! starts from an old `root.pub`, needs none of the lists in between; and of two lists it is plain
-//! which came later, in whatever order they arrive.
+//! Each key list carries the whole history. A node that was offline during a rotation, or that
+//! starts from an old `root.pub`, therefore needs none of the intermediate lists, and any two lists
+//! can be ordered regardless of how they arrive.
 
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};

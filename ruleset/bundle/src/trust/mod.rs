@@ -1,12 +1,12 @@
-//! Whom a node believes: a pinned root key, and the list of keys that it signed.
+//! What a node trusts: a pinned root key, and the key list that it signed.
 //!
 //! | type | what it is |
 //! |---|---|
 //! | [`SignedKeyList`] | the bytes in `keys.list`, of either format |
-//! | [`KeyList`], [`Trust`] | who may sign what: all that a list of format 1 says |
-//! | [`Keyring`] | a list opened whole: also the cluster's id, how it came to its root, what was revoked |
+//! | [`KeyList`], [`Trust`] | which key may sign what: the whole of a format 1 list |
+//! | [`Keyring`] | a fully decoded list: adds the cluster's id, its root history and revocations |
 //! | [`Draft`] | the next list, before the root signs it |
-//! | [`succession()`] | which of two lists stands |
+//! | [`succession()`] | which of two lists wins |
 
 use serde::{Deserialize, Serialize};
 

@@ -1,12 +1,12 @@
-//! Which of two key lists stands.
+//! Decides which of two key lists wins.
 //!
-//! Lists of one cluster are in one order: first by how far its succession of roots has come, then
-//! by serial, then (two lists of one serial, signed by people who did not know of each other) by
-//! digest. A node keeps the highest that it can follow from what it has, so that all nodes end at
-//! the same list, in whatever order lists arrive and however many of them are lost.
+//! The lists of one cluster are totally ordered: by the length of the root succession, then by
+//! serial, then by digest (for lists signed concurrently with the same serial). A node keeps the
+//! highest list that it can verify from its current one, so all nodes converge despite reordered or
+//! lost lists.
 //!
-//! Only a succession that forks is not followed: who has the present root's key alone cannot make
-//! nodes accept another next root than the announced one. Each node stays with what it heard first.
+//! A fork in the succession is never followed: the current root key alone cannot make nodes accept
+//! a next root other than the announced one. Each node keeps the branch that it received first.
 
 use cairn_merkle::Digest;
 

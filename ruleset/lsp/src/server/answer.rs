@@ -1,4 +1,4 @@
-//! Requests about a place in a document, answered.
+//! Handles requests about a position in a document.
 
 use std::cell::RefCell;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! One session with an editor: what is known, and what each message does to it.
+//! One editor session: its state, and how each message changes it.
 
 mod answer;
 mod navigate;

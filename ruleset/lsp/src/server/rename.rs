@@ -1,8 +1,8 @@
-//! Renaming in every rule set at once that shares a file with the first one.
+//! Renames a symbol in all rule sets that share a file with the first one.
 //!
-//! The places of one rule set are its own index's; a place in a shared file is a place of every
-//! rule set that imports the file, and leads to the places there. Each rule set must admit all
-//! edits of its files, or nothing is renamed.
+//! Each rule set's index supplies its occurrences. An occurrence in a shared file belongs to every
+//! rule set that imports the file, and leads to further occurrences there. Every rule set must
+//! accept all edits of its files, or nothing is renamed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

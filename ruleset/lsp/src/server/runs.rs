@@ -1,8 +1,8 @@
-//! `test` blocks that were asked to run, from a lens: one is with the worker, the others wait.
+//! The queue of `test` blocks started from a code lens: the worker runs one at a time.
 //!
-//! A run is answered when it ends, or at once when it is cancelled; the worker then has as long as
-//! it takes to notice, and only then gets the next one. What a run found is shown if its rule set
-//! is still open and still the same.
+//! A run's response is sent when it ends, or immediately if it is cancelled; the worker gets the
+//! next run only after it notices the cancellation. Results are shown if the rule set is still open
+//! and unchanged.
 
 use std::collections::VecDeque;
 

@@ -1,5 +1,5 @@
-//! An editor that speaks with a session's core: no clock, no streams, and a worker that works when
-//! it is told to.
+//! A test editor that drives a session's core without a clock or streams, and steps the worker
+//! manually.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,5 +1,5 @@
-//! Sessions that are spoken with message by message, over the wire and with all their threads,
-//! while a test runs that nobody would wait for.
+//! Sessions driven message by message over the wire, with all their threads, while a very long test
+//! runs.
 
 use std::io::{self, BufReader, Read, Write};
 use std::sync::Arc;

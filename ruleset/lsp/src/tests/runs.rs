@@ -1,4 +1,4 @@
-//! Tests that run from a lens: who is answered when, and where what they find is shown.
+//! Tests started from a code lens: when responses are sent, and where failures are shown.
 
 use serde_json::{Value, json};
 

@@ -1,5 +1,5 @@
-//! Rule sets that share a file, and documents that are lost, as an editor sees them: a session
-//! without its clock and its streams.
+//! Rule sets that share a file, and lost documents, as an editor sees them. The session has no
+//! clock or streams.
 
 use serde_json::json;
 

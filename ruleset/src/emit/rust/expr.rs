@@ -1,7 +1,7 @@
 //! Expressions as Rust: method calls on `i64`, operators on `bool`.
 //!
 //! Nothing can panic: sums and products wrap as the module's do, divisions return a fault. No
-//! operator on numbers is written, so parentheses are a matter of the booleans alone.
+//! operator on numbers is written, so only booleans need parentheses.
 
 use crate::ir::{BinaryOp, Expr, FragmentDef, On, Program, Type};
 

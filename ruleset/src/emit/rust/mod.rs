@@ -6,12 +6,12 @@
 //! `no_std`, allocates nothing, has no unsafe code, cannot panic and compiles without a warning.
 //! Equal programs make equal text.
 //!
-//! Where a game's overrides apply is the host's to say: `Params::at(zone, shard)` is resolved once,
-//! when the game starts, and handed to every `eval`; `Params::DEFAULT` is the page of a game that
-//! runs nowhere in particular.
+//! The host chooses the scope for overrides: it resolves `Params::at(zone, shard)` once, at
+//! startup, and passes the result to every `eval`. `Params::DEFAULT` is the page for a game without
+//! a zone or shard.
 //!
-//! What the host does with WebAssembly it does here too: range-check every value before a call,
-//! roll the loot that records ask for.
+//! The host has the same duties as with WebAssembly: range-check every value before a call, and
+//! roll the loot that records request.
 
 mod expr;
 mod names;

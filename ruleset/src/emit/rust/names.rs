@@ -1,4 +1,4 @@
-//! Names of the language as Rust's, each once.
+//! Maps names of the rule language to unique Rust identifiers.
 
 use std::collections::BTreeSet;
 

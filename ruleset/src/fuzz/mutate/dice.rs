@@ -1,4 +1,4 @@
-//! Choices from a seed.
+//! A seeded random number generator for mutations.
 
 use crate::rng;
 

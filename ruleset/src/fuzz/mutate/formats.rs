@@ -1,4 +1,4 @@
-//! What nodes read: numbers written longer than they need, and manifests whose root fits again.
+//! Mutations of wire formats: overlong number encodings, and manifests with a recomputed root.
 
 use super::Plain;
 use super::dice::Dice;

@@ -1,9 +1,8 @@
-//! Mutations that know a format, for inputs that byte by byte nobody would come upon: a module whose
-//! lengths are still right after an instruction was put in, a manifest whose root still fits.
+//! Structure-aware mutations, for inputs that byte-level mutation would never reach: a module with
+//! correct lengths after an instruction was inserted, or a manifest with a valid root.
 //!
-//! Each takes an input and a seed and returns another input. What it has no opinion on it leaves to
-//! the fuzzing engine's own mutator, which is given to it; equal arguments make equal inputs as
-//! long as that mutator does.
+//! Each takes an input and a seed and returns a new input. Anything else is delegated to the
+//! fuzzing engine's mutator, which is passed in. Mutations are deterministic if that mutator is.
 
 mod dice;
 mod formats;

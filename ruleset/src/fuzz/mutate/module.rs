@@ -1,4 +1,5 @@
-//! Modules: sections, functions and instructions change, and every length is written anew.
+//! Mutations of modules: sections, functions and instructions change, and all lengths are
+//! recomputed.
 
 use wasm_encoder::{Encode, Instruction};
 use wasmparser::{BinaryReader, FunctionBody};

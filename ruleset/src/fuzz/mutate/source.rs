@@ -1,5 +1,5 @@
-//! Rule files: numbers, words, operators and lines change places, so that most of what comes out still
-//! parses and much of it compiles.
+//! Mutations of rule files: numbers, words, operators and lines are swapped, so most results still
+//! parse and many compile.
 
 use std::ops::Range;
 use std::sync::OnceLock;

@@ -1,5 +1,5 @@
-//! JSON with places, exact numbers and repeated keys, none of which a data-binding reader keeps. Comments and
-//! commas before a closing bracket are read over, as games' files have them.
+//! A JSON parser that keeps source positions, exact numbers and repeated keys, unlike a data-binding parser.
+//! It accepts comments and trailing commas, which are common in game files.
 
 use super::{NESTING_MAX, NODE_COUNT_MAX, Node, Value};
 use crate::import::report::Place;

@@ -1,4 +1,4 @@
-//! TOML with places and exact numbers.
+//! TOML with source positions and exact numbers.
 
 use ::toml::Spanned;
 use ::toml::de::{DeTable, DeValue};

@@ -1,6 +1,6 @@
-//! YAML 1.2 (core schema) with places. What a data-binding reader decides silently has one clear
-//! outcome each: numbers stay text, keys may repeat, aliases are copied and counted, merge keys are
-//! merged, unknown tags and a second document are refused.
+//! YAML 1.2 (core schema) with source positions. Cases that a data-binding parser resolves silently
+//! are explicit here: numbers stay text, keys may repeat, aliases are copied and counted, merge
+//! keys are merged, and unknown tags and a second document are rejected.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
-//! Conditions as they are carried over: yes or no of the trigger's fields and of draws.
+//! Imported conditions: boolean expressions over the trigger's fields and random draws.
 //!
-//! A draw that stands in two places (the entries of `alternatives`) is one draw, so conditions are
-//! kept as trees with numbered draws until it is known where they can stand.
+//! A draw that appears in two places (the entries of `alternatives`) is still one draw, so
+//! conditions are kept as trees with numbered draws until their placement is known.
 
 use std::collections::{BTreeMap, BTreeSet};
 

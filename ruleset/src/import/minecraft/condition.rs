@@ -1,7 +1,8 @@
 //! Conditions of loot tables.
 //!
-//! What draws or joins others exists here. What asks about the game's world becomes a field of the
-//! trigger: the game knows the answer when it asks for loot, and the rules keep the shape.
+//! Random and combining conditions are translated directly. A condition on the game world becomes a
+//! field of the trigger: the game supplies its value when it requests loot, and the rules keep
+//! their structure.
 
 use super::cond::{Cond, LEVEL_MAX};
 use super::provider::Odds;

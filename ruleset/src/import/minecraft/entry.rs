@@ -1,4 +1,4 @@
-//! Entries of a pool, with the conditions under which each takes part.
+//! Entries of a pool, with the conditions under which each is eligible.
 
 use super::cond::Cond;
 use super::function::{Act, Op};

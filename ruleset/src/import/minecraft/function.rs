@@ -1,6 +1,6 @@
-//! Functions of loot tables: those that set how many fall exist here, the others change the item.
+//! Loot table functions. Those that set the drop count are supported; the others modify the item.
 //!
-//! They stand in a list `functions`, and since 26.3 in `modifier`, alone or in a list.
+//! They appear in the list `functions` and, since 26.3, in `modifier`, alone or in a list.
 
 use super::Carry;
 use super::cond::Cond;

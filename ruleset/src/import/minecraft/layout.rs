@@ -1,4 +1,4 @@
-//! Which declarations stand in which file, and what triggers ask.
+//! The assignment of declarations to files, and the fields of triggers.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -5,7 +5,7 @@
 //! each, with a trigger that the game may fire instead and rules that give the loot: there pools with conditions
 //! have rules of their own, because a condition may draw in them.
 //!
-//! Odds are kept exactly, without luck; [`super::Report`] says what differs.
+//! Odds are kept exactly, without luck; [`super::Report`] lists the differences.
 
 mod build;
 mod cond;

@@ -1,4 +1,4 @@
-//! Numbers that are drawn: fixed, evenly between two, or successes of so many tries.
+//! Number providers: constant, uniform and binomial.
 
 use super::Carry;
 use crate::import::document::{Node, Value};

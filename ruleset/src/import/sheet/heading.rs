@@ -1,4 +1,4 @@
-//! Which column says what.
+//! Maps column headings to their meanings.
 
 use std::collections::BTreeMap;
 

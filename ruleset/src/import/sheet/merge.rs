@@ -1,5 +1,4 @@
-//! A sheet's tables among the rules that are there: numbers change in place, everything else stays byte for
-//! byte.
+//! Merges a sheet's tables into existing rules: numbers change in place, and all other bytes are preserved.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

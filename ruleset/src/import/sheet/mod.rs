@@ -1,8 +1,8 @@
 //! Loot tables from spreadsheets: cells in, rules out.
 //!
-//! What a cell means is decided by the sheet alone: columns by their headings, the decimal mark by numbers that
-//! can be read in one way only. Where that leaves two readings nothing is guessed: a [`Question`] names the
-//! cell, and what to say.
+//! The sheet alone determines a cell's meaning: headings identify the columns, and unambiguous numbers
+//! identify the decimal mark. The importer never guesses between two readings: a [`Question`] names the cell
+//! and what to specify.
 
 mod amount;
 mod heading;

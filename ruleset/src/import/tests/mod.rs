@@ -1,4 +1,4 @@
-//! What is carried over is exact, and what is not is listed with its place.
+//! Imported values are exact, and omitted ones are listed with their positions.
 
 mod odds;
 mod random;

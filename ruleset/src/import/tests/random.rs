@@ -1,4 +1,5 @@
-//! Random documents: what is made always compiles, every leaf is accounted for, odds are kept.
+//! Random documents: the output always compiles, every leaf is accounted for, and odds are
+//! preserved.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;

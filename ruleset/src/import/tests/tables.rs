@@ -1,4 +1,4 @@
-//! Tables as games have them, and what cannot be carried over.
+//! Real-world loot tables, and constructs that cannot be imported.
 
 use std::collections::BTreeMap;
 

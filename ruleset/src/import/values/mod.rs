@@ -1,7 +1,7 @@
 //! Parameters, weights and conditions of a YAML or JSON document, by a mapping.
 //!
-//! The first line of the mapping whose path fits a value says what it becomes. A value that none
-//! fits is left out and listed. Numbers go from text to text.
+//! The first mapping line whose path matches a value determines what it becomes. Unmatched values
+//! are omitted and listed. Numbers are converted as text.
 
 mod condition;
 mod mapping;

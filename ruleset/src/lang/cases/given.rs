@@ -1,4 +1,4 @@
-//! What a test gives: fields, parameters, counters, timers, seed, player, place, time.
+//! A test's inputs: fields, parameters, counters, timers, seed, player, scope and time.
 
 use super::Given;
 use super::Reader;

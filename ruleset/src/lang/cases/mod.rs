@@ -1,4 +1,4 @@
-//! `test` blocks to cases: names resolved, values in their ranges, mistakes reported.
+//! `test` blocks to cases: names resolved, values in their ranges, errors reported.
 //!
 //! A row of `cases` starts from what the test gives and expects, and changes it. All of it is read
 //! after the program, so a test can neither change the program nor fail its build.

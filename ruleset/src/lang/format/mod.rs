@@ -5,10 +5,10 @@
 //!   end of the file.
 //! - Consecutive attributes of one line each align their `=`, and their comments. Blocks of one
 //!   line inside another block align their `{`.
-//! - At the top of a file one blank line stands beside every block of several lines. Elsewhere
-//!   blank lines are the author's, at most one in a row.
-//! - Where the author broke lines inside brackets they stay broken: the brackets stand at the ends
-//!   of lines, lists and calls get a trailing comma, braces one pair a line.
+//! - At the top of a file one blank line separates every multi-line block from its neighbours.
+//!   Elsewhere blank lines are the author's, at most one in a row.
+//! - Where the author broke lines inside brackets they stay broken: the brackets end their lines,
+//!   lists and calls get a trailing comma, braces one pair a line.
 
 mod read;
 mod write;

@@ -1,7 +1,7 @@
 //! Tokens to the parts that a layout arranges: statements, brackets, comments.
 //!
-//! The text has parsed without an error, so brackets pair and statements end where lines do; what
-//! could not be is passed over, and the comparison of the syntax trees sees it.
+//! The text has already parsed without errors, so brackets pair and statements end at line ends.
+//! Anything unexpected is skipped, and the comparison of the syntax trees catches it.
 
 use crate::lang::lexer::{Lexer, Token, TokenKind};
 

@@ -1,4 +1,4 @@
-//! What may be written at a place.
+//! Completions at a position.
 
 use super::cursor::{self, Around, Cursor, Place};
 use super::{Analysis, words};

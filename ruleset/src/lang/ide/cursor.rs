@@ -1,5 +1,5 @@
-//! Where the cursor is, read from tokens alone: which blocks are open around it, and what may be
-//! written there. Half a statement is enough, which is all there is while somebody types.
+//! The cursor's context, derived from tokens alone: the enclosing blocks and what is valid there.
+//! It works on the incomplete statements that exist while the user types.
 
 use super::lines::floor;
 use crate::lang::lexer::{Lexer, Token, TokenKind};

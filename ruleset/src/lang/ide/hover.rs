@@ -1,4 +1,4 @@
-//! What a place means, for the reader who points at it.
+//! Hover information for a position.
 
 use super::cursor::{self, Place};
 use super::{Analysis, words};

@@ -1,4 +1,4 @@
-//! The tables of `docs/reference.md`, written from what the compiler knows.
+//! The tables of `docs/reference.md`, generated from the compiler's own tables.
 //!
 //! `cargo nextest run -p cairn-ruleset --run-ignored only write_the_reference` brings them up to date.
 

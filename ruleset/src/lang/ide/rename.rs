@@ -1,7 +1,7 @@
-//! Renaming in all files at once, or a reason why not.
+//! Renames a symbol in all files, or reports why it cannot.
 //!
-//! Whether a name may be taken is not decided here a second time: the edits are made to a copy,
-//! the copy is checked, and a mistake that was not there before refuses the rename.
+//! The naming rules are not duplicated here: the edits are applied to a copy, the copy is checked,
+//! and any new error rejects the rename.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Questions to one small rule set, the cursor at `$0`.
+//! Queries on one small rule set, with the cursor at `$0`.
 
 use proptest::prelude::*;
 

@@ -1,8 +1,7 @@
-//! The words of the language, each with what an editor says about it.
+//! The language's keywords, each with its editor documentation.
 //!
-//! Which attributes and blocks exist is read from the schemas that the checker holds blocks
-//! against, which functions exist from the table that it calls: a test fails when one of them has
-//! no words here.
+//! Attributes and blocks come from the checker's schemas, and functions from its table of
+//! built-ins. A test fails if one of them is undocumented here.
 
 use crate::lang::builtins::BUILTINS;
 use crate::lang::parser::TOP_BLOCKS;

@@ -1,4 +1,4 @@
-//! What tests may hold: at N nothing is said, at one more an error, and no more is read.
+//! Limits of `test` blocks: N is accepted; N + 1 is an error and stops reading.
 
 use super::cases::{RULES, cases, tested};
 use super::{BASE, source};

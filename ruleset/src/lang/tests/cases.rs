@@ -1,4 +1,4 @@
-//! Tests of tests: what a `test` block says, what is wrong with one, and that no build sees it.
+//! `test` blocks: their meaning, their errors, and that they never affect a build.
 
 use std::cell::Cell;
 

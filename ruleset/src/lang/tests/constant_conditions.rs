@@ -1,4 +1,4 @@
-//! Conditions that are the same for every input: what is told, of which part, and what to do.
+//! Constant conditions: the diagnostic, its span and its hint.
 
 use super::help::{HEAD, helps, value, when};
 use super::{Code, check, source};

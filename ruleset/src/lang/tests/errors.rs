@@ -1,4 +1,4 @@
-//! One row per mistake: what is reported, and where.
+//! One row per error: the diagnostic and its position.
 
 use super::{BASE, beside_base, found, source};
 use crate::lang::{Code, check, line_col};

@@ -1,4 +1,4 @@
-//! What newcomers wrote by habit, and the one mistake that each is told, with its fix.
+//! Habits from other languages: each yields one error, with its fix.
 
 use super::super::leftover::UNOPENED;
 use super::help::{HEAD, helps, when};

@@ -1,4 +1,4 @@
-//! What a mistake's help says leads on: to something that is meant, and that compiles.
+//! The fix that a diagnostic suggests is the intended one, and compiles.
 
 use super::{Code, check, source};
 

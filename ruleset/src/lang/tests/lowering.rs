@@ -1,4 +1,4 @@
-//! What comes out of sources without a mistake.
+//! The programs lowered from valid sources.
 
 use super::{BASE, GAME, program, source};
 use crate::ir::*;

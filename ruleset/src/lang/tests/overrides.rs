@@ -1,4 +1,4 @@
-//! Overrides of parameters: what is refused, what is warned of, what comes out.
+//! Parameter overrides: errors, warnings and results.
 
 use proptest::prelude::*;
 

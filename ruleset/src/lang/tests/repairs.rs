@@ -1,4 +1,5 @@
-//! What is not written as it should be: which bracket, quote or word is told, and that it leads on.
+//! Malformed statements: which bracket, quote or word is reported, and that the suggested fix
+//! works.
 
 use super::help::{helps, leads, when};
 

@@ -1,4 +1,4 @@
-//! Explanations and coverage: places, values, and which part decided.
+//! Explanations and coverage: spans, values, and which part was decisive.
 
 use super::{BASE, source};
 use crate::cases::{self, Coverage, Kind};

@@ -1,4 +1,4 @@
-//! What no rule uses is judged for the triggers that fit, whatever stands before it and in which order.
+//! Unused declarations are checked against the matching triggers, regardless of declaration order.
 
 use super::{BASE, Code, check, line_col, source};
 

@@ -1,4 +1,4 @@
-//! What is told of things that got another name.
+//! How renames are reported.
 
 use super::{BASE, between, lines};
 

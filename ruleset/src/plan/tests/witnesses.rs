@@ -1,4 +1,4 @@
-//! What decides otherwise is shown by an input, and what was not compared is said to be so.
+//! Behaviour changes come with a witness input, and anything not compared is reported as such.
 
 use super::*;
 

@@ -1,8 +1,8 @@
 //! The compilers of the five languages, with every warning an error.
 //!
-//! Each is named by a variable, found on `PATH`, or lies below `target/tools`, where `cargo xtask
-//! tools` puts what Debian ships; TypeScript comes from npm, pinned by `package-lock.json`. A
-//! missing one fails the test and says how to get it: nothing is skipped.
+//! Each is named by a variable, found on `PATH`, or found under `target/tools`, where
+//! `cargo xtask tools` puts what Debian ships; TypeScript comes from npm, pinned by
+//! `package-lock.json`. A missing one fails the test and says how to get it: nothing is skipped.
 
 use std::ffi::OsStr;
 use std::io::Write;

@@ -1,5 +1,5 @@
-//! Fenced examples in Markdown, and what the compiler says of them. Shared by the tests of the
-//! language's reference and of the pages about errors.
+//! Fenced examples in Markdown, and their diagnostics. Shared by the tests of the language's
+//! reference and of the pages about errors.
 
 use cairn_ruleset::lang::{Source, check_with_cases, line_col};
 
