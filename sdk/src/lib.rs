@@ -29,10 +29,10 @@
 //!     context.set_text(field, value)?;
 //! }
 //! context.seed(7).player(1);
-//! // Timers are open or not as their schedules say at this time.
+//! // Timers follow their schedules at this time.
 //! context.now_ms(1_700_000_000_000)?;
 //! reader.evaluator()?.eval(&context, &mut outcome)?;
-//! // What the player has waited for so far, from wherever the player is kept.
+//! // The player's pity counters, from the player's stored record.
 //! let mut pity = Pity::new(&version);
 //! pity.set(&version, "crypt_rare", "lich_crown", 49)?;
 //! let mut drops = Vec::new();

@@ -1,4 +1,4 @@
-//! I6: what a game reads at once is of one version, whatever changes or breaks meanwhile.
+//! I6: a game's single read sees one version, despite concurrent changes and faults.
 
 use std::collections::BTreeSet;
 

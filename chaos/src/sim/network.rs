@@ -1,7 +1,7 @@
 //! Simulated connections between processes, with loss and duplication.
 //!
-//! A connection is TCP between two processes and carries frames in both directions, whichever dialled
-//! it. In one direction of it frames keep their order; on two connections they overtake each other.
+//! A connection is TCP between two processes and carries frames in both directions, whichever side
+//! dialled it. Frames keep their order within one direction, but not across connections.
 //! Loss is a connection that breaks with what was in flight. A shell that cannot know whether its
 //! last frames arrived may send them again on the next connection. A slow reader fills the sender's
 //! outbox.
