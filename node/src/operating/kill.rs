@@ -331,9 +331,9 @@ mod tests {
             behind: behind.iter().map(|name| (*name).to_owned()).collect(),
             signed: Vec::new(),
         };
-        assert_eq!(show(&[kill("x", false, &[])]), "nothing is switched off");
+        assert_eq!(show(&[kill("x", false, &[])]), "no rules are disabled");
         let shown = show(&[kill("crypt_drop", true, &["game-2"]), kill("x", false, &[])]);
-        let row = "hunt/prod  crypt_drop  2023-11-14T22:13:20.000Z  2h   2/3, not game-2  alice  drops twice";
+        let row = "hunt/prod  crypt_drop  2023-11-14T22:13:20.000Z  2h   2/3, waiting for game-2  alice  drops twice";
         assert_eq!(shown.lines().nth(1), Some(row));
         assert_eq!(shown.lines().count(), 2);
     }

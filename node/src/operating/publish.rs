@@ -217,8 +217,8 @@ mod tests {
     fn a_publisher_hears_what_older_agents_refuse() {
         assert_eq!(warning("", TABLES_OF_FIRST), None);
         let many = warning("", TABLES_OF_FIRST + 1).unwrap();
-        assert!(many.contains("it has 4097 loot tables, they take 4096"), "{many}");
+        assert!(many.contains("it has 4097 loot tables, their limit is 4096"), "{many}");
         let id = warning("  id = \"game:chest\"\n", 1).unwrap();
-        assert!(id.contains("games that are linked with an older SDK"), "{id}");
+        assert!(id.contains("games linked with an older SDK"), "{id}");
     }
 }

@@ -232,7 +232,7 @@ mod tests {
         let status: Status = serde_json::from_value(healthy()).unwrap();
         let checks = look(&status, 1);
         assert!(!checks.iter().any(Check::is_finding), "{checks:#?}");
-        assert!(format!("{checks:?}").contains("ready to go back to 1.0.0"), "{checks:#?}");
+        assert!(format!("{checks:?}").contains("ready to roll back to 1.0.0"), "{checks:#?}");
 
         let rejected = |code: &str| json!({"code": code, "reason": "too new"});
         check("/channels/0/rejected", rejected("stage.dialect"), "channels", "1.1.0 stays live");
@@ -242,9 +242,9 @@ mod tests {
             "channels",
             "is not live here yet: too new",
         );
-        check("/channels/0/rejected", rejected("fetch"), "channels", "cannot be had: too new");
+        check("/channels/0/rejected", rejected("fetch"), "channels", "cannot be fetched: too new");
         check("/members/1/down_ms", json!(5), "members", "down: bbbbbbbbbbbb");
-        check("/members", json!([]), "members", "settings name seeds");
+        check("/members", json!([]), "members", "seeds are configured");
         check("/keys/refused", json!("list of c1"), "members", "another root: list of c1");
         check("/members/0/clock_ahead_ms", json!(-7_500), "clock", "8 s ahead of the peers'");
         check("/log/problem", json!("kept for 7 min only"), "log", "kept for 7 min only");
