@@ -20,7 +20,7 @@ const COPIES: [(&str, &[&str]); 8] = [
     ),
     ("sdk/python/src/cairn_game/__init__.py", &["__version__ = \"{}\""]),
     ("docs/games.md", &["-{}", "@v{}"]),
-    ("docs/operating.md", &["localhost/cairn:{}"]),
+    ("docs/install.md", &["localhost/cairn:{}"]),
 ];
 
 /// The workspaces whose lock files name our crates.

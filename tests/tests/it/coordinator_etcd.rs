@@ -318,9 +318,9 @@ async fn an_agent_needs_no_more_rights_than_those_below_its_prefix() -> Result<(
     let _serial = deadline::lock();
     let server = EtcdServer::start().await?;
     let mut raw = server.client().await?;
-    // As docs/operating.md says.
+    // As docs/install.md specifies.
     raw.role_add("cairn").await?;
-    let below = Permission::read_write("/cairn/v1/").with_prefix();
+    let below = Permission::read_write("/cairn/").with_prefix();
     raw.role_grant_permission("cairn", below).await?;
     for (user, role) in [("root", "root"), ("cairn", "cairn")] {
         raw.user_add(user, "secret", None).await?;

@@ -1,4 +1,7 @@
 //! `cairn console` in a real browser, on a fleet of twenty: see `console/drive.mjs`.
+//!
+//! With `CAIRN_SCREENSHOT` set to the absolute path of `docs/images/console.png`, the test also writes the
+//! README's screenshot.
 
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::path::{Path, PathBuf};
@@ -142,6 +145,7 @@ fn an_operator_releases_goes_back_and_kills_with_the_keyboard_alone() {
         "console": console.0.id(),
         "files": files,
         "shots": std::env::var("CAIRN_SHOTS").ok(),
+        "screenshot": std::env::var("CAIRN_SCREENSHOT").ok(),
     });
     let mut drive = node();
     drive.arg(script(home.path())).arg(given.to_string()).env("HOME", home.path());

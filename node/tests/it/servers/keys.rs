@@ -436,7 +436,10 @@ fn every_command_of_the_manual_works() {
     let program = Path::new(env!("CARGO_BIN_EXE_cairn")).parent().unwrap();
     let path = format!("{}:{}", program.display(), std::env::var("PATH").unwrap());
     let (mut agent, mut added) = (None, String::new());
-    let manual = include_str!("../../../../docs/operating.md");
+    let manual = concat!(
+        include_str!("../../../../docs/install.md"),
+        include_str!("../../../../docs/security.md"),
+    );
     for command in manual.lines().filter_map(|line| line.strip_prefix("$ ")) {
         if command.contains("keys send") {
             agent.get_or_insert_with(|| Agent::start(&keys, "trust"));
@@ -453,7 +456,7 @@ fn every_command_of_the_manual_works() {
         assert!(output.status.success(), "{command}: {text}");
         added = text.trim().rsplit(' ').next().unwrap().to_owned();
     }
-    assert_eq!(keys.keyring().list().serial, 5);
+    assert_eq!(keys.keyring().list().serial, 7);
 }
 
 #[test]

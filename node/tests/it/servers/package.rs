@@ -8,8 +8,12 @@ use std::process::{Command, Output};
 use cairn_harness::deadline;
 
 const WORKSPACE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
-/// Every command in its `sh` blocks stands in one of the scripts here.
-const MANUAL: &str = include_str!("../../../../docs/operating.md");
+/// Every command in the `sh` blocks of these pages is in one of the scripts here.
+const MANUAL: &str = concat!(
+    include_str!("../../../../docs/install.md"),
+    include_str!("../../../../docs/rollouts.md"),
+    include_str!("../../../../docs/troubleshooting.md"),
+);
 
 /// Boots the Debian below `$ROOT` in namespaces and a control group of its own. What is written into it
 /// goes to memory, and all of it ends with the first process.

@@ -10,7 +10,7 @@ import { chromium } from "playwright-core";
 /**
  * What the test says about the fleet that it started.
  * @type {{ browser: string, cairn: string, url: string, agents: string[], fleet: number, console: number,
- *   files: string[], shots: string | null }}
+ *   files: string[], shots: string | null, screenshot: string | null }}
  */
 const given = JSON.parse(process.argv[2] ?? "");
 const WIDTHS = [1280, 390];
@@ -104,6 +104,12 @@ async function look(name) {
     }
   }
   await page.setViewportSize({ width: 1280, height: 900 });
+}
+
+/** Writes the top of the page, for the README. @param {string} path */
+async function screenshot(path) {
+  await page.emulateMedia({ colorScheme: "light" });
+  await page.screenshot({ path, fullPage: true, clip: { x: 0, y: 0, width: 1280, height: 700 } });
 }
 
 /** Runs in the page. */
@@ -252,16 +258,15 @@ for (const [path, method, headers] of /** @type {const} */ ([
   check(answer.statusCode === 403, `${method} ${path} with ${JSON.stringify(headers)} is answered ${answer.statusCode}`);
 }
 
-// A release, with a reason that would like to be more than text.
+// A release to all nodes at once.
 await open("Release a version");
 await look("versions");
 await open("Release 2.0.0");
 await look("release");
 await tabTo("how");
 await page.keyboard.press("ArrowDown");
-await send(SCRIPT);
+await send("autumn event");
 await says(/all 20 nodes serve 2\.0\.0/);
-check((await page.locator("#history").innerText()).includes(SCRIPT), "the reason is not shown as it was written");
 
 // A canary that fails goes back by itself.
 await open("Release a version");
@@ -269,6 +274,7 @@ await open("Release 3.0.0");
 await send("more gold");
 await says(/3\.0\.0 is tried on 2 of 20 nodes/);
 await look("canary");
+if (given.screenshot) await screenshot(given.screenshot);
 const signal = JSON.stringify({ ok: false, reason: "players leave", version: "3.0.0" });
 const told = given.agents.map((agent) => fetch(`${agent}/v1/signals`, { method: "POST", body: signal }));
 const taken = (await Promise.all(told)).filter((answer) => answer.ok).length;
@@ -283,8 +289,10 @@ await look("back");
 await page.keyboard.press("Enter");
 await page.locator("#acts :focus", { hasText: "Go back" }).waitFor();
 await open("Go back to 0.0.1");
-await send("drops too high");
+// The reason contains markup, which must be shown as text.
+await send(SCRIPT);
 await says(/all 20 nodes serve 0\.0\.1/);
+check((await page.locator("#history").innerText()).includes(SCRIPT), "the reason is not shown as it was written");
 
 await open("Switch a rule off");
 await tabTo("rule");
