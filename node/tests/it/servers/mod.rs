@@ -20,3 +20,4 @@ mod plan;
 mod remote;
 mod service;
 mod socket;
+mod tutorial;

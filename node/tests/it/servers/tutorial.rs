@@ -1,0 +1,46 @@
+//! Runs the shell blocks of `docs/tutorial.md` unchanged, in one shell. Its agents listen on port 0.
+
+use std::path::Path;
+
+use cairn_harness::deadline;
+
+use super::host::{CAIRN, clean};
+
+const TUTORIAL: &str = include_str!("../../../../docs/tutorial.md");
+
+/// Exits at the first failed command. The tutorial's last step is then not reached, so the trap stops the
+/// agents, whose process ids are in `AGENTS`, and prints their logs.
+const PRELUDE: &str = r#"
+AGENTS=
+trap 'test $? = 0 || { set +e; kill $AGENTS; wait; tail -n 30 host-*/log >&2; exit 1; }' EXIT
+set -ex
+"#;
+
+/// The number at the start of `text`.
+fn number(text: &str) -> u32 {
+    text.split(|c: char| !c.is_ascii_digit()).next().unwrap().parse().unwrap()
+}
+
+#[test]
+fn the_tutorial_works_word_for_word() {
+    let _serial = deadline::lock();
+    let blocks = TUTORIAL.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
+    let script: String = blocks.collect();
+    let home = tempfile::tempdir().unwrap();
+    let program = Path::new(CAIRN).parent().unwrap();
+    let output = clean("sh")
+        .args(["-c", &format!("{PRELUDE}{script}")])
+        .current_dir(home.path())
+        .env("PATH", format!("{}:{}", program.display(), std::env::var("PATH").unwrap()))
+        .output()
+        .unwrap();
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{stdout}\n{}", String::from_utf8_lossy(&output.stderr));
+
+    // Each `ask` has its answer in a comment.
+    let asks = script.lines().filter(|line| line.starts_with("ask "));
+    let promised: Vec<u32> = asks.map(|line| number(line.split_once("# ").unwrap().1)).collect();
+    let answered: Vec<u32> = stdout.split(r#"{"monsters":"#).skip(1).map(number).collect();
+    assert!(!promised.is_empty(), "the tutorial evaluates no rule");
+    assert_eq!(answered, promised, "{stdout}");
+}
