@@ -260,7 +260,7 @@ impl Core {
         self.link_begins(peer);
         self.echoes.insert(peer, fx.now);
         fx.send(peer, Body::Echo { is_answer: false }, Class::Directive);
-        self.membership.connected(peer, addr);
+        self.membership.connected(peer, addr, fx);
         self.held.met(fx.now);
         self.gaps.met(fx.now);
         // Before anything else: it may be about to publish.

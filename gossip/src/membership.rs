@@ -118,9 +118,14 @@ impl Membership {
         }
     }
 
-    /// A connection stands.
-    pub(crate) fn connected(&mut self, peer: Peer, addr: Address) {
-        self.open.insert(peer, addr);
+    /// A connection stands. A node that has restarted or replaced a member is announced to at once: without
+    /// seeds of its own it would consider itself alone until that member is declared down.
+    pub(crate) fn connected(&mut self, peer: Peer, addr: Address, fx: &mut Fx<'_>) {
+        self.open.insert(peer, addr.clone());
+        if !self.is_member(&peer) && self.members.values().any(|member| member.addr == addr) {
+            self.announce_to(peer, addr);
+            self.drain(fx);
+        }
     }
 
     /// Somebody answered at a seed's address: whoever is no member is told of us at once.

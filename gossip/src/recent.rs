@@ -34,7 +34,14 @@ pub(crate) struct Recent {
 impl Recent {
     /// Content that was checked.
     pub(crate) fn keep(&mut self, digest: Digest, content: &Bytes) {
-        if content.len() > ONE_BYTES_MAX || self.contents.contains_key(&digest) {
+        if let Some(known) = self.contents.get_mut(&digest) {
+            // An envelope's digest does not cover its signatures, which a later publisher may have replaced.
+            if known.len() == content.len() && known != content {
+                *known = Bytes::copy_from_slice(content);
+            }
+            return;
+        }
+        if content.len() > ONE_BYTES_MAX {
             return;
         }
         // Its own bytes alone: they may be a part of a larger piece of memory.

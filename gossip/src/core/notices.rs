@@ -1,6 +1,6 @@
 //! Notices through the core: a register for each name, from peers and this node's shell, and out.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use cairn_merkle::Digest;
@@ -16,6 +16,9 @@ use crate::output::{Class, Output, Write};
 use crate::verify::Verify;
 
 type Name = (u8, String);
+
+/// Most kill switches that wait for a key list. Beyond it the oldest go, and anti-entropy brings them again.
+const UNAUTHORISED_MAX: usize = 128;
 
 #[derive(Debug)]
 struct Register {
@@ -39,6 +42,8 @@ enum Offered {
 #[derive(Debug, Default)]
 pub(crate) struct Notices {
     registers: BTreeMap<Name, Register>,
+    /// Kill switches from peers whose signers the next key list may authorise.
+    unauthorised: VecDeque<Notice>,
 }
 
 impl Notices {
@@ -193,7 +198,17 @@ impl Core {
                 }
             }
             (Ok(_), _) => {}
-            (Err(fault), Some(peer)) => self.refuse(peer, fault, fx),
+            (Err(fault), Some(peer)) => {
+                let waiting = &mut self.notices.unauthorised;
+                if notice.kind == Notice::KILL
+                    && matches!(fault, Fault::KeyNotAllowed { .. })
+                    && !waiting.contains(&notice)
+                {
+                    waiting.truncate(UNAUTHORISED_MAX - 1);
+                    waiting.push_front(notice);
+                }
+                self.refuse(peer, fault, fx);
+            }
             (Err(fault), None) => fx.out.push(Output::NoticeRefused { kind: notice.kind, fault }),
         }
     }
@@ -216,8 +231,23 @@ impl Core {
         }
     }
 
+    /// Takes the kill switches that arrived before the key list that authorises them. Left to anti-entropy, they
+    /// could come after the first activation.
+    pub(crate) fn take_authorised_kills(&mut self, fx: &mut Fx<'_>) {
+        for notice in std::mem::take(&mut self.notices.unauthorised) {
+            if self.verify.notice(&notice).is_ok() {
+                self.noticed(None, notice, Some(self.own.node), fx);
+            }
+        }
+    }
+
     /// A connection stands: what must be known there before anything else.
     pub(crate) fn greet(&self, peer: Peer, fx: &mut Fx<'_>) {
+        // A new node may need a later key list to verify the kill switches.
+        let has_kills = self.notices.of_kind(Notice::KILL).next().is_some();
+        for keys in self.notices.of_kind(Notice::KEYS).filter(|_| has_kills) {
+            fx.send(peer, Body::Notice(keys.clone()), Class::Directive);
+        }
         let first = (Notice::KILL, String::new());
         for (_, register) in self.notices.registers.range(first..) {
             if register.notice.greets() && register.durable {

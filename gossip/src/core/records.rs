@@ -166,6 +166,7 @@ impl Core {
             self.channels.advertise(name, &mut self.content);
         }
         self.drop_revoked_notices(fx);
+        self.take_authorised_kills(fx);
         self.changed(fx);
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::archive::identity;
 use crate::supply::Supply;
 use cairn_bundle::value::instant_text;
-use cairn_gossip::{BundleRef, Replica, Time};
+use cairn_gossip::{BundleRef, Replica};
 
 use cairn_types::blocker::{Blocker, BlockerKind};
 use cairn_types::status::NO_ANSWER_YET;
@@ -88,12 +88,7 @@ pub(crate) fn channel(replica: &Replica, rollouts: &Rollouts, channel: &str) -> 
 }
 
 /// The desired version of a channel, or the one that a rollback would return to, if nobody supplies it.
-pub(crate) fn content(
-    replica: &Replica,
-    supply: &Supply,
-    channel: &str,
-    now: Time,
-) -> Option<Blocker> {
+pub(crate) fn content(replica: &Replica, supply: &Supply, channel: &str) -> Option<Blocker> {
     let directive = crate::channel::directive(replica, channel)?;
     let is_target = |version: &BundleRef| version.digest == directive.target.digest;
     let is_quarantined = |version: &BundleRef| {
@@ -102,7 +97,7 @@ pub(crate) fn content(
     let previous =
         directive.standing().find(|version| !is_target(version) && !is_quarantined(version));
     let mut needed = std::iter::once(&directive.target).chain(previous);
-    let missing = needed.find(|version| supply.is_missing(replica, &version.digest, now))?;
+    let missing = needed.find(|version| supply.is_missing(replica, &version.digest))?;
     let (version, role) = (
         &missing.version,
         if is_target(missing) { "the desired version" } else { "the rollback target" },

@@ -135,7 +135,7 @@ impl Marks {
         match kind {
             Decisions::Kills => &mut self.kills,
             Decisions::Keys => &mut self.keys,
-            Decisions::Channels | Decisions::Unknown => &mut self.channels,
+            Decisions::Channels | Decisions::Content | Decisions::Unknown => &mut self.channels,
         }
     }
 }
@@ -223,6 +223,12 @@ impl Tracker {
             }
             self.pending.extend((own != 0 && own != *confirmed).then_some(kind));
         }
+        // A budget of 0 says that content is to stay on disks.
+        let is_unstored =
+            |content: ContentUsage| content.desired_unstored > 0 && content.budget_bytes > 0;
+        if self.reports(fleet).find_map(|stored| stored.content).is_some_and(is_unstored) {
+            self.pending.push(Decisions::Content);
+        }
         self.pending_since = (!self.pending.is_empty()).then(|| self.pending_since.unwrap_or(now));
     }
 
@@ -242,7 +248,8 @@ impl Tracker {
         }
         let is_known = |(name, stored): (&String, &Result<Order, String>)| match stored {
             Ok(stored) => order(replica.channel(name)) >= *stored,
-            Err(_) => replica.channel(name).is_some(),
+            // Nobody can apply it, so it needs no content.
+            Err(_) => true,
         };
         self.watched.records.iter().all(is_known)
     }
@@ -262,16 +269,18 @@ impl Tracker {
         let is_overdue = self.pending_since.is_some_and(|since| now.since(since) >= GRACE);
         let pending = is_overdue.then(|| {
             let kinds: Vec<&str> = status.pending.iter().map(|kind| kind.name()).collect();
+            let fix = match status.pending[..] {
+                [Decisions::Content] => "raise --etcd-budget, or publish the live versions again",
+                _ => "keep the agents' state directories until it has",
+            };
             format!(
-                "not durable yet: the coordinator has not confirmed the current {}; keep the agents' state directories until it has",
+                "not durable yet: the coordinator has not confirmed the current {}; {fix}",
                 kinds.join(", ")
             )
         });
         let error =
             status.error.iter().map(|error| format!("the fleet's state cannot be stored: {error}"));
-        let skipped = status.skipped.iter().map(|Skipped { key, reason }| {
-            format!("etcd record {key} is skipped: {reason}; find out who wrote it, then delete it")
-        });
+        let skipped = status.skipped.iter().map(|one| format!("{one}; {}", one.fix()));
         pending.into_iter().chain(error).chain(skipped).collect()
     }
 }

@@ -39,6 +39,7 @@ struct Search {
     since: Time,
     next_round: Time,
     rounds: usize,
+    is_missing: bool,
 }
 
 /// The versions that this node needs, and for which it has no working source.
@@ -47,6 +48,8 @@ pub(crate) struct Supply {
     searches: BTreeMap<Digest, Search>,
     /// Whether a version is on its way, so that a search may have to begin at any moment.
     is_fetching: bool,
+    /// When a search last succeeded. Versions are restored one at a time, so the others may be waiting.
+    found_at: Time,
 }
 
 impl Supply {
@@ -60,6 +63,10 @@ impl Supply {
     ) -> Vec<Step> {
         let (mut steps, mut before) = (Vec::new(), std::mem::take(&mut self.searches));
         self.is_fetching = false;
+        if before.keys().any(|digest| replica.bundle(digest).is_some_and(|bundle| bundle.complete))
+        {
+            self.found_at = now;
+        }
         for digest in replica.bundles() {
             let Some(bundle) = replica.bundle(digest).filter(|one| one.wanted && !one.complete)
             else {
@@ -71,8 +78,13 @@ impl Supply {
             }
             let progress = (bundle.envelope, bundle.blobs_held);
             let search = before.remove(digest).filter(|search| search.progress == progress);
-            let mut search =
-                search.unwrap_or(Search { progress, since: now, next_round: now, rounds: 0 });
+            let mut search = search.unwrap_or(Search {
+                progress,
+                since: now,
+                next_round: now,
+                rounds: 0,
+                is_missing: false,
+            });
             if search.next_round <= now {
                 let (age, suppliers) = (now.since(search.since), suppliers(replica, fleet, digest));
                 // Each node starts with another supplier.
@@ -86,6 +98,7 @@ impl Supply {
                 search.rounds += 1;
                 search.next_round = now.plus((age / 4).clamp(PAUSE_MIN, PAUSE_MAX));
             }
+            search.is_missing |= now.since(search.since.max(self.found_at)) >= MISSING_AFTER;
             self.searches.insert(*digest, search);
         }
         steps
@@ -102,8 +115,8 @@ impl Supply {
     }
 
     /// Whether nobody has supplied a version that this node needs.
-    pub(crate) fn is_missing(&self, replica: &Replica, digest: &Digest, now: Time) -> bool {
-        self.searches.get(digest).is_some_and(|search| now.since(search.since) >= MISSING_AFTER)
+    pub(crate) fn is_missing(&self, replica: &Replica, digest: &Digest) -> bool {
+        self.searches.get(digest).is_some_and(|search| search.is_missing)
             && replica.bundle(digest).is_some_and(|bundle| bundle.starved)
     }
 }

@@ -10,6 +10,10 @@ use crate::output;
 
 /// How long a reachable coordinator may take.
 const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How long the archivist may take to report that a version does not fit.
+const BUDGET_TIMEOUT: Duration = Duration::from_secs(1);
+
 const POLL_PERIOD: Duration = Duration::from_millis(20);
 
 /// Whether the coordinator has the agent's decisions of a kind; prints a warning if not. `None` if the agent is
@@ -41,4 +45,23 @@ pub(super) async fn confirm(client: &Client, kind: Decisions) -> Option<bool> {
         cairn_types::text::words(&cause)
     ));
     Some(false)
+}
+
+/// Warns if a version that has just gone live is not in etcd. Only a fleet over its budget waits for that.
+pub(super) async fn warn_over_budget(client: &Client, mut status: Status) {
+    let started = Instant::now();
+    while let Some(durability) =
+        status.durability.filter(|one| one.content.is_some_and(|content| content.over_budget > 0))
+    {
+        if durability.pending.contains(&Decisions::Content) {
+            return output::note(
+                "warning: not durable yet: a live version is only on the agents' disks; raise --etcd-budget",
+            );
+        }
+        tokio::time::sleep(POLL_PERIOD).await;
+        match client.read("/v1/status").await {
+            Ok(next) if started.elapsed() < BUDGET_TIMEOUT => status = next,
+            _ => return,
+        }
+    }
 }

@@ -130,6 +130,7 @@ impl Wait {
                         words(&pending.join(", "))
                     ));
                 }
+                durable::warn_over_budget(&self.client, status).await;
                 done.retain(|node, _| active().any(|one| one.node == *node));
                 return Ok(Report {
                     channel: goal.channel.clone(),

@@ -25,6 +25,7 @@ const DIRS: [&str; 5] = ["bundles", "fragments", "images", "live", "tmp"];
 /// STATE/origin.key                  ed25519 key of the events accepted here
 /// STATE/keys.list                   the last key list that was taken while the agent ran
 /// STATE/fleet                       the id of the fleet that this directory belongs to
+/// STATE/peers                       peers that a controller dials after a restart, a cache
 /// STATE/cairn.redb                  journal, cursors, directives
 /// STATE/bundles/<digest>            signed envelopes
 /// STATE/fragments/<digest>          fragments, by the digest of their bytes

@@ -30,6 +30,8 @@ pub enum Decisions {
     Kills,
     /// The key list.
     Keys,
+    /// The content of the channels' desired versions.
+    Content,
     /// A value from a newer agent.
     #[serde(other)]
     Unknown,
@@ -42,6 +44,7 @@ impl Decisions {
             Decisions::Channels => "channel records",
             Decisions::Kills => "kill switches",
             Decisions::Keys => "key list",
+            Decisions::Content => "versions' content",
             Decisions::Unknown => "other decisions",
         }
     }
@@ -58,6 +61,8 @@ pub struct ContentUsage {
     pub versions: u32,
     /// The retained versions that do not fit, and are only on agents' disks.
     pub over_budget: u32,
+    /// The desired versions of channels that are not stored, for whatever reason.
+    pub desired_unstored: u32,
 }
 
 impl fmt::Display for ContentUsage {
@@ -82,6 +87,22 @@ pub struct Skipped {
     pub key: String,
     /// What is wrong with it.
     pub reason: String,
+}
+
+impl Skipped {
+    /// What to do about it.
+    pub fn fix(&self) -> &'static str {
+        match self.key.contains("v1/channel/") {
+            true => "`cairn rollout VERSION` with a valid key replaces it",
+            false => "find out who wrote it, then delete it",
+        }
+    }
+}
+
+impl fmt::Display for Skipped {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "etcd record {} is skipped: {}", self.key, self.reason)
+    }
 }
 
 /// Where a published version is stored.

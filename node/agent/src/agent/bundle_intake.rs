@@ -9,7 +9,7 @@ use cairn_bundle::envelope::Envelope;
 use cairn_bundle::manifest::{FragmentKind, Manifest};
 use cairn_bundle::whitelist;
 use cairn_coordinator::{Registered, VersionRecord};
-use cairn_gossip::{BundleHead, Verify as _};
+use cairn_gossip::{BlobRef, BundleHead, Verify as _};
 use cairn_merkle::Digest;
 use cairn_trust::identity::{Verifier, blobs_of};
 use cairn_types::durability::Storage;
@@ -96,7 +96,8 @@ impl AgentHandle {
         let (reply, answer) = oneshot::channel();
         let refs = blobs_of(&manifest);
         let envelope = Bytes::from(envelope);
-        let upload = Box::new(Upload { head, envelope, blobs, refs, trace });
+        let upload =
+            Box::new(Upload { head: head.clone(), envelope, blobs, refs: refs.clone(), trace });
         self.send(Request::AddBundle { upload, reply }).await?;
         match tokio::time::timeout(STORED_WITHIN, answer).await {
             Ok(answer) => answer.map_err(|_| self.stopped())??,
@@ -108,15 +109,20 @@ impl AgentHandle {
                 return Err(AddBundleError::Rejected { code: "bundle.not-kept".into(), reason });
             }
         }
-        stored.storage = Some(self.make_durable(stored.digest).await?);
+        stored.storage = Some(self.make_durable(&head, &refs).await?);
         Ok(stored)
     }
 
     /// Stores a version in etcd. If that fails, waits until a second controller has it.
-    async fn make_durable(&self, digest: Digest) -> Result<Storage, AddBundleError> {
+    async fn make_durable(
+        &self,
+        head: &BundleHead,
+        blobs: &[BlobRef],
+    ) -> Result<Storage, AddBundleError> {
+        let digest = head.bundle.digest;
         let here = Storage { disks: vec![self.name().to_owned()], ..Storage::default() };
         let Some(archiver) = &self.shared.archiver else { return Ok(here) };
-        let reason = match archiver.reconcile_content().await {
+        let reason = match archiver.reconcile_content(Some((head, blobs))).await {
             Ok(stored) if stored.contains(&digest) => return Ok(Storage { etcd: true, ..here }),
             Ok(_) => {
                 format!("it does not fit etcd's budget of {}", size::show(archiver.budget_bytes()))

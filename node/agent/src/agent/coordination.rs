@@ -24,6 +24,7 @@ use super::archive::{ArchiveError, Archiver};
 use super::completion::Completion;
 use super::event::Event;
 use super::fx::Fx;
+use super::last_peers::LastPeers;
 use super::versions;
 use super::watcher::Watcher;
 use crate::telemetry::{carried, continued_from, of_directive};
@@ -54,6 +55,7 @@ pub(super) struct Coordination {
     versions: Vec<BundleHead>,
     /// The other nodes in the registry.
     seeds: BTreeMap<NodeId, Address>,
+    last_peers: LastPeers,
 }
 
 impl Coordination {
@@ -71,6 +73,7 @@ impl Coordination {
             records: BTreeMap::new(),
             own,
             events,
+            last_peers: LastPeers::new(store.clone()),
             store,
             verifier,
             watch: 0,
@@ -87,12 +90,13 @@ impl Coordination {
         self.archiver.as_deref().filter(|_| self.watching.is_some())
     }
 
-    /// Reads the registry once, to join the cluster without configured seeds.
-    pub(super) fn read_registry(&self, fx: &mut Fx) {
+    /// Dials the peers of the last run and reads the registry once, to join the cluster without configured seeds.
+    pub(super) fn read_registry(&mut self, fx: &mut Fx) {
         let (Some(coordinator), archiver) = (self.coordinator.clone(), self.archiver.clone())
         else {
             return;
         };
+        self.last_peers.read().iter().for_each(|peer| self.registered(peer, fx));
         fx.spawn(async move {
             let nodes = async {
                 if let Some(archiver) = archiver {
@@ -119,6 +123,13 @@ impl Coordination {
         }
     }
 
+    /// Remembers some peers for the next start, if this node is a controller.
+    pub(super) fn remember_peers(&mut self, replica: &Replica) {
+        if self.coordinator.is_some() {
+            self.last_peers.save(replica);
+        }
+    }
+
     /// Whether the registry names another node.
     pub(super) fn has_seeds(&self) -> bool {
         !self.seeds.is_empty()
@@ -128,7 +139,11 @@ impl Coordination {
         let Some(coordinator) = self.coordinator.clone() else { return };
         tracing::info!("this node watches the coordinator");
         self.watch += 1;
+        // The watch delivers the registry again, and the peers of the last run have had their chance.
         self.seeds.clear();
+        if self.archiver.is_none() {
+            fx.input(Input::Seeds(Vec::new()));
+        }
         let (archiver, node, events) =
             (self.archiver.clone(), self.own.clone(), self.events.clone());
         let watcher = Watcher { coordinator, archiver, node, watch: self.watch, events };

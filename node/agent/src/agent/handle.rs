@@ -118,14 +118,11 @@ impl AgentHandle {
         Ok(&**coordinator)
     }
 
-    /// Completes this node's history of a channel from etcd, if it is a controller that does not watch it.
+    /// Completes this node's history of a channel from etcd, if it is a controller. A watcher needs this too: it
+    /// reads the history when the channel changes, and another controller may add older generations later.
     pub async fn restore_history(&self, channel: &str) {
         let Some(archiver) = &self.shared.archiver else { return };
-        if self
-            .status()
-            .await
-            .is_ok_and(|status| status.coordinator.reachable && !status.coordinator.watches)
-        {
+        if self.status().await.is_ok_and(|status| status.coordinator.reachable) {
             let restored = async {
                 archiver.identify(false).await?;
                 archiver.reconcile_history(channel).await

@@ -15,7 +15,7 @@
 //! | `activation`, `prestaging`, `retry` | staged versions, and retries after local faults |
 //! | `kill_switch` | the kill switches that local games read |
 //! | `keys` | the key list and `controller.key` |
-//! | `coordination`, `watcher` | the watch of the coordinator, and write-backs |
+//! | `coordination`, `watcher`, `last_peers` | the watch of the coordinator, write-backs, and whom to dial |
 //! | `archive` | the passes that reconcile etcd with this node |
 //! | `drain` | a graceful shutdown |
 //! | `bundle_intake`, `directive_intake`, `versions`, `aside`, `election` | the handle's work outside the loop |
@@ -46,6 +46,7 @@ mod games;
 mod handle;
 mod keys;
 mod kill_switch;
+mod last_peers;
 mod peers;
 mod prestaging;
 mod proposals;

@@ -43,7 +43,10 @@ impl Uploads {
     ) {
         let Upload { head, envelope, blobs, refs, trace } = upload;
         let digest = head.bundle.digest;
-        if is_held(replica, &digest) {
+        // Another publisher's signature replaces the stored one, whose key may have been revoked.
+        if is_held(replica, &digest)
+            && replica.head(&digest).is_some_and(|known| known.key == head.key)
+        {
             let _ = reply.send(Ok(()));
             return;
         }

@@ -71,6 +71,11 @@ impl Watcher {
             is_restored &= !batch
                 .iter()
                 .any(|event| is_link(event) || matches!(event, WatchEvent::Synced { .. }));
+            // A record that does not verify would be replaced by ours. It may need a later key list instead.
+            is_restored &= batch.iter().all(|event| match (event, &self.archiver) {
+                (WatchEvent::Channel { record, .. }, Some(archiver)) => archiver.accepts(record),
+                _ => true,
+            });
             if !batch.iter().all(is_link) {
                 if let Err(foreign) = self.check(is_restored).await? {
                     return Some(foreign);

@@ -32,6 +32,9 @@ pub enum LinkError {
     /// It belongs to another fleet.
     #[error("it {0}")]
     OtherFleet(#[from] Foreign),
+    /// This controller does not know its fleet yet.
+    #[error("this controller has not read its fleet's id from etcd yet")]
+    Unidentified,
     /// No protocol is spoken by both.
     #[error("it speaks protocols {min} to {max}, this node {own_min} to {own_max}")]
     OtherProtocol {

@@ -28,6 +28,17 @@ impl Links {
         Ok(())
     }
 
+    /// etcd has answered, so a node that still has no fleet may adopt a peer's.
+    pub fn etcd_answered(&self) {
+        self.greeter.etcd_first_until.send_if_modified(|until| until.take().is_some());
+    }
+
+    /// The node of another fleet that keeps dialling this one, if there is one.
+    pub fn foreign_peer(&self) -> Option<String> {
+        let (from, reason) = self.refusals.foreign()?;
+        Some(format!("a node at {from} is refused: {reason}; {}", identity::FIX))
+    }
+
     /// Tells a peer this node's fleet.
     pub(super) fn announce(&mut self, peer: Peer, inputs: &mut Vec<Input>) {
         let hello =

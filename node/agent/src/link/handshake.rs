@@ -11,7 +11,7 @@ use cairn_trust::tls::{Credentials, SecureStream};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout};
 
 use super::{LinkError, reader};
 
@@ -21,8 +21,8 @@ pub(super) struct Greeter {
     pub(super) hello: Hello,
     /// This node's fleet.
     pub(super) fleet: watch::Sender<Option<FleetId>>,
-    /// Until when a node without a fleet waits for etcd's answer before it accepts a peer that has one.
-    pub(super) etcd_first_until: Instant,
+    /// Until when a node without a fleet prefers its coordinator's to a peer's. `None` once it has read that.
+    pub(super) etcd_first_until: watch::Sender<Option<Instant>>,
     pub(super) identity: Identity,
     pub(super) credentials: Arc<Credentials>,
     /// For TLS and hellos together.
@@ -45,7 +45,16 @@ pub struct Greeted {
     pub(super) stream: SecureStream,
 }
 
+/// How long a handshake waits for the first answer of etcd.
+const ETCD_WAIT: Duration = Duration::from_millis(500);
+
 impl Greeter {
+    /// Whether this node has no fleet, and may still learn it from etcd.
+    pub(super) fn waits_for_etcd(&self) -> bool {
+        self.fleet.borrow().is_none()
+            && self.etcd_first_until.borrow().is_some_and(|until| Instant::now() < until)
+    }
+
     /// # Errors
     /// Why the connection is no link. It is closed then.
     pub(super) async fn greet(
@@ -72,13 +81,15 @@ impl Greeter {
                 return Err(LinkError::NoHello);
             };
             let protocol = self.check(&hello, side.other(), &binding)?;
-            if hello.fleet.is_some() && Instant::now() < self.etcd_first_until {
-                let _ = timeout_at(
-                    self.etcd_first_until,
-                    self.fleet.subscribe().wait_for(Option::is_some),
-                )
-                .await
-                .map(drop);
+            if hello.fleet.is_some() && self.waits_for_etcd() {
+                let _ =
+                    timeout(ETCD_WAIT, self.etcd_first_until.subscribe().wait_for(Option::is_none))
+                        .await
+                        .map(drop);
+                // Whom this node dials, its settings name. Anybody may dial it.
+                if side == LinkSide::Dialled && self.waits_for_etcd() {
+                    return Err(LinkError::Unidentified);
+                }
             }
             identity::meet(*self.fleet.borrow(), hello.fleet)?;
             Ok(Greeted {

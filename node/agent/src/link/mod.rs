@@ -172,8 +172,10 @@ impl Links {
         metrics: Arc<Metrics>,
     ) -> Links {
         let (own, within) = (hello.peer(), limits.connect_timeout);
-        let (fleet, etcd_first_until) =
-            (watch::Sender::new(hello.fleet), tokio::time::Instant::now() + limits.fleet_wait);
+        let (fleet, etcd_first_until) = (
+            watch::Sender::new(hello.fleet),
+            watch::Sender::new(Some(tokio::time::Instant::now() + limits.fleet_wait)),
+        );
         let greeter =
             Arc::new(Greeter { hello, fleet, etcd_first_until, identity, credentials, within });
         let refusals = Arc::new(Refusals::new(metrics.clone()));
@@ -296,6 +298,12 @@ impl Links {
                     link.settle(connection, self.own < peer);
                 }
                 match frame.body {
+                    Body::Hello(hello)
+                        if hello.fleet.is_some() && self.greeter.waits_for_etcd() =>
+                    {
+                        self.give_up(&peer);
+                        told.push(Input::Disconnected { peer });
+                    }
                     Body::Hello(hello) => drop(self.meet(peer, hello.fleet, told)),
                     _ => told.push(Input::Received { from: peer, frame }),
                 }

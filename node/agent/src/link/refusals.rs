@@ -13,6 +13,9 @@ const KNOWN_MAX: usize = 1_024;
 /// After this long the same refusal is said again, with its count.
 const AGAIN_AFTER: Duration = Duration::from_secs(3_600);
 
+/// How long a node of another fleet is reported after its last attempt. It tries every few seconds.
+const FOREIGN_FOR: Duration = Duration::from_secs(15);
+
 #[derive(Debug)]
 struct Known {
     said: Instant,
@@ -23,12 +26,20 @@ struct Known {
 /// Everything that others did wrong on links.
 pub(super) struct Refusals {
     known: Mutex<BTreeMap<(IpAddr, &'static str), Known>>,
+    /// The last node of another fleet, why it was refused, and when.
+    foreign: Mutex<Option<(IpAddr, String, Instant)>>,
     metrics: Arc<Metrics>,
 }
 
 impl Refusals {
     pub(super) fn new(metrics: Arc<Metrics>) -> Refusals {
-        Refusals { known: Mutex::default(), metrics }
+        Refusals { known: Mutex::default(), foreign: Mutex::default(), metrics }
+    }
+
+    pub(super) fn foreign(&self) -> Option<(IpAddr, String)> {
+        let (from, reason, at) =
+            self.foreign.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
+        (at.elapsed() < FOREIGN_FOR).then_some((from, reason))
     }
 
     /// A connection ended for this reason.
@@ -38,6 +49,10 @@ impl Refusals {
             return;
         };
         self.metrics.frame_refused();
+        if matches!(error, LinkError::OtherFleet(_)) {
+            *self.foreign.lock().unwrap_or_else(PoisonError::into_inner) =
+                Some((from, error.to_string(), Instant::now()));
+        }
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         if known.len() >= KNOWN_MAX && !known.contains_key(&(from, fault)) {
             known.clear();

@@ -240,7 +240,7 @@ async fn sending_dials_and_a_refused_dial_is_said() {
 async fn another_machine_is_not_dialled_without_a_secret() {
     let greeter = Greeter {
         fleet: tokio::sync::watch::Sender::new(None),
-        etcd_first_until: tokio::time::Instant::now(),
+        etcd_first_until: tokio::sync::watch::Sender::new(None),
         hello: hello(&Identity::from_seed([1; 32]), 1, &"127.0.0.1:1".parse().unwrap()),
         identity: Identity::from_seed([1; 32]),
         credentials: credentials(1),

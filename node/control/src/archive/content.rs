@@ -22,6 +22,9 @@ pub const BUNDLES: &str = "bundle/";
 /// The common prefix of the chunks.
 pub const CHUNKS: &str = "chunk/";
 
+/// Most bytes of a version's entry.
+pub const ENTRY_BYTES_MAX: usize = ENVELOPE_BYTES_MAX as usize + 1_024;
+
 /// The default budget.
 pub const BUDGET_BYTES: u64 = 64 << 20;
 
@@ -90,8 +93,7 @@ impl Bundle {
         read: ReadEnvelope<'_>,
     ) -> Result<Bundle, Skipped> {
         let verified = || {
-            let (head, envelope): (BundleHead, Bytes) =
-                decode(value, ENVELOPE_BYTES_MAX as usize + 1_024)?;
+            let (head, envelope): (BundleHead, Bytes) = decode(value, ENTRY_BYTES_MAX)?;
             historic.head(&head).map_err(|fault| fault.to_string())?;
             let (digest, blobs) = read(&envelope)?;
             if (digest, envelope.len()) != (head.bundle.digest, head.bundle.envelope_bytes as usize)
@@ -111,6 +113,9 @@ pub struct Inventory {
     pub bundles: BTreeMap<Digest, Bundle>,
     /// The keys under [`CHUNKS`].
     pub chunks: BTreeSet<String>,
+    /// The versions whose entries are signed by a revoked key. They cannot be restored, and are replaced when
+    /// the version is published again.
+    pub revoked: BTreeSet<Digest>,
     /// The entries that are not this cluster's.
     pub skipped: Vec<Skipped>,
 }
@@ -140,9 +145,13 @@ impl Inventory {
 
     /// The heads of the complete versions. They must be announced to the replica before [`retained`] is called.
     pub fn heads(&self) -> Vec<BundleHead> {
-        let complete =
-            self.bundles.values().filter(|one| one.blobs.iter().all(|blob| self.has(blob)));
-        complete.map(|bundle| bundle.head.clone()).collect()
+        let restorable = self.bundles.keys().filter_map(|digest| self.restorable(digest));
+        restorable.map(|bundle| bundle.head.clone()).collect()
+    }
+
+    fn restorable(&self, digest: &Digest) -> Option<&Bundle> {
+        let bundle = self.bundles.get(digest).filter(|_| !self.revoked.contains(digest))?;
+        bundle.blobs.iter().all(|blob| self.has(blob)).then_some(bundle)
     }
 }
 
@@ -157,6 +166,8 @@ pub struct Retained {
     pub head: Option<BundleHead>,
     /// Its fragments, if this node has them all.
     pub blobs: Option<Vec<BlobRef>>,
+    /// Whether it is the desired version of a channel.
+    pub is_desired: bool,
 }
 
 /// The retained versions in the order in which they get a share of the budget: the desired version of each
@@ -177,7 +188,14 @@ pub fn retained(replica: &Replica) -> Vec<Retained> {
             .map(|head| head.ruleset.as_str())
             .or(named.get(digest).map(|(_, ruleset)| *ruleset))?;
         let (version, ruleset) = (version.clone(), ruleset.to_owned());
-        Some(Retained { version, ruleset, head: head.cloned(), blobs: blobs.map(<[_]>::to_vec) })
+        let is_desired = named.get(digest).is_some_and(|(rank, _)| *rank == 0);
+        Some(Retained {
+            version,
+            ruleset,
+            is_desired,
+            head: head.cloned(),
+            blobs: blobs.map(<[_]>::to_vec),
+        })
     };
     let mut all: Vec<Retained> = replica.bundles().filter_map(one).collect();
     all.sort_by_key(|one| {
@@ -201,7 +219,7 @@ pub enum Eviction<'a> {
 pub struct Upload<'a> {
     /// Which.
     pub retained: &'a Retained,
-    /// Whether it has no [`entry`] yet.
+    /// Whether its [`entry`] must be written.
     pub is_new: bool,
     /// The fragments whose [`chunks`] are missing.
     pub blobs: Vec<BlobRef>,
@@ -258,6 +276,12 @@ pub fn plan<'a>(
             selection.add(&bundle.head.bundle, &bundle.blobs, u64::MAX);
         }
     }
+    // A smaller budget must not cost a desired version its copy, nor any version that is not restored yet.
+    for one in retained.iter().filter(|one| one.is_desired || one.blobs.is_none()) {
+        if let Some(stored) = inventory.restorable(&one.version.digest) {
+            selection.add(&one.version, &stored.blobs, u64::MAX);
+        }
+    }
     let mut uploaded = BTreeSet::new();
     for one in retained {
         let stored = inventory.bundles.get(&one.version.digest);
@@ -271,7 +295,7 @@ pub fn plan<'a>(
                 blobs.iter().filter(|blob| !inventory.has(blob) && uploaded.insert(**blob));
             let upload = Upload {
                 retained: one,
-                is_new: stored.is_none(),
+                is_new: stored.is_none() || inventory.revoked.contains(&one.version.digest),
                 blobs: missing.copied().collect(),
             };
             plan.uploads.extend((upload.is_new || !upload.blobs.is_empty()).then_some(upload));
@@ -305,8 +329,21 @@ pub fn plan<'a>(
         .filter(|(_, blobs)| is_complete(blobs))
         .map(|(digest, _)| *digest)
         .collect();
-    let versions = u32::try_from(plan.stored.len()).unwrap_or(u32::MAX);
-    plan.usage = ContentUsage { bytes: selection.bytes, budget_bytes, versions, ..plan.usage };
+    let is_replaced = |digest: &Digest| {
+        plan.uploads.iter().any(|upload| upload.retained.version.digest == *digest)
+    };
+    plan.stored.retain(|digest| !inventory.revoked.contains(digest) || is_replaced(digest));
+    let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
+    let unstored =
+        retained.iter().filter(|one| one.is_desired && !plan.stored.contains(&one.version.digest));
+    let (versions, desired_unstored) = (count(plan.stored.len()), count(unstored.count()));
+    plan.usage = ContentUsage {
+        bytes: selection.bytes,
+        budget_bytes,
+        versions,
+        desired_unstored,
+        ..plan.usage
+    };
     plan
 }
 
@@ -333,6 +370,7 @@ mod tests {
         Retained {
             version,
             ruleset,
+            is_desired: false,
             head: Some(head),
             blobs: Some(fragments.iter().map(blob).collect()),
         }
@@ -357,7 +395,13 @@ mod tests {
         assert_eq!(plan.uploads.iter().map(|one| one.blobs.len()).collect::<Vec<_>>(), [2, 1]);
         assert_eq!(
             plan.usage,
-            ContentUsage { bytes: 320, budget_bytes: 400, versions: 2, over_budget: 1 }
+            ContentUsage {
+                bytes: 320,
+                budget_bytes: 400,
+                versions: 2,
+                over_budget: 1,
+                desired_unstored: 0
+            }
         );
     }
 
@@ -376,6 +420,28 @@ mod tests {
         let plan = plan(&new, &storing(&[&old]), 250, Eviction::Nothing);
         assert!(plan.deletes.is_empty() && plan.uploads.is_empty());
         assert_eq!(plan.usage.over_budget, 1);
+    }
+
+    #[test]
+    fn a_smaller_budget_evicts_neither_a_desired_version_nor_the_only_copy() {
+        let all = [version(1, &[1]), version(2, &[2]), version(3, &[3])];
+        let inventory = storing(&all.each_ref());
+        let [desired, lost, other] = all;
+        let retained =
+            [Retained { is_desired: true, ..desired }, Retained { blobs: None, ..lost }, other];
+        let plan = plan(&retained, &inventory, 0, Eviction::Expired(&BTreeSet::new()));
+        assert_eq!(plan.stored, retained[..2].iter().map(|one| one.version.digest).collect());
+    }
+
+    #[test]
+    fn an_entry_of_a_revoked_publisher_counts_only_once_it_is_replaced() {
+        let held = [Retained { is_desired: true, ..version(1, &[1]) }];
+        let inventory =
+            Inventory { revoked: BTreeSet::from([held[0].version.digest]), ..storing(&[&held[0]]) };
+        let unsigned = [Retained { blobs: None, ..held[0].clone() }];
+        assert_eq!(plan(&unsigned, &inventory, 250, Eviction::Nothing).usage.desired_unstored, 1);
+        let plan = plan(&held, &inventory, 250, Eviction::Nothing);
+        assert!(plan.uploads[0].is_new && plan.stored.len() == 1);
     }
 
     #[test]

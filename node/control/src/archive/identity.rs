@@ -15,12 +15,16 @@ use super::{Entry, skipped};
 
 /// The common prefix of its keys.
 pub const PREFIX: &str = "identity/";
+
+/// Its keys.
+pub const KEYS: [&str; 2] = [CLUSTER, FLEET];
+
 const CLUSTER: &str = "identity/cluster";
 const FLEET: &str = "identity/fleet";
 
 /// How to resolve a conflict between two fleets.
-pub const FIX: &str = "if this host was moved from another fleet, stop the agent and delete its state directory; \
-                       otherwise give each fleet its own --etcd-prefix and --seed";
+pub const FIX: &str = "give each fleet its own --etcd-prefix and --seed; to move a host, stop its agent and delete its \
+                       state directory, but only on the side whose releases and kill switches may be lost";
 
 /// A peer or an etcd prefix belongs to another fleet. Nothing of it may be applied.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -62,7 +62,7 @@ fn encode(record: &impl Serialize) -> Bytes {
 /// Decodes a record, skipping the fields of later releases.
 fn decode<T: DeserializeOwned>(value: &[u8], bytes_max: usize) -> Result<T, String> {
     match value.split_first() {
-        _ if value.len() > bytes_max => Err(format!("{} bytes, limit {bytes_max}", value.len())),
+        _ if value.len() > bytes_max => Err(format!("more than {bytes_max} bytes")),
         Some((&FORMAT, body)) => match postcard::take_from_bytes(body) {
             Ok((record, _later)) => Ok(record),
             Err(error) => Err(format!("not a record of format {FORMAT}: {error}")),

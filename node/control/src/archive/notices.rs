@@ -16,6 +16,9 @@ pub const PREFIX: &str = "notice/";
 /// The common prefix of the key lists.
 pub const KEYS_PREFIX: &str = "notice/keys/";
 
+/// Most bytes of an entry.
+pub const VALUE_BYTES_MAX: usize = NOTICE_BYTES_MAX + 16;
+
 /// The key of a notice.
 pub fn key(notice: &Notice) -> String {
     let kind = match notice.kind {
@@ -27,7 +30,7 @@ pub fn key(notice: &Notice) -> String {
 }
 
 fn read((stored_key, value): &Entry) -> Result<Notice, String> {
-    let notice: Notice = decode(value, NOTICE_BYTES_MAX + 16)?;
+    let notice: Notice = decode(value, VALUE_BYTES_MAX)?;
     if ![Notice::KEYS, Notice::EPOCH, Notice::KILL].contains(&notice.kind) {
         return Err(format!("a notice of kind {}, which is not archived", notice.kind));
     }

@@ -70,7 +70,7 @@ impl Control {
             .chain(
                 replica
                     .channels()
-                    .filter_map(|name| blockers::content(replica, &self.supply, name, now)),
+                    .filter_map(|name| blockers::content(replica, &self.supply, name)),
             )
             .chain(ahead)
             .chain(certificate)
@@ -116,7 +116,7 @@ impl Control {
         now: Time,
     ) -> Vec<Known> {
         let replica = core.replica();
-        self.fleet.refresh(replica);
+        self.observe(core, now);
         let versions = |is_it: &dyn Fn(&Digest, BundleProgress) -> bool| -> BTreeSet<Digest> {
             replica
                 .bundles()
@@ -126,7 +126,7 @@ impl Control {
         };
         let held = versions(&|_, bundle| bundle.complete);
         let coming = versions(&|digest, bundle| {
-            bundle.wanted && !bundle.complete && !self.supply.is_missing(replica, digest, now)
+            bundle.wanted && !bundle.complete && !self.supply.is_missing(replica, digest)
         });
         let known = |channel: &str| {
             let recorded = replica.directive(channel).map_or(0, |directive| directive.generation);

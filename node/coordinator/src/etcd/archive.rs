@@ -2,10 +2,12 @@
 //!
 //! Agents before 0.3 watch `<prefix>/v1/` and report every key there that they do not know.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use etcd_client::{Compare, CompareOp, GetOptions, KeyValue, Txn, TxnOp};
+use futures::{StreamExt as _, TryStreamExt as _};
 
 use super::link::Link;
 use super::watch::{MESSAGE_BYTES_MAX, range_end};
@@ -18,8 +20,11 @@ const WRITE: &str = "write to the archive";
 const FENCE: &str = "fence";
 
 /// Entries per range request, with and without their values.
-const PAGE_VALUES: i64 = 32;
+const PAGE_VALUES: i64 = 8;
 const PAGE_KEYS: i64 = 4_096;
+
+/// Values that are read at a time for a [`Mirror`].
+const READS_MAX: usize = 8;
 
 /// The limits of one transaction, below etcd's defaults of 128 operations and 1.5 MiB.
 const TXN_WRITES_MAX: usize = 100;
@@ -35,6 +40,11 @@ pub struct Archive {
 /// Optimistic concurrency control: writes under a fence fail once anybody else has written under one.
 #[derive(Debug)]
 pub struct Fence(i64);
+
+/// Entries that were read before, each with its revision. Only for keys that name their content: a restored
+/// etcd uses the same revisions again.
+#[derive(Debug, Default)]
+pub struct Mirror(BTreeMap<String, (i64, Bytes)>);
 
 impl Archive {
     pub(super) fn new(link: Arc<Link>) -> Archive {
@@ -70,10 +80,48 @@ impl Archive {
     /// # Errors
     /// See [`Archive::get`].
     pub async fn list(&self, prefix: &str) -> Result<Vec<(String, Bytes)>, CoordinatorError> {
-        self.range(prefix, GetOptions::new().with_limit(PAGE_VALUES)).await
+        let entries = self.range(prefix, GetOptions::new().with_limit(PAGE_VALUES)).await?;
+        Ok(entries.into_iter().map(|(key, kv)| (key, kv.into_key_value().1.into())).collect())
     }
 
-    /// The same without the values.
+    /// The entries under a prefix, reading only the values that have changed since `mirror` was last used. Values
+    /// are cut one byte after `bytes_max`.
+    ///
+    /// # Errors
+    /// See [`Archive::get`].
+    pub async fn list_changed(
+        &self,
+        prefix: &str,
+        bytes_max: usize,
+        mirror: &mut Mirror,
+    ) -> Result<Vec<(String, Bytes)>, CoordinatorError> {
+        let keys =
+            self.range(prefix, GetOptions::new().with_limit(PAGE_KEYS).with_keys_only()).await?;
+        let revisions: BTreeMap<String, i64> =
+            keys.into_iter().map(|(key, kv)| (key, kv.mod_revision())).collect();
+        mirror.0.retain(|key, (revision, _)| {
+            !key.starts_with(prefix) || revisions.get(key) == Some(revision)
+        });
+        let changed: Vec<String> =
+            revisions.keys().filter(|key| !mirror.0.contains_key(*key)).cloned().collect();
+        let read = |key: String| async move { self.find(&key).await.map(|kv| (key, kv)) };
+        let mut values = futures::stream::iter(changed).map(read).buffer_unordered(READS_MAX);
+        while let Some((key, kv)) = values.try_next().await? {
+            // It was superseded meanwhile. Its successor must not be missing from the result.
+            let Some(kv) = kv else {
+                drop(values);
+                return Box::pin(self.list_changed(prefix, bytes_max, mirror)).await;
+            };
+            let value = Bytes::copy_from_slice(kv.value().get(..=bytes_max).unwrap_or(kv.value()));
+            mirror.0.insert(key, (kv.mod_revision(), value));
+        }
+        Ok(revisions
+            .into_keys()
+            .filter_map(|key| mirror.0.get(&key).map(|(_, value)| (key, value.clone())))
+            .collect())
+    }
+
+    /// The keys under a prefix.
     ///
     /// # Errors
     /// See [`Archive::get`].
@@ -87,7 +135,7 @@ impl Archive {
         &self,
         prefix: &str,
         options: GetOptions,
-    ) -> Result<Vec<(String, Bytes)>, CoordinatorError> {
+    ) -> Result<Vec<(String, KeyValue)>, CoordinatorError> {
         let prefix = self.key(prefix);
         let mut options = options.with_range(range_end(&prefix));
         let (mut start, mut found) = (prefix.into_bytes(), Vec::new());
@@ -107,11 +155,11 @@ impl Archive {
                 options =
                     options.with_revision(page.header().map_or(0, |header| header.revision()));
             }
-            for (key, value) in page.take_kvs().into_iter().map(KeyValue::into_key_value) {
-                let relative =
-                    String::from_utf8_lossy(key.get(self.root.len()..).unwrap_or_default());
-                found.push((relative.into_owned(), value.into()));
-                start = [&key[..], &[0]].concat();
+            for kv in page.take_kvs() {
+                start = [kv.key(), &[0]].concat();
+                // A key that is not text cannot be one of ours.
+                let relative = kv.key_str().ok().and_then(|key| key.strip_prefix(&self.root));
+                found.extend(relative.map(str::to_owned).map(|key| (key, kv)));
             }
             if !page.more() {
                 return Ok(found);

@@ -35,7 +35,7 @@ use crate::{
     VersionRecord, WatchEvent,
 };
 
-pub use self::archive::{Archive, Fence};
+pub use self::archive::{Archive, Fence, Mirror};
 pub use self::config::EtcdConfig;
 
 /// Events that wait for a slow watcher before its watch stops reading.

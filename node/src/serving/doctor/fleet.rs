@@ -1,6 +1,6 @@
 //! What the agent knows of itself and its peers. Pure: its status in, checks out.
 
-use cairn_types::durability::{Durability, Skipped};
+use cairn_types::durability::{Decisions, Durability};
 use cairn_types::status::{
     ChannelStatus, CoordinatorStatus, FETCH_CODE, LogStatus, MemberState, MemberStatus,
     NO_ANSWER_YET, Rejection, Status, is_passing,
@@ -131,6 +131,11 @@ fn durability(status: &Durability) -> Vec<Check> {
             error,
             "check etcd's quota, and that its user has readwrite on the whole prefix",
         ),
+        (None, Some(content)) if status.pending.contains(&Decisions::Content) => Check::finding(
+            CHECK,
+            format!("a live version is only on disks: {content}"),
+            "raise --etcd-budget, or publish it again",
+        ),
         _ if !kinds.is_empty() => Check::skipped(
             CHECK,
             format!("the coordinator has not confirmed the current {} yet", kinds.join(", ")),
@@ -138,13 +143,8 @@ fn durability(status: &Durability) -> Vec<Check> {
         (None, Some(content)) => Check::ok(CHECK, content.to_string()),
         (None, None) => Check::ok(CHECK, "the coordinator has every decision"),
     }];
-    checks.extend(status.skipped.iter().map(|Skipped { key, reason }| {
-        Check::finding(
-            CHECK,
-            format!("etcd record {key} is skipped: {reason}"),
-            "find out who wrote it, then delete it",
-        )
-    }));
+    checks
+        .extend(status.skipped.iter().map(|one| Check::finding(CHECK, one.to_string(), one.fix())));
     checks
 }
 

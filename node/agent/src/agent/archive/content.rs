@@ -7,8 +7,8 @@ use bytes::Bytes;
 use cairn_control::archive::content::{self, Bundle, Eviction, Inventory, Plan, Retained};
 use cairn_control::archive::identity::Foreign;
 use cairn_control::durability::Event;
-use cairn_coordinator::etcd::Fence;
-use cairn_gossip::BlobRef;
+use cairn_coordinator::etcd::{Fence, Mirror};
+use cairn_gossip::{BlobRef, BundleHead, Verify as _};
 use cairn_merkle::Digest;
 use cairn_trust::identity::read_envelope;
 use cairn_types::durability::Skipped;
@@ -36,6 +36,7 @@ pub(super) struct Memory {
     unretained: BTreeMap<Digest, Instant>,
     /// The fragments whose chunks did not verify. They are written again once this node has them.
     damaged: BTreeMap<BlobRef, Skipped>,
+    entries: Mirror,
     is_settled: bool,
 }
 
@@ -66,7 +67,7 @@ impl Archiver {
                 let _ = self.report("content", Ok(Vec::new())).await;
                 continue;
             }
-            match self.reconcile_content().await {
+            match self.reconcile_content(None).await {
                 Err(ArchiveError::Foreign(foreign)) => return foreign,
                 Ok(_) if self.content.lock().await.is_settled => period = IDLE_PERIOD,
                 _ => {}
@@ -75,15 +76,25 @@ impl Archiver {
     }
 
     /// Stores the retained versions that fit the budget, and evicts the others. Returns those that are stored.
+    ///
+    /// The chunks of a version that is being `published` are read back if etcd has them already.
     pub(in crate::agent) async fn reconcile_content(
         &self,
+        published: Option<(&BundleHead, &[BlobRef])>,
     ) -> Result<BTreeSet<Digest>, ArchiveError> {
         let mut memory = self.content.lock().await;
         self.identify(false).await?;
         let mut stored = BTreeSet::new();
         let outcome = async {
+            for blob in published.iter().flat_map(|(_, blobs)| *blobs) {
+                if let Some(Err(skipped)) = self.read_chunks(*blob).await? {
+                    memory.damaged.insert(*blob, skipped);
+                }
+            }
             for _ in 0..ATTEMPTS_MAX {
-                if let Some(skipped) = self.attempt(&mut memory, &mut stored).await? {
+                if let Some(skipped) =
+                    self.attempt(&mut memory, published.map(|(head, _)| head), &mut stored).await?
+                {
                     return Ok(skipped);
                 }
             }
@@ -100,14 +111,24 @@ impl Archiver {
     async fn attempt(
         &self,
         memory: &mut Memory,
+        published: Option<&BundleHead>,
         stored: &mut BTreeSet<Digest>,
     ) -> Result<Option<Vec<Skipped>>, ArchiveError> {
         let mut fence = self.archive.fence().await?;
         let (entries, chunks) = tokio::try_join!(
-            self.archive.list(content::BUNDLES),
+            self.archive.list_changed(
+                content::BUNDLES,
+                content::ENTRY_BYTES_MAX,
+                &mut memory.entries
+            ),
             self.archive.keys(content::CHUNKS)
         )?;
         let mut inventory = Inventory::read(&entries, chunks, &self.historic, &read_envelope);
+        let revoked = inventory
+            .bundles
+            .iter()
+            .filter(|(_, bundle)| self.verifier.head(&bundle.head).is_err());
+        inventory.revoked = revoked.map(|(digest, _)| *digest).collect();
         let snapshot = self.exchange(Vec::new(), inventory.heads()).await?;
         memory
             .damaged
@@ -115,7 +136,7 @@ impl Archiver {
         for key in memory.damaged.keys().flat_map(|blob| content::chunk_keys(*blob)) {
             inventory.chunks.remove(&key);
         }
-        let retained = self.with_heads(snapshot.retained).await?;
+        let retained = self.with_heads(snapshot.retained, published.cloned()).await?;
         let expired = memory.expired(&inventory, &retained);
         let eviction =
             if snapshot.may_evict { Eviction::Expired(&expired) } else { Eviction::Nothing };
@@ -132,13 +153,22 @@ impl Archiver {
         Ok(Some(inventory.skipped.into_iter().chain(memory.damaged.values().cloned()).collect()))
     }
 
-    /// Completes the heads from the list of versions. Without one, a version cannot be uploaded.
-    async fn with_heads(&self, mut retained: Vec<Retained>) -> Result<Vec<Retained>, ArchiveError> {
+    /// Finds a head for each version that the key list authorises. Without one, a version cannot be uploaded.
+    async fn with_heads(
+        &self,
+        mut retained: Vec<Retained>,
+        published: Option<BundleHead>,
+    ) -> Result<Vec<Retained>, ArchiveError> {
+        let verifier = self.verifier.clone();
         self.on_disk(move |store| {
-            for one in retained.iter_mut().filter(|one| one.head.is_none()) {
-                one.head = store
-                    .version(&one.ruleset, &one.version.version)?
-                    .filter(|head| head.bundle == one.version);
+            for one in &mut retained {
+                let is_valid =
+                    |head: &BundleHead| head.bundle == one.version && verifier.head(head).is_ok();
+                one.head = match one.head.take().into_iter().chain(published.clone()).find(is_valid)
+                {
+                    None => store.version(&one.ruleset, &one.version.version)?.filter(is_valid),
+                    head => head,
+                };
                 one.blobs.take_if(|_| one.head.is_none());
             }
             Ok(retained)
@@ -156,6 +186,10 @@ impl Archiver {
                 else {
                     return self.lost(digest).await;
                 };
+                if let Err(reason) = self.verifier.open_envelope(&digest, &envelope) {
+                    tracing::warn!(%digest, reason, "the stored envelope no longer verifies; fetching it again");
+                    return self.lost(digest).await;
+                }
                 writes.push(content::entry(head, &envelope));
             }
             for blob in upload.blobs.iter().copied() {
@@ -244,18 +278,26 @@ impl Archiver {
         if let Ok(Some(bytes)) = self.on_disk(move |store| store.fragment(&blob.digest)).await {
             return Ok(Some(bytes));
         }
+        match self.read_chunks(blob).await? {
+            Some(Err(skipped)) => {
+                self.content.lock().await.damaged.insert(blob, skipped);
+                self.bundles_changed();
+                Ok(None)
+            }
+            read => Ok(read.and_then(Result::ok)),
+        }
+    }
+
+    /// A fragment from the archive; `None` unless all its chunks are there.
+    async fn read_chunks(
+        &self,
+        blob: BlobRef,
+    ) -> Result<Option<Result<Bytes, Skipped>>, ArchiveError> {
         let mut chunks = Vec::new();
         for key in content::chunk_keys(blob) {
             let Some(chunk) = self.archive.get(&key).await? else { return Ok(None) };
             chunks.push(chunk);
         }
-        match content::assemble(blob, &chunks) {
-            Ok(bytes) => Ok(Some(bytes)),
-            Err(skipped) => {
-                self.content.lock().await.damaged.insert(blob, skipped);
-                self.bundles_changed();
-                Ok(None)
-            }
-        }
+        Ok(Some(content::assemble(blob, &chunks)))
     }
 }

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use cairn_control::Snapshot;
 use cairn_control::archive::identity::{self, Claim, Foreign};
 use cairn_control::durability;
-use cairn_coordinator::etcd::Archive;
+use cairn_coordinator::etcd::{Archive, Mirror};
 use cairn_coordinator::{Coordinator, CoordinatorError};
 use cairn_gossip::{BundleHead, Notice};
 use cairn_merkle::Digest;
@@ -52,6 +52,7 @@ pub(crate) struct Archiver {
     records_changed: Notify,
     content_changed: Notify,
     content_needed: Notify,
+    notices: tokio::sync::Mutex<Mirror>,
     /// Held during a pass over the content.
     content: tokio::sync::Mutex<content::Memory>,
 }
@@ -87,12 +88,18 @@ impl Archiver {
             records_changed: Notify::new(),
             content_changed: Notify::new(),
             content_needed: Notify::new(),
+            notices: tokio::sync::Mutex::default(),
             content: tokio::sync::Mutex::default(),
         }))
     }
 
     pub(super) fn budget_bytes(&self) -> u64 {
         self.budget_bytes
+    }
+
+    /// Whether this node's key list authorises a record.
+    pub(super) fn accepts(&self, record: &cairn_gossip::ChannelRecord) -> bool {
+        record.check(&*self.verifier).is_ok()
     }
 
     fn work(&self) -> MutexGuard<'_, Work> {
@@ -145,7 +152,9 @@ impl Archiver {
             Err(ArchiveError::Foreign(foreign)) => {
                 self.send(Request::Foreign(Some(foreign.to_string()))).await?
             }
-            Ok(_) => self.send(Request::Foreign(None)).await?,
+            Ok(_) | Err(ArchiveError::Coordinator(CoordinatorError::Refused { .. })) => {
+                self.send(Request::Foreign(None)).await?
+            }
             Err(_) => {}
         }
         match self.report("identity", claimed).await {
@@ -157,7 +166,12 @@ impl Archiver {
     async fn claim(&self, has_release: bool) -> Outcome {
         let founding = has_release.then(|| self.coordinator.new_fleet_id());
         loop {
-            let stored = self.archive.list(identity::PREFIX).await?;
+            let values =
+                futures::future::try_join_all(identity::KEYS.map(|key| self.archive.get(key)))
+                    .await?;
+            let stored = identity::KEYS.into_iter().zip(values);
+            let stored: Vec<_> =
+                stored.filter_map(|(key, value)| Some((key.to_owned(), value?))).collect();
             let own = self.ask(|reply| Request::JoinFleet { fleet: None, reply }).await??;
             let Claim { fleet, create, skipped } =
                 identity::claim(self.verifier.cluster(), own, founding, &stored)?;

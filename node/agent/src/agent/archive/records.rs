@@ -6,6 +6,7 @@ use cairn_control::Snapshot;
 use cairn_control::archive::identity::Foreign;
 use cairn_control::archive::{Entry, Verifiers, history, notices};
 use cairn_control::durability::{Event, Marks};
+use cairn_coordinator::CoordinatorError;
 use cairn_gossip::Notice;
 
 use super::{ArchiveError, Archiver, Outcome};
@@ -46,6 +47,12 @@ impl Archiver {
         notices
     }
 
+    async fn stored_notices(&self, prefix: &str) -> Result<Vec<Entry>, CoordinatorError> {
+        self.archive
+            .list_changed(prefix, notices::VALUE_BYTES_MAX, &mut *self.notices.lock().await)
+            .await
+    }
+
     /// Applies the newest key list among `stored`.
     async fn restore_keys(&self, stored: &[Entry]) -> Result<Snapshot, ArchiveError> {
         let own = Notice { kind: Notice::KEYS, body: self.verifier.list_bytes() };
@@ -55,12 +62,10 @@ impl Archiver {
     /// What must precede a change that an operator asks for: the prefix is this fleet's, and this node has the
     /// newest key list. After the loss of its disk it may not have received either yet.
     pub(in crate::agent) async fn admit_change(&self) -> Result<(), ArchiveError> {
-        let (identified, lists) =
-            tokio::join!(self.identify(false), self.archive.list(notices::KEYS_PREFIX));
-        identified?;
-        match lists {
+        self.identify(false).await?;
+        match self.stored_notices(notices::KEYS_PREFIX).await {
             // The periodic pass reports it.
-            Err(cairn_coordinator::CoordinatorError::Refused { .. }) => Ok(()),
+            Err(CoordinatorError::Refused { .. }) => Ok(()),
             lists => self.restore_keys(&lists?).await.map(drop),
         }
     }
@@ -71,7 +76,7 @@ impl Archiver {
     }
 
     async fn notices(&self) -> Outcome {
-        let stored = self.archive.list(notices::PREFIX).await?;
+        let stored = self.stored_notices(notices::PREFIX).await?;
         let own = self.restore_keys(&stored).await?.notices;
         let plan = notices::plan(
             &own,

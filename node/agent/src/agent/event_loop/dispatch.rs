@@ -90,6 +90,7 @@ impl EventLoop {
             }
             Request::JoinFleet { fleet, reply } => drop(reply.send(io.peers.join(fleet, fx))),
             Request::Foreign(reason) => {
+                io.peers.links().etcd_answered();
                 if reason.is_some() {
                     io.coordination.forget_records();
                 }

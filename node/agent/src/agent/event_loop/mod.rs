@@ -134,6 +134,7 @@ impl EventLoop {
         io.kill_switches.poll(self.control.kills(), fx);
         io.peers.poll(self.core.replica(), fx);
         io.keys.poll(fx);
+        io.coordination.remember_peers(self.core.replica());
         io.disk.check_space(fx);
         io.retention.poll(self.core.replica(), &io.disk, &mut io.publishers, fx);
         if now >= self.control.next_poll() {

@@ -48,8 +48,9 @@ use crate::link::{LinkLimits, Links};
 /// Link events between the connections and the loop: at most 64 KiB each.
 const LINK_EVENTS_MAX: usize = 256;
 
-/// How long a controller without a fleet waits for etcd's before it adopts a peer's.
-const FLEET_WAIT: Duration = Duration::from_millis(500);
+/// How long a controller without a fleet waits for etcd's before it adopts that of a peer which dials it.
+/// It serves nothing meanwhile, unless it has seeds.
+const FLEET_WAIT: Duration = Duration::from_secs(30);
 
 /// Recovers from the state directory, serves what was live, and spawns the loop. All work before that is
 /// bounded and local.

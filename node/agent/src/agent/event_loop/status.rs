@@ -31,6 +31,7 @@ impl EventLoop {
             ..Status::default()
         };
         let mut status = self.control.status(&self.core, &self.io, base, now);
+        status.problems.extend(self.io.peers.links().foreign_peer());
         for channel in &mut status.channels {
             channel.staleness_ms = self.io.live.heard().staleness_ms();
         }

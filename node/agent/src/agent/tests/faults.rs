@@ -137,8 +137,7 @@ async fn a_version_that_comes_back_after_it_was_removed_is_staged_again() {
     let image = format!("node-0/images/{}.img", bundle.head.bundle.digest);
     let image = fleet.dir.path().join(image);
     assert!(image.exists());
-    let mut others = Bundle::program(2);
-    others.ruleset = "others".to_owned();
+    let others = Bundle::program(2);
     for number in 2.. {
         if !image.exists() {
             break;

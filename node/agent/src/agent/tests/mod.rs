@@ -1,6 +1,7 @@
 //! Agents in one process: real sockets, real disk, no other process.
 
 mod drain;
+mod epochs;
 mod faults;
 mod fleet;
 mod newer;
@@ -246,11 +247,14 @@ async fn what_is_live_outlives_everything_that_failed_after_it() {
     live.publish(&agent).await;
     fleet.roll_out(&agent, &live).await;
     active(&agent, 1).await;
-    // As many directives as a record holds, for a version that nobody has, and more than enough
+    // As many directives as a record holds, for a version that is rejected, and more than enough
     // newer bundles: nothing names the live one any more.
-    let lost = Bundle::new(&fleet.keys, "1.1.0", 4);
+    let mut program = Bundle::program(4);
+    program.dialect += 1;
+    let rejected = Bundle::of(&fleet.keys, &program, "1.1.0", 1);
+    rejected.publish(&agent).await;
     for _ in 0..cairn_gossip::directive::CHAIN_MAX {
-        fleet.roll_out(&agent, &lost).await;
+        fleet.roll_out(&agent, &rejected).await;
     }
     for newer in 0..20 {
         let version = format!("2.{newer}.0");
