@@ -25,7 +25,7 @@ const DECEMBER: [&str; 6] =
 fn a_month_is_listed_with_its_overlaps() {
     let text = says(&DECEMBER);
     assert!(text.starts_with("FROM"), "{text}");
-    assert!(text.contains("+01:00") && text.contains("AT ONCE"), "{text}");
+    assert!(text.contains("+01:00") && text.contains("OVERLAP"), "{text}");
     let json: serde_json::Value =
         serde_json::from_str(&says(&[&DECEMBER[..], &["-o", "json"]].concat())).unwrap();
     let windows = json["windows"].as_array().unwrap();
@@ -69,14 +69,14 @@ fn bad_periods_zones_and_timers_are_refused_with_a_hint() {
     for (arguments, part) in [
         (vec!["--from", "2026-12-31", "--to", "2026-12-01"], "begins at"),
         (vec!["--from", "2026-12-01", "--to", "2037-12-01"], "limit 3660"),
-        (vec!["--from", "soon", "--to", "2026-12-01"], "hint: write it as in --from"),
+        (vec!["--from", "soon", "--to", "2026-12-01"], "hint: example: --from"),
         (
             vec!["--from", "2026-12-01", "--to", "2026-12-02", "--zone", "Mars/Olympus"],
-            "hint: name a city of the zone, such as `Europe/Paris`, or `UTC`",
+            "hint: use an IANA time zone, such as `Europe/Paris` or `UTC`",
         ),
         (
             vec!["--from", "2026-12-01", "--to", "2026-12-02", "--zone", "GMT+1"],
-            "hint: name a city of the zone",
+            "hint: use an IANA time zone",
         ),
         (
             vec!["--from", "2026-12-01", "--to", "2026-12-02", "--zone", "berlin"],

@@ -170,7 +170,7 @@ fn what_cannot_be_run_says_why() {
     let dir = folder(&[("a.rules.hcl", RULES), ("a.test.hcl", TESTS)]);
     let sound = dir.path().display().to_string();
     fails(&["test", &sound, "--filter", "dragon"], "none of 2 test cases has `dragon` in its name");
-    fails(&["check", &sound, "-o", "junit"], "junit is written by `cairn test` alone");
+    fails(&["check", &sound, "-o", "junit"], "only `cairn test` supports -o junit");
     let dir = folder(&[("a.rules.hcl", RULES)]);
     fails(&["test", &dir.path().display().to_string()], "no `test` block");
 }
@@ -244,7 +244,7 @@ fn coverage_names_the_line_that_no_test_exercised() {
         text.contains("purse:\n        a.rules.hcl:15  never false  trigger.level >= 10\n"),
         "{text}"
     );
-    let said = "coverage: 1 of 2 ways of clauses, 50 %; each may be true and false";
+    let said = "coverage: 1 of 2 clause outcomes, 50 %; each clause can be true and false";
     assert!(text.contains(said), "{text}");
     let output = cairn(&["test", &rules, "--coverage", "-o", "json"]);
     let report: serde_json::Value = serde_json::from_str(&stdout(&output)).unwrap();
@@ -345,16 +345,16 @@ fn an_explanation_says_for_which_trigger_and_asks_for_what_is_read_alone() {
         assert_eq!(output.status.code(), Some(0), "{output:?}");
         assert!(text.starts_with(head) && text.trim_end().ends_with(last), "{text}");
     };
-    let either = "judged for fell; for another: --trigger open";
+    let either = "evaluated for fell; for another: --trigger open";
     says("condition.season", &[], "condition.season holds", either);
-    says("condition.season", &["--trigger", "open"], "condition.season holds", "judged for open");
+    says("condition.season", &["--trigger", "open"], "condition.season holds", "evaluated for open");
     let level = ["--context", "{\"level\":40}"];
     says("condition.veteran", &level, "condition.veteran holds", either);
-    says("chest.crown", &level, "chest.crown may fall", either);
+    says("chest.crown", &level, "chest.crown may drop", either);
     // What is given says which trigger is meant.
     let size = ["--context", "{\"level\":9,\"size\":1}"];
-    let open = "judged for open; for another: --trigger fell";
-    says("chest.crown", &size, "chest.crown cannot fall", open);
+    let open = "evaluated for open; for another: --trigger fell";
+    says("chest.crown", &size, "chest.crown cannot drop", open);
     let size = ["--context", "{\"size\":1}"];
     says("present", &size, "present does not fire", "trigger.size = 1");
     let output = explain("chest.crown", &[&level[..], &["-o", "json"]].concat());
@@ -368,7 +368,7 @@ fn an_explanation_says_for_which_trigger_and_asks_for_what_is_read_alone() {
         assert!(says.iter().all(|part| text.contains(part)) && !text.contains(not), "{text}");
     };
     let missing = "the field `level` is missing";
-    fails("chest.crown", &[], &[missing, "judged for fell; for another"], "warmth");
+    fails("chest.crown", &[], &[missing, "evaluated for fell; for another"], "warmth");
     fails("snow", &[], &[missing], "warmth");
     // By its bare name.
     fails(
@@ -390,7 +390,7 @@ fn an_explanation_says_for_which_trigger_and_asks_for_what_is_read_alone() {
     let output = child.wait_with_output().unwrap();
     let text = stdout(&output);
     assert!(
-        text.starts_with("chest.crown cannot fall") && text.contains("judged for open"),
+        text.starts_with("chest.crown cannot drop") && text.contains("evaluated for open"),
         "{text}"
     );
     // Without a time it is this machine's, and that is said where it matters.
@@ -399,10 +399,10 @@ fn an_explanation_says_for_which_trigger_and_asks_for_what_is_read_alone() {
     };
     let text = clocked("condition.season");
     assert!(
-        text.contains("\njudged at 20") && text.contains("for another time: --at TIME\n"),
+        text.contains("\nevaluated at 20") && text.contains("use --at TIME for another time\n"),
         "{text}"
     );
-    assert!(!clocked("condition.veteran").contains("judged at"));
+    assert!(!clocked("condition.veteran").contains("evaluated at"));
     // Without an explanation all rules of the trigger are evaluated, on all of its fields.
     let output = cairn(&["eval", "snow", "--rules", &rules, level[0], level[1]]);
     assert!(String::from_utf8_lossy(&output.stderr).contains("`warmth` is missing"), "{output:?}");

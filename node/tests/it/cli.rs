@@ -100,7 +100,7 @@ fn a_wrong_command_line_is_exit_code_2_and_names_the_mistake() {
     fails(
         &["rollout", "1.0.0", "--reason", "r", "--steps", "1%,101%"],
         2,
-        &["`101%` is no step", "10%, zone=NAME or label=NAME"],
+        &["`101%` is not a step", "10%, zone=NAME or label=NAME"],
     );
     fails(&["build", &fixture(), "--version", "one"], 2, &["`one` is not a version", "1.4.2"]);
 }
@@ -437,7 +437,7 @@ fn misses_that_a_version_does_not_know_are_handed_back() {
     assert_eq!(answer["unknown_pity"], unknown);
     let text = stderr(&cairn(&[&["roll"][..], &of].concat()));
     assert!(
-        text.contains("warning: no pity is called crypt_rar.lich_crown")
+        text.contains("warning: there is no pity counter crypt_rar.lich_crown")
             && text.contains("hint: did"),
         "{text}"
     );

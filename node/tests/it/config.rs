@@ -78,7 +78,7 @@ fn of_two_that_exclude_each_other_the_nearer_one_counts() {
         .unwrap();
     let both = cairn(&["config", "--config", &file], &[]);
     assert_eq!(both.status.code(), Some(2));
-    assert!(text(&both).contains("embedded and etcd_endpoints exclude each other"), "{both:?}");
+    assert!(text(&both).contains("embedded and etcd_endpoints are mutually exclusive"), "{both:?}");
 
     let word = home.path().join("password");
     fs::write(&word, "secret-of-the-file\n").unwrap();
@@ -107,7 +107,7 @@ fn a_mistake_names_its_line_the_same_way_to_the_agent() {
         assert_eq!((agent.status.code(), text(&agent)), (Some(2), said));
     };
     check("\nchanels = [\"a/b\"]", 2, "no setting `chanels`", "did you mean `channels`?");
-    check("state = true", 1, "`state` is of type boolean", "a text in quotes");
+    check("state = true", 1, "`state` is of type boolean", "a quoted string");
     check("etcd_password = \"hidden\"", 1, "`etcd_password` is a secret", "etcd_password_file");
     check("embedded = \"yes\"", 1, "`embedded` is of type string", "true or false");
     check("name = \"a\"\nname = \"b\"", 2, "duplicate key", "");
@@ -148,5 +148,5 @@ fn a_controllers_key_that_others_can_read_stops_no_agent() {
     fs::set_permissions(key, fs::Permissions::from_mode(0o644)).unwrap();
     let output = cairn(&["config", "--config", &file], &[]);
     assert_eq!(output.status.code(), Some(0), "{}", text(&output));
-    assert!(text(&output).contains("this agent signs no epochs"), "{}", text(&output));
+    assert!(text(&output).contains("this agent cannot sign epochs"), "{}", text(&output));
 }

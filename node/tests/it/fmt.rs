@@ -130,7 +130,7 @@ fn what_cannot_be_replaced_without_a_loss_is_left_alone_and_told() {
     for name in ["main.tf", "notes.hcl"] {
         fs::write(path(name), UGLY).unwrap();
         let (exit, _, stderr) = run(at.path(), &["fmt", "c.rules.hcl", name], "");
-        assert!(exit == 2 && stderr.contains(&format!("{name} is no rule file")), "{stderr}");
+        assert!(exit == 2 && stderr.contains(&format!("{name} is not a rule file")), "{stderr}");
         unchanged(name);
     }
 }
@@ -242,7 +242,7 @@ fn check_annotates_for_github() {
     assert!(lines[1].contains("line=6,col=8,") && lines[1].contains("%0Afix: "), "{stdout}");
     assert!(stderr.contains("2 errors"), "{stderr}");
     let (exit, _, stderr) = run(at.path(), &["explain", "-o", "sarif"], "");
-    assert!(exit == 2 && stderr.contains("`cairn check` alone"), "{stderr}");
+    assert!(exit == 2 && stderr.contains("only `cairn check` supports"), "{stderr}");
     let sound = folder(&[("a.rules.hcl", TIDY)]);
     let (exit, stdout, _) = run(sound.path(), &["check", ".", "-o", "github"], "");
     assert_eq!((exit, stdout.as_str()), (0, ""));

@@ -207,7 +207,7 @@ fn what_clients_and_windows_write_is_read() {
     let half = CONTEXT.replace("\"level\":1", "\"level\":1.5");
     folder.refuses(&["eval", "gift", "--context", &half], &["`1.5` is not a whole number"]);
     let null = CONTEXT.replace("\"level\":1", "\"level\":null");
-    folder.refuses(&["eval", "gift", "--context", &null], &["null is not a value; give one"]);
+    folder.refuses(&["eval", "gift", "--context", &null], &["null is not a valid value"]);
 }
 
 #[test]
@@ -217,7 +217,7 @@ fn mistakes_in_what_is_given_are_told_all_at_once_with_what_fits() {
     folder.refuses(
         &["eval", "gift", "--context", context],
         &[
-            "`level` is a whole number, not a text",
+            "`level` must be a whole number, not a string",
             "no field `lvl`",
             "smal",
             "did you mean `small`?",
@@ -230,9 +230,9 @@ fn mistakes_in_what_is_given_are_told_all_at_once_with_what_fits() {
     folder.refuses(&["eval", "gift", "--context", &context], &["`f7`", "and 1 more"]);
     let eval = ["eval", "gift", "--context", CONTEXT];
     for (more, parts) in [
-        (["--active", "snow=yes"], ["`yes` does not fit", "NAME=true or NAME=false"]),
+        (["--active", "snow=yes"], ["`yes` is not valid", "NAME=true or NAME=false"]),
         (["--active", "snow"], ["write NAME=true or NAME=false", "snow"]),
-        (["--counter", "opened=-1"], ["`-1` does not fit", "a whole number of at least 0"]),
+        (["--counter", "opened=-1"], ["`-1` is not valid", "a whole number of at least 0"]),
         (["--seed", "-1"], ["invalid value '-1'", "--seed <N>"]),
         (["--player", "-1"], ["invalid value '-1'", "--player <N>"]),
     ] {
@@ -247,12 +247,12 @@ fn what_is_out_of_range_is_told_in_the_unit_in_which_it_is_given() {
     let folder = Folder::new();
     let context = r#"{"share":2,"took":"2h","born":-1}"#;
     let parts = [
-        "`share` is 2.0, allowed are 0.0 to 1.0; ",
-        "`took` is \"2h\", allowed are \"0s\" to \"1h\"",
-        "`born` is -1, allowed are \"1970-01-01T00:00:00.000Z\" to \"9999-12-31T23:59:59.999Z\"; ",
-        "hint: give a value from",
-        "give a value from 0.0 to 1.0",
-        "give a value from \"0s\" to \"1h\"",
+        "`share` is 2.0, must be 0.0 to 1.0; ",
+        "`took` is \"2h\", must be \"0s\" to \"1h\"",
+        "`born` is -1, must be \"1970-01-01T00:00:00.000Z\" to \"9999-12-31T23:59:59.999Z\"; ",
+        "hint: use a value from",
+        "use a value from 0.0 to 1.0",
+        "use a value from \"0s\" to \"1h\"",
     ];
     folder.refuses(&["eval", "fought", "--context", context], &parts);
     // Both ends that the hint names are allowed.

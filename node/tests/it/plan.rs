@@ -265,7 +265,7 @@ fn what_is_no_version_is_refused_with_a_hint() {
     for (arguments, exit, part) in [
         (vec!["plan".to_owned(), two.arg("gone"), two.arg("old")], 2, "cannot read"),
         (vec!["plan".to_owned(), two.arg("cut.bundle"), two.arg("old")], 3, "cut short"),
-        (vec!["breaking".to_owned(), two.arg("old"), two.arg("text.bundle")], 3, "no bundle"),
+        (vec!["breaking".to_owned(), two.arg("old"), two.arg("text.bundle")], 3, "not a bundle"),
         (
             vec![
                 "plan".to_owned(),

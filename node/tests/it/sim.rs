@@ -171,7 +171,7 @@ fn a_bundle_rolls_like_its_sources() {
     std::fs::write(&broken, "no bundle").unwrap();
     let output = cairn(&["sim", "chest", "--rules", &broken.display().to_string()]);
     assert_eq!(output.status.code(), Some(3), "{output:?}");
-    let alone = "rules in a folder, or a bundle, need none: --rules PATH";
+    let alone = "to use a folder of rules or a bundle without an agent, pass --rules PATH";
     for verb in ["sim", "roll", "eval"] {
         let output = cairn(&[verb, "chest", "--addr", "http://127.0.0.1:1"]);
         assert_eq!(output.status.code(), Some(6), "{output:?}");
@@ -215,15 +215,15 @@ fn what_is_left_out_is_told_with_its_reason_and_its_time() {
     };
     let kill = ["--trigger", "kill", "--context", "{\"level\":1}"];
     let text = stdout(&gift(&[]));
-    let told = "left out: wolf (when active(snow)): no condition is judged without --trigger";
+    let told = "left out: wolf (when active(snow)): no condition is evaluated without --trigger";
     assert!(text.contains(told), "{text}");
     // Snow falls for two hours a year: at any other time the entry is out, and says when it was.
     let text = stdout(&gift(&[&kill[..], &["--at", "2026-12-20T20:00:00Z"]].concat()));
-    let hint = "judged at 2026-12-20T20:00:00.000Z\n  hint: give another --active snow=true or false, --at TIME\n";
+    let hint = "evaluated at 2026-12-20T20:00:00.000Z\n  hint: give another --active snow=true or false, --at TIME\n";
     assert!(text.contains(hint), "{text}");
     let text = stdout(&gift(&[&kill[..], &["--at", "2026-12-20T19:59:59Z"]].concat()));
     assert!(text.contains("\nwolf") && !text.contains("left out"), "{text}");
-    assert!(text.contains("conditions judged at 2026-12-20T19:59:59.000Z"), "{text}");
+    assert!(text.contains("conditions evaluated at 2026-12-20T19:59:59.000Z"), "{text}");
     // A date is the midnight that it begins with. Without a time it is now, and that is said.
     let json = |more: &[&str]| -> serde_json::Value {
         serde_json::from_str(&stdout(&gift(&[&kill[..], more, &["-o", "json"]].concat()))).unwrap()
@@ -244,7 +244,7 @@ fn what_is_left_out_is_told_with_its_reason_and_its_time() {
     std::fs::write(&path, more).unwrap();
     let plain = ["sim", "plain", "--rules", &rules, "--runs", "1000"];
     let plain = stdout(&cairn(&[&plain[..], &kill].concat()));
-    assert!(plain.contains("\ncoin") && !plain.contains("judged at"), "{plain}");
+    assert!(plain.contains("\ncoin") && !plain.contains("evaluated at"), "{plain}");
     std::fs::remove_file(path).unwrap();
     // What would be ignored is refused.
     for (option, value) in [

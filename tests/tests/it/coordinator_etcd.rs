@@ -210,8 +210,8 @@ async fn garbage_under_our_prefix_is_named_and_skipped() -> Result<()> {
     .await;
     let expected = [
         ("/cairn/v1/version/hunt/0.0.1", "format 255"),
-        ("/cairn/v1/node/not-a-node", "not a key of ours"),
-        ("/cairn/v1/channel/", "not a key of ours"),
+        ("/cairn/v1/node/not-a-node", "not a Cairn key"),
+        ("/cairn/v1/channel/", "not a Cairn key"),
         ("/cairn/v1/channel/hunt/large", "1000000 bytes, limit 65536"),
     ];
     assert_eq!(corrupt.len(), expected.len(), "{corrupt:?}");

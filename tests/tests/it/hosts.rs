@@ -291,7 +291,7 @@ async fn five_hosts_join_with_one_secret_and_a_sixth_hears_nothing() -> Result<(
     let agent = hosts.agent(STRANGER, &trust)?;
     hosts.start(agent).await?;
     let told = async {
-        while !hosts.log(STRANGER).contains("refuse") {
+        while !hosts.log(STRANGER).contains("reject") {
             tokio::time::sleep(ASK_AGAIN).await;
         }
     };

@@ -90,7 +90,7 @@ async fn an_agent_that_was_away_obeys_before_it_follows() -> Result<()> {
             let mut lines = text.lines();
             lines.position(|line| parts.iter().all(|part| line.contains(part)))
         };
-        let switched = line(&["a rule was switched"]).context("the kill is not in the log")?;
+        let switched = line(&["kill switch changed"]).context("the kill is not in the log")?;
         let active = line(&[" active ", &format!("generation={generation}")]);
         let active = active.context("no activation is in the log")?;
         ensure!(switched < active, "{version} was live first:\n{text}");

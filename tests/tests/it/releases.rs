@@ -222,11 +222,11 @@ async fn a_canary_that_dies_takes_the_release_back() -> Result<()> {
     let other = usize::from(canary == 0);
     let watch = timeout(PATIENCE, fleet.cairn(other, &["rollout", "status", "--watch"])).await??;
     let said = String::from_utf8_lossy(&watch.stderr).into_owned();
-    ensure!(watch.status.code() == Some(4) && said.contains("is down"), "{said}");
+    ensure!(watch.status.code() == Some(4) && said.contains("has been down"), "{said}");
     // Whoever asks afterwards is told the same.
     let later = fleet.cairn(other, &["rollout", "status", "--watch"]).await?;
     let said = String::from_utf8_lossy(&later.stderr).into_owned();
-    ensure!(later.status.code() == Some(4) && said.contains("is down"), "{said}");
+    ensure!(later.status.code() == Some(4) && said.contains("has been down"), "{said}");
     all_serve(&fleet, "1.0.0").await
 }
 

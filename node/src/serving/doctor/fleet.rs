@@ -1,6 +1,6 @@
 //! Checks of the agent and its peers. Pure: derives the checks from the agent's status.
 
-use cairn_types::durability::{Durability, Skipped};
+use cairn_types::durability::{Decisions, Durability};
 use cairn_types::status::{
     ChannelStatus, CoordinatorStatus, FETCH_CODE, LogStatus, MemberState, MemberStatus,
     NO_ANSWER_YET, Rejection, Status, is_passing,
@@ -72,7 +72,7 @@ fn members(status: &Status, seeds_count: usize) -> Vec<Check> {
     if let Some(refused) = &status.keys.refused {
         checks.push(Check::finding(
             CHECK,
-            format!("other nodes trust another root: {refused}"),
+            format!("other nodes trust a different root key: {refused}"),
             "compare `cairn keys show` on the trust directories of two hosts",
         ));
     }
@@ -134,6 +134,11 @@ fn durability(status: &Durability) -> Vec<Check> {
             error,
             "check etcd's quota, and that its user has readwrite on the whole prefix",
         ),
+        (None, Some(content)) if status.pending.contains(&Decisions::Content) => Check::finding(
+            CHECK,
+            format!("a live version is only on disks: {content}"),
+            "raise --etcd-budget, or publish it again",
+        ),
         _ if !kinds.is_empty() => Check::skipped(
             CHECK,
             format!("the coordinator has not confirmed the current {} yet", kinds.join(", ")),
@@ -141,13 +146,8 @@ fn durability(status: &Durability) -> Vec<Check> {
         (None, Some(content)) => Check::ok(CHECK, content.to_string()),
         (None, None) => Check::ok(CHECK, "the coordinator has stored every change"),
     }];
-    checks.extend(status.skipped.iter().map(|Skipped { key, reason }| {
-        Check::finding(
-            CHECK,
-            format!("etcd record {key} is skipped: {reason}"),
-            "find out who wrote it, then delete it",
-        )
-    }));
+    checks
+        .extend(status.skipped.iter().map(|one| Check::finding(CHECK, one.to_string(), one.fix())));
     checks
 }
 

@@ -104,9 +104,9 @@ async fn each_socket_answers_those_that_it_is_for() {
     // Who forgets the s of https is told so.
     let plain = place.api.replace("https", "http");
     let answer = ask(dial(&plain).await, "GET /livez HTTP/1.1\r\nhost: x", "").await;
-    assert!(answer.starts_with("HTTP/1.1 400") && answer.contains("speaks https"), "{answer}");
+    assert!(answer.starts_with("HTTP/1.1 400") && answer.contains("requires HTTPS"), "{answer}");
     let (exit, said) = cairn(&["status", "--addr", &plain]).await;
-    assert!(exit == 6 && said.contains("speaks https"), "{said}");
+    assert!(exit == 6 && said.contains("requires HTTPS"), "{said}");
 
     // A place that is taken names its setting.
     let listen = place.api.strip_prefix("https://").unwrap().parse().unwrap();
@@ -219,7 +219,7 @@ async fn status_says_what_is_wrong_with_the_fleet_until_it_is_not() {
     assert!(status.problems[0].contains(&nobody.to_string()), "{status:#?}");
     let (exit, said) = cairn(&["status", "--check", "--addr", &api]).await;
     assert!(
-        exit == 3 && said.contains(&format!("! no way into the cluster at {nobody}")),
+        exit == 3 && said.contains(&format!("! cannot join the cluster through seed {nobody}")),
         "{said}"
     );
     assert_eq!(cairn(&["status", "--addr", &api]).await.0, 0);

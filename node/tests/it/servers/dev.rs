@@ -405,7 +405,7 @@ fn verbs_and_api_answer_like_their_contract() {
     std::fs::write(&crypt, text.replace("weight = 900", "weight = 700")).unwrap();
     dev.until(&["activated", "0.0.2"]);
     let refused = verb(&["publish", &rules, "--version", "1.0.0"], 7);
-    assert!(refused.contains("1.0.0") && refused.contains("next version"), "{refused}");
+    assert!(refused.contains("1.0.0") && refused.contains("new version number"), "{refused}");
     assert!(verb(&["rollout", "1.0.1", "--reason", "r"], 2).contains("1.0.0"));
     let said = verb(&["rollout", "1.0.0", "--reason", "release", "--channel", "hunt/dev"], 0);
     assert!(said.contains("5/5 nodes"), "{said}");

@@ -78,7 +78,7 @@ fn a_healthy_host_has_no_findings_and_what_is_wrong_is_named_with_its_fix() {
     assert_eq!(findings(&settings, &[]), []);
     let table = doctor(&settings, &[]);
     let table = String::from_utf8_lossy(&table.stdout).into_owned();
-    assert!(table.starts_with("Nothing is wrong here."), "{table}");
+    assert!(table.starts_with("No problems found."), "{table}");
     assert!(table.contains("hunt/prod: nothing was ever released"), "{table}");
 
     // Somebody else may read the state and a key.

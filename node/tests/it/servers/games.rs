@@ -98,7 +98,7 @@ fn copies_for_games_do_not_go_where_an_agent_keeps_its_state() {
     let mut second = clean(CAIRN);
     second.args(flags(home.path(), &home.path().join("second"))).env("CAIRN_GAMES", &state);
     let said = exits(&second.output().unwrap(), 2);
-    assert!(said.contains("is the state directory of an agent"), "{said}");
+    assert!(said.contains("is an agent's state directory"), "{said}");
 }
 
 /// A game that says what it pays for a kill, again for each new version. It uses what the first release of the

@@ -141,7 +141,7 @@ fn a_program_file_may_be_locked_and_replaced_under_its_agent() {
     std::thread::scope(|scope| {
         let agent = &agent;
         let rollout = scope.spawn(|| agent.roll_out(1, "60s"));
-        while !exits(&agent.run(&["status"]), 0).contains("trying on: compiler") {
+        while !exits(&agent.run(&["status"]), 0).contains("retrying: compiler") {
             assert!(!rollout.is_finished(), "{}", exits(&rollout.join().unwrap(), 5));
         }
         mode(0o755);

@@ -251,7 +251,7 @@ fn a_secret_is_rotated_in_three_steps_and_never_printed() {
     assert_eq!(mode, 0o600);
     keys.fails(&["secret", "keys", "--add", "--remove-old"], 2, &["cannot be used with"]);
     fs::write(&path, "cairn cluster secret v1\nABC\n").unwrap();
-    keys.fails(&["secret", "keys"], 3, &["line 2", "64 lower-case hex digits"]);
+    keys.fails(&["secret", "keys"], 3, &["line 2", "64 lowercase hex digits"]);
 }
 
 /// An agent that serves `hunt/prod`, killed when this is dropped.
@@ -315,8 +315,8 @@ fn a_running_agent_takes_new_keys_and_keeps_them_and_what_is_live() {
     keys.ok(&["add", "keys", "ci", "--role", "publisher", "--out", "ci/publisher.key"]);
     assert_eq!(publish("ci", "1.1.0").status.code(), Some(3), "the agent does not know it yet");
     let sent = keys.ok(&["send", "keys", "--addr", addr]);
-    assert!(sent.contains("key list 3 is in force"), "{sent}");
-    assert!(keys.ok(&["send", "keys", "--addr", addr]).contains("was there already"));
+    assert!(sent.contains("key list 3 is in effect"), "{sent}");
+    assert!(keys.ok(&["send", "keys", "--addr", addr]).contains("was already in effect"));
     keys.fails(&["send", "agent", "--addr", addr], 7, &["have key list 3", "copy keys.list"]);
     assert_eq!(publish("keys", "1.2.0").status.code(), Some(3), "its key was revoked");
     assert!(publish("ci", "1.1.0").status.success());
@@ -325,7 +325,7 @@ fn a_running_agent_takes_new_keys_and_keeps_them_and_what_is_live() {
     keys.ok(&["new", "other"]);
     keys.fails(&["send", "other", "--addr", addr], 3, &["is of the cluster", "this one is"]);
     let text = String::from_utf8(keys.cairn(&["status", "--addr", addr]).stdout).unwrap();
-    assert!(text.contains("trust another root"), "{text}");
+    assert!(text.contains("trust a different root key"), "{text}");
 
     // Killed, and started with the keys that it was first given.
     drop(agent);
@@ -383,12 +383,12 @@ fn a_bridge_releases_what_its_policy_allows_and_goes_back() {
         assert!(as_who("keys", &publish).0);
     }
     done("bridge", &["rollout", "1.0.0"]);
-    refused(&["rollout", "1.1.0"], "to go through 50%,100%");
+    refused(&["rollout", "1.1.0"], "staged rollout with steps 50%,100%");
     let said = done("bridge", &[&["rollout", "1.1.0"][..], &steps].concat());
     assert!(said.contains("no live agent has a valid controller.key"), "{said}");
-    refused(&["rollout", "promote", "--all"], "to go through 50%,100%");
+    refused(&["rollout", "promote", "--all"], "staged rollout with steps 50%,100%");
     done("keys", &["rollout", "promote", "--all"]);
-    refused(&["rollout", "freeze"], "takes an operator's key");
+    refused(&["rollout", "freeze"], "requires an operator key");
 
     done("bridge", &["rollback"]);
     refused(&["kill", "crypt_drop"], "operator.key");

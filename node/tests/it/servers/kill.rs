@@ -279,7 +279,7 @@ fn a_rule_that_is_off_is_off_through_every_door_until_it_is_on_again() {
     let home = tempfile::tempdir().unwrap();
     let agent = released(home.path());
     agent.expect(&["drop", "cheer"], &[]);
-    agent.says(&["kill"], 0, &["nothing is switched off"]);
+    agent.says(&["kill"], 0, &["no rules are disabled"]);
     let state = agent.state();
     let mut reader = Reader::open(&state, CHANNEL).unwrap();
     let record = std::fs::read(record_path(&state, CHANNEL)).unwrap();
@@ -289,15 +289,15 @@ fn a_rule_that_is_off_is_off_through_every_door_until_it_is_on_again() {
     };
     assert_eq!(word(), 1);
 
-    let said = ["hunt/prod: drop is off on 1/1 nodes in "];
+    let said = ["hunt/prod: drop is disabled on 1/1 nodes in "];
     agent.says(&["kill", "drop", "--reason", "drops twice"], 0, &said);
     agent.expect(&["cheer"], &["drop"]);
     let context = "{\"level\":5}";
     let asked = ["eval", "drop", "--context", context];
-    agent.says(&asked, 0, &["no rule fired (version 1.0.0)", "switched off: drop", "cairn kill"]);
-    agent.says(&["roll", "chest"], 0, &["gold", "switched off: drop"]);
+    agent.says(&asked, 0, &["no rule fired (version 1.0.0)", "disabled by a kill switch: drop", "cairn kill"]);
+    agent.says(&["roll", "chest"], 0, &["gold", "disabled by a kill switch: drop"]);
     agent.says(&["kill"], 0, &["hunt/prod  drop", "1/1", "alice", "drops twice"]);
-    agent.says(&["status"], 0, &["! drop is switched off on hunt/prod, on 1/1 nodes, by alice"]);
+    agent.says(&["status"], 0, &["! drop is disabled on hunt/prod, on 1/1 nodes, by alice"]);
     // A game that runs on hears it in one of its next frames.
     until_told(&mut reader);
     assert_eq!(of_game(&state, &reader), (vec!["cheer".to_owned()], vec!["drop".to_owned()]));
@@ -319,7 +319,7 @@ fn a_rule_that_is_off_is_off_through_every_door_until_it_is_on_again() {
     agent.says(&["kill", "hunt/boss_kill", "--reason", "crashes raids"], 0, &["1/1"]);
     agent.expect(&[], &["drop", "cheer"]);
     assert_eq!(of_chest(&agent), fallen);
-    agent.says(&["unkill", "hunt/boss_kill", "--reason", "fixed"], 0, &["is on on 1/1"]);
+    agent.says(&["unkill", "hunt/boss_kill", "--reason", "fixed"], 0, &["is enabled on 1/1"]);
     agent.expect(&["cheer"], &["drop"]);
     agent.says(&["unkill", "drop", "--reason", "fixed"], 0, &[]);
     agent.expect(&["drop", "cheer"], &[]);
@@ -333,7 +333,7 @@ fn a_rule_that_is_off_is_off_through_every_door_until_it_is_on_again() {
     agent.says(&["kill", "drop", "--reason", "again"], 0, &[]);
     let keys = agent.home.join("keys").display().to_string();
     agent.says(&["keys", "revoke", &keys, "operator", "--keep-live"], 0, &["is revoked"]);
-    agent.says(&["keys", "send", &keys], 0, &["is in force"]);
+    agent.says(&["keys", "send", &keys], 0, &["is in effect"]);
     agent.again().expect(&["cheer"], &["drop"]);
 }
 
@@ -345,14 +345,14 @@ fn the_agent_that_leads_ends_what_was_to_last_for_some_time() {
     let host = agent.api.strip_prefix("http://").unwrap();
     let connect = || TcpStream::connect(host).unwrap();
     let kill = ["kill", "drop", "--reason", "peak hour", "--for", "2s"];
-    agent.says(&kill, 0, &["is off on 1/1 nodes in ", ", for 2s"]);
+    agent.says(&kill, 0, &["is disabled on 1/1 nodes in ", ", for 2s"]);
     let (tag, ruleset) = ask(connect(), "GET", "/v1/ruleset", "", "");
     assert!(ruleset.contains(r#""off":["drop"]"#), "{ruleset}");
     // The answer is held back until something changes: the version does not.
     let (_, ruleset) = ask(connect(), "GET", "/v1/ruleset?wait=30s", &tag, "");
     assert!(!ruleset.contains("off") && ruleset.contains(r#""generation":1"#), "{ruleset}");
     agent.expect(&["drop", "cheer"], &[]);
-    let ended = agent.says(&["kill", "-o", "json"], 0, &["its time was over", "solo"]);
+    let ended = agent.says(&["kill", "-o", "json"], 0, &["its duration expired", "solo"]);
     let ended: Value = serde_json::from_str(&ended).unwrap();
     assert_eq!(ended["kills"][0]["off"], false);
 }
@@ -367,19 +367,19 @@ fn what_is_wrong_switches_nothing_and_says_what_to_do() {
     };
     kill(&["dorp", "--reason", "r"], &["no rule `dorp`", "did you mean `drop`?", "--unchecked"]);
     kill(&["drop"], &["--reason"]);
-    kill(&["drop", "--reason", " "], &["it is empty"]);
+    kill(&["drop", "--reason", " "], &["must not be empty"]);
     kill(&["--reason", "r"], &["<RULE>"]);
-    kill(&["drop", "--reason", "r", "--for", "0s"], &["for no time"]);
+    kill(&["drop", "--reason", "r", "--for", "0s"], &["must not be zero"]);
     kill(&["drop", "--reason", "r", "--for", "soon"], &["is not a duration"]);
     kill(&["drop", "--reason", "r", "--channel", "hunt/prd"], &["did you mean `hunt/prod`?"]);
     kill(&["drop", "--reason", &"r".repeat(5_000)], &["shorten --reason"]);
     let other = home.path().join("other").display().to_string();
     assert!(cairn().args(["keys", "new", &other]).output().unwrap().status.success());
-    kill(&["drop", "--reason", "r", "--keys", &other], &["nothing was switched", "operator's key"]);
+    kill(&["drop", "--reason", "r", "--keys", &other], &["the kill switch was not changed", "operator key"]);
     agent.says(
         &["unkill", "drop", "--reason", "r"],
         2,
-        &["not switched off", "nothing is switched off there"],
+        &["not disabled", "no rules are disabled on this channel"],
     );
     agent.expect(&["drop", "cheer"], &[]);
 

@@ -267,10 +267,10 @@ async fn what_a_collector_does_not_take_is_said_once_and_counted() {
     let before = lost().await;
     publish_until(api, "more spans are lost", async || lost().await > before).await;
     let said = log();
-    assert_eq!(said.matches("spans cannot be exported").count(), 1, "{said}");
-    assert!(said.contains("OTEL_EXPORTER_OTLP_PROTOCOL is not spoken here"), "{said}");
+    assert_eq!(said.matches("cannot export spans").count(), 1, "{said}");
+    assert!(said.contains("OTEL_EXPORTER_OTLP_PROTOCOL is ignored"), "{said}");
 
     takes.store(true, Ordering::Relaxed);
-    publish_until(api, "it takes spans again", async || log().contains("takes spans again")).await;
+    publish_until(api, "it span export resumed", async || log().contains("span export resumed")).await;
     assert!(!seen.lock().unwrap().is_empty());
 }

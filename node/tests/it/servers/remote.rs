@@ -153,7 +153,7 @@ async fn each_role_reaches_its_routes_and_no_other() {
     let (exit, said) = status(&dir);
     assert_eq!(exit, 0, "{said}");
     let (exit, said) = status(&other);
-    assert!(exit == 6 && said.contains("it is of cluster"), "{said}");
+    assert!(exit == 6 && said.contains("it belongs to cluster"), "{said}");
     fs::remove_file(other.join("cluster.key")).unwrap();
     let (exit, said) = status(&other);
     assert!(exit == 2 && said.contains("no cluster.key"), "{said}");
@@ -220,19 +220,19 @@ fn a_release_over_https_with_a_certificate_of_its_own() {
         let (exit, said) = run(verb, token);
         assert!(exit == 2 && said.contains(reason) && said.contains("cairn token"), "{said}");
     };
-    refused(&["status"], "nonsense", "no token that `cairn token` makes");
-    refused(&["status"], &long_ago, "it ended");
+    refused(&["status"], "nonsense", "not a token created by `cairn token`");
+    refused(&["status"], &long_ago, "it expired");
     refused(&["status"], &foreign, "it is for cluster");
     let (exit, said) = cairn(&["status", "--addr", api, "--ca", &ca]);
-    assert!(exit == 2 && said.contains("wants a token"), "{said}");
+    assert!(exit == 2 && said.contains("authentication required"), "{said}");
     let (exit, said) = cairn(&["status", "--addr", api, "--token", reader]);
     assert!(exit == 2 && said.contains("--ca"), "{said}");
     let (exit, said) = cairn(&["status", "--addr", &api.replace("https", "http")]);
-    assert!(exit == 6 && said.contains("speaks https"), "{said}");
+    assert!(exit == 6 && said.contains("requires HTTPS"), "{said}");
 
     let rules = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/hunt");
     let publish = ["publish", rules, "--version", "1.0.0", "--keys", &own];
-    refused(&publish, reader, "wants a publisher's token, this is a reader's");
+    refused(&publish, reader, "requires the publisher role, but the token has the reader role");
     let publisher = token(Path::new(&own), TokenRole::Publisher, SystemTime::now());
     let (exit, said) = run(&publish, &publisher);
     assert_eq!(exit, 0, "{said}");
@@ -246,7 +246,7 @@ fn a_release_over_https_with_a_certificate_of_its_own() {
     // A renewed certificate is shown at once.
     certify(home);
     let (exit, said) = run(&["status"], reader);
-    assert!(exit == 6 && said.contains("no TLS with"), "{said}");
+    assert!(exit == 6 && said.contains("TLS handshake with"), "{said}");
     fs::copy(path("api.crt"), &ca).unwrap();
     let (exit, said) = run(&["status"], reader);
     assert_eq!(exit, 0, "{said}");

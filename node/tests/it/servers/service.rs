@@ -128,7 +128,7 @@ fn a_supervisor_hears_what_the_agent_does() {
     agent.until("RELOADING=1");
     assert!(agent.until("READY=1").pop().unwrap().ends_with("STATUS=Serving hunt/prod 1.0.0"));
     let log = || std::fs::read_to_string(home.join("log")).unwrap();
-    assert!(log().contains("the setting `zone` changes at the next start"), "{}", log());
+    assert!(log().contains("the setting `zone` takes effect after a restart"), "{}", log());
 
     // A mistake changes nothing, and is said.
     write_settings(home, "zonne = \"eu\"");

@@ -204,7 +204,7 @@ async function large() {
     const [first] = await once(createInterface(served.stdout), "line");
     origins.push(new URL(String(first)).origin);
     await page.goto(String(first));
-    await says(/of 5,000 nodes serve .* lag behind/);
+    await says(/of 5,000 nodes serve .* are lagging/);
     const back = spawn(given.cairn, ["rollout", "2.0.0", "--override", "--reason", "a large fleet"], { stdio: ["ignore", "ignore", "inherit"] });
     check((await once(back, "exit"))[0] === 0, "2.0.0 is not released again");
     await page.locator(".heat", { hasText: `region-${ZONES - 1}` }).waitFor({ timeout: 60_000 });
@@ -236,7 +236,7 @@ async function large() {
 }
 
 await page.goto(given.url);
-await says(/All is well: all 20 nodes serve/);
+await says(/Healthy: all 20 nodes serve/);
 check((await page.title()).startsWith("✓"), `the tab is called ${await page.title()}`);
 await look("well");
 
@@ -259,9 +259,9 @@ for (const [path, method, headers] of /** @type {const} */ ([
 }
 
 // A release to all nodes at once.
-await open("Release a version");
+await open("Roll out a version");
 await look("versions");
-await open("Release 2.0.0");
+await open("Roll out 2.0.0");
 await look("release");
 await tabTo("how");
 await page.keyboard.press("ArrowDown");
@@ -269,46 +269,46 @@ await send("autumn event");
 await says(/all 20 nodes serve 2\.0\.0/);
 
 // A canary that fails goes back by itself.
-await open("Release a version");
-await open("Release 3.0.0");
+await open("Roll out a version");
+await open("Roll out 3.0.0");
 await send("more gold");
-await says(/3\.0\.0 is tried on 2 of 20 nodes/);
+await says(/Canary: 3\.0\.0 on 2 of 20 nodes/);
 await look("canary");
 if (given.screenshot) await screenshot(given.screenshot);
 const signal = JSON.stringify({ ok: false, reason: "players leave", version: "3.0.0" });
 const told = given.agents.map((agent) => fetch(`${agent}/v1/signals`, { method: "POST", body: signal }));
 const taken = (await Promise.all(told)).filter((answer) => answer.ok).length;
 check(taken === 2, `${taken} agents try 3.0.0`);
-await says(/3\.0\.0 went back to 2\.0\.0 by itself: .*players leave/);
+await says(/3\.0\.0 was rolled back to 2\.0\.0 automatically: .*players leave/);
 await says(/all 20 nodes serve 2\.0\.0/);
 await look("went-back");
 
 // Who opens a form by mistake is back where they were with one key. Then in earnest.
-await open("Go back to 0.0.1");
+await open("Roll back to 0.0.1");
 await look("back");
 await page.keyboard.press("Enter");
 await page.locator("#acts :focus", { hasText: "Go back" }).waitFor();
-await open("Go back to 0.0.1");
+await open("Roll back to 0.0.1");
 // The reason contains markup, which must be shown as text.
 await send(SCRIPT);
 await says(/all 20 nodes serve 0\.0\.1/);
 check((await page.locator("#history").innerText()).includes(SCRIPT), "the reason is not shown as it was written");
 
-await open("Switch a rule off");
+await open("Disable a rule");
 await tabTo("rule");
 await page.keyboard.type("crypt_drop");
 await send("drops twice");
-await says(/crypt_drop is switched off: drops twice/);
+await says(/crypt_drop is disabled: drops twice/);
 await page.locator("#off", { hasText: "Off on 20 of 20 nodes" }).waitFor();
 await page.locator("#deeds .well", { hasText: "cairn kill crypt_drop" }).waitFor();
 await look("killed");
 
 // Whoever does not answer is called stale, first the agent, then the console itself.
 process.kill(given.fleet, "SIGSTOP");
-figures["stale after ms, without the agent"] = await time(() => says(/Stale: .* has not answered since/));
+figures["stale after ms, without the agent"] = await time(() => says(/Stale: .* has not responded since/));
 await look("stale");
 process.kill(given.fleet, "SIGCONT");
-figures["well again after ms"] = await time(() => says(/All is well/));
+figures["well again after ms"] = await time(() => says(/Healthy/));
 process.kill(given.console, "SIGSTOP");
 figures["stale after ms, without the console"] = await time(() => page.locator("#live.stale").waitFor());
 process.kill(given.console, "SIGCONT");
@@ -318,7 +318,7 @@ figures["live again after ms"] = await time(() => page.locator("#live:not(.stale
 const own = await browser.newPage();
 watch(own);
 await own.goto(`${given.agents[3]}/console`);
-await own.locator("#verdict", { hasText: "All is well" }).waitFor();
+await own.locator("#verdict", { hasText: "Healthy" }).waitFor();
 await own.locator("#live", { hasText: "live" }).waitFor();
 check((await own.locator("form, .button").count()) === 0, "an agent's own page offers changes");
 // Without scripts there is the same to read.
