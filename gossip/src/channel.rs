@@ -6,6 +6,8 @@
 //! A record that the current key list no longer authorises is *revoked*. The node keeps it, so that an
 //! operator can still read the history and generations never decrease, but does not gossip it. A new chain
 //! with a higher generation replaces it.
+//!
+//! A deleted channel is a tombstone, so neither a lagging node nor a restored etcd brings it back.
 
 use std::collections::BTreeMap;
 

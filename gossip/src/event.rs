@@ -1,4 +1,7 @@
 //! Events and the signed batches they travel and are stored in.
+//!
+//! A batch is the unit of commit, signature, transmission and deduplication. Its bytes are signed and
+//! hashed as received, never re-encoded.
 
 pub mod format1;
 

@@ -1,4 +1,10 @@
 //! Identifiers of writers and events: nodes, runs, stream incarnations, streams and dots.
+//!
+//! A node's id is the first half of the BLAKE3 digest of its public key. Links, statuses and views are
+//! keyed by (id, boot number), never by address, so names, proxies and new addresses change nothing.
+//!
+//! A node on a copied state directory meets itself, or finds events of its own run that it never wrote, and
+//! takes a new key. Its former ids stay on record, because their idempotency keys still apply.
 
 use std::fmt;
 use std::str::FromStr;

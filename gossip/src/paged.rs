@@ -2,6 +2,8 @@
 //!
 //! Full pages are handed to the shell's [`Swap`] and read back when a peer or a consumer is far behind. They
 //! are derived from the log at each start, so their encoding need not be stable.
+//!
+//! Pages stay in memory while the disk is full. A page that cannot be read back stops the agent.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;

@@ -1,4 +1,7 @@
 //! Publishing: group commit, idempotency keys, and levels of durability.
+//!
+//! An event depends only on the cursor that its publisher presented. Depending on everything that its agent
+//! has seen would name every publisher and delay it behind unrelated events.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,5 +1,13 @@
 //! Broadcasts records along the tree of their originating node. A directive is sent as a delta against its
 //! predecessor.
+//!
+//! A directive uses only its proposer's tree. A node that learns it from etcd applies it at once but relays
+//! it only when that tree reaches it, because several trees would stop where they meet.
+//!
+//! After a change every node sends a pulse to two peers. A node that learns of a directive from a pulse,
+//! and from no tree within 100 ms, floods it. A hung host, a dead proposer or a protocol 2 watcher thus
+//! delays the nodes behind it by about 0.3 s in an idle fleet, and by up to the 2 s pulse period in a busy
+//! one.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -3,6 +3,10 @@
 //! Nodes that had not received it may have moved on to higher generations. The leader then reapplies
 //! it above those, embedding the operator's original directive, and freezes the channel so that
 //! whatever released the bad version cannot release it again.
+//!
+//! Any node can reapply a break-glass directive (the leader tries first), and all produce identical bytes.
+//! If the chain is too short to prove that a record was written without seeing it, nothing is reapplied, so
+//! an old emergency cannot undo a later release.
 
 use crate::directive::rollout::{CONTROLLER, PLAN_REACH};
 use crate::directive::{CHAIN_MAX, ChannelRecord, DIRECTIVE_FORMAT, Directive, SignedDirective};

@@ -4,6 +4,9 @@
 //! one step per generation, completes the rollout after the last step, or rolls back to the version
 //! that the other nodes stayed on. The directive holds all the state, so a new leader resumes from
 //! it after a failover.
+//!
+//! A plan spans 17 generations, shared by steps and canary replacements. An operator who overrides it jumps
+//! 18 generations, which bounds what a stolen `controller.key` can do.
 
 use std::fmt;
 use std::str::FromStr;

@@ -4,6 +4,9 @@
 //! ten times the rest of an idle node's traffic. While membership is stable, a node therefore probes only
 //! its two ring neighbours, to which it is already connected. Every member has two such observers. Their
 //! first suspicion is a membership update, which makes all nodes resume round-robin probing.
+//!
+//! A node whose own timers are late suspects only neighbours whose link is gone or that are silent for 14
+//! s, and sends pulses less often, so overload does not look like failure.
 
 use std::collections::BTreeSet;
 

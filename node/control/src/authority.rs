@@ -2,6 +2,9 @@
 //!
 //! The rules depend on the key list and the record alone, so all nodes reach the same result. The
 //! cryptography is behind [`Keys`].
+//!
+//! Generations stay below `(key list serial + 1) << 32`, so the list that revokes a key makes room above
+//! everything that the key signed.
 
 use bytes::Bytes;
 use cairn_bundle::trust::Role;

@@ -7,6 +7,9 @@
 //!
 //! The leader signs checkpoints with `controller.key`, as it does epochs, because a checkpoint suppresses
 //! timers.
+//!
+//! Checkpoints are sent on each new connection and repeated by the leader. They are outside the content
+//! root, which would otherwise change every few minutes and never match that of an older agent.
 
 use bytes::Bytes;
 use cairn_bundle::key::SecretKey;

@@ -1,5 +1,8 @@
 //! Keeps version numbers immutable even if the coordinator loses its data: nodes store the digest of each
 //! version, and register it again before a new version is accepted.
+//!
+//! Versions are registered again oldest first, and every node knows the newest ones. A coordinator that has
+//! the newest is therefore complete, which a node can check without asking its peers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

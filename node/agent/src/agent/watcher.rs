@@ -1,4 +1,7 @@
 //! The task of a controller that watches the coordinator.
+//!
+//! The watcher probes etcd with a write every 5 s, because an etcd that is out of space still answers
+//! reads.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,7 @@
 //! The link handshake: TLS, then a hello frame from each side.
+//!
+//! The certificate proves cluster membership, and the node's key proves which member it is. Each side's
+//! hello signs the TLS connection in a different way, so it cannot be relayed or reflected.
 
 use std::sync::Arc;
 use std::time::Duration;

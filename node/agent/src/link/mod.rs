@@ -16,6 +16,8 @@
 //! No timer delays writes: a frame from the core is written as soon as the socket accepts it, together with
 //! any other queued frames. A peer that reads too slowly overflows its queue and is disconnected;
 //! anti-entropy repairs its state when the core reconnects.
+//!
+//! Links are bidirectional, so a node that can only dial out is a full member.
 
 mod accept;
 mod connection;

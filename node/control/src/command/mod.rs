@@ -1,6 +1,9 @@
 //! The decisions of operators' commands: which change to write, and when it has succeeded.
 //!
 //! They work on the bodies of the agent's API, so the command line, the bridge and the simulation share them.
+//!
+//! A node outside a step activates the baseline at the new generation, so success is determined by digest,
+//! not by generation, over every live node of the channel.
 
 mod change;
 pub mod kill;

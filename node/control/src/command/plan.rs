@@ -1,4 +1,7 @@
 //! Planning a staged rollout: its steps, and which nodes are its canaries.
+//!
+//! The command searches for a salt that gives each step its share of the live nodes, so the signed plan
+//! alone determines the canaries and the leader never adjusts a percentage.
 
 use std::time::Duration;
 

@@ -2,6 +2,8 @@
 //!
 //! Each canary checks its own gates and reports the result. Every node tracks each rollout from these
 //! reports, so a new leader continues with the bake time and the failures that it has observed itself.
+//!
+//! Watchers of the coordinator repeat the failures that they observed, for a leader that started later.
 
 mod assessment;
 mod leader;

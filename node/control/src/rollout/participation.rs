@@ -1,4 +1,8 @@
 //! This node's own part in rollouts.
+//!
+//! A canary evaluates its own gates, because only it knows its traffic before and after the change, and
+//! reports only changes of the result. It reports its participation before it activates, so it counts even
+//! if the new version crashes it at once.
 
 use std::collections::BTreeMap;
 

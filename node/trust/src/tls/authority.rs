@@ -5,6 +5,9 @@
 //!
 //! The key is ECDSA on P-256, because the TLS stacks of Windows, macOS and browsers do not support ed25519,
 //! and the API also presents these certificates.
+//!
+//! Certificates do not expire, so a host whose clock is wrong at boot is not locked out. A host is removed
+//! by rotating the secret.
 
 use cairn_merkle::Digest;
 use p256::ecdsa::signature::Signer as _;

@@ -7,6 +7,9 @@
 //!
 //! A fork in the succession is never followed: the current root key alone cannot make nodes accept
 //! a next root other than the announced one. Each node keeps the branch that it received first.
+//!
+//! A key list names the digest of the next root and carries all earlier roots, so an old `root.pub`
+//! verifies every later list.
 
 use cairn_merkle::Digest;
 
