@@ -252,6 +252,17 @@ impl EtcdServer {
         self.start_again().await
     }
 
+    /// Stops, and starts on the same ports with another data directory, which moves into this server's own.
+    ///
+    /// # Errors
+    /// Those of [`Self::restart`].
+    pub async fn restart_from(&mut self, data: &Path) -> Result<()> {
+        self.lose_data().await?;
+        std::fs::rename(data, self.data())
+            .with_context(|| format!("take over {}", data.display()))?;
+        self.start_again().await
+    }
+
     fn data(&self) -> PathBuf {
         self.directory.path().join(format!("data-{}", self.generation))
     }

@@ -4,6 +4,7 @@ mod chaos;
 mod control;
 mod coordinator_etcd;
 mod dropped;
+mod durability;
 mod etcd_cluster;
 mod etcd_down;
 mod exactly_once;

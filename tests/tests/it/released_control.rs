@@ -267,7 +267,7 @@ async fn serves_as_stored(agent: &Agent, expected: &Expected) -> Result<()> {
 }
 
 /// Equality, except that objects in `found` may have more fields: a later version may add some.
-fn includes(found: &Value, expected: &Value) -> Result<()> {
+pub(crate) fn includes(found: &Value, expected: &Value) -> Result<()> {
     match (found, expected) {
         (Value::Object(_), Value::Object(fields)) => fields
             .iter()

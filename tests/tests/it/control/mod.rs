@@ -6,7 +6,7 @@ mod blockers;
 mod bridge_keys;
 mod canaries;
 mod channels;
-mod fixture;
+pub(crate) mod fixture;
 mod kills;
 mod progress;
 mod reporting;

@@ -6,10 +6,12 @@ use std::process::Output;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use cairn_tests::agent::Agent;
 use cairn_tests::fleet::Fleet;
 use cairn_tests::http;
 use cairn_tests::operator::Operator;
 use cairn_tests::seed::seed;
+use futures::future::try_join_all;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
@@ -103,6 +105,16 @@ impl Cluster {
         agent.start().await?;
         agent.ready().await?;
         self.converged().await
+    }
+
+    /// Kills every agent, deletes every state directory, and starts them again.
+    pub(super) async fn lose_all_disks(&mut self) -> Result<()> {
+        for agent in &mut self.fleet.agents {
+            agent.kill().await?;
+            std::fs::remove_dir_all(agent.state())?;
+        }
+        try_join_all(self.fleet.agents.iter_mut().map(Agent::start)).await?;
+        try_join_all(self.fleet.agents.iter().map(Agent::ready)).await.map(drop)
     }
 
     /// Waits until all running agents agree on a leader among them, and returns its host.

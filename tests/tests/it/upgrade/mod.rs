@@ -3,6 +3,7 @@
 //! `CAIRN_PREVIOUS` names the previous binary. `cargo xtask verify --long` builds it if that is not set.
 
 mod cluster;
+mod disks;
 mod load;
 
 use anyhow::{Context, Result, ensure};

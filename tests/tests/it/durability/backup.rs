@@ -1,0 +1,83 @@
+//! The documented backup and restore procedures: an etcd snapshot, and an embedded controller's state directory.
+
+use anyhow::{Context, Result, ensure};
+use cairn_harness::deadline;
+use tokio::process::Command;
+
+use super::decisions::{self, Decisions};
+use crate::control::fixture::{Cluster, PROD, eventually};
+
+/// Runs the `etcdctl` that is beside the etcd binary, in the cluster's directory.
+async fn etcdctl(cluster: &Cluster, line: &str) -> Result<()> {
+    let program = cairn_tests::etcd::program()?.with_file_name("etcdctl");
+    let mut command = Command::new(&program);
+    command.args(["--endpoints", &cluster.etcd_server()?.endpoint()]).args(line.split(' '));
+    let output = command.env_clear().current_dir(cluster.path(".")).kill_on_drop(true).output();
+    let output = output.await.with_context(|| format!("run {}", program.display()))?;
+    ensure!(output.status.success(), "etcdctl {line}: {output:?}");
+    Ok(())
+}
+
+async fn restore_snapshot(cluster: &mut Cluster) -> Result<()> {
+    etcdctl(cluster, "snapshot restore snapshot.db --data-dir restored").await?;
+    let data = cluster.path("restored");
+    cluster.etcd()?.restart_from(&data).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd and etcdctl"]
+async fn etcd_snapshot_restores_a_fleet_and_survivors_add_what_is_newer() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = decisions::start(Cluster::with_etcd(&[]).await?, 1, 1).await?;
+    let backed_up = Decisions::make(&cluster).await?;
+    etcdctl(&cluster, "snapshot save snapshot.db").await?;
+    decisions::release(&cluster, "7.0.0").await?;
+    let newer = Decisions::once_durable(&cluster).await?;
+    let record = cluster.etcd_entries("/cairn/v1/channel/").await?;
+
+    restore_snapshot(&mut cluster).await?;
+    eventually(async || {
+        ensure!(cluster.etcd_entries("/cairn/v1/channel/").await? == record, "the record is old");
+        for part in ["bundle", "history"] {
+            let count = cluster.etcd_entries(&format!("/cairn/v2/{part}/")).await?.len();
+            ensure!(count == 7, "etcd has {count} entries under {part}");
+        }
+        Ok(())
+    })
+    .await?;
+    cluster.lose_all_disks().await?;
+    newer.await_restored(&cluster).await?;
+
+    // Now nothing survives but the snapshot and the keys.
+    cluster.destroy_all().await?;
+    restore_snapshot(&mut cluster).await?;
+    cluster.start_together().await?;
+    backed_up.await_restored(&cluster).await?;
+    decisions::roll_back(&cluster, "5.0.0").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn copy_of_an_embedded_controller_restores_a_fleet() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = decisions::start(Cluster::embedded().await?, 1, 2).await?;
+    let backed_up = Decisions::make(&cluster).await?;
+    cluster.stop(0).await?;
+    cluster.copy(cluster.state(0), "backup").await?;
+    cluster.start(0).await?;
+    decisions::release(&cluster, "7.0.0").await?;
+    let newer = Decisions::once_durable(&cluster).await?;
+
+    // The agents have survived, and bring the restored controller up to date.
+    cluster.stop(0).await?;
+    cluster.copy(&cluster.path("backup"), "node-0").await?;
+    cluster.start(0).await?;
+    newer.await_restored(&cluster).await?;
+    decisions::roll_back(&cluster, "6.0.0").await?;
+
+    cluster.destroy_all().await?;
+    cluster.copy(&cluster.path("backup"), "node-0").await?;
+    cluster.start_together().await?;
+    backed_up.await_restored(&cluster).await?;
+    decisions::roll_back(&cluster, "5.0.0").await?;
+    cluster.release(PROD, "2.0.0").await
+}

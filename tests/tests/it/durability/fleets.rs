@@ -1,0 +1,134 @@
+//! Fleets do not merge, and a fleet is not locked out of its own etcd.
+
+use anyhow::{Context, Result, ensure};
+use cairn_harness::deadline;
+
+use super::decisions::{self, Decisions};
+use crate::control::fixture::{
+    Cluster, PROD, Role, assert_contains, eventually, exit, find, items,
+};
+
+async fn fleet(cluster: &Cluster, agent: usize) -> Result<String> {
+    let status = cluster.status(agent).await?;
+    Ok(status["fleet"].as_str().with_context(|| format!("node-{agent} has no fleet id"))?.into())
+}
+
+/// Checks that agent 0 is alone in its fleet and in the registry, leads, and still serves 1.0.0.
+async fn assert_undisturbed(cluster: &Cluster) -> Result<()> {
+    cluster.assert_serves(0, PROD, "1.0.0").await?;
+    ensure!(cluster.generation(PROD).await? == 1, "the channel has changed");
+    let registry = cluster.etcd_entries("/cairn/v1/node/").await?;
+    ensure!(registry.len() == 1, "registered: {:?}", registry.keys());
+    let candidates = cluster.etcd_entries("/cairn/v1/leader").await?;
+    ensure!(candidates.len() == 1, "in the election: {:?}", candidates.keys());
+    let status = cluster.status(0).await?;
+    ensure!(items(&status["members"]).is_empty(), "members: {}", status["members"]);
+    ensure!(status["coordinator"]["leader"] == status["node"], "{}", status["coordinator"]);
+    Ok(())
+}
+
+/// One controller that serves 1.0.0.
+async fn production() -> Result<Cluster> {
+    let mut cluster = Cluster::with_etcd(&[]).await?;
+    cluster.add(Role::Controller, &[PROD], &[]).await?;
+    decisions::release(&cluster, "1.0.0").await?;
+    eventually(async || assert_undisturbed(&cluster).await).await?;
+    Ok(cluster)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn host_moved_from_staging_is_refused_by_gossip_and_by_etcd() -> Result<()> {
+    let _serial = deadline::lock();
+    const FIX: &str = "delete its state directory";
+    let mut prod = production().await?;
+    // The same keys and channel, at a higher generation.
+    let mut staging = prod.neighbour("/staging").await?;
+    staging.copy(&prod.path("keys"), "keys").await?;
+    staging.add(Role::Controller, &[PROD], &[]).await?;
+    decisions::release(&staging, "2.0.0").await?;
+    decisions::release(&staging, "3.0.0").await?;
+    let (ours, theirs) = (fleet(&prod, 0).await?, fleet(&staging, 0).await?);
+    staging.stop(0).await?;
+
+    let moved = prod.prepare(Role::Controller, &[PROD], &[]).await?;
+    prod.copy(staging.state(0), "node-1").await?;
+    prod.launch(moved).await?;
+    eventually(async || {
+        let status = prod.status(moved).await?;
+        let blocker = find(&status["blockers"], "kind", "foreign_fleet")?;
+        assert_contains(&blocker.to_string(), &[&ours, &theirs, FIX])?;
+        assert_contains(&status["seeds"][0]["reason"].to_string(), &[&ours, &theirs])
+    })
+    .await?;
+    let error = prod.cli(moved)?.stderr(exit::UNAVAILABLE, "rollback --reason test").await?;
+    assert_contains(&error, &[&ours, &theirs, FIX])?;
+    prod.await_version(moved, PROD, "3.0.0").await?;
+    assert_undisturbed(&prod).await?;
+    prod.stop(moved).await?;
+
+    // An agent without etcd settings has only gossip to learn it from.
+    let agent = prod.prepare(Role::SeedsOnly, &[PROD], &[]).await?;
+    prod.copy(staging.state(0), "node-2").await?;
+    prod.launch(agent).await?;
+    eventually(async || {
+        let problems = prod.status(agent).await?["problems"].to_string();
+        assert_contains(&problems, &[&ours, &theirs, FIX])
+    })
+    .await?;
+    assert_undisturbed(&prod).await?;
+    prod.stop(agent).await?;
+
+    std::fs::remove_dir_all(prod.state(moved))?;
+    prod.start(moved).await?;
+    prod.await_live(PROD, "1.0.0").await?;
+    ensure!(fleet(&prod, moved).await? == ours, "the host did not join the fleet");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn second_cluster_on_a_prefix_is_refused() -> Result<()> {
+    let _serial = deadline::lock();
+    let first = production().await?;
+    first.await_durable().await?;
+    let stored = first.etcd_entries("/cairn/v2/notice/").await?;
+
+    let mut second = first.neighbour("/cairn").await?;
+    second.prepare(Role::Controller, &[PROD], &[]).await?;
+    second.launch(0).await?;
+    let blocker = second.await_blocker("foreign_fleet").await?;
+    assert_contains(&blocker.to_string(), &["belongs to cluster", "--etcd-prefix"])?;
+    let error = second.cli(0)?.stderr(exit::UNAVAILABLE, &second.write_large("2.0.0", 1)?).await?;
+    assert_contains(&error, &["belongs to cluster", "--etcd-prefix"])?;
+
+    ensure!(second.status(0).await?["fleet"].is_null(), "it has adopted the other's id");
+    ensure!(first.etcd_entries("/cairn/v2/notice/").await? == stored, "it has written a notice");
+    ensure!(first.etcd_entries("/cairn/v1/version/").await?.len() == 1, "it has added a version");
+    assert_undisturbed(&first).await?;
+    first.await_unblocked(0).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn new_controller_on_an_emptied_etcd_does_not_lock_its_fleet_out() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = decisions::start(Cluster::with_etcd(&[]).await?, 1, 1).await?;
+    let decided = Decisions::make(&cluster).await?;
+    cluster.stop_all().await?;
+    cluster.etcd()?.restart_empty().await?;
+
+    cluster.add(Role::Controller, &[PROD], &[]).await?;
+    eventually(async || {
+        let status = cluster.status(2).await?;
+        ensure!(status["coordinator"]["leader"] == status["node"], "{}", status["coordinator"]);
+        Ok(())
+    })
+    .await?;
+    cluster.await_durable().await?;
+
+    cluster.start(0).await?;
+    cluster.start(1).await?;
+    decided.await_restored(&cluster).await?;
+    decisions::roll_back(&cluster, "5.0.0").await
+}

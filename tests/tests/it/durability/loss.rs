@@ -1,0 +1,63 @@
+//! Three controllers and five seeds-only agents lose all their disks, or etcd's data.
+
+use anyhow::{Result, ensure};
+use cairn_harness::deadline;
+
+use super::decisions::{self, Decisions};
+use crate::control::fixture::{Cluster, eventually};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn fleet_survives_the_loss_of_every_disk() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = decisions::start(Cluster::with_etcd(&[]).await?, 3, 5).await?;
+    let decided = Decisions::make(&cluster).await?;
+
+    cluster.lose_all_disks().await?;
+    decided.await_restored(&cluster).await?;
+    decisions::roll_back(&cluster, "5.0.0").await?;
+    cluster.await_unblocked(0).await
+}
+
+/// The keys of what a fleet stores, without those of its running processes.
+async fn stored_keys(cluster: &Cluster) -> Result<Vec<String>> {
+    let mut keys = Vec::new();
+    for part in [
+        "v1/channel",
+        "v1/version",
+        "v2/identity",
+        "v2/notice",
+        "v2/history",
+        "v2/bundle",
+        "v2/chunk",
+    ] {
+        let entries = cluster.etcd_entries(&format!("/cairn/{part}/")).await?;
+        ensure!(!entries.is_empty(), "etcd has nothing under {part}");
+        keys.extend(entries.into_keys());
+    }
+    Ok(keys)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn fleet_refills_an_emptied_etcd_and_then_survives_the_loss_of_every_disk() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = decisions::start(Cluster::with_etcd(&[]).await?, 3, 5).await?;
+    let decided = Decisions::make(&cluster).await?;
+    let before = stored_keys(&cluster).await?;
+
+    cluster.etcd()?.restart_empty().await?;
+    eventually(async || {
+        let after = stored_keys(&cluster).await?;
+        ensure!(after == before, "etcd has {after:#?}, and had {before:#?}");
+        Ok(())
+    })
+    .await?;
+    decided.await_restored(&cluster).await?;
+    decisions::roll_back(&cluster, "5.0.0").await?;
+    let decided = Decisions::once_durable(&cluster).await?;
+
+    cluster.lose_all_disks().await?;
+    decided.await_restored(&cluster).await?;
+    decisions::roll_back(&cluster, "4.0.0").await
+}
