@@ -224,7 +224,9 @@ impl Core {
             Input::Watched { record, trace } => drop(self.offer_locally(record, trace, fx)),
             Input::BundleAdded { head, blobs, trace } => self.bundle_added(head, blobs, trace, fx),
             Input::Announced(head) => self.announced(head, fx),
-            Input::Locate { digest, at } => records::locate(digest, at, fx),
+            Input::Locate { digest, peer, addr } => {
+                records::locate(digest, Member { peer, addr }, fx)
+            }
             Input::ContentLost { digest } => {
                 if self.bundles.lost(&digest, &mut self.content) {
                     self.changed(fx);

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use crate::membership::Member;
 use bytes::Bytes;
 use cairn_merkle::Digest;
 
@@ -124,7 +123,9 @@ pub enum Input {
         /// Which bundle.
         digest: Digest,
         /// Whom to ask.
-        at: Member,
+        peer: Peer,
+        /// Where to dial it.
+        addr: Address,
     },
     /// An envelope or a blob that was durable here is gone or damaged: it is fetched again.
     ContentLost {

@@ -103,10 +103,21 @@ pub(crate) fn content(replica: &Replica, supply: &Supply, channel: &str) -> Opti
         if is_target(missing) { "the desired version" } else { "the rollback target" },
     );
     let cause =
-        format!("the content of {version}, {role}, is missing: no reachable node supplies it");
+        format!("{} {role}, is missing: no reachable node supplies it", content_of(version));
     let fix =
         format!("publish it again from the same source: `cairn publish DIR --version {version}`");
     Some(on_channel(channel, BlockerKind::ContentMissing, &cause, &fix))
+}
+
+fn content_of(version: &str) -> String {
+    format!("the content of {version},")
+}
+
+/// Whether a blocker keeps `version` from going live on `channel`. A missing rollback target does not.
+pub(crate) fn stops(blocker: &Blocker, channel: &str, version: &str) -> bool {
+    blocker.channel.as_deref() == Some(channel)
+        && (blocker.kind != BlockerKind::ContentMissing
+            || blocker.cause.contains(&content_of(version)))
 }
 
 /// Nodes that have used a generation above the record's `generation`, and ignore it.

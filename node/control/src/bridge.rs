@@ -8,6 +8,7 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::status::Status;
 
+use crate::blockers;
 use crate::command::plan::NO_CONTROLLER_KEY;
 use crate::command::{Change, Goal, State, Strategy};
 
@@ -198,7 +199,7 @@ pub fn report(now: &Channel, status: &Status, wanted: &str) -> Report {
             quarantined(now, wanted).unwrap_or_else(|| Report::stalls("Superseded", message));
         return Report { nodes: Some(Nodes { all, ..Nodes::default() }), ..report };
     }
-    let blocker = status.blockers.iter().find(|one| one.channel.as_ref() == Some(&now.channel));
+    let blocker = status.blockers.iter().find(|one| blockers::stops(one, &now.channel, wanted));
     let report = match (tally.rejected(), tally.pending().into_iter().next(), &now.rollout) {
         (Some((name, fault)), ..) => Report::stalls(
             "Rejected",
@@ -224,6 +225,8 @@ pub fn report(now: &Channel, status: &Status, wanted: &str) -> Report {
 
 #[cfg(test)]
 mod tests {
+    use cairn_types::blocker::{Blocker, BlockerKind};
+
     use super::*;
 
     /// A channel at generation 2 with 1.1.0 live, before it 1.0.0, and 0.9.0 in quarantine.
@@ -284,6 +287,21 @@ mod tests {
         check(&theirs(1, fault), "1.1.0", "False", "Rejected", Some(1));
         check(&theirs(2, "null"), "1.0.0", "False", "Superseded", Some(0));
         check(&theirs(2, "null"), "0.9.0", "False", "WentBack", Some(0));
+    }
+
+    #[test]
+    fn missing_content_blocks_only_a_request_for_that_version() {
+        let reason = |missing: &str| {
+            let mut status = status("");
+            status.blockers.push(Blocker {
+                kind: BlockerKind::ContentMissing,
+                channel: Some("h/p".to_owned()),
+                cause: format!("h/p: the content of {missing}, its role, is missing"),
+                fix: String::new(),
+            });
+            report(&channel(WRITER, "x"), &status, "1.1.0").reason
+        };
+        assert_eq!((reason("1.0.0"), reason("1.1.0")), ("Live", "Blocked"));
     }
 
     #[test]

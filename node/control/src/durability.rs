@@ -7,13 +7,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cairn_gossip::{Notice, Replica, Time};
-use cairn_merkle::Digest;
+
 use cairn_types::durability::{ContentUsage, Decisions, Durability, Skipped};
-use serde::{Deserialize, Serialize};
 
 use crate::admission::{Order, order};
-use crate::archive::{Write, notices};
+pub use crate::archive::marks::Marks;
+use crate::archive::marks::mark;
 use crate::fleet::Fleet;
+use crate::report::Stored;
 
 /// How long a decision may take to become durable before that is a problem.
 const GRACE: Duration = Duration::from_secs(5);
@@ -24,14 +25,6 @@ const CHARS_MAX: usize = 200;
 
 /// Most parts of the archive whose skipped records or errors are remembered.
 const PARTS_MAX: usize = 1_024;
-
-/// A digest of each kind of decisions; 0 for none.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Marks {
-    channels: u64,
-    kills: u64,
-    keys: u64,
-}
 
 /// Something that a watcher has learned about the coordinator's state.
 #[derive(Clone, Debug)]
@@ -54,15 +47,6 @@ pub enum Event {
         /// The records that were skipped, or why etcd refused a request.
         result: Result<Vec<Skipped>, String>,
     },
-}
-
-/// What a watcher reports to the other nodes.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Stored {
-    marks: Marks,
-    content: Option<ContentUsage>,
-    pub(crate) skipped: Vec<Skipped>,
-    pub(crate) error: Option<String>,
 }
 
 /// What this node has learned through its own watch.
@@ -95,17 +79,6 @@ pub(crate) struct Tracker {
     pending_since: Option<Time>,
 }
 
-fn mark(digests: impl Iterator<Item = Digest>) -> u64 {
-    let digests: Vec<Digest> = digests.collect();
-    let parts: Vec<&[u8]> = digests.iter().map(|digest| &digest.0[..]).collect();
-    let digest = Digest::derive("cairn 2026 durable state v1", &parts);
-    digest
-        .0
-        .first_chunk()
-        .filter(|_| !parts.is_empty())
-        .map_or(0, |bytes| u64::from_le_bytes(*bytes))
-}
-
 /// The notices of this node that belong in the archive. The replica has a new `key_list` only after an fsync.
 pub(crate) fn archived(replica: &Replica, key_list: Notice) -> Vec<Notice> {
     let others = replica.notices(Notice::EPOCH).chain(replica.notices(Notice::KILL));
@@ -116,28 +89,6 @@ pub(crate) fn archived(replica: &Replica, key_list: Notice) -> Vec<Notice> {
 fn records(replica: &Replica) -> impl Iterator<Item = (&str, Order)> {
     let valid = replica.channels().filter(|name| replica.revoked(name).is_none());
     valid.map(|name| (name, order(replica.channel(name))))
-}
-
-impl Marks {
-    /// The marks of a node's notices, without the kinds that still have writes in `unwritten`.
-    pub fn of(own: &[Notice], unwritten: &[Write]) -> Marks {
-        let is_unwritten = |notice: &Notice| {
-            unwritten.iter().any(|(key, value)| value.is_some() && *key == notices::key(notice))
-        };
-        let of_kind = |kind: u8| {
-            let notices = own.iter().filter(|notice| notice.kind == kind);
-            if notices.clone().any(is_unwritten) { 0 } else { mark(notices.map(Notice::digest)) }
-        };
-        Marks { channels: 0, kills: of_kind(Notice::KILL), keys: of_kind(Notice::KEYS) }
-    }
-
-    fn of_kind(&mut self, kind: Decisions) -> &mut u64 {
-        match kind {
-            Decisions::Kills => &mut self.kills,
-            Decisions::Keys => &mut self.keys,
-            Decisions::Channels | Decisions::Content | Decisions::Unknown => &mut self.channels,
-        }
-    }
 }
 
 impl Watched {

@@ -6,11 +6,12 @@
 use cairn_gossip::NodeId;
 use cairn_gossip::status::{LEGACY_STATUS_BYTES_MAX, STATUS_BYTES_MAX};
 use cairn_merkle::Digest;
+use cairn_types::durability::{ContentUsage, Skipped};
 use cairn_types::status::{ChannelStatus, MemberChannel, Rejection, Trial};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::durability::Stored;
+use crate::archive::marks::Marks;
 
 const FORMAT: u8 = 1;
 /// The feature level of release 0.2: directive format 4, scoped keys and long reports.
@@ -61,6 +62,15 @@ pub(crate) struct Report {
     pub(crate) api: Option<String>,
     /// What it has found in the coordinator, while its watch is connected.
     pub(crate) stored: Option<Stored>,
+}
+
+/// What a watcher has found in the coordinator.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Stored {
+    pub(crate) marks: Marks,
+    pub(crate) content: Option<ContentUsage>,
+    pub(crate) skipped: Vec<Skipped>,
+    pub(crate) error: Option<String>,
 }
 
 /// A canary's failure, repeated for a leader that started after the canary had restarted or left.

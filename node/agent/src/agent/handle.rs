@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_bundle::key::SecretKey;
@@ -36,6 +37,9 @@ use super::request::{ConsumeRequest, Consumer, PublishEvent, Published};
 
 use super::timer_channels::TimedChannels;
 use crate::telemetry::Metrics;
+
+/// How long a request for history waits for etcd before it is answered from this node's disk alone.
+const HISTORY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A running agent. Cheap to clone; the agent stops when [`AgentHandle::shutdown`] is called or
 /// the last handle is dropped.
@@ -127,7 +131,7 @@ impl AgentHandle {
                 archiver.identify(false).await?;
                 archiver.reconcile_history(channel).await
             };
-            if let Err(error) = restored.await {
+            if let Ok(Err(error)) = tokio::time::timeout(HISTORY_TIMEOUT, restored).await {
                 tracing::info!(channel, %error, "the history was not read from etcd");
             }
         }

@@ -17,6 +17,7 @@
 pub mod content;
 pub mod history;
 pub mod identity;
+pub(crate) mod marks;
 pub mod notices;
 
 use bytes::Bytes;

@@ -50,7 +50,7 @@ impl Member {
     /// The input that asks it whether it holds a version, if it is live.
     pub(crate) fn locate(&self, digest: Digest) -> Option<Input> {
         let (peer, addr) = self.live.clone()?;
-        Some(Input::Locate { digest, at: cairn_gossip::Member { peer, addr } })
+        Some(Input::Locate { digest, peer, addr })
     }
 
     /// Whether it has announced its shutdown.

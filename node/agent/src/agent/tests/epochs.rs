@@ -41,6 +41,7 @@ async fn forged_highest_epoch_is_superseded_once_its_key_is_revoked() {
     config.controller = Some(new_key.clone());
     fleet.agents.push(crate::agent::start(config).await.unwrap());
     let (agent, controller) = (&fleet.agents[0], &fleet.agents[1]);
+    let _campaign = crate::controller::spawn(controller.clone());
     let forge = |number| {
         sign_epoch(Epoch { number, floor: 0 }, 0, &fleet.keys.controller, SystemTime::now())
     };

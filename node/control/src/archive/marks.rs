@@ -1,0 +1,49 @@
+//! Digests by which nodes compare their decisions with those that are stored.
+
+use cairn_gossip::Notice;
+use cairn_merkle::Digest;
+use cairn_types::durability::Decisions;
+use serde::{Deserialize, Serialize};
+
+use super::{Write, notices};
+
+/// A digest of each kind of decisions; 0 for none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Marks {
+    pub(crate) channels: u64,
+    pub(crate) kills: u64,
+    pub(crate) keys: u64,
+}
+
+pub(crate) fn mark(digests: impl Iterator<Item = Digest>) -> u64 {
+    let digests: Vec<Digest> = digests.collect();
+    let parts: Vec<&[u8]> = digests.iter().map(|digest| &digest.0[..]).collect();
+    let digest = Digest::derive("cairn 2026 durable state v1", &parts);
+    digest
+        .0
+        .first_chunk()
+        .filter(|_| !parts.is_empty())
+        .map_or(0, |bytes| u64::from_le_bytes(*bytes))
+}
+
+impl Marks {
+    /// The marks of a node's notices, without the kinds that still have writes in `unwritten`.
+    pub fn of(own: &[Notice], unwritten: &[Write]) -> Marks {
+        let is_unwritten = |notice: &Notice| {
+            unwritten.iter().any(|(key, value)| value.is_some() && *key == notices::key(notice))
+        };
+        let of_kind = |kind: u8| {
+            let notices = own.iter().filter(|notice| notice.kind == kind);
+            if notices.clone().any(is_unwritten) { 0 } else { mark(notices.map(Notice::digest)) }
+        };
+        Marks { channels: 0, kills: of_kind(Notice::KILL), keys: of_kind(Notice::KEYS) }
+    }
+
+    pub(crate) fn of_kind(&mut self, kind: Decisions) -> &mut u64 {
+        match kind {
+            Decisions::Kills => &mut self.kills,
+            Decisions::Keys => &mut self.keys,
+            Decisions::Channels | Decisions::Content | Decisions::Unknown => &mut self.channels,
+        }
+    }
+}
