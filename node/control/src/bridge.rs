@@ -302,7 +302,7 @@ mod tests {
             });
             report(&channel(WRITER, "x"), &status, "1.1.0").reason
         };
-        assert_eq!((reason("1.0.0"), reason("1.1.0")), ("Live", "Blocked"));
+        assert_eq!((reason("1.0.0"), reason("1.1.0")), ("Converging", "Blocked"));
     }
 
     #[test]
