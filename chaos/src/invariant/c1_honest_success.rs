@@ -73,10 +73,7 @@ fn undone(
     rule: &str,
 ) -> Option<(Time, String)> {
     let Command { channel, agent, ended, .. } = *command;
-    // A later kill replaces this one, so revoking that kill's signer ends both.
-    let successors = timeline.kills.iter().filter(|one| one.id == *id || one.saw.contains(id));
-    let ends = successors.filter_map(|one| if one.off { one.revoked } else { Some(one.at) });
-    let until = ends.min().map_or(Time(u64::MAX), |at| Time(at.0.saturating_sub(1)));
+    let until = timeline.kill_ended(id).map_or(Time(u64::MAX), |at| Time(at.0.saturating_sub(1)));
     let reached = timeline.at(ended)?.nodes.iter().filter(|node| {
         node.served(channel).is_some() && timeline.is_reachable(agent, node.process, ended, ended)
     });

@@ -25,7 +25,10 @@ pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
             });
         let problem = match command.exit {
             _ if !knows_key => continue,
-            Exit::Usage | Exit::Internal => "its key is valid and its version is retained",
+            // Whether the content reaches an agent that lacks it depends on the faults.
+            Exit::Usage | Exit::Internal if !command.must_fetch => {
+                "its key is valid and its version is retained"
+            }
             _ if is_unhindered(timeline, command, rollback) => "nothing interfered",
             _ => continue,
         };

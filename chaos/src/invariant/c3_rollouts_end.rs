@@ -106,5 +106,8 @@ fn is_neglected(timeline: &Timeline, at: Time, directive: &Directive, rollout: &
             && fleet.nodes.iter().any(|node| node.has_controller_key)
             && fleet.nodes.iter().any(|node| can_be_canary(node))
     };
-    timeline.during(from, at).iter().all(can_act) && timeline.is_calm(from, at)
+    // No canary can serve a version that is lost. C6 covers that.
+    timeline.during(from, at).iter().all(can_act)
+        && timeline.is_calm(from, at)
+        && !timeline.is_gone(&directive.target.digest, at)
 }

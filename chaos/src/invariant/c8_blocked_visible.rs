@@ -1,6 +1,6 @@
 //! C8: whenever a release or a rollback could not succeed, `status --check` exits with 3 and names the cause.
 //!
-//! C3 covers stalled rollouts.
+//! C3 covers stalled rollouts, and C6 missing content.
 
 use std::time::Duration;
 
@@ -56,10 +56,12 @@ fn causes(
         fleet.beside(agent).all(|node| !node.reaches_etcd)
     });
     let read_only = has_lasted(WATCH_LATENCY, &|fleet, agent| {
-        fleet.etcd == EtcdHealth::OutOfSpace && agent.reaches_etcd
+        fleet.etcd == EtcdHealth::OutOfSpace && fleet.beside(agent).any(|node| node.reaches_etcd)
     });
+    // Without any controller, the cause is that nobody reaches the coordinator.
     let keyless = has_lasted(Duration::ZERO, &|fleet, agent| {
         fleet.beside(agent).all(|node| !node.has_controller_key)
+            && fleet.beside(agent).any(|node| node.is_controller)
     });
     let mut causes = vec![
         (unreachable, BlockerKind::CoordinatorUnreachable, None),

@@ -8,6 +8,9 @@ pub mod c1_honest_success;
 pub mod c2_rollback_works;
 pub mod c3_rollouts_end;
 pub mod c4_gates;
+pub mod c5_decisions_durable;
+pub mod c6_content_exists;
+pub mod c7_fleets_apart;
 pub mod c8_blocked_visible;
 pub mod i10_convergence;
 pub mod i11_kills;
@@ -38,7 +41,7 @@ use crate::timeline::Timeline;
 /// A broken promise.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// Which promise: `I1` to `I18`, `C1` to `C4`, or `C8`.
+    /// Which promise: `I1` to `I18`, or `C1` to `C8`.
     pub invariant: &'static str,
     /// When it was broken, or when that was noticed.
     pub at: Time,
@@ -90,6 +93,9 @@ pub fn check_control(timeline: &Timeline) -> Vec<Violation> {
     c2_rollback_works::check(timeline, &mut found);
     c3_rollouts_end::check(timeline, &mut found);
     c4_gates::check(timeline, &mut found);
+    c5_decisions_durable::check(timeline, &mut found);
+    c6_content_exists::check(timeline, &mut found);
+    c7_fleets_apart::check(timeline, &mut found);
     c8_blocked_visible::check(timeline, &mut found);
     found
 }

@@ -91,6 +91,12 @@ pub(crate) fn open(expected: &Digest, envelope: &[u8]) -> Result<Vec<BlobRef>, S
         .map_err(|error| error.to_string())
 }
 
+/// An envelope's digest and its fragments.
+pub(crate) fn read(envelope: &[u8]) -> Result<(Digest, Vec<BlobRef>), String> {
+    let digest = digest(envelope);
+    Ok((digest, open(&digest, envelope)?))
+}
+
 /// Why a bundle cannot be staged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Unstaged {

@@ -11,8 +11,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_core::{ActivationRecord, Ticket};
 use cairn_gossip::{
-    BatchHeader, BundleHead, ChannelRecord, Cursor, Dropped, DroppedKeys, HeldBundle, NodeId,
-    Notice, Paged, Paging, SignedBatch, Stream, id,
+    BatchHeader, BundleHead, ChannelRecord, Cursor, Dropped, DroppedKeys, FleetId, HeldBundle,
+    NodeId, Notice, Paged, Paging, SignedBatch, Stream, id,
 };
 use cairn_merkle::Digest;
 
@@ -67,6 +67,8 @@ pub(crate) struct Disk {
     pub(crate) key: [u8; 32],
     /// What it was called before it took this key.
     former: Vec<NodeId>,
+    /// The fleet that it belongs to. Only the control-plane mode has fleets.
+    pub(crate) fleet: Option<FleetId>,
     /// Writes wait.
     pub(crate) is_full: bool,
     /// A mistake of the shell: nothing is written any more, and nobody notices.

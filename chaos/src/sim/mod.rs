@@ -21,6 +21,7 @@ pub mod control;
 mod coordinator;
 mod disk;
 mod fault;
+mod fleet;
 mod games;
 mod lying;
 mod machine;

@@ -17,14 +17,20 @@ pub(super) enum Tapped {
 impl Tapped {
     /// Whether the control-plane shell performs this output.
     pub(super) fn takes(output: &Output) -> bool {
-        use cairn_gossip::Output::{ChannelChanged, NoticeRefused, NoticeRevoked, Noticed};
+        use cairn_gossip::Output::{
+            BundleStored, ChannelChanged, NoticeRefused, NoticeRevoked, Noticed,
+        };
         matches!(
             output,
             Output::Stage { .. }
                 | Output::Activate { .. }
                 | Output::Rejected { .. }
                 | Output::Gossip(
-                    ChannelChanged { .. } | Noticed(_) | NoticeRevoked(_) | NoticeRefused { .. }
+                    BundleStored { .. }
+                        | ChannelChanged { .. }
+                        | Noticed(_)
+                        | NoticeRevoked(_)
+                        | NoticeRefused { .. }
                 )
         )
     }

@@ -80,7 +80,8 @@ impl World {
             return;
         }
         self.trace.fold(self.now, 8, node as u64, to as u64);
-        let answers = self.nodes[to].is_up() && !self.network.apart(node, to);
+        let answers =
+            self.nodes[to].is_up() && !self.network.apart(node, to) && self.shake_hands(node, to);
         if answers && node != to {
             self.stands(node, to);
         }

@@ -190,6 +190,10 @@ pub(super) struct World {
     pub(super) outputs: Vec<cairn_core::Output>,
     /// In the control-plane mode, the events that its shell has yet to handle, each with its node.
     pub(super) tap: Option<VecDeque<(usize, Tapped)>>,
+    /// Connections that were refused because their ends belong to different fleets.
+    pub(super) refused_handshakes: u64,
+    /// A planted bug of the control-plane mode: such connections are accepted.
+    pub(super) ignores_fleets: bool,
     happenings: u64,
 }
 
@@ -246,6 +250,8 @@ impl World {
             violations: Vec::new(),
             outputs: Vec::new(),
             tap: None,
+            refused_handshakes: 0,
+            ignores_fleets: false,
             happenings: 0,
             chance,
         };

@@ -1,20 +1,25 @@
-//! The ground truth of a control-plane run, which the invariants C1 to C4 and C8 are checked against.
+//! The ground truth of a control-plane run, which the invariants C1 to C8 are checked against.
 //!
 //! The simulated shell records it from what it does itself: which processes run, what their games read, and
-//! what reaches etcd. The control plane's own conclusions appear only as claims to check, in [`Command`] and
-//! [`StatusCheck`].
+//! what reaches etcd. The control plane's own conclusions appear only as claims to check, in [`Command`],
+//! [`Decision`], [`Publication`] and [`StatusCheck`].
 
 mod records;
 mod snapshot;
+mod storage;
 
 use std::time::Duration;
 
 use cairn_gossip::Time;
+use cairn_merkle::Digest;
 
 pub use self::records::{
     CanaryFailure, Claim, Command, KillRecord, Rollback, StatusCheck, Write, Writer,
 };
 pub use self::snapshot::{ChannelState, EtcdHealth, NodeState, ProcessId, Snapshot};
+pub use self::storage::{
+    Decision, ForeignState, Gone, Loss, Lost, Publication, Stored, StoredRecord, Subject,
+};
 
 /// How long a report may take between connected nodes. It usually takes under 0.5 s; when a relay has just
 /// failed, it waits for the next digest heartbeat (2 s) and the repair that follows.
@@ -44,6 +49,16 @@ pub struct Timeline {
     pub commands: Vec<Command>,
     /// Every `status --check`.
     pub checks: Vec<StatusCheck>,
+    /// Every acknowledged change, kill and revocation.
+    pub decisions: Vec<Decision>,
+    /// Every acknowledged `publish`.
+    pub publications: Vec<Publication>,
+    /// Every loss of etcd or of all disks.
+    pub losses: Vec<Loss>,
+    /// Every desired version whose content was lost.
+    pub gone: Vec<Gone>,
+    /// What hosts of another fleet brought along.
+    pub foreign: ForeignState,
 }
 
 /// The time `by` before `at`, or zero.
@@ -75,6 +90,21 @@ impl Timeline {
     ) -> bool {
         let holds = |fleet: &Snapshot| fleet.node(process).is_some_and(|node| holds(fleet, node));
         self.during(from, to).iter().all(holds)
+    }
+
+    /// When a kill was first ended by an unkill or an expiry that saw it, or by a revocation.
+    #[must_use]
+    pub fn kill_ended(&self, id: &Digest) -> Option<Time> {
+        // A later kill replaces this one, so revoking that kill's signer ends both.
+        let successors = self.kills.iter().filter(|one| one.id == *id || one.saw.contains(id));
+        successors.filter_map(|one| if one.off { one.revoked } else { Some(one.at) }).min()
+    }
+
+    /// Whether the content of a desired version is known to be lost at a time.
+    #[must_use]
+    pub fn is_gone(&self, digest: &Digest, at: Time) -> bool {
+        let mut periods = self.gone.iter().filter(|gone| gone.digest == *digest);
+        periods.any(|gone| gone.from <= at && gone.until.is_none_or(|until| at < until))
     }
 
     /// Whether no partition began or ended from `from` to `to`.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use cairn_gossip::{Directive, NodeId, Rollout, Time};
 use cairn_merkle::Digest;
 use cairn_types::blocker::Blocker;
+use cairn_types::durability::Decisions;
 use cairn_types::exit::Exit;
 
 use super::ProcessId;
@@ -33,6 +34,10 @@ pub struct Write {
     pub base: Option<Directive>,
     /// The directive.
     pub directive: Directive,
+    /// Whether the record that it replaces desires another version.
+    pub changes_version: bool,
+    /// Whether etcd or some disk had its version when it was admitted.
+    pub has_content: bool,
 }
 
 /// A kill, an unkill or an expiry.
@@ -118,6 +123,8 @@ pub struct Command {
     pub counted: Vec<NodeId>,
     /// Set if it rolls back at once to a working, retained version, with a current key within its scope.
     pub rollback: Option<Rollback>,
+    /// Whether its version was not on its agent's disk when it started.
+    pub must_fetch: bool,
 }
 
 impl fmt::Display for Command {
@@ -137,4 +144,8 @@ pub struct StatusCheck {
     pub agent: ProcessId,
     /// The blockers that it also listed as problems, so that the command exits with 3.
     pub blockers: Vec<Blocker>,
+    /// What it reports as not durable yet.
+    pub pending: Vec<Decisions>,
+    /// The desired versions of etcd's valid records whose content is in fact not in etcd.
+    pub unarchived: Vec<Digest>,
 }

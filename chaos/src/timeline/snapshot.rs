@@ -1,10 +1,12 @@
 //! The true state of the fleet at one moment.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use cairn_gossip::{Directive, NodeId, Rollout, Time, Who};
+use cairn_gossip::{Directive, FleetId, NodeId, Rollout, Time, Who};
 use cairn_merkle::Digest;
+
+use super::Stored;
 
 /// Identifies one run of an agent. A restart gets a new one.
 pub type ProcessId = u32;
@@ -26,12 +28,14 @@ pub enum EtcdHealth {
 pub struct Snapshot {
     /// When it became true.
     pub at: Time,
-    /// The running agents that have not announced their shutdown.
+    /// The fleet's running agents that have not announced their shutdown.
     pub nodes: Vec<Arc<NodeState>>,
     /// The number of the current partition, if there is one.
     pub partition: Option<u64>,
     /// The state of etcd.
     pub etcd: EtcdHealth,
+    /// What etcd holds.
+    pub stored: Arc<Stored>,
     /// The serial number of the newest key list.
     pub key_serial: u64,
 }
@@ -66,12 +70,18 @@ pub struct NodeState {
     pub has_games: bool,
     /// Its side of the partition; 0 without one.
     pub side: u8,
-    /// Whether etcd answers it.
+    /// The fleet id on its disk.
+    pub fleet: Option<FleetId>,
+    /// Whether it has etcd in its settings.
+    pub is_controller: bool,
+    /// Whether it is a controller that etcd answers.
     pub reaches_etcd: bool,
     /// The serial number of its key list.
     pub key_serial: u64,
     /// Whether that list authorises its `controller.key`.
     pub has_controller_key: bool,
+    /// The ids of the kill records that it has stored.
+    pub kills: BTreeSet<Digest>,
     /// Every channel of the cluster, served here or not.
     pub channels: BTreeMap<&'static str, ChannelState>,
 }
@@ -85,6 +95,8 @@ pub struct ChannelState {
     pub directive: Option<Arc<Directive>>,
     /// Whether that record has a signature that the node's key list does not authorise.
     pub is_revoked: bool,
+    /// Whether all such signatures are those of a `controller.key`.
+    pub needs_countersignature: bool,
     /// The generation and the version that games read.
     pub serving: Option<(u64, Digest)>,
     /// The rules that games see as disabled.

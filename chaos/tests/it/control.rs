@@ -13,10 +13,20 @@ const EXPECTED: &[(&str, &[&str])] = &[
         "fault",
         &["EtcdUnreachable", "EtcdOutOfSpace", "LeaderChange", "Revoke", "RevokeKeepingLive"],
     ),
+    ("fault", &["LoseDisks", "EtcdEmptied", "EtcdRestored", "NewControllerOnEmptiedEtcd"]),
+    ("fault", &["ForeignAgent", "ForeignController"]),
+    ("foreign", &["peer refused", "prefix refused"]),
+    ("publish", &["in etcd", "on two disks", "exit 6"]),
+    ("restored", &["key list", "notice", "history", "content"]),
+    ("Channels durable", &["at once", "later"]),
+    ("Kills durable", &["at once", "later"]),
+    ("Keys durable", &["at once", "later"]),
+    ("", &["content evicted", "refused without content", "countersigned"]),
+    ("command", &["at a seeds-only agent"]),
     ("canary", &["Rejected", "FailsGate", "FailsBriefly", "FailsUntilRestart"]),
     ("controller", &["Advance", "Complete", "RollBack", "ReplaceCanary", "Confirm"]),
     ("blocker", &["CoordinatorUnreachable", "CoordinatorReadOnly", "NoControllerKey"]),
-    ("blocker", &["RolloutStalled", "RevokedRecord", "GenerationAhead"]),
+    ("blocker", &["RolloutStalled", "RevokedRecord", "GenerationAhead", "ContentMissing"]),
     ("rollout", &["exit 0", "exit 4", "exit 6", "exit 7"]),
     ("rollout --steps", &["exit 0", "exit 2", "already on record"]),
     ("rollout --watch", &["exit 0", "exit 4", "exit 5", "exit 7", "already on record"]),
@@ -61,7 +71,10 @@ fn every_planted_bug_is_found() {
         let mut seeds = (planted.seed..).take(HUNT_SEEDS_MAX);
         let seed = seeds.find(|seed| !hunt(*seed, planted, &config).violations.is_empty());
         let Some(seed) = seed else { panic!("{} was not found", planted.name) };
-        let unplanted = run(seed, &config);
-        assert!(unplanted.violations.is_empty(), "also without {}: {unplanted}", planted.name);
+        // The first test checks the lower seeds without a bug.
+        if seed >= SEEDS {
+            let unplanted = run(seed, &config);
+            assert!(unplanted.violations.is_empty(), "also without {}: {unplanted}", planted.name);
+        }
     }
 }

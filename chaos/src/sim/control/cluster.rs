@@ -1,12 +1,14 @@
 //! The state of a control-plane run, and its event loop.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use cairn_gossip::Time;
 use cairn_merkle::Digest;
 
-use super::client::Client;
+use super::archive::Pass;
+use super::client::{Client, Publish};
 use super::etcd::Etcd;
 use super::faults::{self, Fault};
 use super::keys::KeyList;
@@ -37,13 +39,23 @@ pub(super) enum Event {
     Proposal(Box<InFlight>),
     /// The command with this number polls its agent.
     Client(u32),
+    /// A `publish` takes its next step.
+    Publish(Box<Publish>),
+    /// Somebody asks an agent whether the decision at this place in the timeline is durable.
+    Confirm {
+        agent: ProcessId,
+        place: usize,
+    },
     /// Somebody runs a command.
     Work,
     /// Somebody runs `status --check`.
     Check,
     Fault(Fault),
     RepairEtcd,
+    BackUpEtcd,
     InstallControllerKey,
+    /// Somebody sends the newest key list.
+    SendKeys,
 }
 
 /// An event of one process.
@@ -55,6 +67,10 @@ pub(super) enum Local {
     Tick,
     /// Etcd has news for its watch.
     Watch,
+    /// A pass over the archive may be due.
+    Pass(Pass),
+    /// It reads a version from the archive.
+    Restore(Digest),
     Staged {
         channel: String,
         generation: u64,
@@ -87,11 +103,17 @@ pub(super) struct Cluster {
     pub(super) config: Config,
     pub(super) chance: Chance,
     queue: Queue<Event>,
-    /// The machine in each slot of the world, unless the slot is vacant.
+    /// The machine in each slot of the world, unless the slot is vacant. The last is for a foreign host.
     pub(super) machines: Vec<Option<Machine>>,
     /// The agent that runs in each slot.
     pub(super) processes: Vec<Option<Process>>,
     pub(super) etcd: Etcd,
+    /// The percentage of new machines that are controllers.
+    pub(super) controllers_percent: u64,
+    /// The archive's budget for content.
+    pub(super) budget_bytes: u64,
+    /// How many of each rule set's newest versions are retained.
+    pub(super) newest_max: usize,
     /// The newest key list.
     pub(super) keys: KeyList,
     pub(super) versions: Versions,
@@ -104,11 +126,12 @@ pub(super) struct Cluster {
 impl Cluster {
     pub(super) fn new(seed: u64, config: &Config) -> Cluster {
         let mut chance = Chance::new(seed, 31);
-        let nodes = config.nodes_max.max(1);
+        let nodes = config.nodes_max.max(1) + 1;
         let sizes = SimConfig { nodes, ..SimConfig::default() };
         let mut world =
             World::of(seed, &sizes, faults::environment(&mut chance), Chance::new(seed, 1));
         world.tap = Some(Default::default());
+        world.ignores_fleets = config.bug == Some(Bug::HandshakeIgnoresFleet);
         let mut cluster = Cluster {
             world,
             config: config.clone(),
@@ -116,6 +139,10 @@ impl Cluster {
             machines: (0..nodes).map(|_| None).collect(),
             processes: (0..nodes).map(|_| None).collect(),
             etcd: Etcd::default(),
+            controllers_percent: [30, 60, 100][chance.below(3)],
+            // For 2, 7 and 20 versions.
+            budget_bytes: [700, 2_100, 2_100, 6_000][chance.below(4)],
+            newest_max: [3, 6, 16][chance.below(3)],
             keys: KeyList::default(),
             versions: Versions::default(),
             workload: Workload::draw(&mut chance),
@@ -123,7 +150,7 @@ impl Cluster {
             observer: Observer::new(seed, config.verbose),
             chance,
         };
-        (0..(nodes as usize * 3).div_ceil(4)).for_each(|slot| cluster.provision(slot));
+        (0..(cluster.slots().len() * 3).div_ceil(4)).for_each(|slot| cluster.scale_out(slot));
         cluster.schedule_faults();
         cluster.after(Duration::from_secs(3), Event::Work);
         cluster.after(Duration::from_secs(3), Event::Check);
@@ -141,7 +168,8 @@ impl Cluster {
         }
         let mut violations = self.world.violations;
         i16_no_crash::check(&self.world.history, &mut violations);
-        let Observer { timeline, coverage, trace, .. } = self.observer;
+        let Observer { timeline, mut coverage, trace, .. } = self.observer;
+        (0..self.world.refused_handshakes).for_each(|_| coverage.count("foreign peer refused"));
         let trace_hash = trace.hash() ^ self.world.trace.hash().rotate_left(1);
         Report { seed: self.world.seed, violations, trace_hash, coverage, timeline }
     }
@@ -162,11 +190,17 @@ impl Cluster {
             }
             Event::Proposal(proposal) => self.advance(*proposal),
             Event::Client(number) => self.poll_client(number),
+            Event::Publish(publish) => self.poll_publish(*publish),
+            Event::Confirm { agent, place } => self.confirm(agent, place),
             Event::Work => self.work(),
             Event::Check => self.check_status(),
             Event::Fault(fault) => self.inject(fault),
             Event::RepairEtcd => self.repair_etcd(),
+            Event::BackUpEtcd => self.etcd.take_backup(),
             Event::InstallControllerKey => self.install_controller_key(),
+            Event::SendKeys => {
+                self.pick(&self.running()).into_iter().for_each(|slot| self.send_keys(slot))
+            }
         }
         true
     }
@@ -176,6 +210,8 @@ impl Cluster {
             Local::Poll => self.poll(slot),
             Local::Tick => self.tick(slot),
             Local::Watch => self.watch(slot),
+            Local::Pass(pass) => self.run_pass(slot, pass),
+            Local::Restore(digest) => self.restore_content(slot, digest),
             Local::Staged { channel, generation, digest } => {
                 self.staged(slot, channel, generation, digest)
             }
@@ -202,11 +238,34 @@ impl Cluster {
         self.processes.iter().position(|process| process.as_ref().is_some_and(|one| one.id() == id))
     }
 
-    /// The slots whose agents run and are not shutting down.
+    /// The slots of the fleet.
+    pub(super) fn slots(&self) -> Range<usize> {
+        0..self.machines.len() - 1
+    }
+
+    pub(super) fn vacant_slot(&self) -> Option<usize> {
+        self.slots().find(|slot| self.machines[*slot].is_none())
+    }
+
+    /// The name of the machine in a slot.
+    pub(super) fn name(&self, slot: usize) -> String {
+        format!("n{}", self.world.nodes[slot].host)
+    }
+
+    pub(super) fn is_controller(&self, slot: usize) -> bool {
+        self.machines[slot].as_ref().is_some_and(|machine| machine.is_controller)
+    }
+
+    /// Those of [`Cluster::running`] that are controllers.
+    pub(super) fn controllers(&self) -> Vec<usize> {
+        self.running().into_iter().filter(|slot| self.is_controller(*slot)).collect()
+    }
+
+    /// The fleet's slots whose agents run and are not shutting down.
     pub(super) fn running(&self) -> Vec<usize> {
         let is_running =
             |slot: &usize| self.processes[*slot].as_ref().is_some_and(|one| !one.host.is_leaving);
-        (0..self.processes.len()).filter(is_running).collect()
+        self.slots().filter(is_running).collect()
     }
 
     /// A random one of `items`.

@@ -1,8 +1,10 @@
-//! The simulated etcd: a record per channel with compare-and-swap, and a leader election with leases.
+//! The simulated etcd: a record per channel with compare-and-swap, the archive, and an election with leases.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bytes::Bytes;
+use cairn_control::archive;
 use cairn_gossip::{ChannelRecord, NodeId, Time};
 
 use crate::timeline::{EtcdHealth, ProcessId};
@@ -24,13 +26,30 @@ struct Candidate {
     expires: Time,
 }
 
-/// The coordinator. Callers check its health first.
+/// What a backup contains.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Data {
+    entries: BTreeMap<String, Entry>,
+    archive: BTreeMap<String, Bytes>,
+}
+
+/// Etcd has refused a write.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct OutOfSpace;
+
+/// The coordinator. Callers check first that it answers them.
 #[derive(Debug, Default)]
 pub(super) struct Etcd {
     pub(super) health: EtcdHealth,
     /// Whether both sides of a partition reach it, or only side 0.
     pub(super) spans_partition: bool,
-    entries: BTreeMap<String, Entry>,
+    /// How often its data was lost.
+    pub(super) losses: u64,
+    /// How often a record, a notice or the identity has changed.
+    pub(super) changes: u64,
+    data: Data,
+    backup: Option<Data>,
+    /// It survives a loss, so that no revision is used twice.
     revision: u64,
     /// In the order of their enrolment. The first one leads.
     candidates: Vec<Candidate>,
@@ -42,17 +61,56 @@ impl Etcd {
         self.health != EtcdHealth::Unreachable && (side == 0 || self.spans_partition)
     }
 
-    pub(super) fn revision(&self) -> u64 {
-        self.revision
-    }
-
     pub(super) fn entry(&self, channel: &str) -> Option<&Entry> {
-        self.entries.get(channel)
+        self.data.entries.get(channel)
     }
 
-    /// The records that were written after a revision.
-    pub(super) fn changes(&self, after: u64) -> impl Iterator<Item = &ChannelRecord> {
-        self.entries.values().filter(move |entry| entry.revision > after).map(|entry| &entry.record)
+    /// An entry of the archive.
+    pub(super) fn get(&self, key: String) -> Option<archive::Entry> {
+        let value = self.data.archive.get(&key)?.clone();
+        Some((key, value))
+    }
+
+    /// The archive's entries under a prefix, in order.
+    pub(super) fn list(&self, prefix: &str) -> Vec<archive::Entry> {
+        let entries = self.data.archive.range(prefix.to_owned()..);
+        let entries = entries.take_while(|(key, _)| key.starts_with(prefix));
+        entries.map(|(key, value)| (key.clone(), value.clone())).collect()
+    }
+
+    /// Their keys.
+    pub(super) fn keys(&self, prefix: &str) -> Vec<String> {
+        self.list(prefix).into_iter().map(|(key, _)| key).collect()
+    }
+
+    /// Applies writes to the archive.
+    pub(super) fn write(&mut self, writes: &[archive::Write]) -> Result<(), OutOfSpace> {
+        if self.health == EtcdHealth::OutOfSpace && !writes.is_empty() {
+            return Err(OutOfSpace);
+        }
+        for (key, value) in writes {
+            self.changes += u64::from(key.starts_with("notice/") || key.starts_with("identity/"));
+            match value {
+                Some(value) => self.data.archive.insert(key.clone(), value.clone()),
+                None => self.data.archive.remove(key),
+            };
+        }
+        Ok(())
+    }
+
+    pub(super) fn take_backup(&mut self) {
+        self.backup = Some(self.data.clone());
+    }
+
+    /// The latest backup.
+    pub(super) fn backup(&self) -> Option<Data> {
+        self.backup.clone()
+    }
+
+    /// Replaces all data. The leases are lost too.
+    pub(super) fn replace(&mut self, data: Data) {
+        (self.data, self.losses, self.changes) = (data, self.losses + 1, self.changes + 1);
+        self.candidates.clear();
     }
 
     /// Stores a record, if the channel's entry still has the `expected` revision.
@@ -64,8 +122,8 @@ impl Etcd {
     ) -> bool {
         let is_current = self.entry(channel).map(|entry| entry.revision) == expected;
         if is_current {
-            self.revision += 1;
-            self.entries.insert(channel.to_owned(), Entry { revision: self.revision, record });
+            (self.revision, self.changes) = (self.revision + 1, self.changes + 1);
+            self.data.entries.insert(channel.to_owned(), Entry { revision: self.revision, record });
         }
         is_current
     }

@@ -3,15 +3,15 @@
 
 use std::time::Duration;
 
-use cairn_gossip::Input;
 use cairn_merkle::Digest;
 
 use super::CHANNELS;
 use super::cluster::{Cluster, Event};
+use super::etcd::Data;
 use super::keys::Holder;
 use crate::sim::chance::Chance;
 use crate::sim::config::Faults;
-use crate::timeline::{EtcdHealth, NodeState};
+use crate::timeline::{EtcdHealth, NodeState, Subject};
 
 /// The fewest machines that scale-in and lost hosts leave.
 const MACHINES_MIN: usize = 3;
@@ -35,10 +35,21 @@ pub(super) enum Fault {
     LeaderChange,
     Revoke,
     RevokeKeepingLive,
+    /// Every disk is lost at once.
+    LoseDisks,
+    EtcdEmptied,
+    /// Etcd is restored from its latest backup, which is up to a minute old.
+    EtcdRestored,
+    /// A controller without state is the first to see an emptied etcd.
+    NewControllerOnEmptiedEtcd,
+    /// A seeds-only agent of another fleet dials this one.
+    ForeignAgent,
+    /// A controller of another fleet also uses this one's etcd prefix.
+    ForeignController,
 }
 
 /// Every kind, with the percentage of seeds that enable it and its mean period in seconds.
-const KINDS: [(Fault, u64, u64); 12] = [
+const KINDS: [(Fault, u64, u64); 18] = [
     (Fault::Crash, 35, 50),
     (Fault::CrashLeader, 25, 70),
     (Fault::LoseHost, 20, 90),
@@ -51,6 +62,12 @@ const KINDS: [(Fault, u64, u64); 12] = [
     (Fault::LeaderChange, 40, 30),
     (Fault::Revoke, 50, 45),
     (Fault::RevokeKeepingLive, 40, 60),
+    (Fault::LoseDisks, 40, 80),
+    (Fault::EtcdEmptied, 20, 90),
+    (Fault::EtcdRestored, 20, 70),
+    (Fault::NewControllerOnEmptiedEtcd, 15, 90),
+    (Fault::ForeignAgent, 15, 90),
+    (Fault::ForeignController, 15, 90),
 ];
 
 /// The latencies of a run's network, disks and staging.
@@ -78,6 +95,10 @@ impl Cluster {
                     break;
                 }
                 self.after(at, Event::Fault(fault));
+                if fault == Fault::EtcdRestored {
+                    let age = self.millis(1_000, 60_000);
+                    self.after(at.saturating_sub(age), Event::BackUpEtcd);
+                }
             }
         }
     }
@@ -92,17 +113,16 @@ impl Cluster {
     /// Applies a fault. `None` if it does not apply now.
     fn apply(&mut self, fault: Fault) -> Option<()> {
         let victim = self.pick(&self.running())?;
-        let can_shrink = self.machines.iter().flatten().count() > MACHINES_MIN;
         match fault {
             Fault::Crash => self.crash(victim, false),
             Fault::CrashLeader => self.crash(self.slot_of(self.etcd.leader()?.0)?, false),
-            Fault::LoseHost if can_shrink => self.crash(victim, true),
+            Fault::LoseHost if self.is_dispensable(victim) => self.crash(victim, true),
             Fault::Restart => self.leave(victim, true),
-            Fault::ScaleIn if can_shrink => {
-                let canary = self.pick(&self.canaries());
-                self.leave(canary.unwrap_or(victim), false);
+            Fault::ScaleIn => {
+                let victim = self.pick(&self.canaries()).unwrap_or(victim);
+                self.is_dispensable(victim).then(|| self.leave(victim, false))?;
             }
-            Fault::ScaleOut => self.provision(self.machines.iter().position(Option::is_none)?),
+            Fault::ScaleOut => self.scale_out(self.vacant_slot()?),
             Fault::Partition => {
                 self.world.partition(&mut self.chance).then_some(())?;
                 self.etcd.spans_partition = self.chance.percent(40);
@@ -115,9 +135,22 @@ impl Cluster {
                 let live = self.live_documents(victim)?;
                 self.revoke(victim, &live)?;
             }
-            Fault::LoseHost | Fault::ScaleIn => return None,
+            Fault::LoseDisks => self.lose_disks()?,
+            Fault::EtcdEmptied => self.lose_etcd(Data::default())?,
+            Fault::EtcdRestored => self.lose_etcd(self.etcd.backup()?)?,
+            Fault::NewControllerOnEmptiedEtcd => self.start_over_on_emptied_etcd()?,
+            Fault::ForeignAgent => self.add_foreign_host(false)?,
+            Fault::ForeignController => self.add_foreign_host(true)?,
+            Fault::LoseHost => return None,
         }
         Some(())
+    }
+
+    /// Whether enough machines, and a controller, remain without the one in a slot.
+    fn is_dispensable(&self, slot: usize) -> bool {
+        let mut others =
+            self.slots().filter(|other| *other != slot && self.machines[*other].is_some());
+        others.clone().count() >= MACHINES_MIN && others.any(|other| self.is_controller(other))
     }
 
     /// The slots of the canaries of first steps.
@@ -163,16 +196,30 @@ impl Cluster {
 
     /// Replaces a random key, and sends the new list to the agent in a slot.
     fn revoke(&mut self, slot: usize, keep: &[Digest]) -> Option<()> {
-        let holder = self.pick(&Holder::ALL)?;
+        let holder =
+            if self.chance.percent(20) { Holder::Controller } else { self.pick(&Holder::ALL)? };
         self.keys.revoke(holder, keep);
         self.observer.revoked(self.world.now, &self.keys);
         self.log(format!("key list {} revokes {holder:?}", self.keys.serial));
-        self.world.tell(slot, Input::Notice(self.keys.notice()));
+        self.send_keys(slot);
         if holder == Holder::Controller {
-            let delay = self.millis(5_000, 40_000);
+            let delay =
+                if self.chance.percent(40) { Duration::ZERO } else { self.millis(5_000, 40_000) };
             self.after(delay, Event::InstallControllerKey);
         }
         Some(())
+    }
+
+    /// `cairn keys send` at the agent in a slot.
+    pub(super) fn send_keys(&mut self, slot: usize) {
+        if self.renew_keys(slot, self.keys.clone()) {
+            let agent = self.processes[slot].as_ref().map(|process| process.id());
+            self.acknowledge(
+                Subject::Revocation { serial: self.keys.serial },
+                self.world.now,
+                agent,
+            );
+        }
     }
 
     /// Replaces `controller.key` on the machines that have one.

@@ -54,6 +54,10 @@ impl Cluster {
         );
         if let Some(truth) = process.truth_of(&channel) {
             truth.serving = Some((generation, digest));
+            let desired = truth.directive.as_ref().map(|directive| directive.target.digest);
+            if desired.is_some_and(|one| self.observer.timeline.is_gone(&one, self.world.now)) {
+                self.observer.coverage.count("earlier version served in place of a lost one");
+            }
         }
         let former = process.host.serving.insert(channel.clone(), record);
         if former.is_none_or(|former| former.digest != digest) {

@@ -76,8 +76,12 @@ impl Key {
     }
 
     pub(super) fn sign_directive(self, directive: &Directive) -> Result<SignedDirective, Fault> {
-        let Signed { body, key, signature } = self.sign(directive.encode()?);
-        Ok(SignedDirective { body, key, signature })
+        Ok(self.sign_directive_body(directive.encode()?))
+    }
+
+    pub(super) fn sign_directive_body(self, body: Bytes) -> SignedDirective {
+        let Signed { body, key, signature } = self.sign(body);
+        SignedDirective { body, key, signature }
     }
 }
 
@@ -89,6 +93,9 @@ pub(super) struct KeyList {
     rotations: [u8; Holder::ALL.len()],
     /// The documents that stay valid, each with its revoked key.
     kept: BTreeSet<([u8; 32], Digest)>,
+    /// Whether revoked keys count too.
+    #[serde(skip)]
+    is_historic: bool,
 }
 
 impl KeyList {
@@ -109,14 +116,28 @@ impl KeyList {
 
     /// Whether a key's signature on a document counts.
     pub(super) fn authorises(&self, key: &[u8; 32], digest: &Digest) -> bool {
-        Key(*key).holder().is_some_and(|holder| self.key(holder).0 == *key)
-            || self.kept.contains(&(*key, *digest))
+        let counts = |holder| {
+            let Key(current) = self.key(holder);
+            current == *key || (self.is_historic && key[1] < current[1])
+        };
+        Key(*key).holder().is_some_and(counts) || self.kept.contains(&(*key, *digest))
     }
 
     /// Whether any signature in a record does not count. This is the checkers' ground truth, so it does not
     /// use [`authority`].
     pub(super) fn revokes(&self, record: &ChannelRecord) -> bool {
         record.chain.iter().any(|signed| self.revokes_directive(signed))
+    }
+
+    /// Whether a record is revoked, and would not be with the signatures of the current `controller.key`.
+    pub(super) fn needs_countersignature(&self, record: &ChannelRecord) -> bool {
+        let Key(current) = self.key(Holder::Controller);
+        let stands = |signed: &SignedDirective| {
+            let is_controller = Key(signed.key).holder() == Some(Holder::Controller);
+            let key = if is_controller { current } else { signed.key };
+            !self.revokes_directive(&SignedDirective { key, ..signed.clone() })
+        };
+        self.revokes(record) && record.chain.iter().all(stands)
     }
 
     fn revokes_directive(&self, signed: &SignedDirective) -> bool {
@@ -183,6 +204,11 @@ impl Verifier {
 
     pub(super) fn list(&self) -> Arc<KeyList> {
         Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// A verifier that also accepts the keys that the current list has revoked.
+    pub(super) fn historic(&self) -> Verifier {
+        Verifier::new(KeyList { is_historic: true, ..KeyList::clone(&self.list()) })
     }
 
     pub(super) fn replace(&self, list: KeyList) {

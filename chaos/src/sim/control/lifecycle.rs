@@ -1,6 +1,6 @@
 //! Provisioning, starting and stopping agents.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,6 +9,7 @@ use cairn_control::{Control, NodeRole, Profile, authority, election};
 use cairn_core::Agent;
 use cairn_gossip::{Input, NodeId, Peer};
 
+use super::archive::Archiver;
 use super::cluster::{Cluster, Event, Local};
 use super::keys::{Holder, KeyList, Verifier};
 use super::process::{Machine, Process, SimHost};
@@ -24,10 +25,19 @@ pub(super) const ZONES: [&str; 2] = ["east", "west"];
 pub(super) const LABEL: &str = "canary";
 /// How long a stopping agent keeps its connections, so that its last report is sent.
 const DRAIN: Duration = Duration::from_millis(300);
+/// How long a foreign host's dial may be in flight after its seed is gone.
+const DIAL_MAX: Duration = Duration::from_secs(3);
 
 impl Cluster {
+    /// Adds a machine of either role. A fleet without a controller gets one.
+    pub(super) fn scale_out(&mut self, slot: usize) {
+        let has_controller = self.slots().any(|slot| self.is_controller(slot));
+        let is_controller = !has_controller || self.chance.percent(self.controllers_percent);
+        self.provision(slot, is_controller);
+    }
+
     /// Puts a machine with a new identity and an empty disk into a vacant slot.
-    pub(super) fn provision(&mut self, slot: usize) {
+    pub(super) fn provision(&mut self, slot: usize, is_controller: bool) {
         let chance = &mut self.chance;
         let always = CHANNELS[chance.below(CHANNELS.len())];
         let channels = CHANNELS.into_iter().filter(|name| *name == always || chance.percent(75));
@@ -37,24 +47,35 @@ impl Cluster {
             zone: ZONES[chance.below(ZONES.len())],
             labels: chance.percent(30).then(|| LABEL.to_owned()).into_iter().collect(),
             has_games: chance.percent(85),
-            controller_key: chance.percent(60).then(|| self.keys.key(Holder::Controller)),
-            has_newest_keys: chance.percent(50),
+            is_controller,
+            controller_key: (is_controller && chance.percent(75))
+                .then(|| self.keys.key(Holder::Controller)),
+            keys: if chance.percent(50) { self.keys.clone() } else { KeyList::default() },
+            history: BTreeMap::new(),
             has_failed: BTreeSet::new(),
             kills_seen: BTreeSet::new(),
         });
+        self.start_on_new_disk(slot);
+    }
+
+    /// Gives the machine in a slot an empty disk, and starts its agent soon.
+    pub(super) fn start_on_new_disk(&mut self, slot: usize) {
         self.world.hosts += 1;
         let disk = Disk::new(node_key(self.world.seed, self.world.hosts));
         self.world.nodes[slot].take_disk(disk, self.world.hosts);
-        let delay = self.millis(0, 1_000);
+        let delay =
+            self.millis(0, 1_000) + if self.has_foreign_host() { DIAL_MAX } else { Duration::ZERO };
         self.after(delay, Event::Start(slot));
     }
 
     /// Starts the agent in a slot from what its disk holds.
     pub(super) fn start(&mut self, slot: usize) {
-        let Some(machine) = &self.machines[slot] else { return };
-        let now = self.world.now;
+        let (Some(machine), None) = (&self.machines[slot], &self.processes[slot]) else { return };
+        let (now, name) = (self.world.now, self.name(slot));
         let mut gossip = cairn_gossip::Config::new(address(slot));
         gossip.active_view_max = self.world.faults.view_max;
+        gossip.bundles_newest_max = self.newest_max;
+        gossip.fetch_only = (!machine.is_controller).then(|| machine.channels.clone());
         let config = cairn_core::Config {
             channels: machine.channels.clone(),
             zone: Some(machine.zone.to_owned()),
@@ -70,18 +91,17 @@ impl Cluster {
         let recovered = node.disk.recover(self.chance.next() as u32);
         node.own = Peer { node: recovered.replica.node, boot: recovered.replica.boot };
         let notices = &recovered.replica.notices;
-        let provisioned = machine.has_newest_keys.then(|| self.keys.clone());
-        let keys = notices.iter().find_map(KeyList::of).or(provisioned).unwrap_or_default();
+        let keys = machine.keys.clone();
         let kills = notices.iter().filter_map(|notice| authority::valid_kills(&keys, notice));
         let kills = kills.filter_map(|notice| authority::kill(&keys, &notice).ok());
 
-        let (id, name) = (node.own.node, format!("n{}", node.host));
+        let id = node.own.node;
         let (channels, defects) = (machine.channels.clone(), bugs::defects(self.config.bug));
         let profile = Profile {
             node: id,
             name: name.clone(),
             channels,
-            role: NodeRole::Embedded,
+            role: if machine.is_controller { NodeRole::Controller } else { NodeRole::Agent },
             api: None,
             defects,
         };
@@ -90,14 +110,17 @@ impl Cluster {
         let (verify, sign) = (Box::new(verifier.clone()), Box::new(Signer(node.disk.key)));
         node.agent = Some(Agent::new(config, verify, sign, recovered, self.chance.next()));
         let truth = initial_truth(machine, self.observer.next_process(), id, name);
-        let line =
-            format!("{} starts in slot {slot} as {id:?}: {:?}", truth.name, machine.channels);
+        let line = format!(
+            "{} starts in slot {slot} as {id:?}: {:?}, controller: {}",
+            truth.name, machine.channels, machine.is_controller
+        );
         self.processes[slot] = Some(Process {
             control,
             host: SimHost::default(),
             verifier,
             barrier: Barrier::default(),
             watch: None,
+            archiver: Archiver::default(),
             proposing: BTreeSet::new(),
             poll_at: None,
             truth: Arc::new(truth),
@@ -108,7 +131,8 @@ impl Cluster {
         self.announce_seeds();
         self.refresh_keys(slot);
         self.refresh_kills(slot);
-        if self.running() == [slot] && self.etcd.answers(self.world.network.side[slot]) {
+        let reads_registry = self.is_controller(slot) && self.identify(slot, false).is_ok();
+        if reads_registry && self.running() == [slot] {
             self.coordinator(slot, election::Event::Alone);
         }
         self.after_at(Duration::ZERO, slot, Local::Tick);
@@ -120,6 +144,10 @@ impl Cluster {
         for slot in &running {
             self.world.tell(*slot, Input::Seeds(running.iter().copied().map(address).collect()));
         }
+        let members =
+            running.into_iter().filter(|slot| self.world.nodes[*slot].disk.fleet.is_some());
+        let seeds = members.map(address).collect();
+        self.world.tell(self.foreign_slot(), Input::Seeds(seeds));
     }
 
     /// Cuts the power. The agent starts again later, unless the machine is lost.
@@ -146,11 +174,17 @@ impl Cluster {
         self.stop(slot, downtime);
     }
 
-    fn stop(&mut self, slot: usize, downtime: Option<Duration>) {
-        let Some(process) = self.processes[slot].take() else { return };
-        self.log(format!("{} stops for {downtime:?}", process.truth.name));
+    /// Ends the process in a slot at once, and returns its name if there was one.
+    pub(super) fn end_process(&mut self, slot: usize) -> Option<String> {
+        let process = self.processes[slot].take()?;
         self.world.fail(slot);
         self.announce_seeds();
+        Some(process.truth.name.clone())
+    }
+
+    fn stop(&mut self, slot: usize, downtime: Option<Duration>) {
+        let Some(name) = self.end_process(slot) else { return };
+        self.log(format!("{name} stops for {downtime:?}"));
         match downtime {
             Some(downtime) => self.after(downtime, Event::Start(slot)),
             None => self.machines[slot] = None,
@@ -172,9 +206,12 @@ fn initial_truth(machine: &Machine, process: ProcessId, id: NodeId, name: String
         labels: machine.labels.clone(),
         has_games: machine.has_games,
         side: 0,
+        fleet: None,
+        is_controller: machine.is_controller,
         reaches_etcd: false,
         key_serial: 0,
         has_controller_key: false,
+        kills: BTreeSet::new(),
         channels: CHANNELS.into_iter().map(channel).collect(),
     }
 }

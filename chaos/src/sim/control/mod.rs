@@ -1,18 +1,22 @@
 //! The control-plane mode of the simulation: `cairn-control` on the simulated cores, network and disks.
 //!
-//! Operators and bridges release, roll back and kill on several channels while nodes crash, leave and join,
-//! keys are revoked and etcd fails. Every decision comes from `cairn-control`. The code here is only its
-//! shell: keys, etcd, games and client loops. It records a [`Timeline`], against which the invariants C1 to
-//! C4 and C8 are checked.
+//! Operators and bridges publish, release, roll back and kill on several channels while nodes crash, leave and
+//! join, keys are revoked, etcd fails, etcd's data or every disk is lost, and hosts of another fleet arrive.
+//! Every decision comes from `cairn-control`. The code here is only its shell: keys, etcd, the archive's I/O,
+//! games and client loops. It records a [`Timeline`], against which the invariants C1 to C8 are checked.
 
+mod archive;
 mod bugs;
 mod client;
 mod cluster;
 mod etcd;
 mod faults;
+mod foreign;
 mod games;
+mod inspection;
 mod keys;
 mod lifecycle;
+mod losses;
 mod observer;
 mod process;
 mod proposal;

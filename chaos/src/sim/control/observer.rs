@@ -7,14 +7,15 @@ use std::time::Duration;
 use cairn_control::kill::{Record, Register};
 use cairn_gossip::{Notice, Time};
 use cairn_merkle::Digest;
+use cairn_types::blocker::BlockerKind;
 
 use super::client::RULES;
 use super::cluster::{Cluster, Event};
 use super::keys::KeyList;
 use super::process::Node;
-use super::{CHANNELS, Coverage};
+use super::{Bug, CHANNELS, Coverage};
 use crate::sim::trace::{Trace, hash_bytes};
-use crate::timeline::{KillRecord, ProcessId, Snapshot, StatusCheck, Timeline};
+use crate::timeline::{KillRecord, ProcessId, Snapshot, StatusCheck, Stored, Timeline};
 
 /// The mean time between two runs of `status --check`.
 const CHECK_PERIOD: Duration = Duration::from_secs(1);
@@ -25,6 +26,10 @@ pub(super) struct Observer {
     pub(super) timeline: Timeline,
     pub(super) coverage: Coverage,
     pub(super) trace: Trace,
+    /// What etcd holds.
+    pub(super) stored: Arc<Stored>,
+    /// Etcd's count of changes, and the serial number of the key list, when that was read.
+    pub(super) inspected: (u64, u64),
     /// The key that signed each kill record.
     signers: BTreeMap<Digest, [u8; 32]>,
     processes_count: ProcessId,
@@ -36,6 +41,8 @@ impl Observer {
             timeline: Timeline { snapshots: vec![Snapshot::default()], ..Timeline::default() },
             coverage: Coverage::default(),
             trace: Trace::new(seed, verbose),
+            stored: Arc::default(),
+            inspected: (0, 0),
             signers: BTreeMap::new(),
             processes_count: 0,
         }
@@ -91,22 +98,26 @@ impl Observer {
 impl Cluster {
     /// Adds a snapshot if the last event changed the ground truth.
     pub(super) fn observe(&mut self) {
-        for (process, side) in self.processes.iter_mut().zip(&self.world.network.side) {
-            let network = (*side, self.etcd.answers(*side));
-            if let Some(process) = process
-                && (process.truth.side, process.truth.reaches_etcd) != network
-            {
-                let truth = Arc::make_mut(&mut process.truth);
-                (truth.side, truth.reaches_etcd) = network;
+        self.inspect_etcd();
+        let slots = self.slots();
+        for slot in slots.clone() {
+            let Some(process) = &mut self.processes[slot] else { continue };
+            let (side, truth) = (self.world.network.side[slot], &mut process.truth);
+            let fleet = self.world.nodes[slot].disk.fleet;
+            let now = (side, truth.is_controller && self.etcd.answers(side), fleet);
+            if (truth.side, truth.reaches_etcd, truth.fleet) != now {
+                let truth = Arc::make_mut(truth);
+                (truth.side, truth.reaches_etcd, truth.fleet) = now;
             }
         }
-        let staying = self.processes.iter().flatten().filter(|process| !process.host.is_leaving);
+        let staying = self.processes[slots].iter().flatten().filter(|one| !one.host.is_leaving);
         let nodes = staying.map(|process| &process.truth);
         let partition = self.world.network.is_split().then_some(self.world.counts.partitions);
         let (at, etcd, key_serial) = (self.world.now, self.etcd.health, self.keys.serial);
         let Some(last) = self.observer.timeline.snapshots.last() else { return };
         let is_healed = last.partition.is_some() && partition.is_none();
         if (last.partition, last.etcd, last.key_serial) != (partition, etcd, key_serial)
+            || !Arc::ptr_eq(&last.stored, &self.observer.stored)
             || !last.nodes.iter().map(Arc::as_ptr).eq(nodes.clone().map(Arc::as_ptr))
         {
             let nodes = nodes.cloned().collect();
@@ -115,6 +126,7 @@ impl Cluster {
                 nodes,
                 partition,
                 etcd,
+                stored: self.observer.stored.clone(),
                 key_serial,
             });
         }
@@ -129,7 +141,9 @@ impl Cluster {
         let (replica, keys) = (core.replica(), process.verifier.list());
         let Some(truth) = process.truth_of(channel) else { return };
         truth.directive = replica.directive(channel).cloned().map(Arc::new);
-        truth.is_revoked = replica.channel(channel).is_some_and(|record| keys.revokes(record));
+        let revoked = replica.channel(channel).filter(|record| keys.revokes(record));
+        truth.is_revoked = revoked.is_some();
+        truth.needs_countersignature = revoked.is_some_and(|one| keys.needs_countersignature(one));
     }
 
     /// Writes the disabled rules for a node's games, and notes the kill records that it has stored.
@@ -148,14 +162,16 @@ impl Cluster {
                 stored.extend(notice.and_then(|notice| Register::decode(notice).ok()));
             }
         }
+        let records = stored.iter().flat_map(Register::records);
+        let ids: BTreeSet<Digest> = records.map(|record| Digest::of(&record.signed.body)).collect();
+        Arc::make_mut(&mut process.truth).kills.clone_from(&ids);
         let line = format!("{} disables {off:?}", process.truth.name);
         self.log(line);
         if stored.iter().any(|register| register.records().count() > 1) {
             self.observer.coverage.count("concurrent kills merged");
         }
         if let Some(machine) = &mut self.machines[slot] {
-            let records = stored.iter().flat_map(Register::records);
-            machine.kills_seen.extend(records.map(|record| Digest::of(&record.signed.body)));
+            machine.kills_seen.extend(ids);
         }
     }
 
@@ -163,6 +179,7 @@ impl Cluster {
     pub(super) fn check_status(&mut self) {
         let (at, delay) = (self.world.now, self.chance.around(CHECK_PERIOD));
         self.after(delay, Event::Check);
+        self.inspect_content();
         let slot = self.pick(&self.running());
         let Some(mut node) = slot.and_then(|slot| self.node(slot)) else { return };
         let (status, agent) = (node.status(), node.process.id());
@@ -170,6 +187,9 @@ impl Cluster {
         blockers.retain(|blocker| {
             status.problems.iter().any(|problem| problem.contains(&blocker.cause))
         });
+        if self.has(Bug::LossNotReported) {
+            blockers.retain(|blocker| blocker.kind != BlockerKind::ContentMissing);
+        }
         for blocker in &blockers {
             self.observer.coverage.count(format!("blocker {:?}", blocker.kind));
         }
@@ -179,6 +199,16 @@ impl Cluster {
             let kinds: Vec<_> = blockers.iter().map(|blocker| blocker.kind).collect();
             format!("status at {}: members {alive:?}, blockers {kinds:?}", status.name)
         });
-        self.observer.timeline.checks.push(StatusCheck { at, agent, blockers });
+        let pending = status.durability.unwrap_or_default().pending;
+        let valid = self.observer.stored.records.values().filter(|record| !record.is_revoked);
+        let unarchived =
+            valid.map(|record| record.target).filter(|one| !self.is_in_etcd(one)).collect();
+        self.observer.timeline.checks.push(StatusCheck {
+            at,
+            agent,
+            blockers,
+            pending,
+            unarchived,
+        });
     }
 }

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use cairn_control::kill::Barrier;
 use cairn_control::{Control, Facts, Host};
 use cairn_core::{ActivationRecord, Agent, StageFault};
-use cairn_gossip::{Gates, Notice, Time};
+use cairn_gossip::{Directive, Gates, Notice, SignedDirective, Time};
 use cairn_merkle::Digest;
 use cairn_types::channels::Channel;
 use cairn_types::failure::Failure;
 use cairn_types::status::{Rejection, Status};
 
+use super::archive::Archiver;
 use super::cluster::Cluster;
 use super::keys::{Key, KeyList, Verifier};
 use super::watch::Watch;
@@ -24,13 +25,35 @@ pub(super) struct Machine {
     pub(super) zone: &'static str,
     pub(super) labels: Vec<String>,
     pub(super) has_games: bool,
+    /// Whether it has etcd in its settings. Other machines have only seeds.
+    pub(super) is_controller: bool,
     pub(super) controller_key: Option<Key>,
-    /// Whether it was provisioned with the newest key list, or with the first.
-    pub(super) has_newest_keys: bool,
+    /// The key list in its files.
+    pub(super) keys: KeyList,
+    /// The directives that it has stored, by channel and generation.
+    pub(super) history: BTreeMap<String, BTreeMap<u64, SignedDirective>>,
     /// The versions whose one-time flaw has occurred here.
     pub(super) has_failed: BTreeSet<Digest>,
     /// The kill records that it has ever stored.
     pub(super) kills_seen: BTreeSet<Digest>,
+}
+
+impl Machine {
+    /// The history of a channel, newest first.
+    pub(super) fn history(&self, channel: &str) -> impl Iterator<Item = &SignedDirective> {
+        self.history.get(channel).into_iter().flat_map(|history| history.values().rev())
+    }
+
+    /// Adds a directive to the history, and returns whether its generation was missing.
+    pub(super) fn remember(&mut self, signed: SignedDirective, replaces: bool) -> bool {
+        let Some((channel, generation)) = Directive::peek(&signed.body) else { return false };
+        let history = self.history.entry(channel.to_owned()).or_default();
+        let is_missing = !history.contains_key(&generation);
+        if is_missing || replaces {
+            history.insert(generation, signed);
+        }
+        is_missing
+    }
 }
 
 /// The games and facts that the control plane reads.
@@ -89,6 +112,7 @@ pub(super) struct Process {
     pub(super) verifier: Verifier,
     pub(super) barrier: Barrier<cairn_core::Input>,
     pub(super) watch: Option<Watch>,
+    pub(super) archiver: Archiver,
     /// The channels on which a decision of its own is in flight.
     pub(super) proposing: BTreeSet<String>,
     /// When its next poll is scheduled.
@@ -133,6 +157,11 @@ impl Node<'_> {
 }
 
 impl Cluster {
+    /// The verifier of the agent in a slot.
+    pub(super) fn verifier(&self, slot: usize) -> Option<Verifier> {
+        Some(self.processes[slot].as_ref()?.verifier.clone())
+    }
+
     /// The agent in a slot, if one runs there.
     pub(super) fn node(&mut self, slot: usize) -> Option<Node<'_>> {
         let (machine, process) = (&self.world.nodes[slot], self.processes[slot].as_mut()?);

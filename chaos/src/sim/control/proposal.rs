@@ -2,6 +2,8 @@
 //!
 //! Each step is an event of its own, so that proposals race and agents crash between steps.
 
+use std::time::Duration;
+
 use cairn_control::admission::{Known, Proposal, Refusal};
 use cairn_control::authority;
 use cairn_control::rollout::Action;
@@ -13,6 +15,12 @@ use super::Bug;
 use super::cluster::{Cluster, Event};
 use super::process::Node;
 use crate::timeline::{EtcdHealth, ProcessId, Write, Writer};
+
+/// How long a proposal waits for its version to arrive at its agent, and for that version's head.
+const CONTENT_WITHIN: Duration = Duration::from_secs(20);
+const HEAD_WITHIN: Duration = Duration::from_secs(2);
+/// How often it looks meanwhile.
+const CONTENT_POLL_PERIOD: Duration = Duration::from_millis(100);
 
 /// A proposal that has no answer yet.
 #[derive(Debug)]
@@ -28,9 +36,24 @@ pub(super) struct InFlight {
 /// The next step of a proposal.
 #[derive(Debug)]
 enum Step {
+    /// Reads what the agent knows about the channel.
+    Prepare(Proposal),
+    /// The same, after the version was missing.
+    AwaitContent(Proposal),
     Admit(Box<Known>, Proposal),
-    Swap { record: ChannelRecord, revision: Option<u64> },
+    Swap {
+        admitted: Admitted,
+        revision: Option<u64>,
+    },
     Gossip(ChannelRecord),
+}
+
+/// An admitted record, and the ground truth of that moment for [`Write`].
+#[derive(Debug)]
+struct Admitted {
+    record: ChannelRecord,
+    changes_version: bool,
+    has_content: bool,
 }
 
 impl Cluster {
@@ -44,24 +67,22 @@ impl Cluster {
         expected: u64,
     ) {
         let decided = self.world.now;
-        let (Some(Node { process, core, now }), Ok(directive)) =
-            (self.node(slot), Directive::decode(&signed.body))
+        let (Some(process), Ok(directive)) =
+            (&self.processes[slot], Directive::decode(&signed.body))
         else {
             return;
         };
-        let known = process
-            .control
-            .known(core, [directive.channel.as_str()], now)
-            .pop()
-            .unwrap_or_default();
         let is_scoped = authority::is_scoped(&*process.verifier.list(), &signed);
-        let step = Step::Admit(Box::new(known), Proposal { signed, expected, is_scoped });
-        let agent = process.id();
+        let (agent, step) = (process.id(), Step::Prepare(Proposal { signed, expected, is_scoped }));
         self.schedule(InFlight { agent, writer, action, decided, directive, step });
     }
 
     fn schedule(&mut self, proposal: InFlight) {
-        let delay = self.millis(1, 30);
+        let delay = match proposal.step {
+            Step::Prepare(_) => Duration::ZERO,
+            Step::AwaitContent(_) => CONTENT_POLL_PERIOD,
+            _ => self.millis(1, 30),
+        };
         self.after(delay, Event::Proposal(Box::new(proposal)));
     }
 
@@ -93,7 +114,6 @@ impl Cluster {
         let channel = &proposal.directive.channel;
         let break_glass = proposal.directive.break_glass && !self.has(Bug::BreakGlassNeedsEtcd);
         let unreachable = |reason: &str| Err(Failure::new(Exit::Unreachable, reason));
-        let Some(process) = &self.processes[slot] else { return unreachable("the agent is gone") };
         match &proposal.step {
             Step::Gossip(record) => {
                 self.world.tell(slot, Input::Propose { record: record.clone(), trace: None });
@@ -102,31 +122,80 @@ impl Cluster {
             _ if !break_glass && !self.etcd.answers(self.world.network.side[slot]) => {
                 unreachable("etcd is unreachable")
             }
-            Step::Admit(known, signed) => {
-                let entry = self.etcd.entry(channel).filter(|_| !break_glass);
-                let stored = entry.map(|entry| &entry.record);
-                let record = known.admit(signed, stored, &process.verifier).map_err(refused)?;
-                if break_glass {
-                    self.record_write(proposal, &record);
-                    return Ok(Some(Step::Gossip(record)));
+            _ if !break_glass && !self.is_controller(slot) => unreachable("it is no controller"),
+            Step::Prepare(signed) | Step::AwaitContent(signed) => {
+                if !break_glass && matches!(proposal.step, Step::Prepare(_)) {
+                    self.admit_change(slot)?;
                 }
-                Ok(Some(Step::Swap { record, revision: entry.map(|entry| entry.revision) }))
+                let Some(Node { process, core, now }) = self.node(slot) else {
+                    return unreachable("the agent is gone");
+                };
+                let known = process.control.known(core, [channel.as_str()], now).pop();
+                let mut known = Box::new(known.unwrap_or_default());
+                if self.has(Bug::AdmitWithoutContent) {
+                    known.supplied.insert(proposal.directive.target.digest);
+                }
+                Ok(Some(Step::Admit(known, signed.clone())))
+            }
+            Step::Admit(known, signed) => {
+                self.admit(slot, proposal, known, signed, break_glass).map(Some)
             }
             Step::Swap { .. } if self.etcd.health == EtcdHealth::OutOfSpace => {
                 unreachable("etcd is out of space")
             }
-            Step::Swap { record, revision } => {
+            Step::Swap { admitted, revision } => {
+                let record = &admitted.record;
                 if !self.etcd.swap(channel, *revision, record.clone()) {
                     return Err(Failure::new(Exit::Conflict, "the channel changed in etcd"));
                 }
-                self.record_write(proposal, record);
+                self.record_write(proposal, admitted);
                 self.notify_watchers();
                 Ok(Some(Step::Gossip(record.clone())))
             }
         }
     }
 
-    fn record_write(&mut self, proposal: &InFlight, record: &ChannelRecord) {
+    fn admit(
+        &mut self,
+        slot: usize,
+        proposal: &InFlight,
+        known: &Known,
+        signed: &Proposal,
+        break_glass: bool,
+    ) -> Result<Step, Failure> {
+        let process = self.processes[slot].as_ref().ok_or_else(|| Failure::internal("no agent"))?;
+        let Directive { channel, target, .. } = &proposal.directive;
+        let entry = self.etcd.entry(channel).filter(|_| !break_glass);
+        let (stored, revision) = entry.map(|entry| (&entry.record, entry.revision)).unzip();
+        let record = match known.admit(signed, stored, &process.verifier) {
+            Err(refusal @ Refusal::NoContent { is_coming, .. }) => {
+                let timeout = if is_coming { CONTENT_WITHIN } else { HEAD_WITHIN };
+                if self.world.now.since(proposal.decided) < timeout {
+                    return Ok(Step::AwaitContent(signed.clone()));
+                }
+                self.observer.coverage.count("refused without content");
+                return Err(refused(refusal));
+            }
+            admitted => admitted.map_err(refused)?,
+        };
+        let replaced = known.record.iter().chain(stored);
+        let mut replaced = replaced.filter_map(|one| Directive::decode(&one.newest()?.body).ok());
+        let changes_version =
+            !replaced.any(|one| one.generation == signed.expected && one.target == *target);
+        let admitted =
+            Admitted { record, changes_version, has_content: self.exists(&target.digest) };
+        if break_glass {
+            self.record_write(proposal, &admitted);
+            return Ok(Step::Gossip(admitted.record));
+        }
+        if self.world.nodes[slot].disk.fleet.is_none() {
+            self.identify(slot, true)?;
+        }
+        Ok(Step::Swap { admitted, revision })
+    }
+
+    fn record_write(&mut self, proposal: &InFlight, admitted: &Admitted) {
+        let Admitted { ref record, changes_version, has_content } = *admitted;
         let InFlight { writer, action, decided, .. } = *proposal;
         let directive = proposal.directive.clone();
         let Directive { channel, generation, target, rollout, reason, freeze, .. } = &directive;
@@ -145,6 +214,8 @@ impl Cluster {
             writer,
             base,
             directive,
+            changes_version,
+            has_content,
         });
     }
 }

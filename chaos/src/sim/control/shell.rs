@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_control::election::Standing;
-use cairn_control::kill::{Record, Register};
+use cairn_control::kill::{Kill, Record, Register};
 use cairn_control::rollout::Action;
 use cairn_control::{Effect, authority};
 use cairn_core::Output;
-use cairn_gossip::{Input, Notice};
+use cairn_gossip::{ChannelRecord, Input, Notice};
 use cairn_merkle::Digest;
 
+use super::archive::Pass;
 use super::cluster::{Cluster, Local};
 use super::keys::{Holder, Key, KeyList};
 use super::process::Node;
@@ -44,39 +45,77 @@ impl Cluster {
     }
 
     fn output(&mut self, slot: usize, output: Output) {
-        use cairn_gossip::Output::{ChannelChanged, NoticeRevoked, Noticed};
+        use cairn_gossip::Output::{BundleStored, ChannelChanged, NoticeRevoked, Noticed};
         match output {
             Output::Stage { channel, generation, digest } => {
                 return self.stage(slot, channel, generation, digest);
             }
             Output::Activate { channel, record } => self.activate(slot, channel, record),
             Output::Rejected { channel, digest, .. } => self.rejected(slot, &channel, digest),
-            Output::Gossip(ChannelChanged { channel, .. }) => self.refresh_record(slot, &channel),
-            Output::Gossip(Noticed(notice)) => self.noticed(slot, &notice),
-            Output::Gossip(NoticeRevoked(notice)) => {
-                if let (Some(node), Ok(register)) = (self.node(slot), Register::decode(&notice)) {
-                    node.process.control.kills_mut().remove(&register);
-                    self.refresh_kills(slot);
-                }
+            Output::Gossip(ChannelChanged { channel, record, .. }) => {
+                self.record_changed(slot, &channel, record)
             }
+            Output::Gossip(BundleStored { .. }) => return self.changed(slot, Pass::Content),
+            Output::Gossip(Noticed(notice)) => self.noticed(slot, &notice),
+            Output::Gossip(NoticeRevoked(notice)) => self.notice_revoked(slot, &notice),
             _ => return,
         }
         self.report(slot);
     }
 
+    fn record_changed(&mut self, slot: usize, channel: &str, record: ChannelRecord) {
+        if let Some(machine) = &mut self.machines[slot] {
+            for signed in record.chain {
+                machine.remember(signed, true);
+            }
+        }
+        self.refresh_record(slot, channel);
+        self.write_back(slot, channel);
+        self.channel_changed(slot, channel);
+    }
+
     fn noticed(&mut self, slot: usize, notice: &Notice) {
+        self.changed(slot, Pass::Records);
         let Some(Node { process, now, .. }) = self.node(slot) else { return };
-        let known = process.verifier.list();
-        if let Some(list) = KeyList::of(notice).filter(|list| list.serial > known.serial) {
-            process.verifier.replace(list);
-            self.world.tell(slot, Input::KeysChanged);
-            self.refresh_keys(slot);
+        if let Some(list) = KeyList::of(notice) {
+            self.renew_keys(slot, list);
         } else if notice.kind == Notice::KILL
-            && let Ok(register) = authority::kill(&*known, notice)
+            && let Ok(register) = authority::kill(&*process.verifier.list(), notice)
         {
             process.control.kills_mut().insert(register, now);
             self.refresh_kills(slot);
         }
+    }
+
+    fn notice_revoked(&mut self, slot: usize, notice: &Notice) {
+        let (Some(node), Ok(register)) = (self.node(slot), Register::decode(notice)) else {
+            return;
+        };
+        node.process.control.kills_mut().remove(&register);
+        self.refresh_kills(slot);
+        // An expiry that a revoked `controller.key` signed stands.
+        if register.latest().kill.ends.is_some() {
+            self.sign_expiry(slot, register.latest().kill.clone());
+        }
+    }
+
+    /// Applies a key list if it succeeds the node's, saves it and gossips it. Returns whether it did.
+    pub(super) fn renew_keys(&mut self, slot: usize, list: KeyList) -> bool {
+        let (Some(process), Some(machine)) = (&self.processes[slot], &mut self.machines[slot])
+        else {
+            return false;
+        };
+        if list.serial <= machine.keys.serial {
+            return false;
+        }
+        process.verifier.replace(list.clone());
+        self.world.tell(slot, Input::Notice(list.notice()));
+        machine.keys = list;
+        self.world.tell(slot, Input::KeysChanged);
+        self.refresh_keys(slot);
+        self.recheck_watched(slot);
+        self.report(slot);
+        true
     }
 
     /// Updates what depends on the key list or on `controller.key`.
@@ -150,7 +189,7 @@ impl Cluster {
         }
     }
 
-    fn perform(&mut self, slot: usize, effects: Vec<Effect>) {
+    pub(super) fn perform(&mut self, slot: usize, effects: Vec<Effect>) {
         for effect in effects {
             let Some(process) = self.processes[slot].as_mut() else { return };
             match effect {
@@ -165,23 +204,51 @@ impl Cluster {
                     process.watch.iter_mut().for_each(|watch| watch.stand(is_candidate));
                     if !is_candidate {
                         self.etcd.resign(process.id());
+                        self.leader_changed(slot);
                     }
                 }
                 Effect::FallBack(channel) => {
-                    self.world.handle(slot, cairn_core::Input::Unavailable { channel })
+                    self.world.handle(slot, cairn_core::Input::Unavailable { channel });
                 }
-                Effect::Countersign(_) | Effect::Restore(_) | Effect::FoundFleet => {}
+                Effect::Countersign(record) => self.countersign(slot, &record),
+                Effect::Restore(digest) => {
+                    let delay = self.millis(2, 60);
+                    self.after_at(delay, slot, Local::Restore(digest));
+                }
+                Effect::FoundFleet => {
+                    self.world.violate("C7", "a node founds a fleet without etcd".to_owned())
+                }
                 Effect::SignEpoch(epoch) => self.world.tell(slot, Input::Notice(sign_epoch(epoch))),
-                Effect::SignKill(kill) => {
-                    let signed = self.controller_key(slot).zip(kill.encode().ok());
-                    let Some((key, body)) = signed else { continue };
-                    let ended = kill.ends.clone().map(|body| Notice { kind: Notice::KILL, body });
-                    let ended = ended.and_then(|notice| Register::decode(&notice).ok());
-                    let saw = ended.map(|one| Digest::of(&one.latest().signed.body));
-                    self.observer.coverage.count("kill expired");
-                    self.submit_kill(slot, &Record { kill, signed: key.sign(body) }, saw);
-                }
+                Effect::SignKill(expiry) => self.sign_expiry(slot, expiry),
             }
+        }
+    }
+
+    /// Replaces the signatures of a revoked `controller.key` in a record that the node has applied.
+    fn countersign(&mut self, slot: usize, record: &ChannelRecord) {
+        let key = self.controller_key(slot).filter(|_| !self.has(Bug::NoCountersignature));
+        let (Some(key), Some(process)) = (key, &self.processes[slot]) else { return };
+        let sign = |body| key.sign_directive_body(body);
+        if let Some(record) = authority::countersign(&*process.verifier.list(), record, sign) {
+            self.observer.coverage.count("countersigned");
+            self.world.tell(slot, Input::Propose { record, trace: None });
+        }
+    }
+
+    fn sign_expiry(&mut self, slot: usize, kill: Kill) {
+        let (Some(key), Some(process), Ok(body)) =
+            (self.controller_key(slot), &self.processes[slot], kill.encode())
+        else {
+            return;
+        };
+        let ended = kill.ends.clone().map(|body| Notice { kind: Notice::KILL, body });
+        let ended = ended.and_then(|notice| Register::decode(&notice).ok());
+        let saw = ended.map(|one| Digest::of(&one.latest().signed.body));
+        let record = Record { kill, signed: key.sign(body) };
+        // The key, or the kill that it ends, may have been revoked.
+        if authority::kill(&*process.verifier.list(), &record.notice()).is_ok() {
+            self.observer.coverage.count("kill expired");
+            self.submit_kill(slot, &record, saw);
         }
     }
 

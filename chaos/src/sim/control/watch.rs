@@ -1,13 +1,16 @@
-//! A node's session with etcd: its watch, write probe, election and write-back.
+//! A controller's session with etcd: its watch, write probe, election and write-back.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cairn_control::admission::order;
+use cairn_control::admission::{Order, checked, order};
+use cairn_control::durability;
 use cairn_control::election::Event;
 use cairn_gossip::{Input, NodeId, Time};
 
+use super::archive::Pass;
 use super::cluster::{Cluster, Local};
-use super::etcd::LEASE;
+use super::etcd::{Entry, LEASE};
 use super::{Bug, CHANNELS};
 use crate::timeline::EtcdHealth;
 
@@ -19,8 +22,10 @@ const PROBE_PERIOD: Duration = Duration::from_secs(5);
 pub(super) struct Watch {
     /// `None` before the first attempt.
     is_connected: Option<bool>,
-    /// `None` before the first synchronisation.
-    revision: Option<u64>,
+    /// [`Etcd::losses`](super::etcd::Etcd::losses) at the last synchronisation; `None` before the first.
+    synced: Option<u64>,
+    /// Each channel's entry, and its order; the lowest if the key list does not authorise it.
+    records: BTreeMap<&'static str, (Entry, Order)>,
     next_probe: Time,
     is_candidate: bool,
     /// The leader that was last reported, if any report was made.
@@ -33,6 +38,11 @@ impl Watch {
     pub(super) fn stand(&mut self, is_candidate: bool) {
         (self.is_candidate, self.leader) = (is_candidate, None);
     }
+
+    /// Whether it has checked that the prefix is its fleet's.
+    pub(super) fn is_identified(&self) -> bool {
+        self.synced.is_some()
+    }
 }
 
 impl Cluster {
@@ -42,78 +52,152 @@ impl Cluster {
         }
     }
 
+    fn watch_of(&mut self, slot: usize) -> Option<&mut Watch> {
+        self.processes[slot].as_mut().filter(|process| !process.host.is_leaving)?.watch.as_mut()
+    }
+
     /// Delivers to a watcher what has changed in etcd.
     pub(super) fn watch(&mut self, slot: usize) {
-        let (now, probes) = (self.world.now, !self.has(Bug::NoWriteProbe));
-        let answers = self.etcd.answers(self.world.network.side[slot]);
-        let process = self.processes[slot].as_mut();
-        let Some(process) = process.filter(|process| !process.host.is_leaving) else { return };
-        let Some(watch) = process.watch.as_mut() else { return };
-        let (mut events, own) = (Vec::new(), &process.truth);
-        if watch.is_connected.replace(answers) != Some(answers) {
+        let (answers, losses) =
+            (self.etcd.answers(self.world.network.side[slot]), self.etcd.losses);
+        let Some(watch) = self.watch_of(slot) else { return };
+        let is_new_link = watch.is_connected != Some(answers);
+        let starts_over = is_new_link || watch.synced != Some(losses);
+        // The key list and the kill switches come first. Otherwise a version could go live without them.
+        if answers && starts_over {
+            if self.identify(slot, false).is_err() {
+                return;
+            }
+            self.reconcile_notices(slot);
+        }
+        if is_new_link {
+            self.watch_of(slot).into_iter().for_each(|watch| watch.is_connected = Some(answers));
             let lost = Event::Unreachable("connection refused".to_owned());
-            events.push(if answers { Event::Reachable } else { lost });
+            self.coordinator(slot, if answers { Event::Reachable } else { lost });
         }
         if answers {
-            for record in self.etcd.changes(watch.revision.unwrap_or(0)).cloned() {
-                self.world.tell(slot, Input::Watched { record, trace: None });
+            CHANNELS.into_iter().for_each(|channel| self.deliver(slot, channel));
+            if starts_over {
+                self.watch_of(slot).into_iter().for_each(|watch| watch.synced = Some(losses));
+                self.coordinator(slot, Event::Synced);
+                self.all_changed(slot);
+                self.write_back_all(slot);
             }
-            events.extend(
-                watch.revision.replace(self.etcd.revision()).is_none().then_some(Event::Synced),
-            );
-            if probes && watch.next_probe <= now {
-                watch.next_probe = now.plus(PROBE_PERIOD);
-                let is_full = self.etcd.health == EtcdHealth::OutOfSpace;
-                events.push(Event::ReadOnly(is_full.then(|| "database space exceeded".to_owned())));
-            }
+            self.probe(slot);
         }
-        if watch.is_candidate && (answers || now.since(watch.renewed) >= LEASE) {
-            if answers {
-                watch.renewed = now;
-                self.etcd.campaign(own.process, own.id, now);
+        self.campaign(slot, answers);
+    }
+
+    /// Delivers a channel's entry, if it has changed.
+    fn deliver(&mut self, slot: usize, channel: &'static str) {
+        let revision = self.etcd.entry(channel).map(|entry| entry.revision);
+        let Some(watch) = self.watch_of(slot) else { return };
+        if watch.records.get(channel).map(|(entry, _)| entry.revision) != revision {
+            let (entry, verifier) = (self.etcd.entry(channel).cloned(), self.verifier(slot));
+            // A record that does not verify would be replaced by this node's. It may need a later key list.
+            if entry.iter().zip(verifier).any(|(entry, keys)| entry.record.check(&keys).is_err()) {
+                self.reconcile_notices(slot);
             }
-            // The lease of this node's previous run does not make this run the leader.
-            let elected =
-                self.etcd.leader().filter(|(run, id)| *id != own.id || *run == own.process);
-            let leader = elected.filter(|_| answers).map(|(_, id)| id);
-            if watch.leader.replace(leader) != Some(leader) {
-                events.push(Event::Leader(leader.map(|id| id.to_string())));
-                if leader == Some(own.id) {
-                    self.observer.coverage.count("leader elected");
-                    self.observer.log(now, format!("{} leads", own.name));
-                }
-            }
-        }
-        events.into_iter().for_each(|event| process.control.coordinator(event));
-        if answers && process.control.election().writes_back() {
-            self.write_back(slot);
+            self.received(slot, channel, entry);
+            self.write_back(slot, channel);
         }
     }
 
-    /// Writes the records to etcd in which this node is ahead of it.
-    fn write_back(&mut self, slot: usize) {
-        for channel in CHANNELS {
-            let Some(replica) = self.world.nodes[slot].agent.as_ref().map(|core| core.replica())
-            else {
-                return;
-            };
-            let own = replica.channel(channel).filter(|_| replica.revoked(channel).is_none());
-            let (Some(own), entry) = (own, self.etcd.entry(channel)) else { continue };
-            let stored = entry.map(|entry| &entry.record);
-            if self.etcd.health == EtcdHealth::Healthy
-                && Some(own) != stored
-                && order(Some(own)) > order(stored)
-            {
-                self.etcd.swap(channel, entry.map(|entry| entry.revision), own.clone());
-                self.observer.coverage.count("write-back");
-                self.notify_watchers();
+    fn received(&mut self, slot: usize, channel: &'static str, entry: Option<Entry>) {
+        let Some(process) = self.processes[slot].as_mut() else { return };
+        let Some(watch) = process.watch.as_mut() else { return };
+        let stored = entry.as_ref().map(|one| checked(&process.verifier, channel, &one.record));
+        watch.records.remove(channel);
+        if let Some((entry, stored)) = entry.zip(stored.clone()) {
+            if stored.is_ok() {
+                self.world.tell(slot, Input::Watched { record: entry.record.clone(), trace: None });
             }
+            watch.records.insert(channel, (entry, stored.unwrap_or_default()));
+        }
+        self.stored(slot, durability::Event::Record { channel: channel.to_owned(), stored });
+    }
+
+    /// Verifies the watched records again after the key list has changed.
+    pub(super) fn recheck_watched(&mut self, slot: usize) {
+        let records = self.watch_of(slot).map(|watch| std::mem::take(&mut watch.records));
+        for (channel, (entry, _)) in records.into_iter().flatten() {
+            self.received(slot, channel, Some(entry));
+        }
+    }
+
+    fn probe(&mut self, slot: usize) {
+        let (now, is_full) = (self.world.now, self.etcd.health == EtcdHealth::OutOfSpace);
+        let Some(watch) = self.watch_of(slot).filter(|watch| watch.next_probe <= now) else {
+            return;
+        };
+        watch.next_probe = now.plus(PROBE_PERIOD);
+        self.write_back_all(slot);
+        if !self.has(Bug::NoWriteProbe) {
+            let refusal = is_full.then(|| "database space exceeded".to_owned());
+            self.coordinator(slot, Event::ReadOnly(refusal));
+        }
+    }
+
+    fn campaign(&mut self, slot: usize, answers: bool) {
+        let (now, Some(process)) = (self.world.now, self.processes[slot].as_mut()) else { return };
+        let (own, Some(watch)) = (&process.truth, process.watch.as_mut()) else { return };
+        if !watch.is_candidate || (!answers && now.since(watch.renewed) < LEASE) {
+            return;
+        }
+        if answers {
+            watch.renewed = now;
+            self.etcd.campaign(own.process, own.id, now);
+        }
+        // The lease of this node's previous run does not make this run the leader.
+        let elected = self.etcd.leader().filter(|(run, id)| *id != own.id || *run == own.process);
+        let leader = elected.filter(|_| answers).map(|(_, id)| id);
+        if watch.leader.replace(leader) == Some(leader) {
+            return;
+        }
+        if leader == Some(own.id) {
+            self.observer.coverage.count("leader elected");
+            self.observer.log(now, format!("{} leads", own.name));
+        }
+        self.coordinator(slot, Event::Leader(leader.map(|id| id.to_string())));
+        self.leader_changed(slot);
+    }
+
+    /// A new leader takes over what the last one did not write.
+    pub(super) fn leader_changed(&mut self, slot: usize) {
+        self.write_back_all(slot);
+        self.changed(slot, Pass::Content);
+    }
+
+    fn write_back_all(&mut self, slot: usize) {
+        CHANNELS.into_iter().for_each(|channel| self.write_back(slot, channel));
+    }
+
+    /// Writes a channel's record to etcd if this node is ahead of it, and that is its task.
+    pub(super) fn write_back(&mut self, slot: usize, channel: &str) {
+        let (Some(process), Some(core)) = (&self.processes[slot], &self.world.nodes[slot].agent)
+        else {
+            return;
+        };
+        let watch = process.watch.as_ref().filter(|_| process.control.election().writes_back());
+        let own = core.replica().channel(channel);
+        let own = own.filter(|_| core.replica().revoked(channel).is_none());
+        let (Some(watch), Some(own)) = (watch, own) else { return };
+        let watched = watch.records.get(channel);
+        let (expected, stored) = watched.map(|(entry, order)| (entry.revision, *order)).unzip();
+        if self.etcd.health == EtcdHealth::Healthy
+            && self.etcd.answers(self.world.network.side[slot])
+            && (expected.is_some() || !self.has(Bug::EmptiedEtcdNotRefilled))
+            && stored.unwrap_or_default() < order(Some(own))
+            && self.etcd.swap(channel, expected, own.clone())
+        {
+            self.observer.coverage.count("write-back");
+            self.notify_watchers();
         }
     }
 
     /// Schedules the delivery of a write to every watcher.
     pub(super) fn notify_watchers(&mut self) {
-        for slot in self.running() {
+        for slot in self.controllers() {
             let delay = self.millis(1, 40);
             self.after_at(delay, slot, Local::Watch);
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cairn_control::command::plan;
-use cairn_gossip::{BundleRef, Directive, Input, Pace, Step, Time};
+use cairn_gossip::{BundleRef, Directive, Pace, Step, Time};
 
 use super::CHANNELS;
 use super::client::{Intent, RULES, Request};
@@ -36,6 +36,8 @@ pub(super) struct Workload {
     bridges_percent: u64,
     /// How often a command may interfere with a running rollout.
     interference_percent: u64,
+    /// Until when nobody runs a command.
+    paused_until: Time,
     /// The last `cairn rollout` of each channel, to run it again.
     last: BTreeMap<&'static str, Request>,
 }
@@ -47,8 +49,13 @@ impl Workload {
             kills_percent: [10, 20, 60][chance.below(3)],
             bridges_percent: [10, 30, 80][chance.below(3)],
             interference_percent: [5, 20, 50][chance.below(3)],
+            paused_until: Time::ZERO,
             last: BTreeMap::new(),
         }
+    }
+
+    pub(super) fn pause_until(&mut self, until: Time) {
+        self.paused_until = until;
     }
 }
 
@@ -58,10 +65,58 @@ impl Cluster {
         let is_over = self.world.now > Time::ZERO.plus(self.config.duration);
         let delay = self.chance.around(self.workload.period);
         self.after(delay, Event::Work);
+        if self.world.now < self.workload.paused_until {
+            return;
+        }
         let channel = CHANNELS[self.chance.below(CHANNELS.len())];
         for _ in 0..if self.chance.percent(15) { 2 } else { 1 } {
-            let Some(slot) = self.pick(&self.running()) else { return };
+            let Some(slot) = self.pick(&self.operated()) else { return };
             if let Some(request) = self.request(slot, channel, is_over) {
+                self.submit(slot, request);
+            }
+        }
+        // Versions that nobody releases yet put pressure on retention and on the archive's budget.
+        if !is_over
+            && self.chance.percent(15)
+            && let Some(slot) = self.pick(&self.operated_controllers())
+        {
+            let version = self.build(channel, None);
+            self.publish(slot, version, None);
+        }
+    }
+
+    /// The agents at which commands run. A first release at a controller that has not found its fleet yet would
+    /// found another one on an emptied etcd, so operators wait for that.
+    fn operated(&self) -> Vec<usize> {
+        let has_id = |slot: &usize| self.world.nodes[*slot].disk.fleet.is_some();
+        let is_founded = !self.observer.timeline.losses.is_empty();
+        self.running().into_iter().filter(|slot| !is_founded || has_id(slot)).collect()
+    }
+
+    pub(super) fn operated_controllers(&self) -> Vec<usize> {
+        self.operated().into_iter().filter(|slot| self.is_controller(*slot)).collect()
+    }
+
+    /// Runs a command at an agent, or at a controller if the agent refers to one.
+    /// A new version is published first.
+    fn submit(&mut self, slot: usize, request: Request) {
+        let serves = self.machines[slot]
+            .iter()
+            .flat_map(|one| &one.channels)
+            .any(|name| name == request.channel);
+        let is_accepted = self.is_controller(slot) || (serves && !request.intent.is_ordered());
+        let slot = if is_accepted { Some(slot) } else { self.pick(&self.operated_controllers()) };
+        let Some(slot) = slot else { return };
+        match &request.intent {
+            Intent::Release { target, .. } | Intent::Reconcile { target, .. }
+                if self.versions.needs_publishing(&target.digest) =>
+            {
+                self.publish(slot, target.clone(), Some(request));
+            }
+            _ => {
+                if !self.is_controller(slot) {
+                    self.observer.coverage.count("command at a seeds-only agent");
+                }
                 self.run_command(slot, request);
             }
         }
@@ -75,7 +130,7 @@ impl Cluster {
         let holder = if is_bridge { self.pick(&BRIDGES)? } else { operator };
         let by = |holder, intent| Some(Request { holder, channel, intent });
         let Some(current) = state.directive else {
-            let target = self.publish(channel, None);
+            let target = self.build(channel, None);
             return by(holder, Intent::Release { target, pace: None, watch: false });
         };
         if is_over {
@@ -114,9 +169,14 @@ impl Cluster {
         match self.chance.below(20) {
             0 => by(operator, Intent::Freeze(true)),
             1..=7 => by(holder, self.rollback(&current, is_bridge)?),
+            // It may no longer be retained.
+            8 | 9 => {
+                let target = self.pick(&self.versions.of(channel))?;
+                by(operator, Intent::Release { target, pace: None, watch: false })
+            }
             _ => {
                 let flaw = self.pick(&FLAWS).filter(|_| self.chance.percent(40));
-                let (target, pace) = (self.publish(channel, flaw), self.pace());
+                let (target, pace) = (self.build(channel, flaw), self.pace());
                 let pace =
                     pace.filter(|_| holder != Holder::StagedBridge && self.chance.percent(65));
                 if is_bridge {
@@ -178,16 +238,9 @@ impl Cluster {
         Some(pace)
     }
 
-    /// Uploads a new version to every running agent, so that it cannot be lost. Other nodes fetch it.
-    fn publish(&mut self, channel: &str, flaw: Option<Flaw>) -> BundleRef {
-        let bundle = self.versions.build(channel, flaw, &mut self.chance);
-        for slot in self.running() {
-            self.world.nodes[slot].disk.add_bundle(&bundle);
-            let blobs = bundle.blobs.iter().map(|(blob, _)| *blob).collect();
-            self.world
-                .tell(slot, Input::BundleAdded { head: bundle.head.clone(), blobs, trace: None });
-        }
-        self.log(format!("{} is published with the flaw {flaw:?}", bundle.head.bundle.version));
-        bundle.head.bundle
+    fn build(&mut self, channel: &str, flaw: Option<Flaw>) -> BundleRef {
+        let version = self.versions.build(channel, flaw, &mut self.chance);
+        self.log(format!("{} is built with the flaw {flaw:?}", version.version));
+        version
     }
 }

@@ -44,11 +44,7 @@ impl Cluster {
             Intent::Abort => command::abort(&now)?,
             _ => now.versions.first().cloned().ok_or_else(|| Failure::usage("no version"))?,
         };
-        // A rerun may name a version that has been garbage-collected since.
-        let is_stored = node.core.replica().bundle(&target.digest).is_some_and(|one| one.complete);
-        if matches!(request.intent, Intent::Release { .. }) && !is_stored {
-            return Err(Failure::usage(format!("the agent does not have {}", target.version)));
-        }
+        entry.must_fetch = !self.is_on_disk(slot, &target.digest);
         entry.rollback = self.entitled_rollback(slot, request, &target);
         let change = decide(request, target.clone(), (&now, &status), author, seed)?;
         let step = match &change {
@@ -101,12 +97,16 @@ impl Cluster {
             _ => return None,
         };
         let current = self.processes[slot].as_ref()?.truth.directive(request.channel)?;
-        let is_retained = current.standing().any(|version| version == target);
+        let mut holders = self.controllers().into_iter().chain([slot]);
+        let is_retained = current.standing().any(|version| version == target)
+            && holders.any(|holder| self.is_on_disk(holder, &target.digest));
         // Only an operator may release a version again that was itself rolled back.
         let is_forbidden = request.holder.role() == Role::Bridge
             && current.quarantined.iter().any(|one| one.version == *target);
-        let is_served =
-            self.processes.iter().flatten().any(|one| one.truth.served(request.channel).is_some());
+        let is_served = self.processes[self.slots()]
+            .iter()
+            .flatten()
+            .any(|one| one.truth.served(request.channel).is_some());
         let works = is_retained && is_served && self.versions.stages(&target.digest);
         (works && !is_forbidden && request.holder.may_write(request.channel)).then_some(kind)
     }

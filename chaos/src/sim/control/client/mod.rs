@@ -1,7 +1,9 @@
 //! The command line and the bridge: each command submits a change, polls its agent and exits.
 
 mod change;
+mod durable;
 mod kill;
+mod publish;
 mod request;
 mod wait;
 
@@ -14,6 +16,7 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
 pub(super) use self::kill::RULES;
+pub(super) use self::publish::Publish;
 pub(super) use self::request::{Intent, Request};
 use super::cluster::{Cluster, Event};
 use crate::timeline::Command;
@@ -76,6 +79,7 @@ impl Cluster {
             claim: None,
             counted: Vec::new(),
             rollback: None,
+            must_fetch: false,
         };
         self.log(format!(
             "command {} starts: {}, {}",
@@ -146,6 +150,9 @@ impl Cluster {
             failure.map_or((Exit::Ok, String::new()), |one| (one.exit, one.message));
         let command = Command { ended: self.world.now, exit, message, ..command };
         self.log(command.to_string());
+        if exit == Exit::Ok {
+            self.acknowledge_command(&command);
+        }
         let coverage = &mut self.observer.coverage;
         coverage.count(format!("{} exit {}", request.intent.name(), exit as u8));
         if !request.holder.may_write(request.channel) {

@@ -69,6 +69,16 @@ impl Intent {
         }
     }
 
+    /// Whether it needs etcd, and therefore a controller.
+    pub(in crate::sim::control) fn is_ordered(&self) -> bool {
+        !matches!(
+            self,
+            Intent::Kill { .. }
+                | Intent::Unkill { .. }
+                | Intent::Rollback { break_glass: true, .. }
+        )
+    }
+
     /// Whether it waits for the end of a staged rollout.
     pub(super) fn follows_rollout(&self) -> bool {
         matches!(self, Intent::Release { watch: true, .. } | Intent::Reconcile { .. })

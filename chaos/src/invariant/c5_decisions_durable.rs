@@ -1,0 +1,237 @@
+//! C5: an acknowledged release, kill or revocation survives the loss of etcd. Once it is reported as durable,
+//! etcd has it, and it survives the loss of every disk; such a kill is in effect again before any version is.
+//!
+//! A decision may be replaced by a later one, and ends when its signer is revoked. Revoking `controller.key`
+//! ends nothing: controllers sign those directives again.
+
+use std::time::Duration;
+
+use cairn_gossip::Time;
+use cairn_merkle::Digest;
+use cairn_types::durability::Decisions;
+
+use super::Violation;
+use crate::timeline::{
+    DETECTION_LATENCY, Decision, EtcdHealth, Loss, Lost, NodeState, REPORT_LATENCY, Snapshot,
+    StatusCheck, Stored, Subject, Timeline, before,
+};
+
+/// How long a connected fleet may take to recover: a leader's lease or a periodic pass (5 s), joining (6 s) and
+/// a report (3 s).
+const RECOVERY_LATENCY: Duration = Duration::from_secs(14);
+
+/// Adds a violation for every decision that is lost, or is reported as durable too early.
+pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
+    let mut violate = |at, message| found.push(Violation { invariant: "C5", at, message });
+    for decision in &timeline.decisions {
+        if let Some(at) = decision.durable.filter(|at| !was_stored(timeline, decision, *at)) {
+            violate(
+                at,
+                format!("{:?} is reported as durable, but etcd lacks it", decision.subject),
+            );
+        }
+    }
+    for (place, loss) in timeline.losses.iter().enumerate() {
+        let next = timeline.losses.get(place + 1).map_or(Time(u64::MAX), |next| next.at);
+        let mut decisions = timeline.decisions.iter();
+        if let Some((at, problem)) = decisions.find_map(|one| unguarded(timeline, one, loss, next))
+        {
+            violate(at, format!("after the loss of every disk, {problem}"));
+        }
+        let times = timeline.checks.iter().map(|check| check.at);
+        let mut times = times.filter(|at| (loss.at.plus(RECOVERY_LATENCY)..next).contains(at));
+        // Later decisions hide a lost one, so the earliest moment is the strictest.
+        let Some(at) = times.find(|at| has_recovered(timeline, *at)) else { continue };
+        let what = if matches!(loss.lost, Lost::Etcd) { "etcd" } else { "every disk" };
+        let lost = timeline.decisions.iter().filter_map(|one| lost(timeline, one, loss, at));
+        for problem in lost.chain(unserved(timeline, loss, at)) {
+            violate(at, format!("after the loss of {what}, {problem}"));
+        }
+    }
+    for check in &timeline.checks {
+        if let Some(problem) = unsigned(timeline, check.at).or_else(|| unreported(timeline, check))
+        {
+            return violate(check.at, problem);
+        }
+    }
+}
+
+/// Whether etcd had a decision at some moment until `at`, or a revocation or an unkill has ended it.
+fn was_stored(timeline: &Timeline, decision: &Decision, at: Time) -> bool {
+    let mut past = timeline.during(decision.made, at).iter();
+    past.any(|fleet| is_in_etcd(timeline, &fleet.stored, &decision.subject))
+        || has_ended(timeline, decision, at)
+}
+
+/// Whether a controller has reached etcd and all nodes for long enough.
+fn has_recovered(timeline: &Timeline, at: Time) -> bool {
+    let from = before(at, RECOVERY_LATENCY);
+    let is_whole =
+        |fleet: &Snapshot| fleet.partition.is_none() && fleet.etcd == EtcdHealth::Healthy;
+    timeline.during(from, at).iter().all(is_whole)
+        && timeline.is_undisturbed(before(at, DETECTION_LATENCY), at)
+        && steady(timeline, at).any(|node| node.is_controller)
+}
+
+/// The nodes that have run during the whole recovery that ends `at`.
+fn steady(timeline: &Timeline, at: Time) -> impl Iterator<Item = &NodeState> {
+    let nodes = timeline.at(at).into_iter().flat_map(|fleet| &fleet.nodes).map(AsRef::as_ref);
+    nodes.filter(move |node: &&NodeState| {
+        timeline.always(node.process, (before(at, RECOVERY_LATENCY), at), |_, _| true)
+    })
+}
+
+/// Who lacks a decision that must have survived a loss.
+fn lost(timeline: &Timeline, decision: &Decision, loss: &Loss, at: Time) -> Option<String> {
+    let subject = &decision.subject;
+    let then = timeline.at(before(loss.at, Duration::from_nanos(1)))?;
+    let must_survive = match loss.lost {
+        _ if decision.acknowledged >= loss.at => false,
+        Lost::Etcd => steady(timeline, at).any(|survivor| {
+            let mut nodes = then.nodes.iter();
+            nodes.any(|node| node.id == survivor.id && has_surely(timeline, node, decision))
+        }),
+        Lost::Disks { .. } => is_archived(timeline, decision, loss),
+    };
+    if !must_survive || has_ended(timeline, decision, at) {
+        return None;
+    }
+    if let Some(node) = steady(timeline, at).find(|node| !is_in_effect(node, subject)) {
+        return Some(format!("{} lacks {subject:?}", node.name));
+    }
+    let is_stored = is_in_etcd(timeline, &timeline.at(at)?.stored, subject);
+    (!is_stored).then(|| format!("etcd lacks {subject:?}"))
+}
+
+/// Whether etcd has a decision at the time of a loss, or the fleet has said so and etcd has lost nothing since.
+fn is_archived(timeline: &Timeline, decision: &Decision, loss: &Loss) -> bool {
+    let since = decision.made..loss.at;
+    let is_etcd = |other: &Loss| matches!(other.lost, Lost::Etcd) && since.contains(&other.at);
+    let is_promised = decision.durable.is_some_and(|durable| durable < loss.at)
+        && !timeline.losses.iter().any(is_etcd);
+    is_promised
+        || timeline
+            .at(loss.at)
+            .is_some_and(|then| is_in_etcd(timeline, &then.stored, &decision.subject))
+}
+
+/// When and where games read a version without a durable kill, between the loss of every disk and `until`.
+fn unguarded(
+    timeline: &Timeline,
+    decision: &Decision,
+    loss: &Loss,
+    until: Time,
+) -> Option<(Time, String)> {
+    let (Subject::Kill { channel, rule, id }, Lost::Disks { .. }) = (&decision.subject, &loss.lost)
+    else {
+        return None;
+    };
+    let until =
+        before(timeline.kill_ended(id).unwrap_or(until).min(until), Duration::from_nanos(1));
+    if decision.acknowledged >= loss.at || until < loss.at || !is_archived(timeline, decision, loss)
+    {
+        return None;
+    }
+    timeline.during(loss.at, until).iter().find_map(|fleet| {
+        let node = fleet.nodes.iter().find(|node| {
+            node.served(channel).is_some_and(|state| state.serving.is_some())
+                && !node.disables(channel, rule)
+        })?;
+        Some((fleet.at, format!("{} serves {channel} before it disables {rule}", node.name)))
+    })
+}
+
+/// Whether a node has this very decision or a successor. Its rule may be disabled by another kill.
+fn has_surely(timeline: &Timeline, node: &NodeState, decision: &Decision) -> bool {
+    match &decision.subject {
+        Subject::Kill { id, .. } => successors(timeline, id).any(|id| node.kills.contains(id)),
+        subject => is_in_effect(node, subject),
+    }
+}
+
+fn is_in_effect(node: &NodeState, subject: &Subject) -> bool {
+    match subject {
+        Subject::Change { channel, generation } => {
+            node.directive(channel).is_some_and(|known| known.generation >= *generation)
+        }
+        Subject::Kill { channel, rule, .. } => {
+            node.served(channel).is_none() || node.disables(channel, rule)
+        }
+        Subject::Revocation { serial } => node.key_serial >= *serial,
+    }
+}
+
+fn is_in_etcd(timeline: &Timeline, stored: &Stored, subject: &Subject) -> bool {
+    match subject {
+        Subject::Change { channel, generation } => {
+            stored.records.get(*channel).is_some_and(|record| record.generation >= *generation)
+        }
+        Subject::Kill { id, .. } => successors(timeline, id).any(|id| stored.kills.contains(id)),
+        Subject::Revocation { serial } => stored.key_serial >= *serial,
+    }
+}
+
+/// A kill record, and those that saw it.
+fn successors<'a>(timeline: &'a Timeline, id: &'a Digest) -> impl Iterator<Item = &'a Digest> {
+    timeline.kills.iter().filter(|one| one.id == *id || one.saw.contains(id)).map(|one| &one.id)
+}
+
+/// Whether an operator has ended a decision by `at`: with an unkill, or by revoking a signer of it or of its
+/// successor.
+fn has_ended(timeline: &Timeline, decision: &Decision, at: Time) -> bool {
+    match &decision.subject {
+        Subject::Change { channel, .. } => timeline.during(decision.made, at).iter().any(|fleet| {
+            fleet.stored.records.get(*channel).is_some_and(|record| record.is_revoked)
+                || fleet.nodes.iter().any(|node| node.channels[channel].is_revoked)
+        }),
+        Subject::Kill { id, .. } => timeline.kill_ended(id).is_some_and(|ended| ended <= at),
+        Subject::Revocation { .. } => false,
+    }
+}
+
+/// A node that does not serve its desired version, although etcd had the content when the disks were lost.
+fn unserved(timeline: &Timeline, loss: &Loss, at: Time) -> Option<String> {
+    let Lost::Disks { archived } = &loss.lost else { return None };
+    let then = &timeline.at(loss.at)?.stored;
+    steady(timeline, at).find_map(|node| {
+        then.records.iter().find_map(|(channel, record)| {
+            let state = node.served(channel).filter(|state| !state.is_revoked)?;
+            let directive = state.directive.as_ref().filter(|one| one.rollout.is_none())?;
+            let is_due = !record.is_revoked
+                && directive.generation == record.generation
+                && archived.contains(&record.target);
+            (is_due && !node.serves(channel, &record.target)).then(|| {
+                format!("{} does not serve {} on {channel}", node.name, directive.target.version)
+            })
+        })
+    })
+}
+
+/// A desired version that has long been only on disks, which `status` does not report.
+fn unreported(timeline: &Timeline, check: &StatusCheck) -> Option<String> {
+    let period = before(check.at, RECOVERY_LATENCY)..=check.at;
+    let mut unarchived =
+        check.unarchived.iter().filter(|_| !check.pending.contains(&Decisions::Content));
+    let digest = unarchived.find(|digest| {
+        let mut recent = timeline.checks.iter().filter(|other| period.contains(&other.at));
+        recent.all(|other| other.unarchived.contains(digest))
+    })?;
+    let agent = steady(timeline, check.at).find(|node| node.process == check.agent)?;
+    timeline.is_calm(*period.start(), check.at).then_some(())?;
+    has_recovered(timeline, check.at).then(|| {
+        format!("{} does not report that the desired version {digest:?} is not in etcd", agent.name)
+    })
+}
+
+/// A controller that has a valid key, and keeps a record that only the previous `controller.key` invalidates.
+fn unsigned(timeline: &Timeline, at: Time) -> Option<String> {
+    timeline.at(at)?.nodes.iter().find_map(|node| {
+        let (channel, _) = node.channels.iter().find(|(channel, state)| {
+            state.needs_countersignature
+                && timeline.always(node.process, (before(at, REPORT_LATENCY), at), |_, then| {
+                    then.has_controller_key && then.channels[*channel].needs_countersignature
+                })
+        })?;
+        Some(format!("{} does not sign {channel} again with the new controller.key", node.name))
+    })
+}

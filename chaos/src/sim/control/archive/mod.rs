@@ -1,0 +1,188 @@
+//! A controller's passes over the archive. `cairn_control::archive` makes the decisions.
+//!
+//! Each pass is one event: it reads etcd, compares and writes without interruption.
+
+mod content;
+mod records;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use cairn_control::archive::identity::{self, Claim, Foreign};
+use cairn_control::{Snapshot, durability, election};
+use cairn_gossip::{FleetId, Time};
+use cairn_merkle::Digest;
+use cairn_types::durability::Skipped;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+
+use super::Bug;
+use super::cluster::{Cluster, Local};
+use super::etcd::OutOfSpace;
+use super::process::Node;
+use super::watch::Watch;
+
+/// How long the other watchers leave changed records to the archivist.
+const HEAD_START: Duration = Duration::from_millis(500);
+
+/// The passes that a watcher runs after each change and periodically.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Pass {
+    /// Over the identity, the notices and the history.
+    Records,
+    /// Over the content of versions.
+    Content,
+}
+
+/// What one pass leaves for the next.
+#[derive(Debug, Default)]
+pub(super) struct Archiver {
+    /// When each pass is scheduled.
+    due: BTreeMap<Pass, Time>,
+    /// The channels whose history has been reconciled since it last changed.
+    histories: BTreeSet<String>,
+    /// Since when each stored version has not been retained.
+    unretained: BTreeMap<Digest, Time>,
+    /// Whether the last pass over the content left nothing to do.
+    is_settled: bool,
+}
+
+/// Why a controller cannot use etcd.
+#[derive(Debug)]
+pub(super) enum Unusable {
+    Unreachable,
+    Foreign(Foreign),
+}
+
+impl From<Unusable> for Failure {
+    fn from(unusable: Unusable) -> Failure {
+        match unusable {
+            Unusable::Unreachable => Failure::new(Exit::Unreachable, "etcd is unreachable"),
+            Unusable::Foreign(why) => Failure::new(Exit::Unreachable, format!("the prefix {why}")),
+        }
+    }
+}
+
+impl Cluster {
+    fn archiver(&mut self, slot: usize) -> Option<&mut Archiver> {
+        Some(&mut self.processes[slot].as_mut()?.archiver)
+    }
+
+    fn is_archivist(&self, slot: usize) -> bool {
+        self.processes[slot].as_ref().is_some_and(|one| one.control.election().is_archivist())
+    }
+
+    fn snapshot(&mut self, slot: usize) -> Option<Snapshot> {
+        let Node { process, core, now } = self.node(slot)?;
+        Some(process.control.snapshot(core, &process.host, now))
+    }
+
+    /// Schedules a pass soon, if the node watches etcd.
+    pub(super) fn changed(&mut self, slot: usize, pass: Pass) {
+        let waits = pass == Pass::Records && !self.is_archivist(slot);
+        let delay = self.millis(2, 60) + if waits { HEAD_START } else { Duration::ZERO };
+        self.arm_pass(slot, pass, delay);
+    }
+
+    pub(super) fn channel_changed(&mut self, slot: usize, channel: &str) {
+        self.archiver(slot).map(|archiver| archiver.histories.remove(channel));
+        self.changed(slot, Pass::Records);
+        self.changed(slot, Pass::Content);
+    }
+
+    /// Anything may differ: etcd is back, or was emptied.
+    pub(super) fn all_changed(&mut self, slot: usize) {
+        self.archiver(slot).into_iter().for_each(|archiver| archiver.histories.clear());
+        self.changed(slot, Pass::Records);
+        self.changed(slot, Pass::Content);
+    }
+
+    /// Whether the node watches etcd, and has checked that it is its fleet's.
+    fn maintains_archive(&self, slot: usize) -> bool {
+        let process = self.processes[slot].as_ref().filter(|process| !process.host.is_leaving);
+        process.and_then(|process| process.watch.as_ref()).is_some_and(Watch::is_identified)
+    }
+
+    fn arm_pass(&mut self, slot: usize, pass: Pass, delay: Duration) {
+        let (due, maintains) = (self.world.now.plus(delay), self.maintains_archive(slot));
+        let Some(archiver) = self.archiver(slot).filter(|_| maintains) else { return };
+        if archiver.due.get(&pass).is_none_or(|armed| due < *armed) {
+            archiver.due.insert(pass, due);
+            self.after_at(delay, slot, Local::Pass(pass));
+        }
+    }
+
+    /// Runs a pass if it is due, and schedules the next one.
+    pub(super) fn run_pass(&mut self, slot: usize, pass: Pass) {
+        let now = self.world.now;
+        let archiver = self.archiver(slot).filter(|one| one.due.get(&pass) == Some(&now));
+        if archiver.and_then(|one| one.due.remove(&pass)).is_some() && self.maintains_archive(slot)
+        {
+            let period = match pass {
+                Pass::Records => self.maintain_records(slot),
+                Pass::Content => self.maintain_content(slot),
+            };
+            self.arm_pass(slot, pass, period);
+        }
+    }
+
+    /// Checks that the prefix is this fleet's, and claims it if it is nobody's. With `has_release`, a fleet
+    /// without an id gets one.
+    pub(super) fn identify(&mut self, slot: usize, has_release: bool) -> Result<(), Unusable> {
+        if !self.etcd.answers(self.world.network.side[slot]) {
+            return Err(Unusable::Unreachable);
+        }
+        let claimed = match self.claim(slot, has_release) {
+            Err(_) if self.has(Bug::PrefixNotChecked) => Ok(Ok(Vec::new())),
+            claimed => claimed,
+        };
+        let reason = claimed.as_ref().err().map(Foreign::to_string);
+        let Some(process) = self.processes[slot].as_mut() else { return Ok(()) };
+        if reason.is_some() {
+            process.watch.iter_mut().for_each(|watch| *watch = Watch::default());
+        }
+        if process.control.election().foreign() != reason.as_ref() {
+            reason.iter().for_each(|_| self.observer.coverage.count("foreign prefix refused"));
+            process.control.coordinator(election::Event::Foreign(reason));
+        }
+        self.checked(slot, "identity", claimed.map_err(Unusable::Foreign)?);
+        Ok(())
+    }
+
+    fn claim(&mut self, slot: usize, has_release: bool) -> Result<Outcome, Foreign> {
+        let founds = has_release || self.has(Bug::NewControllerFounds);
+        let founding = founds.then(|| FleetId(self.chance.bytes16()));
+        loop {
+            let (own, stored) =
+                (self.world.nodes[slot].disk.fleet, self.etcd.list(identity::PREFIX));
+            let Claim { fleet, create, skipped } =
+                identity::claim(Digest::of(b"root key"), own, founding, &stored)?;
+            self.world.join_fleet(slot, fleet)?;
+            let Some((key, value)) = create else { return Ok(Ok(skipped)) };
+            if let Err(refused) = self.etcd.write(&[(key, Some(value))]) {
+                return Ok(Err(refused));
+            }
+            self.all_changed(slot);
+        }
+    }
+
+    /// Reports the outcome of a pass over a part of the archive.
+    fn checked(&mut self, slot: usize, part: &str, outcome: Outcome) {
+        // Only this cluster's controllers write to the simulated etcd.
+        for Skipped { key, reason } in outcome.iter().flatten() {
+            self.world
+                .violate("C5", format!("the archive's own record {key} is skipped: {reason}"));
+        }
+        let result = outcome.map_err(|OutOfSpace| "database space exceeded".to_owned());
+        self.stored(slot, durability::Event::Checked { part: part.to_owned(), result });
+    }
+
+    pub(super) fn stored(&mut self, slot: usize, event: durability::Event) {
+        if let Some(process) = self.processes[slot].as_mut() {
+            process.control.stored(event);
+        }
+    }
+}
+
+/// The records that a pass skipped, or that etcd refused its writes.
+type Outcome = Result<Vec<Skipped>, OutOfSpace>;

@@ -1,0 +1,83 @@
+//! A host that arrives from another fleet with its disk: the same keys, its own fleet id, higher generations.
+//!
+//! It has a slot of its own, and is no part of the ground truth. It dials the fleet's nodes, and uses
+//! the fleet's etcd prefix if it is a controller. It never meets a node without an id, which would join its
+//! fleet.
+
+use cairn_control::admission::Known;
+use cairn_control::command::{self, Author, kill};
+use cairn_control::kill::Record;
+use cairn_gossip::{ChannelRecord, FleetId, Notice, Write};
+use cairn_merkle::Digest;
+use cairn_types::kills::Kills;
+
+use super::CHANNELS;
+use super::cluster::{Cluster, Local};
+use super::keys::Holder;
+use crate::sim::disk::{Asked, Change};
+
+/// The rule that the other fleet has disabled.
+const RULE: &str = "staging";
+/// The generation that its channels have passed. No run of this fleet gets there.
+const GENERATION: u64 = 1_000;
+
+impl Cluster {
+    pub(super) fn foreign_slot(&self) -> usize {
+        self.slots().end
+    }
+
+    pub(super) fn has_foreign_host(&self) -> bool {
+        self.machines[self.foreign_slot()].is_some()
+    }
+
+    /// Starts a foreign host. Its operator removes it some time later.
+    pub(super) fn add_foreign_host(&mut self, is_controller: bool) -> Option<()> {
+        self.observer.stored.fleet.filter(|_| !self.has_foreign_host())?;
+        let (slot, mut writes) = (self.foreign_slot(), Vec::new());
+        self.provision(slot, is_controller);
+        self.machines[slot].as_mut()?.keys = self.keys.clone();
+        for channel in CHANNELS {
+            let decided = self.foreign_decisions(slot, channel);
+            if decided.is_none() {
+                self.world.violate("C7", format!("the other fleet cannot release on {channel}"));
+            }
+            writes.extend(decided.into_iter().flatten().map(Change::Replica));
+        }
+        let disk = &mut self.world.nodes[slot].disk;
+        disk.fleet = Some(FleetId(self.chance.bytes16()));
+        disk.submit(Asked::Replica(0), writes);
+        disk.sync_one();
+        self.start(slot);
+        let stay = self.millis(8_000, 25_000);
+        self.after_at(stay, slot, Local::Exit { restarts: false });
+        Some(())
+    }
+
+    /// The writes of a release and a kill that the other fleet has made on a channel.
+    fn foreign_decisions(&mut self, slot: usize, channel: &str) -> Option<[Write; 3]> {
+        let key = self.keys.key(Holder::Admin);
+        let (actor, time_ms) = ("staging".to_owned(), self.world.now.as_millis());
+        let author = Author { actor, reason: "another fleet's decision".to_owned(), time_ms };
+        let version = self.versions.build(channel, None, &mut self.chance);
+        let bundle = self.versions.remove(&version.digest)?;
+        self.world.nodes[slot].disk.add_bundle(&bundle);
+        let known = Known { channel: channel.to_owned(), floor: GENERATION, ..Known::default() };
+        let now = known.view().ok()?;
+        let change = command::release(&now, version, None, false).ok()??;
+        let signed = key.sign_directive(&change.directive(&now, &author, None).ok()?).ok()?;
+        let record = ChannelRecord::following(None, signed);
+
+        let known = Kills { kills: Vec::new(), names: Vec::new(), fragments: Default::default() };
+        let kill = kill::disable(&known, channel, RULE, &author, false).ok()?;
+        let kill = Record { signed: key.sign(kill.encode().ok()?), kill };
+        let foreign = &mut self.observer.timeline.foreign;
+        foreign.versions.insert(bundle.head.bundle.digest);
+        foreign.kills.insert(Digest::of(&kill.signed.body));
+        foreign.rules.insert(RULE.to_owned());
+        Some([
+            Write::Head(bundle.head),
+            Write::Channel { name: channel.to_owned(), record },
+            Write::Notice { kind: Notice::KILL, name: kill.kill.register(), notice: kill.notice() },
+        ])
+    }
+}

@@ -1,0 +1,105 @@
+//! The ground truth of storage, read from etcd's values and from the disks without `cairn_control::archive`.
+
+use std::sync::Arc;
+
+use cairn_control::kill::Register;
+use cairn_gossip::{BundleRef, Directive, Notice};
+use cairn_merkle::Digest;
+use cairn_types::durability::Storage;
+
+use super::CHANNELS;
+use super::cluster::Cluster;
+use super::keys::KeyList;
+use crate::sim::bundle;
+use crate::timeline::{Gone, ProcessId, Publication, Stored, StoredRecord};
+
+impl Cluster {
+    /// Reads etcd again if its records or the newest key list have changed.
+    pub(super) fn inspect_etcd(&mut self) {
+        let state = (self.etcd.changes, self.keys.serial);
+        if std::mem::replace(&mut self.observer.inspected, state) == state {
+            return;
+        }
+        let notices = self.etcd.list("notice/").into_iter();
+        // The first byte of a value is its format.
+        let notices = notices.filter_map(|(_, value)| postcard::from_bytes(value.get(1..)?).ok());
+        let notices: Vec<Notice> = notices.collect();
+        let kills = notices.iter().filter(|notice| notice.kind == Notice::KILL);
+        let kills: Vec<Register> = kills.filter_map(|one| Register::decode(one).ok()).collect();
+        let kills = kills.iter().flat_map(Register::records);
+        let record = |channel: &str| {
+            let record = &self.etcd.entry(channel)?.record;
+            let Directive { generation, target, .. } =
+                Directive::decode(&record.newest()?.body).ok()?;
+            let is_revoked = self.keys.revokes(record);
+            Some((
+                channel.to_owned(),
+                StoredRecord { generation, target: target.digest, is_revoked },
+            ))
+        };
+        let fleet = self.etcd.get("identity/fleet".to_owned());
+        let serials = notices.iter().filter_map(KeyList::of).map(|list| list.serial);
+        let stored = Stored {
+            fleet: fleet.and_then(|(_, id)| str::from_utf8(&id).ok()?.parse().ok()),
+            records: CHANNELS.into_iter().filter_map(record).collect(),
+            key_serial: serials.max().unwrap_or(0),
+            kills: kills.map(|record| Digest::of(&record.signed.body)).collect(),
+        };
+        if *self.observer.stored != stored {
+            self.observer.stored = Arc::new(stored);
+        }
+    }
+
+    /// Whether etcd has a version's entry and all its fragments, each of which fits one chunk.
+    pub(super) fn is_in_etcd(&self, digest: &Digest) -> bool {
+        let value = |key| self.etcd.get(key).map(|(_, value)| value);
+        self.versions.bundle(digest).is_some_and(|bundle| {
+            let mut blobs = bundle.blobs.iter();
+            value(format!("bundle/{digest}")).is_some_and(|entry| entry.ends_with(&bundle.envelope))
+                && blobs.all(|(blob, bytes)| {
+                    value(format!("chunk/{}/0", blob.digest)).as_ref() == Some(bytes)
+                })
+        })
+    }
+
+    /// Whether the machine in a slot has a whole version on its disk.
+    pub(super) fn is_on_disk(&self, slot: usize, digest: &Digest) -> bool {
+        self.machines[slot].is_some() && bundle::stage(&self.world.nodes[slot].disk, digest).is_ok()
+    }
+
+    /// Whether etcd or any machine of the fleet has a version, running or not.
+    pub(super) fn exists(&self, digest: &Digest) -> bool {
+        self.slots().any(|slot| self.is_on_disk(slot, digest)) || self.is_in_etcd(digest)
+    }
+
+    /// Records the desired versions that no longer exist.
+    pub(super) fn inspect_content(&mut self) {
+        let nodes = self.processes[self.slots()].iter().flatten().map(|process| &process.truth);
+        let channels = nodes.flat_map(|node| node.channels.values());
+        let mut desired: Vec<Digest> =
+            channels.filter_map(|state| Some(state.directive.as_ref()?.target.digest)).collect();
+        desired.sort_unstable();
+        desired.dedup();
+        let from = self.world.now;
+        for digest in desired {
+            if !self.observer.timeline.is_gone(&digest, from) && !self.exists(&digest) {
+                self.observer.timeline.gone.push(Gone { digest, from, until: None });
+            }
+        }
+    }
+
+    pub(super) fn record_publication(
+        &mut self,
+        agent: ProcessId,
+        version: BundleRef,
+        claim: Storage,
+    ) {
+        let BundleRef { digest, version, .. } = version;
+        let machines = self.slots().filter(|slot| self.machines[*slot].is_some());
+        let lacking = machines.filter(|slot| !self.is_on_disk(*slot, &digest));
+        let lacking = lacking.map(|slot| self.name(slot)).collect();
+        let (at, is_in_etcd) = (self.world.now, self.is_in_etcd(&digest));
+        let publication = Publication { at, agent, version, claim, is_in_etcd, lacking };
+        self.observer.timeline.publications.push(publication);
+    }
+}

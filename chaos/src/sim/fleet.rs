@@ -1,0 +1,47 @@
+//! Links stay within one fleet: the handshake refuses a peer of another one.
+//!
+//! A real node that joins a fleet repeats its hello on every link, ahead of anything of that fleet. Here its
+//! peers learn the id at once, which is the same order.
+
+use cairn_control::archive::identity::{Foreign, meet};
+use cairn_gossip::FleetId;
+
+use super::network::State;
+use super::traffic::SOON;
+use super::world::World;
+
+impl World {
+    /// Exchanges the fleet ids of two nodes, and returns whether they accept each other.
+    pub(super) fn shake_hands(&mut self, one: usize, other: usize) -> bool {
+        let fleets = [other, one].map(|node| self.nodes[node].disk.fleet);
+        let is_accepted =
+            self.join_fleet(one, fleets[0]).is_ok() && self.join_fleet(other, fleets[1]).is_ok();
+        self.refused_handshakes += u64::from(!is_accepted);
+        is_accepted || self.ignores_fleets
+    }
+
+    /// A node adopts a fleet's id unless it has one, and tells its peers.
+    pub(super) fn join_fleet(
+        &mut self,
+        node: usize,
+        fleet: Option<FleetId>,
+    ) -> Result<(), Foreign> {
+        let own = &mut self.nodes[node].disk.fleet;
+        let fleet = meet(*own, fleet)?;
+        if std::mem::replace(own, fleet) == fleet {
+            return Ok(());
+        }
+        let states: Vec<State> = self.nodes[node].links.values().map(|link| link.state).collect();
+        for state in states {
+            let State::Up(number) = state else { continue };
+            let connection = &self.network.connections[number];
+            let side = connection.side_of(node);
+            let peer = connection.ends[1 - side];
+            let arrives = !connection.lost[side] && self.nodes[peer.node].lives(peer.life);
+            if arrives && self.join_fleet(peer.node, fleet).is_err() {
+                self.break_up(number, [true; 2], SOON);
+            }
+        }
+        Ok(())
+    }
+}
