@@ -2,8 +2,9 @@
 
 use anyhow::{Context, Result, ensure};
 use cairn_harness::deadline;
+use serde_json::json;
 
-use crate::control::fixture::{Cluster, PROD, Role, assert_contains, eventually, exit};
+use crate::control::fixture::{Cluster, PROD, Role, assert_contains, eventually, exit, items};
 
 /// How many versions of each rule set are retained.
 const RETAINED: usize = 16;
@@ -13,10 +14,24 @@ async fn assert_refused(cluster: &Cluster, channel: &str, command: &str) -> Resu
     let before = cluster.record(channel).await?;
     let cli = cluster.cli(0)?.channel(channel);
     let error = cli.stderr(exit::USAGE, &format!("{command} --reason test")).await?;
-    assert_contains(&error, &["is gone", "publish it again"])?;
+    assert_contains(&error, &["is missing", "publish it again"])?;
     let after = cluster.record(channel).await?;
     ensure!(after == before, "the channel changed from {before} to {after}");
     Ok(())
+}
+
+/// Waits until no agent has a blocker, and all report that only the desired version is not in etcd.
+async fn await_only_content_pending(cluster: &Cluster) -> Result<()> {
+    eventually(async || {
+        for agent in cluster.running() {
+            let status = cluster.status(agent).await?;
+            let (pending, blockers) = (&status["durability"]["pending"], &status["blockers"]);
+            ensure!(*pending == json!(["content"]), "pending at node-{agent}: {pending}");
+            ensure!(items(blockers).is_empty(), "blockers at node-{agent}: {blockers}");
+        }
+        Ok(())
+    })
+    .await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -70,7 +85,7 @@ async fn lost_content_is_reported_and_repaired_by_publishing_again() -> Result<(
     cluster.cli(0)?.ok(&pending).await?;
     cluster.release(PROD, "1.0.0").await?;
     cluster.release(PROD, "2.0.0").await?;
-    cluster.await_durable().await?;
+    await_only_content_pending(&cluster).await?;
 
     cluster.lose_all_disks().await?;
     cluster.await_version(0, PROD, "1.0.0").await?;
@@ -81,8 +96,7 @@ async fn lost_content_is_reported_and_repaired_by_publishing_again() -> Result<(
 
     cluster.cli(0)?.ok(&desired).await?;
     cluster.await_live(PROD, "2.0.0").await?;
-    cluster.await_unblocked(0).await?;
-    cluster.await_unblocked(1).await?;
+    await_only_content_pending(&cluster).await?;
     cluster.cli(0)?.ok(&pending).await?;
     cluster.release(PROD, "3.0.0").await?;
     cluster.assert_live(PROD, "3.0.0").await
