@@ -60,7 +60,11 @@ fn unreported(timeline: &Timeline, check: &StatusCheck) -> Option<String> {
                 && blocker.channel.as_deref() == Some(channel)
         });
         let is_due = (agent.is_controller || state.is_served)
-            && [from, check.at].iter().all(|at| timeline.is_gone(&target.digest, *at))
+            && timeline.gone.iter().any(|gone| {
+                gone.digest == target.digest
+                    && gone.from <= from
+                    && gone.until.is_none_or(|until| check.at < until)
+            })
             && timeline.always(check.agent, (from, check.at), |_, agent| {
                 agent.directive(channel).is_some_and(|then| then.target == *target)
             });

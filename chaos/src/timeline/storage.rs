@@ -116,7 +116,7 @@ pub struct Gone {
     pub digest: Digest,
     /// When that was first observed.
     pub from: Time,
-    /// When a backup of etcd may have brought it back.
+    /// When it was observed again: a backup of etcd, or a node's cache of recent transfers, still had it.
     pub until: Option<Time>,
 }
 

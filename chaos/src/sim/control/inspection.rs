@@ -72,7 +72,7 @@ impl Cluster {
         self.slots().any(|slot| self.is_on_disk(slot, digest)) || self.is_in_etcd(digest)
     }
 
-    /// Records the desired versions that no longer exist.
+    /// Records the desired versions that no longer exist, and those that exist again.
     pub(super) fn inspect_content(&mut self) {
         let nodes = self.processes[self.slots()].iter().flatten().map(|process| &process.truth);
         let channels = nodes.flat_map(|node| node.channels.values());
@@ -81,6 +81,11 @@ impl Cluster {
         desired.sort_unstable();
         desired.dedup();
         let from = self.world.now;
+        let mut gone = std::mem::take(&mut self.observer.timeline.gone);
+        for period in gone.iter_mut().filter(|period| period.until.is_none()) {
+            period.until = self.exists(&period.digest).then_some(from);
+        }
+        self.observer.timeline.gone = gone;
         for digest in desired {
             if !self.observer.timeline.is_gone(&digest, from) && !self.exists(&digest) {
                 self.observer.timeline.gone.push(Gone { digest, from, until: None });

@@ -42,12 +42,6 @@ impl Cluster {
             .then_some(())?;
         self.record_loss(Lost::Etcd);
         self.etcd.replace(data);
-        let now = self.world.now;
-        self.observer
-            .timeline
-            .gone
-            .iter_mut()
-            .for_each(|gone| gone.until = gone.until.or(Some(now)));
         Some(())
     }
 
