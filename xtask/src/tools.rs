@@ -9,7 +9,8 @@ use crate::step::{cargo, run};
 /// Programs by the environment variable that the tests read.
 pub(crate) type Programs = Vec<(&'static str, PathBuf)>;
 
-/// An etcd server: `CAIRN_ETCD`, then `PATH`, then Debian's `etcd-server` unpacked below `target/tools`.
+/// An etcd server with `etcdctl` beside it: `CAIRN_ETCD`, then `PATH`, then Debian's packages unpacked
+/// below `target/tools`.
 ///
 /// # Errors
 /// What was tried, when none of them gives one.
@@ -22,18 +23,19 @@ pub(crate) fn etcd() -> Result<PathBuf, String> {
             Err(format!("CAIRN_ETCD names {}, which is not a file", named.display()))
         };
     }
-    if let Some(found) = on_path("etcd") {
+    let complete = |etcd: &PathBuf| etcd.is_file() && etcd.with_file_name("etcdctl").is_file();
+    if let Some(found) = on_path("etcd").filter(complete) {
         return Ok(found);
     }
     let unpacked = tools_dir().join("etcd").join("usr").join("bin").join("etcd");
-    if !unpacked.is_file() {
-        unpack_debian("etcd-server", &[], &tools_dir().join("etcd"))?;
+    if !complete(&unpacked) {
+        unpack_debian("etcd-server etcd-client", &[], &tools_dir().join("etcd"))?;
     }
-    if unpacked.is_file() {
+    if complete(&unpacked) {
         Ok(unpacked)
     } else {
         Err(format!(
-            "Debian's etcd-server has no {}; put an etcd on PATH or set CAIRN_ETCD",
+            "Debian's packages have no {} and etcdctl; put both on PATH or set CAIRN_ETCD",
             unpacked.display()
         ))
     }
