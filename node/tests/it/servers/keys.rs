@@ -323,7 +323,7 @@ fn a_running_agent_takes_new_keys_and_keeps_them_and_what_is_live() {
 
     // Another cluster's keys change nothing, and the agent says that somebody trusts them.
     keys.ok(&["new", "other"]);
-    keys.fails(&["send", "other", "--addr", addr], 3, &["is of the cluster", "this one is"]);
+    keys.fails(&["send", "other", "--addr", addr], 3, &["is for cluster", "this one is"]);
     let text = String::from_utf8(keys.cairn(&["status", "--addr", addr]).stdout).unwrap();
     assert!(text.contains("trust a different root key"), "{text}");
 

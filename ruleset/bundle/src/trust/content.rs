@@ -122,7 +122,7 @@ impl Draft {
                 let spent = self.revoked.iter().position(|revoked| revoked.valid.is_empty());
                 let spent = spent.ok_or_else(|| {
                     TrustError::malformed(format!(
-                        "{REVOKED_MAX} revoked keys, the limit, and of each something stays valid"
+                        "the limit of {REVOKED_MAX} revoked keys is reached; all have kept digests"
                     ))
                 })?;
                 self.revoked.remove(spent);
@@ -149,7 +149,7 @@ impl Draft {
         }
         if self.is_partial {
             return Err(TrustError::malformed(
-                "a newer Cairn wrote more into it than this one would keep",
+                "it has fields from a newer Cairn that this one would drop",
             ));
         }
         self.check()?;
@@ -358,7 +358,7 @@ mod tests {
         assert_eq!(keyring.list().entries[0].roles, [Role::Publisher]);
         assert_eq!(keyring.list().entries[1].roles, [Role::Operator]);
         let error = keyring.draft().sign(&SecretKey::from_seed([1; 32])).unwrap_err();
-        assert!(error.to_string().contains("a newer Cairn wrote more"), "{error}");
+        assert!(error.to_string().contains("fields from a newer Cairn"), "{error}");
     }
 
     #[test]

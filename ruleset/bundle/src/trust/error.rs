@@ -53,7 +53,7 @@ pub enum TrustError {
         max: usize,
     },
     /// The key list does not decode, or breaks a rule of its own.
-    #[error("the key list does not hold: {reason}")]
+    #[error("invalid key list: {reason}")]
     MalformedList {
         /// What is wrong.
         reason: String,

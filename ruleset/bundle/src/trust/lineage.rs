@@ -26,7 +26,7 @@ pub enum RootError {
         key: Digest,
     },
     /// Another next root may only be announced with the consent of the one announced now.
-    #[error("to announce another next root takes the signature of the announced one, {announced}")]
+    #[error("changing the next root requires the signature of the announced one, {announced}")]
     NeedsBoth {
         /// The digest of the announced key's 32 bytes.
         announced: Digest,
@@ -41,7 +41,7 @@ pub enum RootError {
     #[error("this changes neither the root nor the announced next root")]
     Unchanged,
     /// The cluster has used up its changes.
-    #[error("{ROOT_CHANGES_MAX} changes of the root, the limit")]
+    #[error("the limit of {ROOT_CHANGES_MAX} root changes is reached")]
     TooMany,
 }
 
@@ -56,7 +56,7 @@ impl RootError {
             }
             Self::BadSignature { .. } => "the list was altered, or not made by `cairn keys`",
             Self::Unchanged => "name another key, or leave it as it is",
-            Self::TooMany => "found a new cluster with `cairn keys new`",
+            Self::TooMany => "create a new cluster with `cairn keys new`",
         }
     }
 }

@@ -43,7 +43,7 @@ impl SignedKeyList {
     pub fn sign(root: &SecretKey, list: &KeyList) -> Result<SignedKeyList, TrustError> {
         list.check()?;
         if list.entries.iter().any(|entry| entry.roles.contains(&Role::Bridge)) {
-            return Err(TrustError::malformed("the role of a bridge takes a list of format 2"));
+            return Err(TrustError::malformed("the bridge role requires key list format 2"));
         }
         let list = postcard::to_stdvec(list).map_err(TrustError::malformed)?;
         SignedKeyList::seal(KEY_LIST_FORMAT, root, list)

@@ -31,7 +31,7 @@ pub enum Succession {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// It is of another cluster.
-    #[error("the key list is of the cluster {}, this one is {}", theirs.short(), ours.short())]
+    #[error("the key list is for cluster {}, but this one is {}", theirs.short(), ours.short())]
     OtherCluster {
         /// The id of ours.
         ours: Digest,
@@ -39,7 +39,7 @@ pub enum Refusal {
         theirs: Digest,
     },
     /// Its root, or the next one that it announces, contradicts what was announced before.
-    #[error("the key list names a root, or a next root, against what was announced here before")]
+    #[error("the key list's root or next root contradicts an earlier announcement")]
     Forked,
     /// A signature is missing or wrong, or the list breaks a rule.
     #[error(transparent)]
@@ -53,8 +53,8 @@ impl Refusal {
         match self {
             Self::OtherCluster { .. } => "use the key directory of this cluster",
             Self::Forked => {
-                "somebody has used a root key beside `cairn keys root`: let the announced next \
-                 root take over"
+                "a root key was used outside `cairn keys root`: let the announced next root \
+                 take over"
             }
             Self::Untrusted(error) => error.hint(),
         }
