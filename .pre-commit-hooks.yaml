@@ -18,7 +18,7 @@
 
 - id: cairn-check
   name: cairn check
-  description: The rule set has no mistakes. All its files are checked together.
+  description: The rule set has no errors. All its files are checked together.
   entry: cairn check
   args: [.]
   language: system

@@ -1,4 +1,4 @@
-//! The rivals on the one condition, each as its own manual says it is fastest.
+//! The baseline engines on the single condition, each configured as its manual recommends for speed.
 
 use cairn_ruleset::layout::{CTX_OFFSET, OUT_OFFSET};
 

@@ -1,5 +1,4 @@
-//! The settings of `cairn agent`: who wins, what is said about a mistake, and that `cairn config`
-//! says the same as the agent.
+//! The settings of `cairn agent`: precedence, error messages, and that `cairn config` agrees with the agent.
 
 use std::fs;
 use std::process::{Command, Output};

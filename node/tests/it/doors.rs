@@ -1,5 +1,4 @@
-//! One instant, one zone and one version give one answer, whichever door a game came through: the API's
-//! evaluation, the SDK's, and the bytes of generated code.
+//! The API, the SDK and generated code give the same result for the same instant, zone and version.
 
 use std::sync::Arc;
 

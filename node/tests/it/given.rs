@@ -1,5 +1,5 @@
-//! The real binary: what a designer gives to `eval` and `roll` (times, timers, misses, numbers), and
-//! what is said about mistakes in it.
+//! The inputs of `eval` and `roll` (times, timers, misses, numbers) and their error messages, on the real
+//! binary.
 
 use std::process::{Command, Output, Stdio};
 

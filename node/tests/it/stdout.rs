@@ -1,4 +1,4 @@
-//! What the command line says and does when nobody reads it, and when it cannot write.
+//! The CLI's behaviour when its output is closed or cannot be written.
 
 use std::fs::{self, OpenOptions};
 use std::path::Path;

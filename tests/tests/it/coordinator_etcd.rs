@@ -1,5 +1,4 @@
-//! The etcd coordinator on a real etcd: the conformance suite, and every way in which etcd goes
-//! away, forgets or lies.
+//! The etcd coordinator on a real etcd: the conformance suite, outages, data loss and invalid values.
 #![allow(clippy::disallowed_methods, reason = "real processes run on the real clock")]
 
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! A fleet on five hosts: one secret joins them, and nobody else hears a word.
+//! A fleet on five hosts: the cluster secret admits them, and a host without it receives nothing.
 
 use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};

@@ -1,4 +1,4 @@
-//! What is switched off reaches everybody, and who was away hears it before a new version goes live.
+//! Kill switches reach every node, and a rejoining node receives them before a new version goes live.
 #![allow(clippy::disallowed_methods, reason = "real processes run on the real clock")]
 
 use std::path::{Path, PathBuf};

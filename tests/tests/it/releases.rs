@@ -1,5 +1,5 @@
-//! Releases in steps on real agents: a bad version goes back by itself, a good one goes on, whoever
-//! leads.
+//! Staged rollouts on real agents: a bad version rolls back automatically, and a good one completes, also
+//! across a leader failover.
 #![allow(clippy::disallowed_methods, reason = "real processes run on the real clock")]
 
 use std::net::SocketAddr;

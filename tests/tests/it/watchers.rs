@@ -1,4 +1,4 @@
-//! Five agents watch etcd, whoever they are; a release reaches everybody without them, too.
+//! Five controllers watch etcd, and a release reaches every node even when they fail.
 
 use std::path::PathBuf;
 

@@ -1,7 +1,7 @@
 //! One node of chitchat: `chitchat-node ADDRESS SEED`.
 //!
-//! What it reads on a line it says to the cluster, as the value of one key of its own. Of what the
-//! cluster says it prints the number: `round-00000012-…` is a line with 12.
+//! It gossips each input line as the value of its own key, and prints the round number of each value that it
+//! receives: 12 for `round-00000012-…`.
 
 use std::net::SocketAddr;
 use std::time::Duration;

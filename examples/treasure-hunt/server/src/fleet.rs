@@ -1,4 +1,4 @@
-//! Events, through the agent on this machine: what one server's players do, and those of all servers hear.
+//! Publishes this server's events and consumes those of all servers, through the local agent.
 
 use std::time::Duration;
 

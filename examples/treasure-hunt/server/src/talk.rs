@@ -1,5 +1,5 @@
-//! Players: one line is what one does, and one line, beginning with `=`, is what comes of it. Lines that begin
-//! with `*` are news.
+//! The players' line protocol: each line is an action, and is answered by a line that begins with `=`. Lines
+//! that begin with `*` are fleet-wide announcements.
 
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};

@@ -1,5 +1,5 @@
-//! A rule that is switched off says so through every door, whatever happens to its version and to the
-//! agent, until somebody or its time switches it on again.
+//! Every interface reports a disabled rule, across new versions and agent restarts, until an `unkill` or
+//! the kill switch's expiry.
 
 use std::io::{BufRead as _, BufReader};
 use std::net::TcpStream;
@@ -294,7 +294,11 @@ fn a_rule_that_is_off_is_off_through_every_door_until_it_is_on_again() {
     agent.expect(&["cheer"], &["drop"]);
     let context = "{\"level\":5}";
     let asked = ["eval", "drop", "--context", context];
-    agent.says(&asked, 0, &["no rule fired (version 1.0.0)", "disabled by a kill switch: drop", "cairn kill"]);
+    agent.says(
+        &asked,
+        0,
+        &["no rule fired (version 1.0.0)", "disabled by a kill switch: drop", "cairn kill"],
+    );
     agent.says(&["roll", "chest"], 0, &["gold", "disabled by a kill switch: drop"]);
     agent.says(&["kill"], 0, &["hunt/prod  drop", "1/1", "alice", "drops twice"]);
     agent.says(&["status"], 0, &["! drop is disabled on hunt/prod, on 1/1 nodes, by alice"]);
@@ -375,7 +379,10 @@ fn what_is_wrong_switches_nothing_and_says_what_to_do() {
     kill(&["drop", "--reason", &"r".repeat(5_000)], &["shorten --reason"]);
     let other = home.path().join("other").display().to_string();
     assert!(cairn().args(["keys", "new", &other]).output().unwrap().status.success());
-    kill(&["drop", "--reason", "r", "--keys", &other], &["the kill switch was not changed", "operator key"]);
+    kill(
+        &["drop", "--reason", "r", "--keys", &other],
+        &["the kill switch was not changed", "operator key"],
+    );
     agent.says(
         &["unkill", "drop", "--reason", "r"],
         2,

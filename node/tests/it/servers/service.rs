@@ -1,4 +1,4 @@
-//! A real agent under a supervisor: what it tells over the notification socket.
+//! A real agent under a supervisor: its messages on the notification socket.
 
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};

@@ -1,4 +1,4 @@
-//! Releases and ways back by Helm and kubectl, through the bridge, to agents that run.
+//! Rollouts and rollbacks with Helm and kubectl, through the bridge, to running agents.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
