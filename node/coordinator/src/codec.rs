@@ -107,7 +107,7 @@ mod tests {
         refuse(&[], "empty");
         refuse(b"\x02rest", "format 2");
         refuse(&bytes[..bytes.len() - 1], "not a record");
-        refuse(&[bytes.as_slice(), b"x"].concat(), "1 bytes after");
+        refuse(&[bytes.as_slice(), b"x"].concat(), "1 trailing bytes");
         refuse(&vec![1; RECORD_BYTES_MAX + 1], "limit 65536");
         for cut in 0..bytes.len() {
             assert!(decode::<(u32, String)>(&bytes[..cut]).is_err());

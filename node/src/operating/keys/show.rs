@@ -97,6 +97,18 @@ struct Job {
     with: String,
 }
 
+impl Job {
+    /// The label in the table. `job` is a JSON value, which cannot change.
+    fn label(&self) -> &'static str {
+        match self.job {
+            "let it lead" => "run a controller",
+            "roll out and back" => "roll out and roll back",
+            "list and revoke keys" => "add and revoke keys",
+            job => job,
+        }
+    }
+}
+
 /// Shows it.
 ///
 /// # Errors
@@ -269,7 +281,7 @@ fn text(shown: &Shown) -> String {
     );
     let jobs = shown.can.iter().map(|job| {
         let ready = if job.ready { "yes" } else { "no" };
-        vec![job.job.to_owned(), ready.to_owned(), job.with.clone()]
+        vec![job.label().to_owned(), ready.to_owned(), job.with.clone()]
     });
     text.push_str(&output::table(&["WITH THIS DIRECTORY", "", ""], &jobs.collect::<Vec<_>>()));
     for problem in &shown.problems {

@@ -245,7 +245,7 @@ mod tests {
         check("/channels/0/rejected", rejected("fetch"), "channels", "cannot be fetched: too new");
         check("/members/1/down_ms", json!(5), "members", "down: bbbbbbbbbbbb");
         check("/members", json!([]), "members", "seeds are configured");
-        check("/keys/refused", json!("list of c1"), "members", "another root: list of c1");
+        check("/keys/refused", json!("list of c1"), "members", "root key: list of c1");
         check("/members/0/clock_ahead_ms", json!(-7_500), "clock", "8 s ahead of the peers'");
         check("/log/problem", json!("kept for 7 min only"), "log", "kept for 7 min only");
         let away = json!({"reachable": false, "detail": "no route", "leader": null});

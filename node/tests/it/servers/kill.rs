@@ -391,7 +391,7 @@ fn what_is_wrong_switches_nothing_and_says_what_to_do() {
     agent.expect(&["drop", "cheer"], &[]);
 
     // A rule that is to come is off when it comes.
-    agent.says(&["kill", "more", "--reason", "r", "--unchecked"], 0, &["more is off"]);
+    agent.says(&["kill", "more", "--reason", "r", "--unchecked"], 0, &["more is disabled"]);
     agent.says(&["unkill", "mroe", "--reason", "r"], 2, &["did you mean `more`?"]);
     release(&agent, "1.0.1", "rule \"more\" {\n  on = boss_kill\n  emit \"more\" {}\n}\n");
     agent.expect(&["drop", "cheer"], &["more"]);
