@@ -287,7 +287,7 @@ await look("went-back");
 await open("Roll back to 0.0.1");
 await look("back");
 await page.keyboard.press("Enter");
-await page.locator("#acts :focus", { hasText: "Go back" }).waitFor();
+await page.locator("#acts :focus", { hasText: "Roll back" }).waitFor();
 await open("Roll back to 0.0.1");
 // The reason contains markup, which must be shown as text.
 await send(SCRIPT);
@@ -299,7 +299,7 @@ await tabTo("rule");
 await page.keyboard.type("crypt_drop");
 await send("drops twice");
 await says(/crypt_drop is disabled: drops twice/);
-await page.locator("#off", { hasText: "Off on 20 of 20 nodes" }).waitFor();
+await page.locator("#off", { hasText: "Disabled on 20 of 20 nodes" }).waitFor();
 await page.locator("#deeds .well", { hasText: "cairn kill crypt_drop" }).waitFor();
 await look("killed");
 
@@ -324,7 +324,7 @@ check((await own.locator("form, .button").count()) === 0, "an agent's own page o
 // Without scripts there is the same to read.
 const plain = await (await browser.newContext({ javaScriptEnabled: false })).newPage();
 await plain.goto(`${given.agents[3]}/console`);
-check((await plain.locator("h1").innerText()).startsWith("All is well"), "nothing to read without scripts");
+check((await plain.locator("h1").innerText()).startsWith("Healthy"), "nothing to read without scripts");
 
 await large();
 
