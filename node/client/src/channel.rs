@@ -16,13 +16,15 @@ use crate::Client;
 const HEARD_WITHIN: Duration = Duration::from_secs(5);
 /// How often it is asked meanwhile.
 const LOOK_PERIOD: Duration = Duration::from_millis(20);
+/// How long a starting controller may take to find its peers and read its coordinator. A kill must not wait longer.
+const LOADED_WITHIN: Duration = Duration::from_secs(4);
 
 /// The channel that was named, else the only one that the agent serves.
 ///
 /// # Errors
 /// Exit code 2 when there are several, or none of that name.
 pub async fn resolve(client: &Client, named: Option<&str>) -> Result<String, Failure> {
-    let known: Status = client.read("/v1/status").await?;
+    let known = loaded_status(client).await?;
     let names: Vec<&str> = known.channels.iter().map(|known| known.channel.as_str()).collect();
     // A controller operates every channel of the fleet. Agents before 0.3 report no durability, and do not.
     if let Some(name) =
@@ -45,6 +47,22 @@ pub async fn resolve(client: &Client, named: Option<&str>) -> Result<String, Fai
             names.len()
         ))
         .hint(format!("add --channel; {}", suggest::hint("", names.iter().copied())))),
+    }
+}
+
+/// The agent's status. A controller that has just started first gets a moment to read its coordinator, because
+/// until then it may report that nothing is live.
+///
+/// # Errors
+/// As [`Client::read`].
+pub async fn loaded_status(client: &Client) -> Result<Status, Failure> {
+    let deadline = tokio::time::Instant::now() + LOADED_WITHIN;
+    loop {
+        let status: Status = client.read("/v1/status").await?;
+        if !status.is_loading() || tokio::time::Instant::now() >= deadline {
+            return Ok(status);
+        }
+        tokio::time::sleep(LOOK_PERIOD).await;
     }
 }
 

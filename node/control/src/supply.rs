@@ -28,7 +28,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// What the node should do to get a version.
 #[derive(Debug)]
 pub(crate) enum Step {
-    Ask(Input),
+    Ask(Box<Input>),
     Restore(Digest),
 }
 
@@ -91,7 +91,9 @@ impl Supply {
                 let first = usize::from(replica.own().node.0[0]) + search.rounds * ASKED_MAX;
                 let asked = suppliers.iter().cycle().skip(first % suppliers.len().max(1));
                 let asked = asked.take(ASKED_MAX.min(suppliers.len()));
-                steps.extend(asked.filter_map(|member| member.locate(*digest)).map(Step::Ask));
+                steps.extend(
+                    asked.filter_map(|member| member.locate(*digest)).map(Box::new).map(Step::Ask),
+                );
                 if may_restore && (suppliers.is_empty() || age >= RESTORE_AFTER) {
                     steps.push(Step::Restore(*digest));
                 }

@@ -111,9 +111,17 @@ pub(super) async fn apply(
             }
         }
     }
-    if break_glass {
+    let outcome = if break_glass {
         wait.active_without_coordinator(&goal).await
     } else {
         wait.active(&goal).await
-    }
+    };
+    outcome.map_err(|failure| match failure.exit {
+        Exit::Timeout => failure.hint(format!(
+            "the rollback is recorded and continues to propagate; `cairn rollback --to {}` waits again, \
+             while a plain `cairn rollback` would go back one more version",
+            goal.version
+        )),
+        _ => failure,
+    })
 }

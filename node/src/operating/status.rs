@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cairn_client::channel;
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -39,8 +40,12 @@ pub struct Args {
 /// # Errors
 /// Exit code 6 when there is no agent; with `--check` what is wrong ends with 3.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
+    let client = args.node.client()?;
+    if args.check {
+        channel::loaded_status(&client).await?;
+    }
     // `-o json` passes on the fields of a newer agent too.
-    let json: Value = args.node.client()?.read("/v1/status").await?;
+    let json: Value = client.read("/v1/status").await?;
     match format {
         Format::Json => output::json(&json)?,
         Format::Table => output::line(&show(&Status::deserialize(&json).map_err(|error| {

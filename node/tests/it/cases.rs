@@ -347,7 +347,12 @@ fn an_explanation_says_for_which_trigger_and_asks_for_what_is_read_alone() {
     };
     let either = "evaluated for fell; for another: --trigger open";
     says("condition.season", &[], "condition.season holds", either);
-    says("condition.season", &["--trigger", "open"], "condition.season holds", "evaluated for open");
+    says(
+        "condition.season",
+        &["--trigger", "open"],
+        "condition.season holds",
+        "evaluated for open",
+    );
     let level = ["--context", "{\"level\":40}"];
     says("condition.veteran", &level, "condition.veteran holds", either);
     says("chest.crown", &level, "chest.crown may drop", either);

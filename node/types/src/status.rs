@@ -26,6 +26,8 @@ pub struct Status {
     pub controller: bool,
     /// The id of its fleet; absent until the fleet's first release.
     pub fleet: Option<String>,
+    /// Why a seed, or a node that dials this one, is refused as part of another fleet.
+    pub foreign_peer: Option<String>,
     /// Whether it has just started and may not know all members yet.
     #[serde(default)]
     pub joining: bool,
@@ -95,6 +97,12 @@ pub struct Status {
 const CONTROLLERS_SHOWN_MAX: usize = 5;
 
 impl Status {
+    /// Whether this is a controller that still waits for its coordinator's first answer. With an empty disk, it
+    /// knows no channel until then.
+    pub fn is_loading(&self) -> bool {
+        self.controller && self.coordinator.detail.as_deref() == Some(NO_ANSWER_YET)
+    }
+
     /// The channels that this node or another one serves.
     pub fn fleet_channels(&self) -> std::collections::BTreeSet<&str> {
         let others =

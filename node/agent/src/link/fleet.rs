@@ -33,10 +33,9 @@ impl Links {
         self.greeter.etcd_first_until.send_if_modified(|until| until.take().is_some());
     }
 
-    /// The node of another fleet that keeps dialling this one, if there is one.
+    /// The latest refusal of another fleet's node that is a seed of this one, or keeps dialling it.
     pub fn foreign_peer(&self) -> Option<String> {
-        let (from, reason) = self.refusals.foreign()?;
-        Some(format!("a node at {from} is refused: {reason}; {}", identity::FIX))
+        self.refusals.foreign()
     }
 
     /// Tells a peer this node's fleet.

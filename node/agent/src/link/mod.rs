@@ -349,6 +349,7 @@ impl Links {
                 match (&target, reason.fault()) {
                     // Whoever set the seed wants to know; the core asks again and again.
                     (Target::Seed(addr), _) => {
+                        self.refusals.note_foreign(addr, &reason);
                         if self.unreached.len() >= SEEDS_KNOWN_MAX {
                             self.unreached.clear();
                         }

@@ -1,6 +1,7 @@
 //! Counts refused connections, and rate-limits their log lines.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -26,8 +27,8 @@ struct Known {
 /// Everything that others did wrong on links.
 pub(super) struct Refusals {
     known: Mutex<BTreeMap<(IpAddr, &'static str), Known>>,
-    /// The last node of another fleet, why it was refused, and when.
-    foreign: Mutex<Option<(IpAddr, String, Instant)>>,
+    /// The last refusal of a node of another fleet, and its time.
+    foreign: Mutex<Option<(String, Instant)>>,
     metrics: Arc<Metrics>,
 }
 
@@ -36,10 +37,17 @@ impl Refusals {
         Refusals { known: Mutex::default(), foreign: Mutex::default(), metrics }
     }
 
-    pub(super) fn foreign(&self) -> Option<(IpAddr, String)> {
-        let (from, reason, at) =
-            self.foreign.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
-        (at.elapsed() < FOREIGN_FOR).then_some((from, reason))
+    pub(super) fn foreign(&self) -> Option<String> {
+        let (refusal, at) = self.foreign.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
+        (at.elapsed() < FOREIGN_FOR).then_some(refusal)
+    }
+
+    /// Remembers `error` if it says that the node at `addr` belongs to another fleet.
+    pub(super) fn note_foreign(&self, addr: impl Display, error: &LinkError) {
+        if matches!(error, LinkError::OtherFleet(_)) {
+            *self.foreign.lock().unwrap_or_else(PoisonError::into_inner) =
+                Some((format!("a node at {addr} is refused: {error}"), Instant::now()));
+        }
     }
 
     /// A connection ended for this reason.
@@ -49,10 +57,7 @@ impl Refusals {
             return;
         };
         self.metrics.frame_refused();
-        if matches!(error, LinkError::OtherFleet(_)) {
-            *self.foreign.lock().unwrap_or_else(PoisonError::into_inner) =
-                Some((from, error.to_string(), Instant::now()));
-        }
+        self.note_foreign(from, error);
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         if known.len() >= KNOWN_MAX && !known.contains_key(&(from, fault)) {
             known.clear();

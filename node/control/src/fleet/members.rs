@@ -7,6 +7,7 @@ use cairn_types::duration::show;
 use cairn_types::status::{MemberChannel, MemberState, MemberStatus, Status, is_passing};
 
 use super::{Fleet, Lag, Member};
+use crate::archive::identity;
 use crate::channel::version_name;
 use crate::report::{Report, Served};
 
@@ -98,6 +99,7 @@ pub(crate) fn problems(status: &Status, disk_low: bool, lag: &Lag, now: Time) ->
             .iter()
             .map(|why| format!("other nodes trust a different root key: {why}")),
     );
+    all.extend(status.foreign_peer.iter().map(|why| format!("{why}; {}", identity::FIX)));
     // With others there, a seed that is gone harms nobody.
     if !status.members.iter().any(|member| member.alive) {
         let seeds = status.seeds.iter();

@@ -106,7 +106,7 @@ impl Control {
         let steps =
             self.supply.poll(replica, &self.fleet, may_restore, now).into_iter().map(|step| {
                 match step {
-                    Step::Ask(input) => Effect::Gossip(input),
+                    Step::Ask(input) => Effect::Gossip(*input),
                     Step::Restore(digest) => Effect::Restore(digest),
                 }
             });

@@ -1,5 +1,7 @@
 //! Checks of the agent and its peers. Pure: derives the checks from the agent's status.
 
+use cairn_control::archive::identity;
+use cairn_types::blocker::BlockerKind;
 use cairn_types::durability::{Decisions, Durability};
 use cairn_types::status::{
     ChannelStatus, CoordinatorStatus, FETCH_CODE, LogStatus, MemberState, MemberStatus,
@@ -17,7 +19,9 @@ pub(super) fn look(status: &Status, seeds_count: usize) -> Vec<Check> {
     checks.extend(members(status, seeds_count));
     checks.push(clock(&status.members));
     checks.push(log(status));
-    checks.extend(coordinator(&status.coordinator));
+    if status.blockers.iter().all(|one| one.kind != BlockerKind::ForeignFleet) {
+        checks.extend(coordinator(&status.coordinator));
+    }
     checks.extend(status.durability.iter().flat_map(durability));
     let blockers = status.blockers.iter();
     checks.extend(blockers.map(|one| Check::finding("blocked", &one.cause, &one.fix)));
@@ -76,6 +80,7 @@ fn members(status: &Status, seeds_count: usize) -> Vec<Check> {
             "compare `cairn keys show` on the trust directories of two hosts",
         ));
     }
+    checks.extend(status.foreign_peer.iter().map(|why| Check::finding(CHECK, why, identity::FIX)));
     let (gone, members): (Vec<_>, Vec<_>) =
         status.members.iter().partition(|member| member.down_ms.is_some());
     let down: Vec<_> =
@@ -96,7 +101,7 @@ fn members(status: &Status, seeds_count: usize) -> Vec<Check> {
             CHECK,
             format!("no peer is connected, although seeds are configured{reasons}"),
             "the agent's log has the cause for each address: a different cluster.key or root.pub, \
-             an incompatible release, or nothing listening on TCP port 7601",
+             an incompatible release, or nothing listening on that port",
         ));
     }
     if checks.is_empty() {
@@ -209,6 +214,7 @@ mod tests {
             }],
             "coordinator": {"reachable": true, "detail": null, "leader": "a".repeat(32)},
             "keys": {"refused": null},
+            "foreign_peer": null,
             "log": {
                 "events": 9, "bytes": 1 << 20, "bytes_max": 1 << 30, "age_ms": 1, "age_max_ms": 9,
                 "streams": 2, "streams_max": 16_384, "set_aside": 0, "problem": null,
@@ -246,6 +252,7 @@ mod tests {
         check("/members/1/down_ms", json!(5), "members", "down: bbbbbbbbbbbb");
         check("/members", json!([]), "members", "seeds are configured");
         check("/keys/refused", json!("list of c1"), "members", "root key: list of c1");
+        check("/foreign_peer", json!("a node is refused"), "members", "its own --etcd-prefix");
         check("/members/0/clock_ahead_ms", json!(-7_500), "clock", "8 s ahead of the peers'");
         check("/log/problem", json!("kept for 7 min only"), "log", "kept for 7 min only");
         let away = json!({"reachable": false, "detail": "no route", "leader": null});

@@ -271,6 +271,7 @@ async fn what_a_collector_does_not_take_is_said_once_and_counted() {
     assert!(said.contains("OTEL_EXPORTER_OTLP_PROTOCOL is ignored"), "{said}");
 
     takes.store(true, Ordering::Relaxed);
-    publish_until(api, "it span export resumed", async || log().contains("span export resumed")).await;
+    publish_until(api, "it span export resumed", async || log().contains("span export resumed"))
+        .await;
     assert!(!seen.lock().unwrap().is_empty());
 }

@@ -72,8 +72,12 @@ async fn host_moved_from_staging_is_refused_by_gossip_and_by_etcd() -> Result<()
     prod.copy(staging.state(0), "node-2").await?;
     prod.launch(agent).await?;
     eventually(async || {
-        let problems = prod.status(agent).await?["problems"].to_string();
-        assert_contains(&problems, &[&ours, &theirs, FIX])
+        for side in [0, agent] {
+            let status = prod.status(side).await?;
+            assert_contains(&status["foreign_peer"].to_string(), &[&ours, &theirs])?;
+            assert_contains(&status["problems"].to_string(), &[&ours, &theirs, FIX])?;
+        }
+        Ok(())
     })
     .await?;
     assert_undisturbed(&prod).await?;

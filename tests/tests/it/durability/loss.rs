@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use cairn_harness::deadline;
 
 use super::decisions::{self, Decisions};
-use crate::control::fixture::{Cluster, eventually};
+use crate::control::fixture::{Cluster, PROD, Role, eventually};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
@@ -17,6 +17,22 @@ async fn fleet_survives_the_loss_of_every_disk() -> Result<()> {
     decided.await_restored(&cluster).await?;
     decisions::roll_back(&cluster, "5.0.0").await?;
     cluster.await_unblocked(0).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn rollback_works_as_soon_as_a_controller_with_an_empty_disk_listens() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = Cluster::with_etcd(&[]).await?;
+    cluster.add(Role::Controller, &[PROD], &[]).await?;
+    decisions::release(&cluster, "1.0.0").await?;
+    decisions::release(&cluster, "2.0.0").await?;
+    cluster.await_durable().await?;
+
+    cluster.destroy_all().await?;
+    cluster.launch(0).await?;
+    cluster.cli(0)?.ok("rollback --reason test").await?;
+    cluster.assert_serves(0, PROD, "1.0.0").await
 }
 
 /// The keys of what a fleet stores, without those of its running processes.

@@ -22,6 +22,7 @@ impl EventLoop {
             seeds: self.io.peers.unreached_seeds(replica),
             keys: self.io.keys.status(),
             fleet: self.io.peers.fleet().map(|fleet| fleet.to_string()),
+            foreign_peer: self.io.peers.links().foreign_peer(),
             delivered_count: self.io.retention.delivered_count(),
             duplicates_count: stats.duplicates + stats.suppressed,
             log_bytes: log.bytes,
@@ -31,7 +32,6 @@ impl EventLoop {
             ..Status::default()
         };
         let mut status = self.control.status(&self.core, &self.io, base, now);
-        status.problems.extend(self.io.peers.links().foreign_peer());
         for channel in &mut status.channels {
             channel.staleness_ms = self.io.live.heard().staleness_ms();
         }

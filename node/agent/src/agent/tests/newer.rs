@@ -48,7 +48,8 @@ async fn a_newer_dialect_is_rejected_and_what_is_live_stays() {
     for agent in &fleet.agents {
         let rejection = rejected(agent, generation).await;
         assert_eq!(rejection.code, "stage.dialect");
-        let said = format!("rules are in dialect {}, this agent supports 1 to {DIALECT}", DIALECT + 1);
+        let said =
+            format!("rules are in dialect {}, this agent supports 1 to {DIALECT}", DIALECT + 1);
         assert!(rejection.reason.starts_with(&said), "{}", rejection.reason);
         let serves = agent.live(CHANNEL).unwrap();
         assert_eq!((serves.version(), serves.generation()), ("1.0.0", 1));
