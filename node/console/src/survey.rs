@@ -44,7 +44,7 @@ pub fn survey(answers: &Answers, memory: &mut Memory, now_ms: u64) -> View {
         version: channel.version.clone(),
         generation: channel.generation,
         frozen: channel.frozen,
-        decides: status.coordinator.reachable,
+        decides: status.coordinator.is_usable(),
         before: channel.before().map(|before| before.version.clone()),
         release,
         fleet: fleet(&placed, channel.version.as_deref(), memory.reached()),

@@ -161,6 +161,9 @@ fn summary(status: &Status) -> String {
     let alive = status.members.len() - down - count(MemberState::Stopped);
     let unwell = alive - count(MemberState::Up);
     let coordinator = match (status.coordinator.reachable, &status.coordinator.leader) {
+        (true, _) if !status.coordinator.is_usable() => {
+            format!("coordinator NOT USED ({})", or_dash(status.coordinator.detail.as_deref()))
+        }
         (true, Some(leader)) => format!("coordinator reachable, leader {}", short(leader)),
         (true, None) => "coordinator reachable, no leader".to_owned(),
         (false, _) => format!(

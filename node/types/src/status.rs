@@ -401,7 +401,7 @@ pub struct KeysStatus {
 pub struct CoordinatorStatus {
     /// Whether it answers: this node when that watches it, else others that do.
     pub reachable: bool,
-    /// Why not.
+    /// Why not, or why this node does not use it all the same.
     pub detail: Option<String>,
     /// The elected controller, if known.
     pub leader: Option<String>,
@@ -411,6 +411,13 @@ pub struct CoordinatorStatus {
     /// Whether a live member has `controller.key`: without one nobody moves a release in steps.
     #[serde(default = "yes")]
     pub moves_releases: bool,
+}
+
+impl CoordinatorStatus {
+    /// Whether it is reachable and belongs to this fleet.
+    pub fn is_usable(&self) -> bool {
+        self.reachable && self.detail.is_none()
+    }
 }
 
 /// What an agent of an earlier release does not say.

@@ -126,7 +126,7 @@ impl AgentHandle {
     /// reads the history when the channel changes, and another controller may add older generations later.
     pub async fn restore_history(&self, channel: &str) {
         let Some(archiver) = &self.shared.archiver else { return };
-        if self.status().await.is_ok_and(|status| status.coordinator.reachable) {
+        if self.status().await.is_ok_and(|status| status.coordinator.is_usable()) {
             let restored = async {
                 archiver.identify(false).await?;
                 archiver.reconcile_history(channel).await

@@ -121,7 +121,7 @@ impl Goal {
     /// # Errors
     /// Exit code 6 if the agent reaches neither the coordinator nor all nodes of the channel.
     pub fn check_current(&self, status: &Status) -> Result<(), Failure> {
-        if status.coordinator.reachable || self.tally(status).down.is_empty() {
+        if status.coordinator.is_usable() || self.tally(status).down.is_empty() {
             return Ok(());
         }
         let message = format!(

@@ -223,7 +223,8 @@ impl Election {
 
     /// The coordinator as this node sees it.
     pub fn status(&self) -> CoordinatorStatus {
-        let reachable = if self.watches() { self.answers() } else { self.others_reach };
+        let is_usable = if self.watches() { self.answers() } else { self.others_reach };
+        let is_connected = self.watch.as_ref().is_some_and(|watch| watch.unreachable.is_none());
         let why = || match &self.watch {
             _ if self.foreign.is_some() => "it belongs to another fleet".to_owned(),
             _ if self.lacks_controller => "no live member is a controller".to_owned(),
@@ -235,8 +236,8 @@ impl Election {
             _ => NO_ANSWER_YET.to_owned(),
         };
         CoordinatorStatus {
-            reachable,
-            detail: (!reachable).then(why),
+            reachable: is_usable || (self.foreign.is_some() && is_connected),
+            detail: (!is_usable).then(why),
             leader: self.leader.clone(),
             watches: self.watches(),
             moves_releases: self.has_key,

@@ -115,6 +115,29 @@ async fn second_cluster_on_a_prefix_is_refused() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
+async fn fleet_with_all_new_keys_continues_on_an_emptied_prefix() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = production().await?;
+    cluster.stop_all().await?;
+    std::fs::remove_dir_all(cluster.path("keys"))?;
+    cluster.offline_cli().ok("keys new keys").await?;
+    cluster.launch(0).await?;
+    cluster.await_blocker("foreign_fleet").await?;
+    let coordinator = &cluster.status(0).await?["coordinator"];
+    ensure!(coordinator["reachable"] == true, "{coordinator}");
+    assert_contains(&coordinator["detail"].to_string(), &["another fleet"])?;
+    cluster.await_version(0, PROD, "1.0.0").await?;
+
+    cluster.stop_all().await?;
+    cluster.etcd()?.restart_empty().await?;
+    cluster.start(0).await?;
+    decisions::release(&cluster, "2.0.0").await?;
+    cluster.assert_serves(0, PROD, "2.0.0").await?;
+    cluster.await_durable().await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn new_controller_on_an_emptied_etcd_does_not_lock_its_fleet_out() -> Result<()> {
     let _serial = deadline::lock();
     let mut cluster = decisions::start(Cluster::with_etcd(&[]).await?, 1, 1).await?;

@@ -62,10 +62,11 @@ impl EventLoop {
         let coordinator = self.control.election().status();
         checks.push(Check {
             name: "coordinator".to_owned(),
-            ok: coordinator.reachable,
+            ok: coordinator.is_usable(),
             required: false,
             detail: match coordinator.detail {
                 None => "reachable".to_owned(),
+                Some(reason) if coordinator.reachable => format!("not used: {reason}"),
                 Some(reason) => format!("unreachable: {reason}; live versions keep serving"),
             },
         });
@@ -105,7 +106,7 @@ impl EventLoop {
 
     pub(super) fn update_control_metrics(&self) {
         let metrics = &self.shared.metrics;
-        metrics.coordinator(self.control.election().status().reachable);
+        metrics.coordinator(self.control.election().status().is_usable());
         metrics.durability(&self.control.durability());
         metrics.switched_off(self.control.kills().off_count());
         metrics.blocked(&self.control.blockers(&self.core, &self.io, self.fx.now()));
