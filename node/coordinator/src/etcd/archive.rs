@@ -30,7 +30,7 @@ const READS_MAX: usize = 8;
 const TXN_WRITES_MAX: usize = 100;
 const TXN_BYTES_MAX: usize = 1 << 20;
 
-/// See the [module](self). Keys are relative to that prefix.
+/// The keys and values under `<prefix>/v2/`. Keys are relative to that prefix.
 #[derive(Clone)]
 pub struct Archive {
     link: Arc<Link>,

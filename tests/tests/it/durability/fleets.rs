@@ -121,6 +121,7 @@ async fn fleet_with_all_new_keys_continues_on_an_emptied_prefix() -> Result<()> 
     cluster.stop_all().await?;
     std::fs::remove_dir_all(cluster.path("keys"))?;
     cluster.offline_cli().ok("keys new keys").await?;
+    cluster.copy(&cluster.path("keys"), "trust-controller").await?;
     cluster.launch(0).await?;
     cluster.await_blocker("foreign_fleet").await?;
     let coordinator = &cluster.status(0).await?["coordinator"];
