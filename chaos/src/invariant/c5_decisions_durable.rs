@@ -81,7 +81,7 @@ fn steady(timeline: &Timeline, at: Time) -> impl Iterator<Item = &NodeState> {
     })
 }
 
-/// Who lacks a decision that must have survived a loss.
+/// The nodes that lack a decision that must have survived a loss.
 fn lost(timeline: &Timeline, decision: &Decision, loss: &Loss, at: Time) -> Option<String> {
     let subject = &decision.subject;
     let then = timeline.at(before(loss.at, Duration::from_nanos(1)))?;

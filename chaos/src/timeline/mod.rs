@@ -57,7 +57,7 @@ pub struct Timeline {
     pub losses: Vec<Loss>,
     /// Every desired version whose content was lost.
     pub gone: Vec<Gone>,
-    /// What hosts of another fleet brought along.
+    /// The state that hosts of another fleet brought along.
     pub foreign: ForeignState,
 }
 

@@ -144,7 +144,7 @@ pub struct StatusCheck {
     pub agent: ProcessId,
     /// The blockers that it also listed as problems, so that the command exits with 3.
     pub blockers: Vec<Blocker>,
-    /// What it reports as not durable yet.
+    /// The decisions that it reports as not durable yet.
     pub pending: Vec<Decisions>,
     /// The desired versions of etcd's valid records whose content is in fact not in etcd.
     pub unarchived: Vec<Digest>,

@@ -34,7 +34,7 @@ pub struct Snapshot {
     pub partition: Option<u64>,
     /// The state of etcd.
     pub etcd: EtcdHealth,
-    /// What etcd holds.
+    /// The contents of etcd.
     pub stored: Arc<Stored>,
     /// The serial number of the newest key list.
     pub key_serial: u64,

@@ -8,7 +8,7 @@ use cairn_types::durability::Storage;
 
 use super::ProcessId;
 
-/// What etcd holds, read from its keys and values.
+/// The contents of etcd, read from its keys and values.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stored {
     /// The fleet that its prefix belongs to.
@@ -35,7 +35,7 @@ pub struct StoredRecord {
 /// A decision whose command exited with 0.
 #[derive(Clone, Debug)]
 pub struct Decision {
-    /// What was decided.
+    /// The subject of the decision.
     pub subject: Subject,
     /// When it was made.
     pub made: Time,
@@ -45,7 +45,7 @@ pub struct Decision {
     pub durable: Option<Time>,
 }
 
-/// What a [`Decision`] is about.
+/// The subject of a [`Decision`].
 #[derive(Clone, Debug)]
 pub enum Subject {
     /// A release, a rollback or another change of a channel.
@@ -76,11 +76,11 @@ pub enum Subject {
 pub struct Loss {
     /// When.
     pub at: Time,
-    /// What was lost.
+    /// The lost storage.
     pub lost: Lost,
 }
 
-/// What a [`Loss`] destroyed.
+/// The storage that a [`Loss`] destroyed.
 #[derive(Clone, Debug)]
 pub enum Lost {
     /// Etcd was emptied, or restored from a backup.

@@ -1,4 +1,4 @@
-//! What a bridge's key is authorized to do to a channel, however its records arrive.
+//! The permissions of a bridge's key on a channel, however its records arrive.
 
 use cairn_gossip::directive::{DIRECTIVE_FORMAT, MANDATED_FORMAT};
 use cairn_gossip::notice::Signed;

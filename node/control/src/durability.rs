@@ -49,7 +49,7 @@ pub enum Event {
     },
 }
 
-/// What this node has learned through its own watch.
+/// Observations from this node's own watch.
 #[derive(Debug, Default)]
 struct Watched {
     records: BTreeMap<String, Result<Order, String>>,
@@ -215,7 +215,7 @@ impl Tracker {
         }
     }
 
-    /// What needs attention in `status`, one sentence each.
+    /// The problems to show in `status`, one sentence each.
     pub(crate) fn problems(&self, status: &Durability, now: Time) -> Vec<String> {
         let is_overdue = self.pending_since.is_some_and(|since| now.since(since) >= GRACE);
         let pending = is_overdue.then(|| {

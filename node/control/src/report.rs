@@ -61,11 +61,11 @@ pub(crate) struct Report {
     pub(crate) witnessed: Vec<Witnessed>,
     /// The URL of its API, if it is a controller.
     pub(crate) api: Option<String>,
-    /// What it has found in the coordinator, while its watch is connected.
+    /// Its view of the coordinator's state, while its watch is connected.
     pub(crate) stored: Option<Stored>,
 }
 
-/// What a watcher has found in the coordinator.
+/// A watcher's view of the coordinator's state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Stored {
     pub(crate) marks: Marks,

@@ -25,7 +25,7 @@ const ASKED_MAX: usize = 2;
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 
-/// What the node should do to get a version.
+/// The node's next step towards getting a version.
 #[derive(Debug)]
 pub(crate) enum Step {
     Ask(Box<Input>),

@@ -85,12 +85,12 @@ impl fmt::Display for ContentUsage {
 pub struct Skipped {
     /// Its key.
     pub key: String,
-    /// What is wrong with it.
+    /// The reason for skipping it.
     pub reason: String,
 }
 
 impl Skipped {
-    /// What to do about it.
+    /// The remedy.
     pub fn fix(&self) -> &'static str {
         match self.key.contains("v1/channel/") {
             true => "`cairn rollout VERSION` with a valid key replaces it",

@@ -68,7 +68,7 @@ pub struct Status {
     pub kills: Vec<KillStatus>,
     /// The coordinator from here.
     pub coordinator: CoordinatorStatus,
-    /// What the coordinator stores; absent if the agent is too old to report it.
+    /// The coordinator's stored state; absent if the agent is too old to report it.
     pub durability: Option<Durability>,
     /// Whom this node believes.
     #[serde(default)]

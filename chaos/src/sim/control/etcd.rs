@@ -26,7 +26,7 @@ struct Candidate {
     expires: Time,
 }
 
-/// What a backup contains.
+/// The contents of a backup.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Data {
     entries: BTreeMap<String, Entry>,

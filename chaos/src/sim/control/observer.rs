@@ -26,7 +26,7 @@ pub(super) struct Observer {
     pub(super) timeline: Timeline,
     pub(super) coverage: Coverage,
     pub(super) trace: Trace,
-    /// What etcd holds.
+    /// The contents of etcd.
     pub(super) stored: Arc<Stored>,
     /// Etcd's count of changes, and the serial number of the key list, when that was read.
     pub(super) inspected: (u64, u64),

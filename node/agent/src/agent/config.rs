@@ -51,7 +51,7 @@ pub struct AgentConfig {
     pub controller: Option<Arc<SecretKey>>,
     /// The file of that key. It is read again while the agent runs.
     pub controller_file: Option<PathBuf>,
-    /// Who orders directives and keeps versions create-only. With one this node is a controller; without, it
+    /// Orders directives and keeps versions create-only. With one this node is a controller; without, it
     /// joins through its seeds and fetches only the versions of its own channels.
     pub coordinator: Option<Arc<dyn Coordinator>>,
     /// Where its API listens. A controller reports it, so that other agents can refer operators to it.

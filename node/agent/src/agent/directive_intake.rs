@@ -80,7 +80,7 @@ impl AgentHandle {
         Ok(generation)
     }
 
-    /// What this node knows about the channel, once the proposal's version is here or will not come.
+    /// This node's view of the channel, once the proposal's version is here or will not come.
     async fn known_with_content(
         &self,
         channel: &str,

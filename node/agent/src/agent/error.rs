@@ -78,7 +78,7 @@ pub enum StartError {
 }
 
 impl StartError {
-    /// What to do now.
+    /// The hint for the operator.
     pub fn hint(&self) -> Option<String> {
         match self {
             StartError::NoSecret { .. } => Some(
@@ -143,7 +143,7 @@ pub enum NoCoordinator {
 }
 
 impl NoCoordinator {
-    /// What to do now.
+    /// The hint for the operator.
     pub fn hint(&self) -> &'static str {
         match self {
             NoCoordinator::NotController { .. } => {
@@ -176,7 +176,7 @@ pub enum PublishError {
     Refused {
         /// Why.
         reason: String,
-        /// What to do now.
+        /// The hint for the operator.
         hint: &'static str,
     },
     /// The disk is full. Nothing was stored.
@@ -211,7 +211,7 @@ pub enum PublishError {
 }
 
 impl PublishError {
-    /// What to do now.
+    /// The hint for the operator.
     pub fn hint(&self) -> Option<&'static str> {
         match self {
             PublishError::Timeout { .. }
@@ -242,7 +242,7 @@ pub enum ConsumeError {
         name: String,
         /// Why.
         reason: String,
-        /// What to do now.
+        /// The hint for the operator.
         hint: &'static str,
     },
     /// The disk is full. Cursors stay where they are.
@@ -257,7 +257,7 @@ pub enum ConsumeError {
 }
 
 impl ConsumeError {
-    /// What to do now.
+    /// The hint for the operator.
     pub fn hint(&self) -> Option<&'static str> {
         match self {
             ConsumeError::Refused { hint, .. } => Some(hint),
@@ -341,7 +341,7 @@ impl From<CoordinatorError> for AddBundleError {
 }
 
 impl AddBundleError {
-    /// What to do now.
+    /// The hint for the operator.
     pub fn hint(&self) -> Option<&'static str> {
         match self {
             AddBundleError::DiskFull { .. } => Some(DISK_FULL_HINT),
@@ -426,7 +426,7 @@ impl From<CoordinatorError> for ProposeError {
 }
 
 impl ProposeError {
-    /// What to do now.
+    /// The hint for the operator.
     pub fn hint(&self) -> Option<&'static str> {
         match self {
             ProposeError::Conflict { .. } => {
@@ -491,7 +491,7 @@ impl KillError {
         }
     }
 
-    /// What to do now.
+    /// The hint for the operator.
     pub fn hint(&self) -> &'static str {
         match self {
             KillError::Refused { .. } => {
@@ -525,7 +525,7 @@ pub enum RenewKeysError {
 }
 
 impl RenewKeysError {
-    /// What to do now.
+    /// The hint for the operator.
     pub fn hint(&self) -> &'static str {
         match self {
             RenewKeysError::Refused(refusal) => refusal.hint(),

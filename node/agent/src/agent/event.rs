@@ -85,7 +85,7 @@ pub(crate) enum Request {
         channel: String,
         reply: oneshot::Sender<Progress>,
     },
-    /// What to sign now, and with which key.
+    /// The record to sign now, and its key.
     Decisions {
         reply: oneshot::Sender<Option<(Arc<SecretKey>, Vec<Decision>)>>,
     },

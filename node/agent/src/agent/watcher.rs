@@ -92,7 +92,7 @@ impl Watcher {
         }
     }
 
-    /// What precedes every record from the watch: the prefix is this fleet's, and after a reconnection the key
+    /// Runs before every record from the watch: the prefix is this fleet's, and after a reconnection the key
     /// list and the kill switches are restored. Otherwise a version could go live without them.
     async fn check(&self, is_restored: bool) -> Option<Result<(), Foreign>> {
         let Some(archiver) = &self.archiver else { return Some(Ok(())) };

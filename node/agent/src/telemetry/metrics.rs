@@ -396,7 +396,7 @@ impl Metrics {
         }
     }
 
-    /// What the coordinator stores.
+    /// The coordinator's stored state.
     pub fn durability(&self, status: &Durability) {
         let content = status.content.unwrap_or_default();
         self.not_durable.set((!status.pending.is_empty()).into());

@@ -205,12 +205,12 @@ pub fn retained(replica: &Replica) -> Vec<Retained> {
     all
 }
 
-/// What may be removed from the archive.
+/// The entries that may be removed from the archive.
 #[derive(Clone, Copy)]
 pub enum Eviction<'a> {
     /// Nothing: this node may not know every channel's record, and with it what the fleet needs.
     Nothing,
-    /// What does not fit the budget, and these versions unless they are retained.
+    /// Content that does not fit the budget, and these versions unless they are retained.
     Expired(&'a BTreeSet<Digest>),
 }
 

@@ -49,7 +49,7 @@ pub struct Verifiers<'a> {
 pub struct Plan<T> {
     /// The verified records that this node may be missing.
     pub restore: Vec<T>,
-    /// What brings the archive up to date.
+    /// The changes that bring the archive up to date.
     pub writes: Vec<Write>,
     /// The records that are neither applied nor deleted.
     pub skipped: Vec<Skipped>,

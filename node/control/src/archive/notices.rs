@@ -47,7 +47,7 @@ pub fn key_lists(stored: &[Entry], own: &Notice, historic: &dyn Verify) -> Vec<N
 /// A stored notice of this cluster that this node does not have.
 struct Other<'a> {
     key: &'a str,
-    /// What the key list still authorises of it, with its order.
+    /// The part of it that the key list still authorises, with its order.
     valid: Option<(u64, Notice)>,
 }
 

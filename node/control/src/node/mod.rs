@@ -32,7 +32,7 @@ const JOINING_PERIOD: Duration = Duration::from_millis(50);
 /// Most characters of a node's name in its report.
 const NAME_CHARS_MAX: usize = 64;
 
-/// What a node does for its fleet.
+/// A node's role in its fleet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeRole {
     /// It has no coordinator, and holds only the versions of its own channels.

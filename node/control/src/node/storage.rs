@@ -18,7 +18,7 @@ use crate::supply::Step;
 /// How long an upgraded embedded controller waits for a peer that has the fleet's id already.
 const FOUNDING_DELAY: Duration = Duration::from_secs(2);
 
-/// What a controller needs of its node to reconcile the archive.
+/// The node state that a controller needs to reconcile the archive.
 #[derive(Clone, Debug)]
 pub struct Snapshot {
     /// The notices that belong in the archive.
@@ -40,7 +40,7 @@ impl Control {
         self.next_poll = Time::ZERO;
     }
 
-    /// What the coordinator stores, as of the last report.
+    /// The coordinator's stored state, as of the last report.
     pub fn durability(&self) -> Durability {
         self.durability.status(&self.fleet)
     }

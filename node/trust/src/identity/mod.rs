@@ -138,7 +138,7 @@ pub fn epoch_revocations(notice: &Notice) -> usize {
 /// The digest and the fragments of an envelope, without verifying its signatures.
 ///
 /// # Errors
-/// What is wrong with the bytes.
+/// The decoding error.
 pub fn read_envelope(bytes: &[u8]) -> Result<(Digest, Vec<BlobRef>), String> {
     let envelope = Envelope::decode(bytes).map_err(|error| error.to_string())?;
     let manifest = Manifest::decode(&envelope.manifest).map_err(|error| error.to_string())?;

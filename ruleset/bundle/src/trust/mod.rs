@@ -1,4 +1,4 @@
-//! What a node trusts: a pinned root key, and the key list that it signed.
+//! A node's trust anchors: a pinned root key, and the key list that it signed.
 //!
 //! | type | what it is |
 //! |---|---|

@@ -33,7 +33,7 @@ pub(super) async fn release(cluster: &Cluster, version: &str) -> Result<()> {
     cluster.release(PROD, version).await
 }
 
-/// What a fleet has decided. In all of these tests `pay` is killed and the key `leaked` is revoked.
+/// A fleet's decisions. In all of these tests `pay` is killed and the key `leaked` is revoked.
 #[derive(Debug, PartialEq)]
 pub(super) struct Decisions {
     fleet: Value,

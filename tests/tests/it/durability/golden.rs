@@ -1,4 +1,4 @@
-//! What release 0.3.0 stored in etcd restores a fleet in the binary under test. `tests/samples/README.md`
+//! The etcd data of release 0.3.0 restores a fleet in the binary under test. `tests/samples/README.md`
 //! describes the sample.
 
 use std::fs::DirBuilder;

@@ -1,4 +1,4 @@
-//! What a fleet of the previous release decided becomes durable through the upgrade alone.
+//! The decisions of a fleet of the previous release become durable through the upgrade alone.
 
 use anyhow::{Context, Result, ensure};
 use cairn_harness::deadline;

@@ -34,7 +34,7 @@ pub(super) enum Pass {
     Content,
 }
 
-/// What one pass leaves for the next.
+/// State carried from one pass to the next.
 #[derive(Debug, Default)]
 pub(super) struct Archiver {
     /// When each pass is scheduled.

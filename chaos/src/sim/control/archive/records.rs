@@ -25,7 +25,7 @@ impl Cluster {
         PERIOD
     }
 
-    /// What precedes an ordered change: the prefix is this fleet's, and the node has the newest key list.
+    /// Preconditions of an ordered change: the prefix is this fleet's, and the node has the newest key list.
     pub(in crate::sim::control) fn admit_change(&mut self, slot: usize) -> Result<(), Unusable> {
         self.identify(slot, false)?;
         self.restore_keys(slot, &self.etcd.list(notices::KEYS_PREFIX));

@@ -29,7 +29,7 @@ const ATTEMPTS_MAX: usize = 256;
 /// How many bytes of chunks are read from the disk before they are written.
 const BATCH_BYTES: usize = 1 << 20;
 
-/// What one pass leaves for the next.
+/// State carried from one pass to the next.
 #[derive(Default)]
 pub(super) struct Memory {
     /// Since when each stored version has not been retained.

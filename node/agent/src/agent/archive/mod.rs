@@ -63,7 +63,7 @@ struct Work {
     histories: BTreeSet<String>,
     /// The versions to read from etcd.
     restores: BTreeSet<Digest>,
-    /// What was last logged about each part.
+    /// The last message logged for each part.
     logged: BTreeMap<String, Result<Vec<Skipped>, String>>,
 }
 

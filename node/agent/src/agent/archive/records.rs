@@ -59,7 +59,7 @@ impl Archiver {
         self.exchange(notices::key_lists(stored, &own, &self.historic), Vec::new()).await
     }
 
-    /// What must precede a change that an operator asks for: the prefix is this fleet's, and this node has the
+    /// Preconditions of an operator's change: the prefix is this fleet's, and this node has the
     /// newest key list. After the loss of its disk it may not have received either yet.
     pub(in crate::agent) async fn admit_change(&self) -> Result<(), ArchiveError> {
         self.identify(false).await?;
