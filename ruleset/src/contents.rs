@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use cairn_merkle::Digest;
 
+use crate::content::chunk;
 use crate::emit::Built;
 use crate::image::{self, ImageError};
 use crate::ir::{On, Program, Slot, TableDef, TimerDef, Type};
@@ -78,7 +79,7 @@ impl Contents {
         let mut fragments = Vec::new();
         let (mut schema, mut params) = (None, Params::default());
         let (mut tables, mut timers) = (Vec::new(), Vec::new());
-        for entry in &manifest.fragments {
+        for entry in manifest.fragments.iter().filter(|entry| !chunk::is_chunk(entry)) {
             // The image above holds every blob that the manifest names.
             let bytes = blobs.get(&entry.digest).map_or(&[][..], Vec::as_slice);
             let name = entry.name.clone();

@@ -19,6 +19,7 @@ pub mod plan;
 pub mod sim;
 
 pub use cairn_bundle::{
-    bundle_error, context, envelope, image, inclusion, ir, key, layout, limits, loot, manifest,
-    meta, page, pity, reads, rng, schedule, schema_hash, scope, trust, upload, value, whitelist,
+    bundle_error, content, context, envelope, image, inclusion, ir, key, layout, limits, loot,
+    manifest, meta, page, pity, reads, rng, schedule, schema_hash, scope, trust, upload, value,
+    whitelist,
 };

@@ -107,6 +107,7 @@ mod version;
 mod workshop;
 
 pub use agent::Agent;
+pub use cairn_bundle::content::{self, Cell, Content, Key, Row, Table};
 pub use cairn_bundle::ir::{Audience, On, OnFault, Slot, Type};
 pub use cairn_bundle::loot::{Drop, Roll};
 pub use cairn_bundle::page::Page;

@@ -5,6 +5,7 @@ use std::io::Read;
 use std::path::Path;
 use std::sync::{Arc, Mutex, OnceLock, TryLockError};
 
+use cairn_bundle::content::{Cell, Content, Table};
 use cairn_bundle::image::{self, Image, ImageError};
 use cairn_bundle::ir::On;
 use cairn_bundle::meta::FragmentMeta;
@@ -226,6 +227,35 @@ impl Version {
     #[inline]
     pub fn param_raw(&self, index: u16) -> Option<i64> {
         self.page.values.get(usize::from(index)).copied()
+    }
+
+    /// The value of a text or list parameter in this version's scope; `None` if there is no such parameter.
+    #[must_use]
+    pub fn param_cell(&self, name: &str) -> Option<Cell<'_>> {
+        self.content().param(name).map(|param| param.at(&self.scope).0)
+    }
+
+    /// A data table by name. Its rows are read in place, without allocating.
+    ///
+    /// # Errors
+    /// `Unknown`.
+    pub fn data_table(&self, name: &str) -> Result<Table<'_>> {
+        self.content().table(name).ok_or_else(|| self.unknown("data table", name))
+    }
+
+    /// The bytes of a plain file, by a path such as `config/server.yaml`.
+    ///
+    /// # Errors
+    /// `Unknown`.
+    pub fn file(&self, path: &str) -> Result<&[u8]> {
+        self.content().file(path).map(|file| file.bytes).ok_or_else(|| self.unknown("file", path))
+    }
+
+    /// All files, data tables, and text and list parameters.
+    #[must_use]
+    #[inline]
+    pub fn content(&self) -> Content<'_> {
+        self.image.content()
     }
 
     /// Index of a trigger or of a timer by name.

@@ -83,6 +83,21 @@ impl StateDir {
         self.replace(target, |temp| write_file(temp, bytes).map(drop))
     }
 
+    /// [`StateDir::write_cached`] for a file that is too large to hold in memory.
+    pub fn write_cached_parts<P: AsRef<[u8]>>(
+        &self,
+        target: &Path,
+        parts: impl Iterator<Item = Result<P, StoreError>>,
+    ) -> Result<(), StoreError> {
+        self.replace(target, |temp| {
+            let mut file = write_file(temp, &[])?;
+            for part in parts {
+                file.write_all(part?.as_ref()).map_err(StoreError::io("write", temp))?;
+            }
+            Ok(())
+        })
+    }
+
     fn replace(
         &self,
         target: &Path,

@@ -8,10 +8,12 @@
 //! | [`key`], [`trust`] | signatures and trusted keys |
 //! | [`whitelist`], [`layout`] | the permitted code, and the layout of its inputs and outputs |
 //! | [`image`], [`page`], [`scope`] | what games map, with the parameters of their zone and shard |
+//! | [`content`] | plain files, data tables, and text and list parameters |
 //! | [`loot`], [`pity`], [`rng`], [`schedule`] | rolls, draws and timers |
 
 mod bounded;
 pub mod bundle_error;
+pub mod content;
 pub mod context;
 pub mod envelope;
 mod fragment;

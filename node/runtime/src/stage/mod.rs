@@ -21,6 +21,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use cairn_bundle::content::chunk;
 use cairn_bundle::image::{self, ImageError};
 use cairn_bundle::limits::DIALECT;
 use cairn_bundle::manifest::{FragmentKind, Manifest};
@@ -230,13 +231,13 @@ impl Stager {
         };
         let last = self.last();
         let before = last.as_ref().map(|last| last.loaded.version().image());
-        let built = image::build_after(&manifest, &blob, before).or_else(|error| match before {
+        let built = image::build_head(&manifest, &blob, before).or_else(|error| match before {
             // The disk may have changed what is mapped of that one.
-            Some(_) => image::build(&manifest, &blob),
+            Some(_) => image::build_head::<&[u8]>(&manifest, &blob, None),
             None => Err(error),
         });
-        let image = match built {
-            Ok(image) => image,
+        let head = match built {
+            Ok(head) => head,
             Err(error) => {
                 self.check_fragments(&manifest)?;
                 return Err(match (unread.take(), error) {
@@ -248,7 +249,12 @@ impl Stager {
                 });
             }
         };
-        self.store.dir().write_cached(&self.image_path(digest), &image)?;
+        // A chunk that is lost meanwhile leaves the image short, which loading reports.
+        let content = chunk::entries(&manifest).map(|entry| {
+            Ok(self.store.fragment(&entry.digest)?.map(Vec::from).unwrap_or_default())
+        });
+        let parts = std::iter::once(Ok(head)).chain(content);
+        self.store.dir().write_cached_parts(&self.image_path(digest), parts)?;
         let code = manifest.fragments.iter().filter(|entry| entry.kind == FragmentKind::Code);
         Ok(code.map(|entry| entry.digest).filter(|digest| !self.has_code(digest)).collect())
     }

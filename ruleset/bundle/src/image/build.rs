@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use cairn_merkle::Digest;
 use zerocopy::little_endian::{I64, U16, U64};
-use zerocopy::{Immutable, IntoBytes};
+use zerocopy::{FromBytes as _, Immutable, IntoBytes};
 
 use super::error::ImageError;
 use super::record::{
@@ -13,10 +13,11 @@ use super::record::{
     Table, TableId, Text, Timer,
 };
 use super::{FragmentView, IMAGE_FORMAT, IMAGE_FORMAT_NEWEST, Image, head_bytes};
+use crate::content::chunk;
 use crate::envelope::MANIFEST_DOMAIN;
 use crate::ir::{EntryDef, Loot, Missed, On, Schedule, Slot, TableDef};
 use crate::limits::{DIALECT, ENTRIES_MAX, PITIES_MAX, PITY_AFTER_MAX, TABLE_ROLLS_MAX};
-use crate::manifest::{FragmentKind, Manifest};
+use crate::manifest::{FragmentEntry, FragmentKind, Manifest};
 use crate::meta::{
     self, FragmentMeta, LootTables, MetaError, ParamMeta, Params, Schema, Segment, Timers,
 };
@@ -51,22 +52,39 @@ pub fn build_after<B: AsRef<[u8]>>(
     blobs: &dyn Fn(&Digest) -> Option<Vec<u8>>,
     before: Option<&Image<B>>,
 ) -> Result<Vec<u8>, ImageError> {
+    let mut bytes = build_head(manifest, blobs, before)?;
+    bytes.reserve_exact(chunk::entries(manifest).map(|entry| entry.length_bytes as usize).sum());
+    for entry in chunk::entries(manifest) {
+        bytes.extend(verified(entry, blobs(&entry.digest))?);
+    }
+    // The same check that every reader makes.
+    Image::open(bytes.as_slice())?;
+    Ok(bytes)
+}
+
+/// As [`build_after`], for a host that does not want the content in memory: returns the image up to its
+/// content. The host appends the bundle's [`chunk::entries`], and must check the result with [`Image::open`].
+///
+/// # Errors
+/// See [`ImageError`].
+pub fn build_head<B: AsRef<[u8]>>(
+    manifest: &Manifest,
+    blobs: &dyn Fn(&Digest) -> Option<Vec<u8>>,
+    before: Option<&Image<B>>,
+) -> Result<Vec<u8>, ImageError> {
     // Before anything is decoded: a newer dialect may have segments and code that this build would
     // call malformed, and the one thing to say is who is too old.
-    if !(1..=DIALECT).contains(&manifest.language) {
+    if !(1..=DIALECT).contains(&chunk::dialect(manifest)) {
         return Err(ImageError::Dialect { actual: manifest.language });
     }
     let known = before.into_iter().flat_map(Image::fragments);
     let known: BTreeMap<Digest, FragmentView<'_>> = known.map(|code| (code.digest, code)).collect();
     let mut parts = Parts::default();
-    for entry in &manifest.fragments {
+    for entry in manifest.fragments.iter().filter(|entry| !chunk::is_chunk(entry)) {
         let name = entry.name.clone();
         let known = known.get(&entry.digest).filter(|_| entry.kind == FragmentKind::Code);
         let bytes = known.map(|code| code.wasm.to_vec()).or_else(|| blobs(&entry.digest));
-        let Some(bytes) = bytes else {
-            return Err(ImageError::Missing { name, digest: entry.digest });
-        };
-        entry.verify(&bytes)?;
+        let bytes = verified(entry, bytes)?;
         let segment = |source: MetaError| ImageError::Segment { name: name.clone(), source };
         match entry.kind {
             FragmentKind::Schema => parts.schemas.push(Schema::decode(&bytes).map_err(segment)?),
@@ -87,10 +105,34 @@ pub fn build_after<B: AsRef<[u8]>>(
     }
     let whole = parts.whole()?;
     whole.check(manifest)?;
-    let bytes = write(manifest, &whole)?;
-    // The same check that every reader makes; a failure here is a bug in the writer.
-    Image::open(bytes.as_slice())?;
+    let mut bytes = write(manifest, &whole)?;
+    seal(&mut bytes, manifest, blobs)?;
     Ok(bytes)
+}
+
+fn verified(entry: &FragmentEntry, bytes: Option<Vec<u8>>) -> Result<Vec<u8>, ImageError> {
+    let missing = || ImageError::Missing { name: entry.name.clone(), digest: entry.digest };
+    let bytes = bytes.ok_or_else(missing)?;
+    entry.verify(&bytes)?;
+    Ok(bytes)
+}
+
+/// Sets the header's length and checksum, which cover the content too.
+fn seal(
+    head: &mut [u8],
+    manifest: &Manifest,
+    blobs: &dyn Fn(&Digest) -> Option<Vec<u8>>,
+) -> Result<(), ImageError> {
+    let (mut length, mut checksum) = (head.len() as u64, blake3::Hasher::new());
+    checksum.update(head.get(CHECKED_FROM..).unwrap_or(&[]));
+    for entry in chunk::entries(manifest) {
+        checksum.update(&verified(entry, blobs(&entry.digest))?);
+        length += u64::from(entry.length_bytes);
+    }
+    if let Ok((header, _)) = Header::mut_from_prefix(head) {
+        (header.length, header.checksum) = (length.into(), checksum.finalize().into());
+    }
+    Ok(())
 }
 
 /// What a module says of itself, once nothing in it is forbidden.
@@ -154,7 +196,7 @@ impl Whole {
         if !(1..=DIALECT).contains(&dialect) {
             return Err(ImageError::Dialect { actual: dialect });
         }
-        if dialect != manifest.language {
+        if dialect != chunk::dialect(manifest) {
             let reason = format!("its schema has dialect {dialect}, not {}", manifest.language);
             return Err(contradiction("language of", &manifest.ruleset, reason));
         }
@@ -499,7 +541,7 @@ fn finish(manifest: &Manifest, writer: &Writer) -> Result<Vec<u8>, ImageError> {
         return Err(ImageError::TooLarge { bytes: total as u64 });
     }
     let bundle = Digest::derive(MANIFEST_DOMAIN, &[&manifest.encode()]);
-    let mut header = Header {
+    let header = Header {
         magic: MAGIC,
         format: format.into(),
         sections: (count as u32).into(),
@@ -519,10 +561,6 @@ fn finish(manifest: &Manifest, writer: &Writer) -> Result<Vec<u8>, ImageError> {
     for section in &writer.sections {
         bytes.extend_from_slice(section);
     }
-    let checksum = Digest::of(bytes.get(CHECKED_FROM..).unwrap_or(&[]));
-    header.checksum = checksum.0;
-    if let Some(front) = bytes.get_mut(..size_of::<Header>()) {
-        front.copy_from_slice(header.as_bytes());
-    }
+
     Ok(bytes)
 }

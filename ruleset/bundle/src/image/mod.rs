@@ -5,7 +5,7 @@
 //! its blobs after validating every module and checking every cross reference; [`Image::open`]
 //! checks the checksum and every reference once, in linear time, and after that no accessor can
 //! fail. An image is immutable, named by its bundle's digest, and never transferred: each machine
-//! rebuilds it.
+//! rebuilds it. The version's [`crate::content`] follows the last section.
 
 mod build;
 mod check;
@@ -18,12 +18,13 @@ mod view;
 use cairn_merkle::Digest;
 use zerocopy::{FromBytes, Immutable, KnownLayout, Unaligned};
 
-pub use build::{build, build_after};
+pub use build::{build, build_after, build_head};
 pub use error::ImageError;
 pub use view::{
     EntryView, FieldView, FragmentView, OverrideView, ParamView, TableView, TriggerView,
 };
 
+use crate::content::{Content, Index};
 use crate::limits::DIALECT;
 pub use record::CHECKED_FROM;
 use record::{Header, Info, MAGIC, SECTIONS, SECTIONS_OF_3, Section, Span, Text};
@@ -46,14 +47,17 @@ pub struct Image<B> {
     /// Start and end of each section; checked to lie in `bytes`.
     sections: [(usize, usize); SECTIONS],
     bundle: Digest,
+    /// Offset of the content: the end of the last section.
+    content_start: usize,
+    content: Index,
 }
 
 impl<B: AsRef<[u8]>> Image<B> {
-    /// Checks an image once. Linear in its bytes; allocates only while it decodes the fragments'
-    /// descriptions.
+    /// Checks an image once. Linear in its bytes; allocates only to decode the fragments' descriptions and
+    /// to index the content.
     ///
     /// # Errors
-    /// `NotAnImage`, `Format`, `Length`, `Checksum` or `Malformed`.
+    /// `NotAnImage`, `Format`, `Length`, `Checksum` or `Malformed`; `Contradiction` for invalid content.
     pub fn open(bytes: B) -> Result<Image<B>, ImageError> {
         let all = bytes.as_ref();
         if !all.starts_with(&MAGIC) {
@@ -94,14 +98,33 @@ impl<B: AsRef<[u8]>> Image<B> {
             *range = (start, end);
         }
         let bundle = Digest(header.bundle);
-        let image = Image { bytes, sections, bundle };
+        let content_start =
+            sections.iter().map(|(_, end)| *end).fold(head_bytes(count), usize::max);
+        let mut image = Image { bytes, sections, bundle, content_start, content: Index::default() };
         // An agent may be newer than the game that maps its images.
         let dialect = image.dialect();
         if dialect > DIALECT {
             return Err(ImageError::Dialect { actual: dialect });
         }
         check::check(&image)?;
+        image.content = Index::of(image.stream()).map_err(|error| ImageError::Contradiction {
+            what: "content of",
+            name: image.ruleset().to_owned(),
+            reason: error.to_string(),
+        })?;
         Ok(image)
+    }
+
+    #[inline]
+    fn stream(&self) -> &[u8] {
+        self.bytes.as_ref().get(self.content_start..).unwrap_or(&[])
+    }
+
+    /// The version's files, data tables, and text and list parameters.
+    #[must_use]
+    #[inline]
+    pub fn content(&self) -> Content<'_> {
+        Content::new(&self.content, self.stream())
     }
 
     /// Version of the format: [`IMAGE_FORMAT`] or [`IMAGE_FORMAT_NEWEST`].

@@ -1,0 +1,145 @@
+//! Validates content once, and builds the in-memory index that makes later reads constant-time.
+
+use std::ops::Range;
+
+use super::catalog::{Catalog, ParamEntry, TableEntry};
+use super::cell::Key;
+use super::row::Layout;
+use super::{ContentError, FORMAT, invalid};
+
+/// The positions of everything in one content stream. It takes about 20 bytes per table row.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Index {
+    pub(super) catalog: Catalog,
+    pub(super) params: Vec<Rows>,
+    pub(super) tables: Vec<(Rows, Slots)>,
+    pub(super) files: Vec<Range<usize>>,
+}
+
+/// Consecutive rows of one layout.
+#[derive(Clone, Debug)]
+pub(super) struct Rows {
+    pub(super) layout: Layout,
+    /// The offset of each row in the stream.
+    pub(super) starts: Vec<u32>,
+}
+
+impl Rows {
+    /// Validates `count` rows at `*at`, and moves `at` past them.
+    fn scan(layout: Layout, count: usize, stream: &[u8], at: &mut usize) -> Option<Rows> {
+        // A row takes at least one byte, which bounds the allocation.
+        let mut starts = Vec::with_capacity(count.min(stream.len()));
+        for _ in 0..count {
+            starts.push(u32::try_from(*at).ok()?);
+            *at += layout.check(stream.get(*at..)?)?;
+        }
+        Some(Rows { layout, starts })
+    }
+}
+
+/// A hash table with linear probing. A slot has the upper half of a key's hash and its row's offset; the
+/// offset 0, where no row can start, marks a free slot.
+#[derive(Clone, Debug)]
+pub(super) struct Slots(Vec<(u32, u32)>);
+
+impl Slots {
+    /// `None` unless the keys ascend, which proves them unique.
+    fn of(rows: &Rows, key: usize, stream: &[u8]) -> Option<Slots> {
+        let mut slots = vec![(0, 0); (rows.starts.len() * 3 / 2 + 1).next_power_of_two()];
+        let mask = slots.len() - 1;
+        let mut previous = None;
+        for start in &rows.starts {
+            let key = rows.layout.key(stream.get(*start as usize..)?, key)?;
+            if previous.replace(key) >= Some(key) {
+                return None;
+            }
+            let hash = hash(key);
+            let mut at = hash as usize & mask;
+            while slots[at].1 != 0 {
+                at = (at + 1) & mask;
+            }
+            slots[at] = ((hash >> 32) as u32, *start);
+        }
+        Some(Slots(slots))
+    }
+
+    /// The first row that `row_at` accepts, among those whose key may be `key`.
+    #[inline]
+    pub(super) fn find<T>(&self, key: Key<'_>, row_at: impl Fn(usize) -> Option<T>) -> Option<T> {
+        let (hash, mask) = (hash(key), self.0.len() - 1);
+        let mut at = hash as usize & mask;
+        loop {
+            let (tag, start) = *self.0.get(at).filter(|(_, start)| *start != 0)?;
+            if tag == (hash >> 32) as u32
+                && let Some(row) = row_at(start as usize)
+            {
+                return Some(row);
+            }
+            at = (at + 1) & mask;
+        }
+    }
+}
+
+/// A fast, unkeyed hash. Keys come from a signed bundle, and the hash is never stored.
+#[inline]
+fn hash(key: Key<'_>) -> u64 {
+    let mix = |state: u64, word: u64| {
+        let product = u128::from(state ^ word ^ 0x243f_6a88_85a3_08d3) * 0x9e37_79b9_7f4a_7c15;
+        (product >> 64) as u64 ^ product as u64
+    };
+    let state = match key {
+        Key::Int(key) => mix(0, key as u64),
+        Key::Text(text) => {
+            let (words, tail) = text.as_bytes().as_chunks::<8>();
+            let state = words.iter().map(|word| u64::from_le_bytes(*word)).fold(0, mix);
+            mix(state, tail.iter().fold(1, |word, byte| word << 8 | u64::from(*byte)))
+        }
+    };
+    mix(state, 0)
+}
+
+impl Index {
+    /// Validates a stream, in linear time. An empty one is a version without content.
+    pub(crate) fn of(stream: &[u8]) -> Result<Index, ContentError> {
+        let Some((format, rest)) = stream.split_first() else { return Ok(Index::default()) };
+        if *format != FORMAT {
+            return invalid(format!("it has format {format}, and this build reads {FORMAT}"));
+        }
+        let parts = rest
+            .split_first_chunk()
+            .and_then(|(length, rest)| rest.split_at_checked(u32::from_le_bytes(*length) as usize));
+        let Some((catalog, rest)) = parts else { return invalid("its catalog is truncated") };
+        let catalog = match postcard::take_from_bytes::<Catalog>(catalog) {
+            Ok((catalog, [])) => catalog,
+            Ok(_) => return invalid("its catalog has trailing bytes"),
+            Err(error) => return invalid(format!("its catalog does not decode: {error}")),
+        };
+        catalog.check()?;
+
+        let (mut index, mut at) = (Index::default(), stream.len() - rest.len());
+        for ParamEntry { def, scopes } in &catalog.params {
+            match Rows::scan(Layout::of_one(&def.ty), 1 + scopes.len(), stream, &mut at) {
+                Some(rows) => index.params.push(rows),
+                None => return invalid(format!("parameter `{}` has an invalid value", def.name)),
+            }
+        }
+        for TableEntry { def, rows } in &catalog.tables {
+            let Some(rows) = Rows::scan(Layout::of(&def.columns), *rows, stream, &mut at) else {
+                return invalid(format!("table `{}` has an invalid row", def.name));
+            };
+            let Some(slots) = Slots::of(&rows, def.key, stream) else {
+                return invalid(format!("table `{}` has a repeated or unordered key", def.name));
+            };
+            index.tables.push((rows, slots));
+        }
+        for file in &catalog.files {
+            let start = at;
+            at = at.saturating_add(file.length);
+            index.files.push(start..at);
+        }
+        match at == stream.len() {
+            true => Ok(Index { catalog, ..index }),
+            false => invalid(format!("it is {} bytes long, its catalog says {at}", stream.len())),
+        }
+    }
+}

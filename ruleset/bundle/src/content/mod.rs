@@ -1,0 +1,56 @@
+//! A version's content: plain files, data tables, and parameters of type text or list.
+//!
+//! Content is one byte stream. A bundle carries it as [chunks](chunk), and an image has it after its
+//! last section, where readers use it in place and SDKs before 0.4 ignore it.
+//!
+//! | bytes | content |
+//! |---|---|
+//! | 1 | [`FORMAT`] |
+//! | 4 | length of the catalog, little-endian |
+//! | that many | the catalog, in postcard: paths and lengths of the files, and all declarations |
+//! | then | for each parameter, a one-cell row for its default and for each override |
+//! | then | for each table, its rows in ascending order of their keys |
+//! | the rest | the files, in ascending order of their paths |
+//!
+//! No part holds another part's offset, so an edit changes only nearby bytes and at most one length in the
+//! catalog. [`Draft`] writes the stream; [`Content`] reads it.
+
+mod catalog;
+mod cell;
+pub mod chunk;
+mod draft;
+mod index;
+mod row;
+mod view;
+
+pub use catalog::{CellType, Column, Kind, ParamDef, Reference, TableDef, check_path};
+pub use cell::{Cell, Key, List};
+pub use draft::{Datum, Draft};
+pub(crate) use index::Index;
+pub use view::{Content, File, Param, Row, Table};
+
+/// Version of the stream.
+pub const FORMAT: u8 = 1;
+
+/// Most files of a version.
+pub const FILES_MAX: usize = 5_000;
+/// Longest path of a file, including the name of its `files` block.
+pub const PATH_BYTES_MAX: usize = 1_024;
+/// Most data tables of a version.
+pub const TABLES_MAX: usize = 1_024;
+/// Most rows of a data table.
+pub const ROWS_MAX: usize = 500_000;
+/// Most columns of a data table.
+pub const COLUMNS_MAX: usize = 256;
+
+/// Content that is invalid or over a limit.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct ContentError(String);
+
+fn invalid<T>(reason: impl Into<String>) -> Result<T, ContentError> {
+    Err(ContentError(reason.into()))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,174 @@
+use std::collections::{BTreeMap, BTreeSet};
+
+use cairn_merkle::Digest;
+use proptest::prelude::*;
+
+use super::*;
+use crate::ir::EnumDef;
+use crate::scope::{Origin, Scope};
+
+fn text(text: &str) -> Datum {
+    Datum::Text(text.to_owned())
+}
+
+fn scope(zone: Option<&str>, shard: Option<&str>) -> Scope {
+    Scope::new(zone, shard).unwrap()
+}
+
+fn rarity() -> CellType {
+    let values = ["rare", "common"].map(str::to_owned).into();
+    CellType::new(Kind::Enum(EnumDef { name: "rarity".to_owned(), values }))
+}
+
+fn sample() -> Draft {
+    let mut draft = Draft::default();
+    let optional = |name, ty| Column { is_optional: true, ..Column::new(name, ty) };
+    let columns = vec![
+        Column::new("id", CellType::new(Kind::Text)),
+        Column::new("damage", CellType::new(Kind::Int).within(-5, 1_000)),
+        optional("rarity", rarity()),
+        optional("tags", CellType::new(Kind::Text).list()),
+        Column::new("costs", CellType::new(Kind::Decimal).list()),
+    ];
+    let tags = Datum::List(vec![text("sharp"), text("")]);
+    let costs = Datum::List(vec![Datum::Raw(i64::MIN), Datum::Raw(1_500_000)]);
+    let rows = [
+        vec![text("épée"), Datum::Raw(1_000), Datum::Raw(1), tags, costs],
+        vec![text("axe"), Datum::Raw(-5), Datum::Empty, Datum::Empty, Datum::List(Vec::new())],
+    ];
+    draft.add_table(TableDef::new("weapons", columns, 0), &rows).unwrap();
+    let by_rarity = TableDef::new("tiers", vec![Column::new("rarity", rarity())], 0);
+    draft.add_table(by_rarity, &[vec![Datum::Raw(0)], vec![Datum::Raw(1)]]).unwrap();
+    let overrides = BTreeMap::from([
+        (scope(Some("eu"), None), text("zone")),
+        (scope(None, Some("s1")), text("shard")),
+        (scope(Some("eu"), Some("s2")), text("both")),
+    ]);
+    let motd = ParamDef::new("motd", CellType::new(Kind::Text));
+    draft.add_param(motd, &text("hello"), &overrides).unwrap();
+    draft.add_file("config/b.bin".to_owned(), vec![0, 255]);
+    draft.add_file("config/a/empty".to_owned(), Vec::new());
+    draft
+}
+
+#[test]
+fn content_reads_as_it_was_written() {
+    let stream = sample().encode().unwrap();
+    let index = Index::of(&stream).unwrap();
+    let content = Content::new(&index, &stream);
+
+    let weapons = content.table("weapons").unwrap();
+    let shown = |key: &str| {
+        let cells = weapons.row(key).unwrap().cells().map(|(_, cell)| cell.to_string());
+        cells.collect::<Vec<_>>().join(" ")
+    };
+    assert_eq!(shown("axe"), r#""axe" -5 (empty) (empty) []"#);
+    assert_eq!(shown("épée"), r#""épée" 1000 common ["sharp", ""] [-9223372036854.775808, 1.5]"#);
+    assert!(weapons.row("bow").is_none() && weapons.row(0).is_none());
+    assert_eq!(weapons.position("épée"), Some(1));
+    let tiers = content.table("tiers").unwrap();
+    assert_eq!(tiers.row("rare").unwrap().cell(0), Some(Cell::Enum(0, "rare")));
+
+    let motd = content.param("motd").unwrap();
+    for (zone, shard, value, origin) in [
+        (None, None, "hello", Origin::Default),
+        (Some("us"), Some("s2"), "hello", Origin::Default),
+        (Some("eu"), None, "zone", Origin::Zone),
+        (Some("eu"), Some("s1"), "shard", Origin::Shard),
+        (Some("eu"), Some("s2"), "both", Origin::ZoneAndShard),
+    ] {
+        assert_eq!(motd.at(&scope(zone, shard)), (Cell::Text(value), origin));
+    }
+    let files: Vec<_> = content.files().map(|file| (file.path, file.bytes)).collect();
+    assert_eq!(files, [("config/a/empty", &[][..]), ("config/b.bin", &[0, 255])]);
+}
+
+/// The golden file was written by release 0.4.0. Its bytes are part of versions' digests.
+#[test]
+fn the_format_is_frozen() {
+    assert_eq!(sample().encode().unwrap(), include_bytes!("format-1.bin"));
+    let lengths: Vec<usize> = chunk::split(&noise(400_000)).map(<[u8]>::len).collect();
+    assert_eq!(lengths, [65_610, 180_925, 80_293, 37_534, 35_638]);
+}
+
+#[test]
+fn damaged_content_is_refused_or_reads_without_a_panic() {
+    let stream = sample().encode().unwrap();
+    for at in 0..stream.len() {
+        assert!(at == 0 || Index::of(&stream[..at]).is_err(), "{at}");
+        for flip in [1, 0x80, 0xff] {
+            let mut damaged = stream.clone();
+            damaged[at] ^= flip;
+            let Ok(index) = Index::of(&damaged) else { continue };
+            let content = Content::new(&index, &damaged);
+            for (table, row) in content.tables().flat_map(|t| t.rows().map(move |row| (t, row))) {
+                assert!(table.row(row.key()).is_some(), "{row:?}");
+            }
+            assert!(content.files().all(|file| check_path(file.path).is_ok()));
+            assert!(content.params().all(|param| param.default() != Cell::Empty));
+        }
+    }
+}
+
+#[test]
+fn paths_cannot_escape_or_conflict() {
+    let long = format!("a/{}", "x".repeat(256));
+    for path in ["", "/etc/passwd", "a/../b", "a//b", "./a", "a/", "a\\b", "a\0", "a\nb", &long] {
+        let mut draft = Draft::default();
+        draft.add_file(path.to_owned(), Vec::new());
+        assert!(draft.encode().is_err(), "{path:?}");
+    }
+    let mut draft = sample();
+    draft.add_file("config/a".to_owned(), Vec::new());
+    assert!(draft.encode().unwrap_err().to_string().contains("both a file and a directory"));
+}
+
+#[test]
+fn a_repeated_key_or_a_value_out_of_range_is_refused() {
+    let def = TableDef::new("t", vec![Column::new("k", CellType::new(Kind::Int).within(1, 9))], 0);
+    let mut draft = Draft::default();
+    assert!(draft.add_table(def.clone(), &[vec![Datum::Raw(10)]]).is_err());
+    draft.add_table(def, &[vec![Datum::Raw(2)], vec![Datum::Raw(2)]]).unwrap();
+    assert!(draft.encode().is_err());
+}
+
+fn noise(length: usize) -> Vec<u8> {
+    let mut bytes = vec![0; length];
+    blake3::Hasher::new().finalize_xof().fill(&mut bytes);
+    bytes
+}
+
+#[test]
+fn an_insertion_changes_at_most_two_chunks() {
+    let before = noise(2 << 20);
+    let mut after = before.clone();
+    after.splice(700_000..700_000, *b"inserted");
+    let digests = |stream| chunk::split(stream).map(Digest::of).collect::<BTreeSet<_>>();
+    let changed = digests(&after).difference(&digests(&before)).count();
+    assert!((1..=2).contains(&changed), "{changed}");
+    assert_eq!(chunk::split(&after).collect::<Vec<_>>().concat(), after);
+}
+
+proptest! {
+    #[test]
+    fn a_table_agrees_with_a_map(
+        rows in prop::collection::btree_map(any::<i64>(), ".{0,12}", 0..60),
+        other in any::<i64>(),
+    ) {
+        let columns = vec![
+            Column::new("name", CellType::new(Kind::Text)),
+            Column::new("id", CellType::new(Kind::Int)),
+        ];
+        let data = rows.iter().rev().map(|(id, name)| vec![text(name), Datum::Raw(*id)]);
+        let mut draft = Draft::default();
+        draft.add_table(TableDef::new("t", columns, 1), &data.collect::<Vec<_>>()).unwrap();
+        let stream = draft.encode().unwrap();
+        let index = Index::of(&stream).unwrap();
+        let table = Content::new(&index, &stream).table("t").unwrap();
+        prop_assert!(table.rows().map(Row::key).eq(rows.keys().map(|id| Key::Int(*id))));
+        for id in rows.keys().chain([&other]) {
+            let name = table.row(*id).and_then(|row| row.get("name")?.text());
+            prop_assert_eq!(name, rows.get(id).map(String::as_str));
+        }
+    }
+}

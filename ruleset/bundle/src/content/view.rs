@@ -1,0 +1,272 @@
+//! Reads validated content in place. No method allocates or makes a system call.
+
+use super::catalog::{Column, ParamDef, TableDef};
+use super::cell::{Cell, Key};
+use super::index::{Index, Rows, Slots};
+use crate::scope::{Origin, Scope};
+
+/// The files, data tables, and text and list parameters of one version.
+#[derive(Clone, Copy)]
+pub struct Content<'a> {
+    index: &'a Index,
+    stream: &'a [u8],
+}
+
+impl<'a> Content<'a> {
+    /// `index` must have been built from `stream`.
+    #[inline]
+    pub(crate) fn new(index: &'a Index, stream: &'a [u8]) -> Content<'a> {
+        Content { index, stream }
+    }
+
+    /// Whether the version has no content at all.
+    #[must_use]
+    pub fn is_empty(self) -> bool {
+        self.stream.is_empty()
+    }
+
+    /// The encoded stream.
+    #[must_use]
+    pub fn bytes(self) -> &'a [u8] {
+        self.stream
+    }
+
+    /// The files, in ascending order of their paths.
+    pub fn files(self) -> impl ExactSizeIterator<Item = File<'a>> + Clone {
+        (0..self.index.files.len()).map(move |at| self.file_at(at))
+    }
+
+    /// The file at this path, such as `config/server.yaml`. O(log files).
+    #[must_use]
+    pub fn file(self, path: &str) -> Option<File<'a>> {
+        self.index.catalog.file(path).map(|at| self.file_at(at))
+    }
+
+    fn file_at(self, at: usize) -> File<'a> {
+        let bytes = &self.stream[self.index.files[at].clone()];
+        File { path: &self.index.catalog.files[at].path, bytes }
+    }
+
+    /// The data tables, in ascending order of their names.
+    pub fn tables(self) -> impl ExactSizeIterator<Item = Table<'a>> + Clone {
+        (0..self.index.tables.len()).map(move |at| self.table_in(at))
+    }
+
+    /// The data table with this name. O(log tables).
+    #[must_use]
+    pub fn table(self, name: &str) -> Option<Table<'a>> {
+        let tables = &self.index.catalog.tables;
+        let at = tables.binary_search_by(|table| table.def.name.as_str().cmp(name)).ok()?;
+        Some(self.table_in(at))
+    }
+
+    /// The data table with this [`Table::index`].
+    #[must_use]
+    #[inline]
+    pub fn table_at(self, index: usize) -> Option<Table<'a>> {
+        (index < self.index.tables.len()).then(|| self.table_in(index))
+    }
+
+    #[inline]
+    fn table_in(self, index: usize) -> Table<'a> {
+        let (def, (rows, slots)) =
+            (&self.index.catalog.tables[index].def, &self.index.tables[index]);
+        Table { index, def, rows, slots, stream: self.stream }
+    }
+
+    /// The text and list parameters, in ascending order of their names.
+    pub fn params(self) -> impl ExactSizeIterator<Item = Param<'a>> + Clone {
+        (0..self.index.params.len()).map(move |at| self.param_at(at))
+    }
+
+    /// The text or list parameter with this name. O(log parameters).
+    #[must_use]
+    pub fn param(self, name: &str) -> Option<Param<'a>> {
+        let params = &self.index.catalog.params;
+        let at = params.binary_search_by(|param| param.def.name.as_str().cmp(name)).ok()?;
+        Some(self.param_at(at))
+    }
+
+    fn param_at(self, at: usize) -> Param<'a> {
+        let (entry, rows) = (&self.index.catalog.params[at], &self.index.params[at]);
+        Param { def: &entry.def, scopes: &entry.scopes, rows, stream: self.stream }
+    }
+}
+
+/// A plain file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct File<'a> {
+    /// The name of its `files` block, `/`, and its path in that directory. See [`super::check_path`].
+    pub path: &'a str,
+    /// Its content, byte for byte.
+    pub bytes: &'a [u8],
+}
+
+/// A data table.
+#[derive(Clone, Copy)]
+pub struct Table<'a> {
+    index: usize,
+    def: &'a TableDef,
+    rows: &'a Rows,
+    slots: &'a Slots,
+    stream: &'a [u8],
+}
+
+impl<'a> Table<'a> {
+    /// Its position among the version's data tables.
+    #[must_use]
+    pub fn index(self) -> usize {
+        self.index
+    }
+
+    /// Its name, columns and key.
+    #[must_use]
+    pub fn def(self) -> &'a TableDef {
+        self.def
+    }
+
+    /// The key column.
+    #[must_use]
+    pub fn key_column(self) -> &'a Column {
+        &self.def.columns[self.def.key]
+    }
+
+    /// The index of a column, to be looked up once per version.
+    #[must_use]
+    pub fn column(self, name: &str) -> Option<usize> {
+        self.def.columns.iter().position(|column| column.name == name)
+    }
+
+    /// The row with this key. O(1).
+    #[must_use]
+    #[inline]
+    pub fn row<'k>(self, key: impl Into<Key<'k>>) -> Option<Row<'a>> {
+        let key = key.into();
+        self.slots.find(key, |start| {
+            let row = self.row_from(start);
+            self.rows.layout.has_key(row.bytes, self.def.key, key).then_some(row)
+        })
+    }
+
+    /// The row whose key is written like this, as in a URL or on a command line.
+    #[must_use]
+    pub fn row_named(self, key: &str) -> Option<Row<'a>> {
+        match self.key_column().ty.kind {
+            super::Kind::Int => self.row(key.parse::<i64>().ok()?),
+            _ => self.row(key),
+        }
+    }
+
+    /// The rows, in ascending order of their [`Key`]s.
+    pub fn rows(self) -> impl ExactSizeIterator<Item = Row<'a>> + Clone {
+        self.rows.starts.iter().map(move |start| self.row_from(*start as usize))
+    }
+
+    /// The row at this position of [`Table::rows`]. O(1).
+    #[must_use]
+    pub fn row_at(self, position: usize) -> Option<Row<'a>> {
+        self.rows.starts.get(position).map(|start| self.row_from(*start as usize))
+    }
+
+    /// The position in [`Table::rows`] of the row with this key. O(log rows).
+    #[must_use]
+    pub fn position<'k>(self, key: impl Into<Key<'k>>) -> Option<usize> {
+        let start = self.stream.len() - self.row(key)?.bytes.len();
+        self.rows.starts.binary_search(&u32::try_from(start).ok()?).ok()
+    }
+
+    #[inline]
+    fn row_from(self, start: usize) -> Row<'a> {
+        Row { def: self.def, rows: self.rows, bytes: self.stream.get(start..).unwrap_or_default() }
+    }
+}
+
+/// A row of a data table.
+#[derive(Clone, Copy)]
+pub struct Row<'a> {
+    def: &'a TableDef,
+    rows: &'a Rows,
+    /// The stream from this row on.
+    bytes: &'a [u8],
+}
+
+impl<'a> Row<'a> {
+    /// Its key.
+    #[must_use]
+    pub fn key(self) -> Key<'a> {
+        self.rows.layout.key(self.bytes, self.def.key).unwrap_or(Key::Int(0))
+    }
+
+    /// The cell of the column with this [index](Table::column); `None` if there is no such column.
+    #[must_use]
+    #[inline]
+    pub fn cell(self, column: usize) -> Option<Cell<'a>> {
+        self.rows.layout.cell(self.bytes, column)
+    }
+
+    /// The cell of the column with this name; `None` if there is no such column. O(columns).
+    #[must_use]
+    pub fn get(self, column: &str) -> Option<Cell<'a>> {
+        self.cell(self.def.columns.iter().position(|one| one.name == column)?)
+    }
+
+    /// Every column with its cell.
+    pub fn cells(self) -> impl ExactSizeIterator<Item = (&'a Column, Cell<'a>)> + Clone {
+        let columns = self.def.columns.iter().enumerate();
+        columns.map(move |(at, column)| (column, self.cell(at).unwrap_or(Cell::Empty)))
+    }
+}
+
+impl std::fmt::Debug for Row<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_map().entries(self.cells().map(|(column, cell)| (&column.name, cell))).finish()
+    }
+}
+
+/// A parameter of type text or list.
+#[derive(Clone, Copy)]
+pub struct Param<'a> {
+    def: &'a ParamDef,
+    scopes: &'a [Scope],
+    rows: &'a Rows,
+    stream: &'a [u8],
+}
+
+impl<'a> Param<'a> {
+    /// Its name and type.
+    #[must_use]
+    pub fn def(self) -> &'a ParamDef {
+        self.def
+    }
+
+    /// Its value where no override applies.
+    #[must_use]
+    pub fn default(self) -> Cell<'a> {
+        self.value(0)
+    }
+
+    /// Its overrides, in ascending order of their scopes.
+    pub fn overrides(self) -> impl ExactSizeIterator<Item = (&'a Scope, Cell<'a>)> + Clone {
+        self.scopes.iter().enumerate().map(move |(at, scope)| (scope, self.value(1 + at)))
+    }
+
+    /// Its value in a scope, and the source of that value. The most specific override wins, as in
+    /// [`crate::page`].
+    #[must_use]
+    pub fn at(self, scope: &Scope) -> (Cell<'a>, Origin) {
+        let applies = |own: &Scope| {
+            (own.zone.is_none() || own.zone == scope.zone)
+                && (own.shard.is_none() || own.shard == scope.shard)
+        };
+        let matching = self.scopes.iter().zip(1..).filter(|(own, _)| applies(own));
+        let best = matching.map(|(own, row)| (own.origin(), row)).max();
+        let (origin, row) = best.unwrap_or((Origin::Default, 0));
+        (self.value(row), origin)
+    }
+
+    fn value(self, row: usize) -> Cell<'a> {
+        let bytes = self.rows.starts.get(row).and_then(|start| self.stream.get(*start as usize..));
+        bytes.and_then(|bytes| self.rows.layout.cell(bytes, 0)).unwrap_or(Cell::Empty)
+    }
+}
