@@ -6,6 +6,7 @@ pub mod cases;
 pub mod codegen;
 pub mod contents;
 pub mod cost;
+pub mod data;
 mod drawn;
 pub mod emit;
 pub mod explain;

@@ -1,0 +1,51 @@
+//! The interface through which the compiler gets files, since it does no I/O itself.
+
+use std::sync::Arc;
+
+use super::{Grid, Problem};
+
+/// Supplies the files that `data_table` and `files` blocks name. Paths are relative to the rule set's folder.
+pub trait Inputs {
+    /// The cells of a table source. `sheet` selects a sheet of a workbook.
+    ///
+    /// # Errors
+    /// If the file is missing, malformed or over a limit.
+    fn table(&self, from: &str, sheet: Option<&str>) -> Result<Arc<Grid>, Problem>;
+
+    /// The files that a `files` block selects.
+    fn files(&self, set: &FileSet) -> Files;
+}
+
+/// A `files` block.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub struct FileSet {
+    /// The block's name, which is the first component of its files' paths in the version.
+    pub name: String,
+    /// The folder.
+    pub from: String,
+    /// Globs relative to `from`. Without any, every file is included.
+    pub include: Vec<String>,
+    /// Globs of the files to leave out.
+    pub exclude: Vec<String>,
+    /// Pairs of a glob relative to `from` and the path of a JSON Schema.
+    pub schemas: Vec<(String, String)>,
+}
+
+impl FileSet {
+    /// All files of a folder.
+    #[must_use]
+    pub fn new(name: impl Into<String>, from: impl Into<String>) -> FileSet {
+        FileSet { name: name.into(), from: from.into(), ..FileSet::default() }
+    }
+}
+
+/// The files of a [`FileSet`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Files {
+    /// Each file's path, relative to `from` and separated by `/`, and its bytes.
+    pub files: Vec<(String, Vec<u8>)>,
+    /// Errors and warnings.
+    pub problems: Vec<Problem>,
+}
