@@ -17,6 +17,7 @@ mod builtins;
 pub(crate) mod cases;
 mod clauses;
 mod code;
+mod compile;
 mod conditions;
 mod constant;
 mod constant_conditions;
@@ -73,6 +74,7 @@ mod written;
 
 use cases::Case;
 pub use code::Code;
+pub use compile::{Compiled, Options, Problems, compile};
 pub use diagnostic::{Diagnostic, Edit, Severity, Span, line_col};
 pub use format::{FormatError, format};
 pub use imports::imports;

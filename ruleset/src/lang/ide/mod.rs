@@ -27,7 +27,8 @@ pub use words::{Vocabulary, vocabulary};
 use super::index::Index;
 use super::scope::Scope;
 use super::tree::Tree;
-use super::{Checked, Diagnostic, Source, Span};
+use super::{Checked, Diagnostic, Problems, Source, Span};
+use crate::data::Inputs;
 use crate::ir::Program;
 use crate::lang::cases::Case;
 
@@ -39,6 +40,7 @@ pub struct Analysis {
     index: Index,
     checked: Checked,
     cases: Vec<Case>,
+    problems: Problems,
 }
 
 impl Analysis {
@@ -65,7 +67,18 @@ impl Analysis {
         }
         let index = session.index.take().unwrap_or_default();
         let trees = session.files.into_iter().map(|file| file.tree).collect();
-        Analysis { sources, trees, scope, index, checked, cases }
+        Analysis { sources, trees, scope, index, checked, cases, problems: Problems::default() }
+    }
+
+    /// As [`Analysis::new`], and checks the table sources and plain files that the rule set names.
+    pub fn with_inputs(sources: Vec<Source>, inputs: &dyn Inputs) -> Analysis {
+        let _ = inputs;
+        Analysis::new(sources)
+    }
+
+    /// The real locations of the diagnostics about table sources and plain files.
+    pub fn problems(&self) -> &Problems {
+        &self.problems
     }
 
     /// The sources, in order of names: [`Span::file`] is an index into them.

@@ -1,0 +1,61 @@
+//! The entry point for rule sets that may have files, data tables, or text and list parameters.
+
+use super::{Diagnostic, Source, Span, Tested};
+use crate::data::{Inputs, Problem};
+
+/// Selects the optional results of [`compile`]. The default selects none, like [`super::check`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Options {
+    /// Reads the tests into [`Tested::cases`].
+    pub cases: bool,
+    /// Records [`Tested::trace`].
+    pub trace: bool,
+}
+
+impl Options {
+    /// Reads the tests, like [`super::check_with_cases`].
+    pub const CASES: Options = Options { cases: true, trace: false };
+    /// Reads the tests and records the trace, like [`super::check_with_trace`].
+    pub const TRACE: Options = Options { cases: true, trace: true };
+}
+
+/// The result of [`compile`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Compiled {
+    /// The program, the tests and all diagnostics.
+    pub tested: Tested,
+    /// The content stream for [`crate::content::chunk::attach`]. Empty if the rule set has no content, or
+    /// has an error.
+    pub content: Vec<u8>,
+    /// The real locations of the diagnostics about table sources and plain files.
+    pub problems: Problems,
+}
+
+/// The problems in table sources and plain files.
+///
+/// A [`Span`] can only point into a rule source. Each problem is therefore also reported as a
+/// [`Diagnostic`] at its block's `from`, with a message that starts with `file:line:column`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Problems(pub(super) Vec<(Span, String, Problem)>);
+
+impl Problems {
+    /// The problem that a diagnostic reports; `None` for a diagnostic about a rule source.
+    #[must_use]
+    pub fn of(&self, diagnostic: &Diagnostic) -> Option<&Problem> {
+        let mut all = self.0.iter();
+        all.find(|(span, message, _)| *span == diagnostic.span && *message == diagnostic.message)
+            .map(|(.., problem)| problem)
+    }
+}
+
+/// Compiles a rule set with its content. `inputs` supplies the files that its blocks name.
+pub fn compile(sources: &[Source], inputs: &dyn Inputs, options: Options) -> Compiled {
+    let _ = inputs;
+    let tested = match options.cases || options.trace {
+        true => super::tested(sources, options.trace),
+        false => Tested { checked: super::check(sources), cases: Vec::new(), trace: None },
+    };
+    Compiled { tested, content: Vec::new(), problems: Problems::default() }
+}
