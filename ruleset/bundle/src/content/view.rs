@@ -132,6 +132,15 @@ impl<'a> Table<'a> {
         &self.def.columns[self.def.key]
     }
 
+    /// The encoded rows, as they are in the stream.
+    #[must_use]
+    pub fn bytes(self) -> &'a [u8] {
+        let starts = &self.rows.starts;
+        let (Some(first), Some(last)) = (starts.first(), starts.last()) else { return &[] };
+        let length = self.rows.layout.check(self.row_from(*last as usize).bytes).unwrap_or(0);
+        self.stream.get(*first as usize..*last as usize + length).unwrap_or_default()
+    }
+
     /// The index of a column, to be looked up once per version.
     #[must_use]
     pub fn column(self, name: &str) -> Option<usize> {
