@@ -41,6 +41,21 @@ impl Kind {
     pub fn is_text(&self) -> bool {
         matches!(self, Kind::Symbol | Kind::Text)
     }
+
+    /// Its name in the language.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        match self {
+            Kind::Bool => "bool",
+            Kind::Int => "int",
+            Kind::Decimal => "decimal",
+            Kind::Duration => "duration",
+            Kind::Instant => "instant",
+            Kind::Enum(of) => &of.name,
+            Kind::Symbol => "symbol",
+            Kind::Text => "text",
+        }
+    }
 }
 
 /// The type of a column or a parameter. Displays as in the language, such as `list(int)`.
@@ -93,16 +108,7 @@ impl CellType {
 
 impl std::fmt::Display for CellType {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let name = match &self.kind {
-            Kind::Bool => "bool",
-            Kind::Int => "int",
-            Kind::Decimal => "decimal",
-            Kind::Duration => "duration",
-            Kind::Instant => "instant",
-            Kind::Enum(of) => &of.name,
-            Kind::Symbol => "symbol",
-            Kind::Text => "text",
-        };
+        let name = self.kind.name();
         if self.is_list { write!(f, "list({name})") } else { f.write_str(name) }
     }
 }

@@ -19,6 +19,7 @@ mod catalog;
 mod cell;
 pub mod chunk;
 mod draft;
+mod expect;
 mod index;
 mod row;
 mod view;

@@ -33,16 +33,22 @@ impl<'a> Content<'a> {
 
     /// The files, in ascending order of their paths.
     pub fn files(self) -> impl ExactSizeIterator<Item = File<'a>> + Clone {
-        (0..self.index.files.len()).map(move |at| self.file_at(at))
+        (0..self.index.files.len()).map(move |at| self.file_in(at))
     }
 
     /// The file at this path, such as `config/server.yaml`. O(log files).
     #[must_use]
     pub fn file(self, path: &str) -> Option<File<'a>> {
-        self.index.catalog.file(path).map(|at| self.file_at(at))
+        self.index.catalog.file(path).map(|at| self.file_in(at))
     }
 
-    fn file_at(self, at: usize) -> File<'a> {
+    /// The file at this position of [`Content::files`]. O(1).
+    #[must_use]
+    pub fn file_at(self, position: usize) -> Option<File<'a>> {
+        (position < self.index.files.len()).then(|| self.file_in(position))
+    }
+
+    fn file_in(self, at: usize) -> File<'a> {
         let bytes = &self.stream[self.index.files[at].clone()];
         File { path: &self.index.catalog.files[at].path, bytes }
     }
