@@ -25,6 +25,7 @@ const (
 	kindAnswers  = 17
 	kindRolled   = 18
 	kindRefused  = 19
+	kindPiece    = 20
 	// Longest frame that is read.
 	frameBytesMax = 256 << 20
 )
@@ -65,6 +66,7 @@ type link struct {
 	conn    net.Conn
 	reader  *bufio.Reader
 	version *Version
+	parts   parts
 
 	// Held while a frame is written, so that frames and answers have one order.
 	writing sync.Mutex
@@ -73,12 +75,13 @@ type link struct {
 	ended   bool
 }
 
-func dial(ctx context.Context, options Options) (*link, error) {
+// dial connects and reads the first version. It calls progress for every piece of content.
+func dial(ctx context.Context, options Options, progress func()) (*link, error) {
 	conn, host, err := connect(ctx, options)
 	if err != nil {
 		return nil, err
 	}
-	link := &link{conn: conn, reader: bufio.NewReaderSize(conn, 64<<10)}
+	link := &link{conn: conn, reader: bufio.NewReaderSize(conn, 64<<10), parts: parts{}}
 	// A deadline of the context ends what a silent agent would not.
 	stop := make(chan struct{})
 	defer close(stop)
@@ -89,7 +92,7 @@ func dial(ctx context.Context, options Options) (*link, error) {
 		case <-stop:
 		}
 	}()
-	if err = link.greet(options, host); err != nil {
+	if err = link.greet(options, host, progress); err != nil {
 		_ = conn.Close()
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
@@ -118,7 +121,7 @@ func connect(ctx context.Context, options Options) (net.Conn, string, error) {
 }
 
 // greet turns the request into a connection for frames, and reads the first version.
-func (link *link) greet(options Options, host string) error {
+func (link *link) greet(options Options, host string, progress func()) error {
 	query := url.Values{}
 	if options.Channel != "" {
 		query.Set("channel", options.Channel)
@@ -135,6 +138,10 @@ func (link *link) greet(options Options, host string) error {
 	}
 	request.Header.Set("Connection", "Upgrade")
 	request.Header.Set("Upgrade", protocol)
+	request.Header.Set("Cairn-Content", "*")
+	if options.Content != nil {
+		request.Header.Set("Cairn-Content", strings.Join(options.Content, ","))
+	}
 	if options.Token != "" {
 		request.Header.Set("Authorization", "Bearer "+options.Token)
 	}
@@ -152,15 +159,29 @@ func (link *link) greet(options Options, host string) error {
 		_ = json.NewDecoder(response.Body).Decode(problem)
 		return problem
 	}
-	kind, body, err := link.frame()
+	kind, body, err := link.next(progress)
 	if err != nil {
 		return err
 	}
 	if kind != kindVersion {
 		return fmt.Errorf("the agent begins with a frame of kind %d", kind)
 	}
-	link.version, err = decodeVersion(body)
+	link.version, err = decodeVersion(body, link.parts)
 	return err
+}
+
+// next stores pieces of content, and returns the first frame of another kind.
+func (link *link) next(progress func()) (uint32, []byte, error) {
+	for {
+		kind, body, err := link.frame()
+		if err != nil || kind != kindPiece {
+			return kind, body, err
+		}
+		if err = link.parts.add(body); err != nil {
+			return 0, nil, err
+		}
+		progress()
+	}
 }
 
 func (link *link) frame() (uint32, []byte, error) {
@@ -180,12 +201,12 @@ func (link *link) frame() (uint32, []byte, error) {
 // read hands out answers and versions until the connection ends.
 func (link *link) read(tell func(*Version)) {
 	for {
-		kind, body, err := link.frame()
+		kind, body, err := link.next(func() {})
 		if err != nil {
 			return
 		}
 		if kind == kindVersion {
-			version, err := decodeVersion(body)
+			version, err := decodeVersion(body, link.parts)
 			if err != nil {
 				return
 			}

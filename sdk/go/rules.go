@@ -1,7 +1,8 @@
 // Package cairn reads game rules from the Cairn agent on the same machine, without native code.
 //
-// One connection carries binary batches of evaluations; parameters are cached in this process. The client
-// follows new versions and reconnects after an agent restart automatically. See docs/games.md.
+// One connection carries binary batches of evaluations; parameters, data tables and files are cached in this
+// process. The client follows new versions and reconnects after an agent restart automatically. See
+// docs/games.md.
 package cairn
 
 import (
@@ -26,6 +27,9 @@ type Options struct {
 	Token string
 	// TLS configures https connections.
 	TLS *tls.Config
+	// Content names the data tables and files blocks to keep in this process. Nil selects all of them, and
+	// an empty slice none. Text and list parameters are always available.
+	Content []string
 }
 
 // Somewhere returns a value for Zone or Shard; the empty name means none.
@@ -39,6 +43,9 @@ const (
 	retryFirst = 50 * time.Millisecond
 	retryMax   = 2 * time.Second
 )
+
+// silenceMax is how long a reconnection may make no progress before it is abandoned.
+const silenceMax = 10 * time.Second
 
 // Rules are the live rules of one channel in one zone and shard. They are safe for concurrent use.
 type Rules struct {
@@ -66,7 +73,7 @@ func Open(ctx context.Context, options Options) (*Rules, error) {
 		options.Address = "http://127.0.0.1:7600"
 	}
 	rules := &Rules{options: options, closing: make(chan struct{}), linked: make(chan struct{}), changed: make(chan struct{})}
-	first, err := dial(ctx, options)
+	first, err := dial(ctx, options, func() {})
 	if err != nil {
 		return nil, err
 	}
@@ -208,8 +215,10 @@ func (rules *Rules) follow(link *link) {
 				return
 			case <-time.After(pause):
 			}
-			ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-			next, err := dial(ctx, rules.options)
+			ctx, cancel := context.WithCancel(context.Background())
+			silence := time.AfterFunc(silenceMax, cancel)
+			next, err := dial(ctx, rules.options, func() { silence.Reset(silenceMax) })
+			silence.Stop()
 			cancel()
 			if err == nil {
 				link = next

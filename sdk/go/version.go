@@ -20,15 +20,16 @@ const (
 	Instant  Kind = "instant"
 	Enum     Kind = "enum"
 	Symbol   Kind = "symbol"
+	Text     Kind = "text"
 )
 
-// Value is a parameter, or a value of an outcome.
+// Value is a parameter, a table cell, an item of a list, or a value of an outcome.
 type Value struct {
 	Name string
 	Kind Kind
 	// Raw is a decimal times 1,000,000, milliseconds, an index, 0 or 1.
 	Raw int64
-	// Text is the name of an enum value or the text of a symbol.
+	// Text is the text, the symbol, or the name of an enum value.
 	Text string
 }
 
@@ -71,7 +72,7 @@ func (value Value) String() string {
 		return value.Duration().String()
 	case Instant:
 		return value.Time().Format(time.RFC3339Nano)
-	case Enum, Symbol:
+	case Enum, Symbol, Text:
 		return value.Text
 	default:
 		return strconv.FormatInt(value.Raw, 10)
@@ -92,6 +93,7 @@ type Version struct {
 
 	about  about
 	params map[string]int
+	content
 }
 
 // about is what the agent tells of a version: everything is found by its index.
@@ -111,6 +113,7 @@ type about struct {
 	Timers     []string    `json:"timers"`
 	Pity       [][2]string `json:"pity"`
 	Fragments  []fragment  `json:"fragments"`
+	Content    catalog     `json:"content"`
 }
 
 type slot struct {
@@ -149,7 +152,7 @@ type fragment struct {
 	} `json:"rules"`
 }
 
-func decodeVersion(body []byte) (*Version, error) {
+func decodeVersion(body []byte, parts parts) (*Version, error) {
 	var about about
 	if err := json.Unmarshal(body, &about); err != nil {
 		return nil, fmt.Errorf("the agent's version cannot be read: %w", err)
@@ -157,6 +160,10 @@ func decodeVersion(body []byte) (*Version, error) {
 	params := make(map[string]int, len(about.Params))
 	for at, param := range about.Params {
 		params[param.Name] = at
+	}
+	content, err := about.Content.open(parts)
+	if err != nil {
+		return nil, err
 	}
 	return &Version{
 		Channel:    about.Channel,
@@ -168,6 +175,7 @@ func decodeVersion(body []byte) (*Version, error) {
 		Off:        about.Off,
 		about:      about,
 		params:     params,
+		content:    content,
 	}, nil
 }
 
@@ -177,7 +185,7 @@ func (version *Version) isSame(other *Version) bool {
 		strings.Join(version.Off, "\n") == strings.Join(other.Off, "\n")
 }
 
-// Param returns a parameter's value in the game's zone and shard.
+// Param returns a parameter's value in the game's zone and shard. For text and lists, see Text and List.
 func (version *Version) Param(name string) (Value, bool) {
 	at, ok := version.params[name]
 	if !ok {

@@ -1,11 +1,13 @@
 /**
  * Game rules from the Cairn agent on the same machine, without native code.
  *
- * One connection carries binary batches of evaluations; parameters are cached in this process. The client
- * follows new versions and reconnects after an agent restart automatically. See docs/games.md.
+ * One connection carries binary batches of evaluations; parameters, data tables and files are cached in this
+ * process. The client follows new versions and reconnects after an agent restart automatically. See
+ * docs/games.md.
  */
 export { type Answer, type Drop, type Outcome, type Rolled } from "./answer.js";
 export { Problem } from "./link.js";
 export { type Asked, type Context, type Misses, type Plain, type Question } from "./question.js";
 export { open, type Options, type Roll, Rules } from "./rules.js";
+export { type Cell, type CellKind, type Column, Row, Table } from "./table.js";
 export { type Kind, type Value, Version } from "./version.js";

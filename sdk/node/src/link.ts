@@ -2,12 +2,14 @@ import * as http from "node:http";
 import * as https from "node:https";
 import type { Duplex } from "node:stream";
 
+import { Parts } from "./content.js";
 import type { Options } from "./rules.js";
 import { type About, Version } from "./version.js";
 
 const PROTOCOL = "cairn/1";
 const VERSION = 16;
 const REFUSED = 19;
+const PIECE = 20;
 const HEAD_BYTES = 8;
 
 /** An error returned by the agent. */
@@ -48,6 +50,7 @@ export class Link {
   #inbox: Buffer = Buffer.alloc(0);
   #version: Version | undefined;
   readonly #waiting: Waiting[] = [];
+  readonly #parts = new Parts();
   #ended = false;
   #told = (): void => undefined;
   #lost: (error: Error) => void = () => undefined;
@@ -120,8 +123,13 @@ export class Link {
   }
 
   #take(kind: number, body: Buffer): void {
+    if (kind === PIECE) {
+      this.#parts.add(body);
+      return;
+    }
     if (kind === VERSION) {
-      this.#version = new Version(JSON.parse(body.toString()) as About);
+      const about = JSON.parse(body.toString()) as About;
+      this.#version = new Version(about, this.#parts.open(about.content));
       this.tell(this.#version);
       this.#told();
       return;
@@ -158,6 +166,7 @@ function upgrade(options: Options, timeoutMs: number): Promise<{ socket: Duplex;
     }
   }
   const headers: Record<string, string> = { connection: "Upgrade", upgrade: PROTOCOL };
+  headers["cairn-content"] = options.content?.join(",") ?? "*";
   if (options.token !== undefined) {
     headers["authorization"] = `Bearer ${options.token}`;
   }

@@ -28,6 +28,11 @@ export interface Options {
   readonly ca?: string | undefined;
   /** The request timeout, which also applies while the agent is unreachable. Defaults to 5,000. */
   readonly timeoutMs?: number | undefined;
+  /**
+   * The names of the data tables and `files` blocks to keep in this process. Defaults to all of them. Text and
+   * list parameters are always available.
+   */
+  readonly content?: readonly string[] | undefined;
 }
 
 /** A request to roll a loot table outside any rule. */

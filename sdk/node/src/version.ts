@@ -1,3 +1,6 @@
+import type { Catalog, Content } from "./content.js";
+import type { Cell, Table } from "./table.js";
+
 /** A type of the rule language. */
 export type Kind = "bool" | "int" | "decimal" | "duration" | "instant" | "enum" | "symbol";
 
@@ -28,6 +31,8 @@ export interface About {
   readonly digest: string;
   readonly schema: string;
   readonly off: readonly string[];
+  /** Absent if the agent is older than 0.4. @internal */
+  readonly content?: Catalog;
   readonly params: readonly (Slot & { readonly raw: string })[];
   readonly enums: readonly { readonly values: readonly string[] }[];
   readonly symbols: readonly string[];
@@ -54,9 +59,14 @@ export interface About {
 /** An immutable snapshot of the live rules in one zone and shard. */
 export class Version {
   readonly #params: ReadonlyMap<string, Value>;
+  readonly #content: Content;
 
   /** @internal */
-  constructor(readonly about: About) {
+  constructor(
+    readonly about: About,
+    content: Content,
+  ) {
+    this.#content = content;
     this.#params = new Map(about.params.map((param) => [param.name, this.meaning(param, BigInt(param.raw))]));
   }
 
@@ -85,9 +95,42 @@ export class Version {
     return this.about.off;
   }
 
-  /** A parameter's value in the game's zone and shard. */
+  /** A parameter's value in the game's zone and shard. For text and lists, see `text` and `list`. */
   param(name: string): Value | undefined {
     return this.#params.get(name);
+  }
+
+  /** The value of a text parameter in the game's zone and shard. */
+  text(name: string): string | undefined {
+    return this.#content.texts.get(name);
+  }
+
+  /** The items of a list parameter in the game's zone and shard. */
+  list(name: string): readonly Cell[] | undefined {
+    return this.#content.lists.get(name);
+  }
+
+  /** A data table; `undefined` if this version has none of that name, or the `content` option excludes it. */
+  table(name: string): Table | undefined {
+    return this.#content.tables.get(name);
+  }
+
+  /** The names of the data tables, in ascending order. */
+  tables(): string[] {
+    return [...this.#content.tables.keys()];
+  }
+
+  /**
+   * The bytes of a file, by a path such as `config/server.yaml`; `undefined` if this version has none at that
+   * path, or the `content` option excludes it. Versions share the bytes, so do not modify them.
+   */
+  file(path: string): Uint8Array | undefined {
+    return this.#content.files.get(path);
+  }
+
+  /** The paths of the files, in ascending order. */
+  files(): string[] {
+    return [...this.#content.files.keys()];
   }
 
   /** Whether both decide alike and came about in the same way: an agent that starts again tells them anew. @internal */
