@@ -29,6 +29,9 @@ use crate::time::Time;
 /// costs next to nothing, and a damaged transfer is soon repaired.
 const FORGIVEN_DOUBLINGS_MAX: u32 = 8;
 
+/// A bundle of which so much is missing takes many round trips: see [`Bundle::is_large`].
+const LARGE_BYTES: u64 = 1 << 20;
+
 /// How far a bundle has come at this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BundleProgress {
@@ -57,6 +60,14 @@ pub(crate) struct Bundle {
     pub(crate) blobs: Option<Vec<BlobRef>>,
     /// Blobs that are not durable here.
     pub(crate) missing: BTreeSet<BlobRef>,
+    /// Whether much was missing at first. Such a transfer follows referrals, waits longer for a busy source,
+    /// and lets other bundles go first.
+    pub(crate) is_large: bool,
+    /// When each peer last delivered a piece of a large transfer.
+    pub(crate) delivered: BTreeMap<Peer, Time>,
+    /// Peers that failed a large transfer, and until when they are asked only as a last resort. Otherwise
+    /// each further blob would wait for the same timeout.
+    pub(crate) avoided: BTreeMap<Peer, Time>,
     pub(crate) complete: bool,
     pub(crate) rejected: Option<String>,
     pub(crate) wanted: bool,
@@ -84,6 +95,9 @@ impl Bundle {
             envelope_durable: false,
             blobs: None,
             missing: BTreeSet::new(),
+            is_large: false,
+            delivered: BTreeMap::new(),
+            avoided: BTreeMap::new(),
             complete: false,
             rejected: None,
             wanted: true,
@@ -96,6 +110,19 @@ impl Bundle {
             forgiven: 0,
             trace: None,
         }
+    }
+
+    /// Records its blobs, and which of them are not `held`.
+    fn consists_of(&mut self, blobs: Vec<BlobRef>, held: &BTreeMap<Digest, u32>) {
+        let lacks = |blob: &&BlobRef| held.get(&blob.digest) != Some(&blob.length_bytes);
+        self.missing = blobs.iter().filter(lacks).copied().collect();
+        let missing = self.missing.iter().map(|blob| u64::from(blob.length_bytes));
+        self.is_large = missing.sum::<u64>() >= LARGE_BYTES;
+        self.blobs = Some(blobs);
+    }
+
+    pub(crate) fn avoids(&self, peer: &Peer, now: Time) -> bool {
+        self.avoided.get(peer).is_some_and(|until| now < *until)
     }
 
     /// These sources served something else and are not asked for a while.
@@ -204,9 +231,7 @@ impl Bundles {
         let mut bundle = Bundle::new(named);
         if let Some(found) = self.found.remove(&digest) {
             bundle.envelope_durable = true;
-            let lacks = |blob: &&BlobRef| self.held.get(&blob.digest) != Some(&blob.length_bytes);
-            bundle.missing = found.blobs.iter().filter(lacks).copied().collect();
-            bundle.blobs = Some(found.blobs);
+            bundle.consists_of(found.blobs, &self.held);
         }
         let whole = bundle.envelope_durable && bundle.missing.is_empty();
         self.kept.insert(digest, bundle);
@@ -223,6 +248,8 @@ impl Bundles {
         bundle.starved = false;
         bundle.sources.clear();
         bundle.holders.clear();
+        bundle.delivered.clear();
+        bundle.avoided.clear();
         let trace = bundle.trace.clone();
         self.publish_value(&digest, content);
         fx.out.push(Output::BundleStored { digest, trace });
@@ -288,9 +315,7 @@ impl Bundles {
             return Err(format!("bundle has {} blobs, limit {BUNDLE_BLOBS_MAX}", blobs.len()));
         }
         if let Some(bundle) = self.kept.get_mut(&digest) {
-            let lacks = |blob: &&BlobRef| self.held.get(&blob.digest) != Some(&blob.length_bytes);
-            bundle.missing = blobs.iter().filter(lacks).copied().collect();
-            bundle.blobs = Some(blobs);
+            bundle.consists_of(blobs, &self.held);
         }
         Ok(())
     }

@@ -198,6 +198,7 @@ impl Core {
                 self.anti.disconnected(peer, fx.now);
                 self.gaps.left(&peer);
                 self.sessions.disconnected(&peer);
+                self.transfer.recipients.disconnected(&peer);
             }
             Input::Received { from, frame } => self.received(from, frame, fx),
             Input::Publish(publish) => {
@@ -425,6 +426,16 @@ impl Core {
             Body::BlobAsk { digest, offset, length } => {
                 let piece = ((digest, offset, length), None);
                 self.transfer.asked_for(peer, piece, trace, &self.bundles, fx);
+            }
+            Body::ReferableAsk { digest, offset, length } => {
+                if !self.transfer.refer(peer, digest, &self.bundles, fx) {
+                    let piece = ((digest, offset, length), None);
+                    self.transfer.asked_for(peer, piece, trace, &self.bundles, fx);
+                }
+            }
+            Body::Referral { digest, peer: to } => {
+                let to = self.membership.others().get(&to.node).filter(|one| one.peer == to);
+                self.transfer.referred(peer, digest, to, &self.bundles, fx);
             }
             Body::PatchAsk { digest, base } => {
                 let first = ((digest, 0, CHUNK_BYTES_MAX), Some(base));

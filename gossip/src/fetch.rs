@@ -5,12 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::{Bytes, BytesMut};
 use cairn_merkle::Digest;
 
+use crate::address::Address;
 use crate::fault::Fault;
-use crate::frame::{Body, CHUNK_BYTES_MAX};
+use crate::frame::{Body, CHUNK_BYTES_MAX, Frame};
 use crate::fx::Fx;
 use crate::head::BlobRef;
 use crate::id::Peer;
-use crate::output::Class;
+use crate::output::{Class, Output};
 use crate::time::Time;
 
 /// Pieces of one fetch that are asked for at a time: hides a round trip without letting one slow
@@ -25,6 +26,10 @@ pub(crate) struct Fetch {
     pub(crate) envelope: bool,
     pub(crate) total: u32,
     pub(crate) source: Peer,
+    /// Where to dial a source that a referral named, to which there may be no link.
+    pub(crate) source_addr: Option<Address>,
+    /// Whether the source may answer with a referral.
+    pub(crate) is_referable: bool,
     pub(crate) nonce: u64,
     pub(crate) progress: Time,
     /// Who sent pieces of it.
@@ -51,6 +56,8 @@ impl Fetch {
             envelope,
             total: blob.length_bytes,
             source,
+            source_addr: None,
+            is_referable: false,
             nonce,
             progress: now,
             contributed: BTreeSet::new(),
@@ -99,8 +106,12 @@ impl Fetch {
         for offset in &next {
             self.asked.insert(*offset);
             let (digest, offset, length) = (self.digest, *offset, CHUNK_BYTES_MAX);
-            let body = Body::BlobAsk { digest, offset, length };
-            fx.send_traced(self.source, body, Class::Bulk, self.trace.as_deref());
+            let body = match self.is_referable {
+                true => Body::ReferableAsk { digest, offset, length },
+                false => Body::BlobAsk { digest, offset, length },
+            };
+            let (frame, at) = (Frame { trace: self.trace.clone(), body }, self.source_addr.clone());
+            fx.out.push(Output::Send { to: self.source, at, frame, class: Class::Bulk });
         }
         next.len()
     }
@@ -168,7 +179,7 @@ impl Fetch {
 
     /// Goes on with another source; from the start unless `resume`.
     pub(crate) fn switch(&mut self, source: Peer, resume: bool, nonce: u64, now: Time) {
-        self.source = source;
+        (self.source, self.source_addr, self.is_referable) = (source, None, false);
         self.nonce = nonce;
         self.progress = now;
         self.asked.clear();

@@ -37,11 +37,15 @@ pub const FRAME_BYTES_MAX: usize = 64 * 1024;
 pub const TRACE_BYTES_MAX: usize = 64;
 /// The frame carries a trace context.
 pub const FLAG_TRACE: u8 = 1;
+/// Everything after the flags is compressed, from protocol 4 on. The shell compresses such frames, and expands
+/// them before they are decoded.
+pub const FLAG_DEFLATED: u8 = 2;
 /// The oldest protocol that this release speaks. The first release's, 1, ended with it: its agents
 /// could speak on one machine only.
 pub const PROTOCOL_MIN: u16 = 2;
-/// The newest protocol that this release speaks: 2, and [`Body::PackedBulletin`].
-pub const PROTOCOL_MAX: u16 = 3;
+/// The newest protocol that this release speaks. 3 adds [`Body::PackedBulletin`] to 2; 4 adds
+/// [`FLAG_DEFLATED`] and [`Body::Referral`].
+pub const PROTOCOL_MAX: u16 = 4;
 /// Most bytes of batches that one [`Body::Events`] is packed with.
 pub const EVENTS_BYTES_MAX: usize = 56 * 1024;
 /// Most bytes of content in one [`Body::BlobTell`].
@@ -373,12 +377,28 @@ pub enum Body {
         /// What they say.
         packed: Packed,
     },
+    /// A [`Body::BlobAsk`] that may be answered with a [`Body::Referral`], from protocol 4 on.
+    ReferableAsk {
+        /// Of a blob.
+        digest: Digest,
+        /// From this byte on.
+        offset: u32,
+        /// At most [`CHUNK_BYTES_MAX`].
+        length: u32,
+    },
+    /// The sender has given this blob to another peer, which the receiver should ask instead.
+    Referral {
+        /// Which content.
+        digest: Digest,
+        /// The peer to ask.
+        peer: Peer,
+    },
 }
 
 /// Most lives in a [`Body::Gone`], so that it fits a frame. The rest follows in others.
 pub const GONE_MAX: usize = 512;
 /// How many kinds of frames this release knows.
-pub const KINDS: u8 = 33;
+pub const KINDS: u8 = 35;
 /// Their names, for figures.
 pub const KIND_NAMES: [&str; KINDS as usize] = [
     "hello",
@@ -414,6 +434,8 @@ pub const KIND_NAMES: [&str; KINDS as usize] = [
     "status_bulletin",
     "echo",
     "status_packed",
+    "content_ask_referable",
+    "content_referral",
 ];
 /// A whole frame of a kind that is never given out: everybody skips it. It says that a link is
 /// wanted while there is nothing else to say.
@@ -432,6 +454,10 @@ impl Frame {
         match self.body {
             Body::PackedBulletin { teller, number, ref packed } if protocol < 3 => {
                 Some(Frame::new(Body::Bulletin { teller, number, sayings: packed.unpack().ok()? }))
+            }
+            Body::ReferableAsk { digest, offset, length } if protocol < 4 => {
+                let body = Body::BlobAsk { digest, offset, length };
+                Some(Frame { trace: self.trace.clone(), body })
             }
             _ => None,
         }
@@ -592,12 +618,11 @@ mod tests {
             decoded(&bytes)
         };
         assert_eq!(with(4, KINDS), Ok(None), "an unknown kind");
-        assert_eq!(with(5, 2), Ok(None), "an unknown flag");
+        assert_eq!(with(5, 4), Ok(None), "an unknown flag");
         assert_eq!(decoded(&SILENCE), Ok(None));
         // The last kind is known: the count is right.
-        let (teller, packed) =
-            (Peer { node: NodeId([1; 16]), boot: 1 }, (&Sayings::default()).into());
-        let last = Frame::new(Body::PackedBulletin { teller, number: 1, packed }).encode().unwrap();
+        let (digest, peer) = (Digest::of(b"x"), Peer { node: NodeId([1; 16]), boot: 1 });
+        let last = Frame::new(Body::Referral { digest, peer }).encode().unwrap();
         assert_eq!(last[4], KINDS - 1);
     }
 

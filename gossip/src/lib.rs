@@ -78,6 +78,7 @@ mod publish;
 mod receive;
 mod recent;
 pub mod recovered;
+mod referral;
 pub mod replica;
 mod retention;
 mod serve;

@@ -50,6 +50,11 @@ impl Uploads {
         waiters.push(Waiter { to, piece, base, trace: trace.map(str::to_owned) });
     }
 
+    /// Whether a peer waits for this content.
+    pub(crate) fn is_awaited(&self, digest: &Digest) -> bool {
+        self.waiters.contains_key(digest)
+    }
+
     /// Content will not come: nobody should wait for us.
     pub(crate) fn refuse(&mut self, digest: &Digest, fx: &mut Fx<'_>) {
         for waiter in self.take(digest) {

@@ -4,26 +4,43 @@
 //! content must have the announced length and digest (the shell verifies envelopes). Only then is
 //! it written, used or served. Verified content is relayed immediately, before the local fsync.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_merkle::Digest;
 
+use crate::address::Address;
 use crate::bundles::{Bundle, Bundles};
 use crate::fault::Fault;
 use crate::fetch::Fetch;
-use crate::frame::Body;
+use crate::frame::{Body, CHUNK_BYTES_MAX};
 use crate::fx::{Done, Due, Fx};
 use crate::head::BlobRef;
 use crate::id::Peer;
+use crate::membership::Member;
 use crate::output::{Class, Output, Write};
 use crate::recent::Recent;
+use crate::referral::Recipients;
 use crate::serve::{Uploads, Waiter, tell};
 use crate::time::Time;
 
 /// Most "not here" answers that are remembered. When full all are forgotten.
 const REFUSED_MAX: usize = 8_192;
+
+/// Most bytes that wait for the disk before a further fetch starts. It bounds memory when the disk is slower
+/// than the network, and how long a directive's write waits behind content.
+const UNWRITTEN_BYTES_MAX: usize = 4 << 20;
+
+/// The timeouts of a large transfer, in multiples of [`crate::Config::ask_timeout`]: for a source that sends
+/// nothing, and for one that sends only other blobs. On a slow link a piece waits behind all that were
+/// requested before it, and asking again would only lengthen that queue.
+const SILENT_TIMEOUTS: u32 = 4;
+const BUSY_TIMEOUTS: u32 = 40;
+
+/// How long a peer that failed a large transfer is avoided.
+const AVOIDED_FOR: Duration = Duration::from_secs(10);
 
 /// Everything on its way to this node.
 #[derive(Debug, Default)]
@@ -33,12 +50,15 @@ pub(crate) struct Transfer {
     opening: BTreeMap<Digest, (Bytes, BTreeSet<Peer>)>,
     /// Checked, on its way to disk; envelopes by bundle digest.
     checked: BTreeMap<Digest, Bytes>,
+    /// The bytes of `checked`.
+    unwritten_bytes: usize,
     /// Peers that said they do not have it, and until when they are not asked again.
     refused: BTreeMap<(Digest, Peer), Time>,
     /// Content that was damaged by one of several peers: from now on from one at a time.
     single: BTreeSet<Digest>,
     pub(crate) uploads: Uploads,
     pub(crate) recent: Recent,
+    pub(crate) recipients: Recipients,
     nonce: u64,
     retry_armed: bool,
     retries: u32,
@@ -50,9 +70,13 @@ impl Transfer {
         self.fetches
             .retain(|_, fetch| bundles.kept.get(&fetch.bundle).is_some_and(|one| one.wanted));
         let mut blocked = false;
-        for (digest, bundle) in
-            bundles.kept.iter_mut().filter(|(_, one)| one.wanted && !one.complete)
-        {
+        let mut lacking: Vec<_> =
+            bundles.kept.iter_mut().filter(|(_, one)| one.wanted && !one.complete).collect();
+        lacking.sort_by_key(|(_, one)| one.is_large);
+        for (digest, bundle) in lacking {
+            if !self.has_room(fx) {
+                break;
+            }
             if bundle.blobs.is_none() && !self.opening.contains_key(digest) {
                 let length_bytes = bundle.named.envelope_bytes;
                 let envelope = BlobRef { digest: *digest, length_bytes };
@@ -62,11 +86,17 @@ impl Transfer {
             let wanted = |blob: &&BlobRef| {
                 !self.fetches.contains_key(&blob.digest) && !self.checked.contains_key(&blob.digest)
             };
-            let mut wanted: Vec<BlobRef> = bundle.missing.iter().filter(wanted).copied().collect();
-            // Everybody in another order, so that everybody soon has something for others.
-            while !wanted.is_empty() && self.has_room(fx) {
-                let blob = wanted.swap_remove(fx.pick(wanted.len()));
-                blocked |= !self.start(bundle, blob, false, fx);
+            // In a large transfer, a peer that waits for a blob would time out before its turn came.
+            let is_urgent =
+                |blob: &BlobRef| bundle.is_large && self.uploads.is_awaited(&blob.digest);
+            let (urgent, rest): (Vec<BlobRef>, _) =
+                bundle.missing.iter().filter(wanted).copied().partition(is_urgent);
+            for mut wanted in [urgent, rest] {
+                // Everybody in another order, so that everybody soon has something for others.
+                while !wanted.is_empty() && self.has_room(fx) {
+                    let blob = wanted.swap_remove(fx.pick(wanted.len()));
+                    blocked |= !self.start(bundle, blob, false, fx);
+                }
             }
         }
         if blocked && !self.retry_armed {
@@ -90,6 +120,7 @@ impl Transfer {
     fn has_room(&self, fx: &Fx<'_>) -> bool {
         self.asked() < fx.config.asks_max
             && (self.fetches.is_empty() || self.assembly_bytes() < fx.config.assembly_bytes_max)
+            && self.unwritten_bytes < UNWRITTEN_BYTES_MAX
     }
 
     fn asked(&self) -> usize {
@@ -131,6 +162,7 @@ impl Transfer {
             (self.nonce, fx.now),
         )
         .made_from(base);
+        fetch.is_referable = bundle.is_large && !envelope;
         fetch.ask(fx.config.asks_max.saturating_sub(self.asked()), fx);
         fx.arm(fx.config.ask_timeout, Due::Fetch(blob.digest, self.nonce));
         let whole = fetch.is_whole();
@@ -153,7 +185,8 @@ impl Transfer {
         let first = bundle.sources.first();
         let order = |addr: &Peer| {
             let later = Some(addr) != first && !bundle.holders.contains(addr);
-            (later, self.fetches.values().filter(|fetch| fetch.source == *addr).count())
+            let busy = self.fetches.values().filter(|fetch| fetch.source == *addr).count();
+            (bundle.avoids(addr, now), later, busy)
         };
         let willing: Vec<_> =
             bundle.sources.iter().filter(willing).map(|a| (order(a), *a)).collect();
@@ -190,6 +223,10 @@ impl Transfer {
             return;
         }
         bundle.starved = false;
+        if bundle.is_large {
+            bundle.delivered.insert(from, fx.now);
+            bundle.avoided.remove(&from);
+        }
         fx.stats.chunks_received += 1;
         self.retries = 0;
         if fetch.is_whole() {
@@ -244,8 +281,12 @@ impl Transfer {
         }
         let actual = Digest::of(&bytes);
         if actual == digest {
+            // The bulk of a large transfer would only push the envelope and the rules out of the cache.
+            let is_large = bundles.kept.get(&fetch.bundle).is_some_and(|bundle| bundle.is_large);
+            if !is_large || fetch.total < CHUNK_BYTES_MAX {
+                self.recent.keep(digest, &bytes);
+            }
             self.serve(digest, &bytes, fx);
-            self.checked.insert(digest, bytes.clone());
             fx.persist(vec![Write::Blob { digest, bytes }], Done::Blob(digest));
         } else if let Some(bundle) = bundles.kept.get_mut(&fetch.bundle) {
             let reason = Fault::WrongDigest { expected: digest, actual }.to_string();
@@ -308,7 +349,6 @@ impl Transfer {
         match result {
             Ok(()) => {
                 self.serve(digest, &bytes, fx);
-                self.checked.insert(digest, bytes.clone());
                 fx.persist(vec![Write::Envelope { digest, bytes }], Done::Envelope(digest));
             }
             Err(reason) => {
@@ -323,6 +363,7 @@ impl Transfer {
     /// Content is durable. Returns its length when it was on its way.
     pub(crate) fn written(&mut self, digest: &Digest) -> Option<u32> {
         let bytes = self.checked.remove(digest)?;
+        self.unwritten_bytes -= bytes.len();
         self.single.remove(digest);
         u32::try_from(bytes.len()).ok()
     }
@@ -352,9 +393,17 @@ impl Transfer {
         let Some(fetch) = self.fetches.get(&digest).filter(|fetch| fetch.nonce == nonce) else {
             return;
         };
-        let silence = fx.now.since(fetch.progress);
-        if silence < fx.config.ask_timeout {
-            let rest = fx.config.ask_timeout.saturating_sub(silence).max(Duration::from_millis(1));
+        let after = |since: Time, count| since.plus(fx.config.ask_timeout.saturating_mul(count));
+        let deadline = match bundles.kept.get(&fetch.bundle).filter(|bundle| bundle.is_large) {
+            Some(bundle) => {
+                let delivered = bundle.delivered.get(&fetch.source).copied().unwrap_or_default();
+                let silent = after(delivered.max(fetch.progress), SILENT_TIMEOUTS);
+                silent.min(after(fetch.progress, BUSY_TIMEOUTS))
+            }
+            None => after(fetch.progress, 1),
+        };
+        if fx.now < deadline {
+            let rest = deadline.since(fx.now).max(Duration::from_millis(1));
             fx.arm(rest, Due::Fetch(digest, nonce));
             return;
         }
@@ -364,7 +413,7 @@ impl Transfer {
 
     /// Goes on with another source, from where the last one stopped.
     fn failover(&mut self, digest: Digest, bundles: &mut Bundles, fx: &mut Fx<'_>) {
-        let Some(mut fetch) = self.fetches.remove(&digest) else { return };
+        let Some(fetch) = self.fetches.remove(&digest) else { return };
         if self.refused.len() >= REFUSED_MAX {
             self.refused.clear();
         }
@@ -373,17 +422,67 @@ impl Transfer {
         if let Some(bundle) = bundles.kept.get_mut(&fetch.bundle) {
             bundle.holders.remove(&fetch.source);
             bundle.starved = true;
+            if bundle.is_large {
+                bundle.avoided.insert(fetch.source, fx.now.plus(AVOIDED_FOR));
+            }
         }
         let bundle = bundles.kept.get(&fetch.bundle);
         if let Some(source) = bundle.and_then(|bundle| self.source(bundle, &digest, fx)) {
-            self.nonce += 1;
-            let resume = !self.single.contains(&digest);
-            fetch.switch(source, resume, self.nonce, fx.now);
-            fetch.ask(fx.config.asks_max.saturating_sub(self.asked()), fx);
-            fx.arm(fx.config.ask_timeout, Due::Fetch(digest, self.nonce));
-            self.fetches.insert(digest, fetch);
+            self.switch(digest, fetch, (source, None), fx);
         }
         self.pump(bundles, fx);
+    }
+
+    fn switch(
+        &mut self,
+        digest: Digest,
+        mut fetch: Fetch,
+        (source, addr): (Peer, Option<Address>),
+        fx: &mut Fx<'_>,
+    ) {
+        self.nonce += 1;
+        fetch.switch(source, !self.single.contains(&digest), self.nonce, fx.now);
+        fetch.source_addr = addr;
+        fetch.ask(fx.config.asks_max.saturating_sub(self.asked()), fx);
+        fx.arm(fx.config.ask_timeout, Due::Fetch(digest, self.nonce));
+        self.fetches.insert(digest, fetch);
+    }
+
+    /// Refers a peer to another one for a blob, if enough have got it from here. Returns whether it did.
+    pub(crate) fn refer(
+        &mut self,
+        asker: Peer,
+        digest: Digest,
+        bundles: &Bundles,
+        fx: &mut Fx<'_>,
+    ) -> bool {
+        let is_here = self.checked.contains_key(&digest) || bundles.holds(&digest) == Some(true);
+        let Some(peer) = is_here.then(|| self.recipients.refer(asker, digest, fx)).flatten() else {
+            return false;
+        };
+        fx.send(asker, Body::Referral { digest, peer }, Class::Bulk);
+        true
+    }
+
+    /// The source refers this node to another peer; `to` is that peer if it is a member. Without a usable
+    /// one, the source is asked again.
+    pub(crate) fn referred(
+        &mut self,
+        from: Peer,
+        digest: Digest,
+        to: Option<&Member>,
+        bundles: &Bundles,
+        fx: &mut Fx<'_>,
+    ) {
+        let Entry::Occupied(fetch) = self.fetches.entry(digest) else { return };
+        if fetch.get().source != from || !fetch.get().is_referable {
+            return;
+        }
+        let fetch = fetch.remove();
+        let Some(bundle) = bundles.kept.get(&fetch.bundle) else { return };
+        let to = to.filter(|to| !bundle.bad.contains(&to.peer) && !bundle.avoids(&to.peer, fx.now));
+        let source = to.map_or((from, None), |to| (to.peer, Some(to.addr.clone())));
+        self.switch(digest, fetch, source, fx);
     }
 
     /// A peer announced that it holds a bundle: what it lacked before it has now.
@@ -392,9 +491,11 @@ impl Transfer {
         self.retries = 0;
     }
 
-    /// Content is here and checked: answers everybody who waits for it.
+    /// Content is here and checked: keeps it until it is durable, and answers everybody who waits for it.
     fn serve(&mut self, digest: Digest, bytes: &Bytes, fx: &mut Fx<'_>) {
-        self.recent.keep(digest, bytes);
+        self.unwritten_bytes += bytes.len();
+        self.unwritten_bytes -=
+            self.checked.insert(digest, bytes.clone()).map_or(0, |old| old.len());
         for waiter in self.uploads.take(&digest) {
             self.answer(&waiter, digest, bytes, fx);
         }

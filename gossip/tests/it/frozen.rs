@@ -247,7 +247,7 @@ fn extension_fields(mut policy: Policy, mandated: Directive) {
 
 /// One frame of each kind: agents of this release and of every later one exchange them.
 #[test]
-fn frames_of_protocols_2_and_3() {
+fn frames_of_protocols_2_to_4() {
     let (origin, digest) = (NodeId([0xaa; 16]), Digest([3; 32]));
     let (root, bytes_sent) = (Digest([5; 32]), Bytes::from_static(&[1, 9, 0, 40]));
     let peer = Peer { node: origin, boot: id::boot(3, 9) };
@@ -325,10 +325,16 @@ fn frames_of_protocols_2_and_3() {
         Body::Bulletin { teller: peer, number: 300, sayings: sayings.clone() },
         Body::Echo { is_answer: true },
         Body::PackedBulletin { teller: peer, number: 300, packed: (&sayings).into() },
+        Body::ReferableAsk { digest, offset: 32_768, length: 10 },
+        Body::Referral { digest, peer },
     ];
     let written = frames.iter().map(|body| hex(&Frame::new(body.clone()).encode().unwrap()));
     let written: Vec<String> = written.collect();
-    let samples = [include_str!("frozen/protocol-2.hex"), include_str!("frozen/protocol-3.hex")];
+    let samples = [
+        include_str!("frozen/protocol-2.hex"),
+        include_str!("frozen/protocol-3.hex"),
+        include_str!("frozen/protocol-4.hex"),
+    ];
     let samples: Vec<&str> = samples.into_iter().flat_map(str::lines).collect();
     assert_eq!(written, samples, "\n{}", written.join("\n"));
     assert_eq!(frames.len(), usize::from(KINDS), "one of each");

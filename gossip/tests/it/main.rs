@@ -5,6 +5,7 @@ mod bridged;
 mod bundles;
 mod catching_up;
 mod frozen;
+mod large;
 mod laws;
 mod limits;
 mod net;

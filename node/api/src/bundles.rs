@@ -1,67 +1,136 @@
 //! `PUT /v1/bundles`: uploads a bundle, which is verified, registered (create-only), stored and announced.
 
-use std::time::Duration;
-
 use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
-use cairn_agent::agent::AddBundleError;
+use cairn_agent::agent::{AddBundleError, Intake};
 use cairn_bundle::upload::Upload;
-use cairn_trust::identity::Package;
+use cairn_trust::identity::{OFFER_BYTES_MAX, OFFER_FORMAT, Offer, Package};
+use cairn_types::deflate;
 use cairn_types::problem::Problem;
-use cairn_types::versions::UPLOAD_BYTES_MAX;
+use cairn_types::versions::{Missing, Stored, UPLOAD_BYTES_MAX};
+use hyper::body::Body as _;
 use tokio::sync::Semaphore;
 
-use crate::{Api, body, versions};
+use crate::arrival::Arrival;
+use crate::{Api, versions};
 
-/// Uploads read at once; others wait. Each holds its bytes about three times until it is on disk.
-const UPLOADS_MAX: usize = 2;
-/// How long one may take to arrive: a client that stalls must not keep others from publishing.
-const UPLOAD_TIMEOUT: Duration = Duration::from_secs(60);
-static UPLOADING: Semaphore = Semaphore::const_new(UPLOADS_MAX);
+/// Uploads in one piece that are read at once; others wait. Each holds its bytes twice until it is on disk.
+static PACKAGES: Semaphore = Semaphore::const_new(2);
+/// The same for streamed uploads, each of which holds one fragment at a time.
+static OFFERS: Semaphore = Semaphore::const_new(8);
 
-/// Body: an encoded [`Package`]. 201 when it is new, 200 when the very same was there.
+/// Body: an encoded [`Package`], or an [`Offer`] and its fragments. 201 when the bundle is new, 200 when the
+/// very same was there, 202 when an offer leaves out fragments that this controller lacks.
 ///
 /// # Errors
-/// 409 when the version exists with other content, 422 when something in the package does not
-/// hold, 503 `coordinator-unreachable`.
-pub async fn upload(
-    State(api): State<Api>,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Response, Problem> {
-    let _turn = UPLOADING.acquire().await.map_err(Problem::stopped)?;
-    let arriving = body::read(&headers, body, UPLOAD_BYTES_MAX);
-    let bytes = tokio::time::timeout(UPLOAD_TIMEOUT, arriving).await.map_err(|_| {
-        Problem::of(StatusCode::REQUEST_TIMEOUT, "upload-slow", "bundle upload timed out")
-            .detail(format!("the upload was incomplete after {UPLOAD_TIMEOUT:?}"))
-    })??;
-    let malformed = |reason: String, hint: &str| {
-        Problem::of(StatusCode::UNPROCESSABLE_ENTITY, "bad-bundle", "invalid bundle")
-            .detail(reason)
-            .hint(hint)
+/// 409 when the version exists with other content, 413 when it is too large, 422 when something in
+/// the upload does not hold, 503 `coordinator-unreachable`.
+pub async fn upload(State(api): State<Api>, body: Body) -> Result<Response, Problem> {
+    let (announced, limit) = (body.size_hint().lower(), UPLOAD_BYTES_MAX as u64);
+    if announced > limit {
+        return Err(Problem::too_large("the body", Some(announced), limit)
+            .hint("a version holds at most 64 MiB; remove or split its largest files and tables"));
+    }
+    let mut arrival = Arrival::new(body, limit);
+    let response = match arrival.peek().await? {
+        Some(OFFER_FORMAT) => streamed(&api, &mut arrival).await,
+        _ => whole(&api, &mut arrival).await,
     };
-    let package = Package::decode(&bytes).map_err(|fault| {
-        malformed(
-            fault.to_string(),
-            "upload with `cairn publish`, using the same Cairn version as the agent",
-        )
-    })?;
-    let upload = Upload::decode(&package.upload)
-        .map_err(|error| malformed(error.to_string(), error.hint()))?;
-    let stored = api
-        .agent
-        .add_bundle(package.head, upload.envelope.encode(), upload.blobs.into_values().collect())
-        .await
-        .map_err(|error| refused(&error))?;
-    let status = if stored.already { StatusCode::OK } else { StatusCode::CREATED };
-    Ok((status, Json(stored)).into_response())
+    arrival.drain();
+    response
 }
 
-fn refused(error: &AddBundleError) -> Problem {
-    let (status, code) = match error {
+async fn whole(api: &Api, arrival: &mut Arrival) -> Result<Response, Problem> {
+    let _turn = PACKAGES.acquire().await.map_err(Problem::stopped)?;
+    let bytes = arrival.take(usize::MAX).await?;
+    let (head, upload) = blocking(move || {
+        let Package { head, upload } = Package::decode(&bytes).map_err(malformed)?;
+        drop(bytes);
+        let upload = Upload::decode(&upload).map_err(|e| malformed(&e).hint(e.hint()))?;
+        Ok((head, upload))
+    })
+    .await?;
+    let (envelope, blobs) = (upload.envelope.encode(), upload.blobs.into_values().collect());
+    api.agent.add_bundle(head, envelope, blobs).await.map(stored).map_err(refused)
+}
+
+async fn streamed(api: &Api, arrival: &mut Arrival) -> Result<Response, Problem> {
+    let _turn = OFFERS.acquire().await.map_err(Problem::stopped)?;
+    arrival.take(1).await?;
+    let offer = part(arrival, "the offer", OFFER_BYTES_MAX).await?;
+    let Offer { head, envelope, included } = Offer::decode(&offer).map_err(malformed)?;
+    let intake = api.agent.begin_bundle(head, envelope).await.map_err(refused)?;
+    let fragments = intake.fragments();
+    let lengths = included.iter().map(|at| match fragments.get(usize::from(*at)) {
+        Some(blob) => Ok(blob.length_bytes as usize),
+        None => Err(malformed(format!("it includes fragment {at} of {}", fragments.len()))),
+    });
+    let lengths: Vec<usize> = lengths.collect::<Result<_, _>>()?;
+    let mut intake = match blocking(move || reuse_others(intake, &included)).await? {
+        Ok(intake) => intake,
+        Err(missing) => return Ok((StatusCode::ACCEPTED, Json(missing)).into_response()),
+    };
+    for length in lengths {
+        let bytes = part(arrival, "a fragment", length).await?;
+        intake = blocking(move || {
+            let bytes = match bytes.len() < length {
+                true => deflate::expand(&bytes, length).map_err(malformed)?,
+                false => bytes,
+            };
+            intake.add(bytes).map(|()| intake).map_err(refused)
+        })
+        .await?;
+    }
+    if arrival.peek().await?.is_some() {
+        return Err(malformed("the upload continues after its last fragment"));
+    }
+    api.agent.finish_bundle(intake).await.map(stored).map_err(refused)
+}
+
+/// Takes the fragments that are not `included` from the store.
+fn reuse_others(mut intake: Intake, included: &[u16]) -> Result<Result<Intake, Missing>, Problem> {
+    let mut missing = Vec::new();
+    for (at, blob) in (0..=u16::MAX).zip(intake.fragments().to_vec()) {
+        if included.binary_search(&at).is_err() && !intake.reuse(blob.digest).map_err(refused)? {
+            missing.push(at);
+        }
+    }
+    Ok(if missing.is_empty() { Ok(intake) } else { Err(Missing { missing }) })
+}
+
+/// Reads a length, and that many bytes.
+async fn part(arrival: &mut Arrival, what: &str, bytes_max: usize) -> Result<Vec<u8>, Problem> {
+    let truncated = || malformed(format!("the upload ends within {what}"));
+    let length = arrival.take(4).await?.try_into().map_err(|_| truncated())?;
+    let length = u32::from_le_bytes(length) as usize;
+    if length > bytes_max {
+        return Err(malformed(format!("{what} is {length} bytes, limit {bytes_max}")));
+    }
+    Some(arrival.take(length).await?).filter(|bytes| bytes.len() == length).ok_or_else(truncated)
+}
+
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, Problem> + Send + 'static,
+) -> Result<T, Problem> {
+    tokio::task::spawn_blocking(work).await.map_err(Problem::stopped)?
+}
+
+fn stored(stored: Stored) -> Response {
+    let status = if stored.already { StatusCode::OK } else { StatusCode::CREATED };
+    (status, Json(stored)).into_response()
+}
+
+fn malformed(reason: impl std::fmt::Display) -> Problem {
+    Problem::of(StatusCode::UNPROCESSABLE_ENTITY, "bad-bundle", "invalid bundle")
+        .detail(reason.to_string())
+        .hint("upload with `cairn publish`, using the same Cairn version as the agent")
+}
+
+fn refused(error: AddBundleError) -> Problem {
+    let (status, code) = match &error {
         AddBundleError::Rejected { .. } | AddBundleError::MissingFragment { .. } => {
             (StatusCode::UNPROCESSABLE_ENTITY, "bundle-rejected")
         }

@@ -2,7 +2,7 @@
 //! controller share.
 //!
 //! [`Client`] opens one connection per request. [`channel`] reads a channel; [`directive`] and
-//! [`signer`] sign and submit the changes that `cairn-control` decides.
+//! [`signer`] sign and submit the changes that `cairn-control` decides; [`upload`] publishes a bundle.
 //!
 //! This crate is internal to Cairn: its API can change in any release.
 #![allow(
@@ -13,10 +13,13 @@
 
 pub mod address;
 pub mod channel;
+mod deadline;
 pub mod directive;
 pub mod keys;
 pub mod signer;
+pub mod upload;
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -26,6 +29,7 @@ use cairn_types::failure::Failure;
 use cairn_types::problem::Problem;
 use cairn_types::text::words;
 use http_body_util::{BodyExt as _, Full, Limited};
+use hyper::body::Body;
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
@@ -33,6 +37,7 @@ use serde::de::DeserializeOwned;
 use tokio::net::{TcpStream, UnixStream};
 
 use self::address::Address;
+use self::deadline::Deadline;
 
 /// Longest wait for a connection: an agent that takes longer is not there.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -119,7 +124,18 @@ impl Client {
         headers: &[(&'static str, String)],
         body: Bytes,
     ) -> Result<Answer, Failure> {
-        let mut request = Request::new(Full::new(body));
+        self.request(method, path, headers, Full::new(body), &Deadline::after(self.timeout)).await
+    }
+
+    async fn request(
+        &self,
+        method: Method,
+        path: &str,
+        headers: &[(&'static str, String)],
+        body: impl Body<Data = Bytes, Error = Infallible> + Send + 'static,
+        deadline: &Deadline,
+    ) -> Result<Answer, Failure> {
+        let mut request = Request::new(body);
         let asked = format!("{method} {path}");
         *request.method_mut() = method;
         *request.uri_mut() = path.parse().map_err(|error| {
@@ -146,7 +162,7 @@ impl Client {
                 Address::Http(host) => {
                     let stream = self.connect(TcpStream::connect(host.clone())).await?;
                     stream.set_nodelay(true).map_err(|error| self.lost(&error))?;
-                    self.exchange(TokioIo::new(stream), request).await
+                    self.exchange(TokioIo::new(stream), request, deadline).await
                 }
                 Address::Https(host) => {
                     let stream = self.connect(TcpStream::connect(host.clone())).await?;
@@ -161,19 +177,21 @@ impl Client {
                             format!("TLS handshake with {} failed: {error}", self.address);
                         Failure::new(Exit::Unreachable, message).hint(error.hint())
                     })?;
-                    self.exchange(TokioIo::new(tls), request).await
+                    self.exchange(TokioIo::new(tls), request, deadline).await
                 }
                 Address::Unix(path) => {
                     let stream = self.connect(UnixStream::connect(path)).await?;
-                    self.exchange(TokioIo::new(stream), request).await
+                    self.exchange(TokioIo::new(stream), request, deadline).await
                 }
             }
         };
-        match tokio::time::timeout(self.timeout, exchange).await {
-            Ok(answer) => answer,
-            Err(_) => Err(Failure::new(
+        tokio::select! {
+            biased;
+            // Boxed, because the futures of commands are otherwise nested too deeply for the compiler.
+            answer = Box::pin(exchange) => answer,
+            waited = deadline.passed() => Err(Failure::new(
                 Exit::Timeout,
-                format!("no response from {} to {asked} within {:?}", self.address, self.timeout),
+                format!("no response from {} to {asked} within {waited:?}", self.address),
             )
             .hint("raise --timeout; the request may still take effect")),
         }
@@ -192,7 +210,12 @@ impl Client {
             .hint("start one with `cairn dev` or `cairn agent`, or point CAIRN_ADDR at one"))
     }
 
-    async fn exchange<I>(&self, io: I, request: Request<Full<Bytes>>) -> Result<Answer, Failure>
+    async fn exchange<I>(
+        &self,
+        io: I,
+        request: Request<impl Body<Data = Bytes, Error = Infallible> + Send + 'static>,
+        deadline: &Deadline,
+    ) -> Result<Answer, Failure>
     where
         I: hyper::rt::Read + hyper::rt::Write + Send + Unpin + 'static,
     {
@@ -202,6 +225,14 @@ impl Client {
         let driver = tokio::spawn(connection);
         let response = sender.send_request(request).await.map_err(|error| self.lost(&error))?;
         let (head, body) = response.into_parts();
+        // A download of known length may take any time as long as it progresses.
+        let is_sized = body.size_hint().exact().is_some();
+        let body = body.map_frame(|frame| {
+            if is_sized {
+                deadline.renew(self.timeout);
+            }
+            frame
+        });
         let body = Limited::new(body, ANSWER_BYTES_MAX)
             .collect()
             .await

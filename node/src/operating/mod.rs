@@ -17,4 +17,5 @@ pub mod status;
 pub mod step_args;
 pub mod token;
 pub mod top;
+mod upload_progress;
 pub mod wait;

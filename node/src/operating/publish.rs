@@ -5,8 +5,7 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use bytes::Bytes;
-use cairn_client::{Answer, directive, keys};
+use cairn_client::{directive, keys};
 use cairn_merkle::Digest;
 use cairn_ruleset::bundle_error::BundleError;
 use cairn_ruleset::envelope::Envelope;
@@ -15,16 +14,16 @@ use cairn_ruleset::meta::{BESIDE_FORMAT, LootTables, Segment as _};
 use cairn_ruleset::trust::Role;
 use cairn_ruleset::upload::Upload;
 use cairn_trust::directory;
-use cairn_trust::identity::{self, Package};
+use cairn_trust::identity;
 use cairn_types::clock::wall_ms;
 use cairn_types::durability::Storage;
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::text::words;
-use cairn_types::versions::{Stored, UPLOAD_BYTES_MAX};
-use hyper::Method;
+use cairn_types::versions::UPLOAD_BYTES_MAX;
 
+use super::upload_progress::Meter;
 use crate::authoring::{build, compile, local};
 use crate::flags::{KeyArgs, NodeArgs};
 use crate::output::{self, Format};
@@ -66,11 +65,11 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let envelope = Envelope::seal(&manifest, &[&key]).map_err(|error| refused(&error))?;
     let head = identity::seal_head(&envelope, &manifest, wall_ms(), &key);
     let upload = Upload::new(envelope, blobs).map_err(|error| refused(&error))?;
-    let body = Package { head, upload: Bytes::from(upload.encode()) }.encode();
-    let headers = [("content-type", "application/octet-stream".to_owned())];
     let client = args.node.client()?;
-    let sent = client.send(Method::PUT, "/v1/bundles", &headers, Bytes::from(body)).await;
-    let stored: Stored = match sent.and_then(Answer::decode) {
+    let mut meter = Meter::start();
+    let sent = cairn_client::upload::upload(&client, head, upload, |now| meter.show(now)).await;
+    drop(meter);
+    let stored = match sent {
         Ok(stored) => stored,
         Err(failure) => return Err(directive::undecided(&client, failure).await),
     };

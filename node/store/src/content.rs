@@ -185,7 +185,7 @@ pub(super) fn remove_if_there(path: PathBuf) -> Result<(), StoreError> {
     }
 }
 
-fn read(path: PathBuf) -> Result<Option<Bytes>, StoreError> {
+pub(super) fn read(path: PathBuf) -> Result<Option<Bytes>, StoreError> {
     let file = match File::open(&path) {
         Ok(file) => file,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),

@@ -98,13 +98,17 @@ impl StateDir {
         })
     }
 
+    /// A new name in `tmp/`.
+    pub(super) fn temp_path(&self) -> PathBuf {
+        self.root.join("tmp").join(self.temp.fetch_add(1, Ordering::Relaxed).to_string())
+    }
+
     fn replace(
         &self,
         target: &Path,
         write: impl FnOnce(&Path) -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
-        let number = self.temp.fetch_add(1, Ordering::Relaxed);
-        let temp = self.root.join("tmp").join(format!("{number}"));
+        let temp = self.temp_path();
         let written = write(&temp).and_then(|()| {
             fs::rename(&temp, target).map_err(StoreError::io("rename into", target))
         });
@@ -151,7 +155,7 @@ pub fn sync_dir(path: &Path) -> Result<(), StoreError> {
 }
 
 /// Create or replace a private file and make its bytes durable.
-fn write_new(path: &Path, bytes: &[u8]) -> Result<(), StoreError> {
+pub(super) fn write_new(path: &Path, bytes: &[u8]) -> Result<(), StoreError> {
     write_file(path, bytes)?.sync_all().map_err(StoreError::io("sync", path))
 }
 

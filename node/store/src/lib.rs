@@ -23,6 +23,7 @@ mod free_space;
 mod journal;
 pub mod node_key;
 mod record;
+mod spool;
 mod swap;
 #[cfg(test)]
 mod tests;
@@ -48,6 +49,7 @@ pub use dir::{KEYS_LIST, StateDir};
 pub use dir::{check_modes, create_dir, is_held, sync_dir, write_file};
 pub use error::StoreError;
 pub use free_space::make_room;
+pub use spool::Spool;
 pub use write::{Persist, TicketId};
 pub use writer::{Done, Writer};
 

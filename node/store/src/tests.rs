@@ -42,7 +42,7 @@ fn open(state: &Path) -> Result<Opened, StoreError> {
 impl Opened {
     /// Write and wait until it is durable.
     fn write(&self, replica: Vec<Write>, core: Vec<cairn_core::Write>) {
-        self.writer.persist(vec![Persist { ticket: TicketId::Shell(1), replica, core }]).unwrap();
+        self.writer.persist(vec![Persist::new(TicketId::Shell(1), replica, core)]).unwrap();
         match self.done.recv().unwrap() {
             Done::Durable(tickets) => assert_eq!(tickets, [TicketId::Shell(1)]),
             Done::Full(error) | Done::Failed(error) => panic!("{error}"),
@@ -410,8 +410,7 @@ fn a_failed_write_stops_the_writer_for_good() {
     let opened = open(&state).unwrap();
     fs::remove_dir_all(state.join("fragments")).unwrap();
     let blob = Write::Blob { digest: Digest::of(b"x"), bytes: Bytes::from_static(b"x") };
-    let persist =
-        |write| vec![Persist { ticket: TicketId::Shell(1), replica: vec![write], core: vec![] }];
+    let persist = |write| vec![Persist::new(TicketId::Shell(1), vec![write], vec![])];
     opened.writer.persist(persist(blob)).unwrap();
     assert!(matches!(opened.done.recv().unwrap(), Done::Failed(_)));
     // Nothing is acknowledged any more, whatever it is.
@@ -455,7 +454,7 @@ fn content_that_comes_back_right_after_its_removal_stays() {
         for (ticket, write) in [(1, put.clone()), (2, remove), (3, put)] {
             let ticket = TicketId::Shell(ticket);
             let (replica, core) = (vec![write], Vec::new());
-            opened.writer.persist(vec![Persist { ticket, replica, core }]).unwrap();
+            opened.writer.persist(vec![Persist::new(ticket, replica, core)]).unwrap();
         }
         let mut durable = 0;
         while durable < 3 {
@@ -476,7 +475,7 @@ fn what_is_handed_over_together_is_one_transaction() {
     for _ in 0..50 {
         let persists = [1, 2, 3].map(|ticket| {
             let write = Write::Channel { name: "a/b".to_owned(), record: record(ticket as u8) };
-            Persist { ticket: TicketId::Shell(ticket), replica: vec![write], core: vec![] }
+            Persist::new(TicketId::Shell(ticket), vec![write], vec![])
         });
         let tickets = persists.each_ref().map(|persist| persist.ticket);
         opened.writer.persist(persists.into()).unwrap();

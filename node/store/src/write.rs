@@ -2,6 +2,8 @@
 
 use cairn_gossip::{Notice, SignedBatch};
 
+use crate::Spool;
+
 /// Who asked for a write, and how the core names it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TicketId {
@@ -22,9 +24,20 @@ pub struct Persist {
     pub replica: Vec<cairn_gossip::Write>,
     /// Of the agent's core.
     pub core: Vec<cairn_core::Write>,
+    /// Fragments of an upload that are on disk already.
+    pub spool: Option<Spool>,
 }
 
 impl Persist {
+    /// Writes without a spool.
+    pub fn new(
+        ticket: TicketId,
+        replica: Vec<cairn_gossip::Write>,
+        core: Vec<cairn_core::Write>,
+    ) -> Persist {
+        Persist { ticket, replica, core, spool: None }
+    }
+
     /// Whether it is only what the fleet says of the rules (which version is to be live, what is off), and that
     /// it is so here. Peers say it again after a crash.
     pub fn is_told_again(&self) -> bool {
@@ -34,7 +47,7 @@ impl Persist {
             _ => false,
         });
         let core = |write: &_| matches!(write, cairn_core::Write::Activations { .. });
-        replica && self.core.iter().all(core)
+        replica && self.core.iter().all(core) && self.spool.is_none()
     }
 
     /// Whether it removes files.

@@ -66,7 +66,7 @@ impl Writer {
                     }
                     match inner.write_group(&group) {
                         Ok(()) => {
-                            done(Done::Durable(group.iter().map(|one| one.ticket).collect()));
+                            done(Done::Durable(group.into_iter().map(|one| one.ticket).collect()));
                         }
                         Err(error) => {
                             done(Done::Failed(error));
@@ -163,6 +163,10 @@ impl Inner {
             };
             self.dir.put(kind, digest, bytes)?;
             folders.insert(kind as u8);
+        }
+        for spool in group.iter().filter_map(|one| one.spool.as_ref()) {
+            spool.place()?;
+            folders.insert(Kind::Fragment as u8);
         }
         for kind in [Kind::Bundle, Kind::Fragment] {
             if folders.contains(&(kind as u8)) {

@@ -9,6 +9,7 @@
 //! | [`status`], [`channels`], [`versions`], [`kills`], [`keys`], [`durability`] | bodies of the control plane |
 //! | [`events`], [`aside`], [`evaluate`], [`roll`], [`served`], [`number`], [`value`] | bodies of the data plane |
 //! | [`problem`], [`body`], [`query`], [`host`] | API errors, and the request checks that all our HTTP servers apply |
+//! | [`deflate`] | compression of content in uploads and between agents |
 //! | [`failure`], [`exit`], [`finding`] | errors and exit codes of commands |
 //! | [`duration`], [`size`], [`text`], [`suggest`], [`clock`] | text forms of values; the wall clock |
 //!
@@ -19,6 +20,7 @@ pub mod blocker;
 pub mod body;
 pub mod channels;
 pub mod clock;
+pub mod deflate;
 pub mod durability;
 pub mod duration;
 pub mod evaluate;

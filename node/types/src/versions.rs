@@ -48,3 +48,10 @@ pub struct Stored {
     /// Where it is stored; absent if the agent is too old to report it.
     pub storage: Option<Storage>,
 }
+
+/// The response to an upload that leaves out fragments which the controller lacks. Nothing was stored.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Missing {
+    /// Their positions among the bundle's distinct fragments, which are sorted by digest.
+    pub missing: Vec<u16>,
+}

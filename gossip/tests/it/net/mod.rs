@@ -38,6 +38,10 @@ pub(crate) struct Node {
     pub(crate) copied: Option<Copied>,
     pub(crate) gaps: Vec<Dropped>,
     pub(crate) asked: u64,
+    /// Bytes of content that it has sent.
+    pub(crate) served_bytes: usize,
+    /// When its uplink has sent them.
+    uplink_free: Time,
     life: u64,
 }
 
@@ -60,6 +64,10 @@ pub(crate) struct Net {
     pub(crate) sent: BTreeMap<&'static str, (u64, u64)>,
     pub(crate) configure: fn(&mut Config),
     pub(crate) corrupt: Option<u8>,
+    /// How long each node's uplink takes for a kilobyte of content, in microseconds.
+    pub(crate) micros_per_kilobyte: u64,
+    /// Nodes that speak protocol 3.
+    pub(crate) older: BTreeSet<u8>,
     pub(crate) trace: Vec<u64>,
 }
 
@@ -103,6 +111,8 @@ impl Net {
             sent: BTreeMap::new(),
             configure,
             corrupt: None,
+            micros_per_kilobyte: 0,
+            older: BTreeSet::new(),
             trace: Vec::new(),
         };
         (1..=count).for_each(|n| net.boot(n, Disk::default()));
@@ -135,6 +145,8 @@ impl Net {
             copied: None,
             gaps: Vec::new(),
             asked: 0,
+            served_bytes: 0,
+            uplink_free: Time::ZERO,
             life,
         };
         self.nodes.insert(n, node);
@@ -367,11 +379,23 @@ impl Net {
 
     fn send(&mut self, n: u8, to: u8, frame: Frame) {
         self.frames += 1;
+        let is_older = self.older.contains(&n) || self.older.contains(&to);
+        let frame = is_older.then(|| frame.downgraded(3)).flatten().unwrap_or(frame);
+        let mut queued = 0;
+        if let Body::BlobTell { bytes, .. } = &frame.body {
+            let node = self.nodes.get_mut(&n).unwrap();
+            let takes =
+                Duration::from_micros(bytes.len() as u64 * self.micros_per_kilobyte / 1_000);
+            node.served_bytes += bytes.len();
+            node.uplink_free = node.uplink_free.max(self.now).plus(takes);
+            queued = u64::try_from(node.uplink_free.since(self.now).as_micros()).unwrap();
+        }
         if matches!(frame.body, Body::BlobAsk { .. }) {
             self.nodes.get_mut(&n).unwrap().asked += 1;
         }
         // Through the codec, so that every frame is known to fit and to survive.
         let bytes = frame.encode().expect("frames fit");
+        assert!(!is_older || bytes[4] < 33, "protocol 3 has no kind {}", bytes[4]);
         let sent = self.sent.entry(frame::KIND_NAMES[usize::from(bytes[4])]).or_default();
         (sent.0, sent.1) = (sent.0 + 1, sent.1 + bytes.len() as u64);
         let fnv = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
@@ -384,7 +408,7 @@ impl Net {
         if !self.links.contains(&(n.min(to), n.max(to))) {
             self.connect(n, to, None);
         }
-        let delay = 1_000 + self.random(500) + self.lateness.1;
+        let delay = 1_000 + self.random(500) + self.lateness.1 + queued;
         let received = Input::Received { from: self.peer(n), frame };
         self.later(to, delay, Happening::Input(Box::new(received)));
     }

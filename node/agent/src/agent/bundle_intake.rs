@@ -1,17 +1,10 @@
-//! Bundle uploads: validation, and registration with the coordinator.
+//! Bundle uploads: registration with the coordinator, and durability.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_bundle::bundle_error::BundleError;
-use cairn_bundle::envelope::Envelope;
-use cairn_bundle::manifest::{FragmentKind, Manifest};
-use cairn_bundle::whitelist;
 use cairn_coordinator::{Registered, VersionRecord};
-use cairn_gossip::{BlobRef, BundleHead, Verify as _};
-use cairn_merkle::Digest;
-use cairn_trust::identity::{Verifier, blobs_of};
+use cairn_gossip::{BlobRef, BundleHead};
 use cairn_types::durability::Storage;
 use cairn_types::size;
 use cairn_types::versions::Stored;
@@ -19,8 +12,9 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::error::AddBundleError;
-use super::event::{Request, Upload};
+use super::event::Request;
 use super::handle::AgentHandle;
+use super::intake::Intake;
 use super::versions;
 
 /// How long an uploaded bundle may take from the disk to being announced. Only one that is not
@@ -30,6 +24,8 @@ const STORED_WITHIN: Duration = Duration::from_secs(30);
 /// How long a second controller may take to fetch a version, and to appear if none is live.
 const COPIED_WITHIN: Duration = Duration::from_secs(20);
 const CONTROLLER_WITHIN: Duration = Duration::from_secs(3);
+/// A second controller gets one more second for every so many bytes.
+const COPIED_BYTES_PER_SECOND: u64 = 1 << 20;
 
 /// How often the controllers are asked for their copies.
 const COPY_POLL_PERIOD: Duration = Duration::from_millis(50);
@@ -46,22 +42,48 @@ impl AgentHandle {
         envelope: Vec<u8>,
         blobs: Vec<Vec<u8>>,
     ) -> Result<Stored, AddBundleError> {
-        let coordinator = self.coordinator().await?;
-        let bytes = envelope.len() + blobs.iter().map(Vec::len).sum::<usize>();
-        let room = self.store().room_for(bytes);
-        room.map_err(|full| AddBundleError::DiskFull { reason: full.to_string() })?;
-        let span = tracing::info_span!("publish", version = head.bundle.version);
-        let trace = crate::telemetry::carried(&span);
-        let verifier = self.shared.verifier.clone();
-        // Hashing and proving 64 MiB takes a while: not on a thread that serves sockets.
-        let checked = tokio::task::spawn_blocking(move || {
-            verified(&verifier, &head, &envelope, blobs).map(|found| (head, envelope, found))
-        });
-        let (head, envelope, (manifest, blobs)) = match checked.await {
-            Ok(checked) => checked?,
-            Err(_) => return Err(AddBundleError::Stopped(self.stopped())),
-        };
+        let mut intake = self.begin_bundle(head, envelope.into()).await?;
+        let fill = move || blobs.into_iter().try_for_each(|one| intake.add(one)).map(|()| intake);
+        let intake = tokio::task::spawn_blocking(fill).await.map_err(|_| self.stopped())??;
+        self.finish_bundle(intake).await
+    }
 
+    /// The first step of [`AgentHandle::add_bundle`], for a bundle whose fragments arrive one by one. It finds
+    /// most reasons for a refusal before they are sent.
+    pub async fn begin_bundle(
+        &self,
+        head: BundleHead,
+        envelope: Bytes,
+    ) -> Result<Intake, AddBundleError> {
+        self.coordinator().await?;
+        let (verifier, store) = (self.shared.verifier.clone(), self.store().clone());
+        let open = move || Intake::open(&verifier, store, head, envelope);
+        let intake = tokio::task::spawn_blocking(open).await.map_err(|_| self.stopped())??;
+        if intake.is_large() {
+            self.check_version(intake.head()).await?;
+        }
+        Ok(intake)
+    }
+
+    /// Refuses a version that this node knows with other content.
+    async fn check_version(&self, head: &BundleHead) -> Result<(), AddBundleError> {
+        let (ruleset, version) = (head.ruleset.clone(), head.bundle.version.clone());
+        let offered = head.bundle.digest;
+        match versions::known(self, &ruleset, &version).await?.filter(|known| *known != offered) {
+            Some(existing) => {
+                Err(AddBundleError::VersionExists { ruleset, version, existing, offered })
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// The last step of [`AgentHandle::add_bundle`], once `intake` has every fragment.
+    pub async fn finish_bundle(&self, intake: Intake) -> Result<Stored, AddBundleError> {
+        let coordinator = self.coordinator().await?;
+        let mut upload = Box::new(intake.finish()?);
+        let (head, refs) = (upload.head.clone(), upload.refs.clone());
+        let span = tracing::info_span!("publish", version = head.bundle.version);
+        upload.trace = crate::telemetry::carried(&span);
         let mut stored = Stored {
             ruleset: head.ruleset.clone(),
             version: head.bundle.version.clone(),
@@ -73,11 +95,7 @@ impl AgentHandle {
         };
         // A coordinator that lost its data promises the same number again; the fleet remembers.
         versions::complete(self, coordinator).await?;
-        let known = versions::known(self, &stored.ruleset, &stored.version).await?;
-        if let Some(existing) = known.filter(|known| *known != stored.digest) {
-            let Stored { ruleset, version, digest: offered, .. } = stored;
-            return Err(AddBundleError::VersionExists { ruleset, version, existing, offered });
-        }
+        self.check_version(&head).await?;
         // Create-only is the coordinator's promise, so it comes before anything is kept. A crash in
         // between leaves a registered version without content, which the same upload completes.
         match coordinator.register_version(VersionRecord::from(&head)).await {
@@ -94,10 +112,6 @@ impl AgentHandle {
             Err(error) => return Err(error.into()),
         }
         let (reply, answer) = oneshot::channel();
-        let refs = blobs_of(&manifest);
-        let envelope = Bytes::from(envelope);
-        let upload =
-            Box::new(Upload { head: head.clone(), envelope, blobs, refs: refs.clone(), trace });
         self.send(Request::AddBundle { upload, reply }).await?;
         match tokio::time::timeout(STORED_WITHIN, answer).await {
             Ok(answer) => answer.map_err(|_| self.stopped())??,
@@ -129,12 +143,13 @@ impl AgentHandle {
             }
             Err(error) => format!("storing it in etcd failed ({error})"),
         };
+        let bytes: u64 = blobs.iter().map(|blob| u64::from(blob.length_bytes)).sum();
         let started = Instant::now();
         loop {
             let timeout = match self.ask(|reply| Request::Copies { digest, reply }).await? {
                 Ok(disks) => return Ok(Storage { etcd: false, disks, reason: Some(reason) }),
                 Err(0) => CONTROLLER_WITHIN,
-                Err(_) => COPIED_WITHIN,
+                Err(_) => COPIED_WITHIN + Duration::from_secs(bytes / COPIED_BYTES_PER_SECOND),
             };
             if started.elapsed() >= timeout {
                 return Err(AddBundleError::NotDurable { reason });
@@ -142,69 +157,4 @@ impl AgentHandle {
             tokio::time::sleep(COPY_POLL_PERIOD).await;
         }
     }
-}
-
-type Verified = (Manifest, Vec<(Digest, Bytes)>);
-
-fn verified(
-    verifier: &Verifier,
-    head: &BundleHead,
-    envelope: &[u8],
-    blobs: Vec<Vec<u8>>,
-) -> Result<Verified, AddBundleError> {
-    let rejected =
-        |code: &str, reason: String| AddBundleError::Rejected { code: code.into(), reason };
-    let opened =
-        Envelope::decode(envelope).map_err(|e| rejected("bundle.format", e.to_string()))?;
-    let digest = opened.digest();
-    if digest != head.bundle.digest {
-        let named = head.bundle.digest;
-        return Err(rejected(
-            "bundle.head",
-            format!("the head names digest {named}, but the envelope has digest {digest}"),
-        ));
-    }
-    verifier.head(head).map_err(|e| rejected("bundle.head", e.to_string()))?;
-    let manifest = verifier.open(&opened).map_err(|error| match error {
-        BundleError::Untrusted(reason) => rejected("bundle.signature", reason.to_string()),
-        error => rejected("bundle.format", format!("{error}; {}", error.hint())),
-    })?;
-    let named = (&head.ruleset, &head.bundle.version, u64::from(head.bundle.envelope_bytes));
-    let found = (&manifest.ruleset, &manifest.version, envelope.len() as u64);
-    if named != found {
-        return Err(rejected(
-            "bundle.head",
-            format!("the head specifies {named:?}, but the bundle is {found:?}"),
-        ));
-    }
-    let mut given: BTreeMap<Digest, Vec<u8>> =
-        blobs.into_iter().map(|bytes| (Digest::of(&bytes), bytes)).collect();
-    let mut kept = BTreeMap::new();
-    for entry in &manifest.fragments {
-        let bytes = match given.remove(&entry.digest) {
-            Some(bytes) => Bytes::from(bytes),
-            None if kept.contains_key(&entry.digest) => continue,
-            None => {
-                let (name, digest) = (entry.name.clone(), entry.digest);
-                return Err(AddBundleError::MissingFragment { name, digest });
-            }
-        };
-        if bytes.len() as u64 != u64::from(entry.length_bytes) {
-            let (name, signed, actual) = (&entry.name, entry.length_bytes, bytes.len());
-            let reason =
-                format!("fragment {name:?} is {actual} bytes, but the manifest specifies {signed}");
-            return Err(rejected("bundle.length", reason));
-        }
-        if entry.kind == FragmentKind::Code {
-            let proved = whitelist::prove(&bytes);
-            proved
-                .map_err(|e| rejected("bundle.code", format!("fragment {:?}: {e}", entry.name)))?;
-        }
-        kept.insert(entry.digest, bytes);
-    }
-    if let Some(digest) = given.keys().next() {
-        let reason = format!("the upload contains {digest}, which is not in its manifest");
-        return Err(rejected("bundle.extra", reason));
-    }
-    Ok((manifest, kept.into_iter().collect()))
 }

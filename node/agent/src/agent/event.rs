@@ -42,6 +42,8 @@ pub(crate) struct Upload {
     pub(crate) head: BundleHead,
     pub(crate) envelope: Bytes,
     pub(crate) blobs: Vec<(Digest, Bytes)>,
+    /// The fragments that are not in `blobs`.
+    pub(crate) spool: Option<cairn_store::Spool>,
     pub(crate) refs: Vec<BlobRef>,
     pub(crate) trace: Option<String>,
 }

@@ -44,6 +44,7 @@ mod fleet_file;
 mod fx;
 mod games;
 mod handle;
+mod intake;
 mod keys;
 mod kill_switch;
 mod last_peers;
@@ -78,6 +79,7 @@ pub use error::{
     RenewKeysError, StartError, Stopped,
 };
 pub use handle::AgentHandle;
+pub use intake::Intake;
 pub use request::{
     ConsumeRequest, Consumer, Delivery, IDEMPOTENCY_BYTES_MAX, PublishEvent, Published,
 };

@@ -10,7 +10,9 @@ use cairn_merkle::Digest;
 use cairn_store::Store;
 use cairn_trust::tls::Credentials;
 use cairn_types::clock::wall_ms;
+use cairn_types::deflate;
 use cairn_types::status::SeedStatus;
+use tokio::sync::Semaphore;
 
 use super::clock_skew::Clocks;
 use super::fleet_file::FleetFile;
@@ -20,6 +22,10 @@ use cairn_control::archive::identity::Foreign;
 
 /// How often the credential files are checked for changes.
 const RELOAD_PERIOD: Duration = Duration::from_secs(30);
+
+/// Most pieces of content that are read and compressed at a time. It bounds the threads and the memory that
+/// serving a large version takes from the host's games.
+const CONTENT_THREADS_MAX: usize = 2;
 
 /// See the [module](self).
 pub(super) struct Peers {
@@ -31,6 +37,7 @@ pub(super) struct Peers {
     store: Store,
     /// Most background tasks beside which content is still read for a peer.
     reads_count_max: usize,
+    content_threads: Arc<Semaphore>,
 }
 
 impl Peers {
@@ -49,6 +56,7 @@ impl Peers {
             clocks: Clocks::default(),
             store,
             reads_count_max,
+            content_threads: Arc::new(Semaphore::new(CONTENT_THREADS_MAX)),
         }
     }
 
@@ -99,6 +107,11 @@ impl Peers {
         frame: &Frame,
         fx: &mut Fx,
     ) {
+        if matches!(&frame.body, Body::BlobTell { bytes, .. } if bytes.len() >= deflate::BYTES_MIN)
+        {
+            let frame = frame.clone();
+            return self.send_off_loop(&to, move || frame, fx);
+        }
         if let Err(error) = self.links.send(to, at, class, frame) {
             tracing::warn!(%to, %error, "peer link dropped");
             fx.input(Input::Disconnected { peer: to });
@@ -125,9 +138,8 @@ impl Peers {
         trace: Option<String>,
         fx: &mut Fx,
     ) {
-        let queue = self.links.queue(to).filter(|_| fx.tasks().len() < self.reads_count_max);
-        let (Some(queue), store) = (queue, self.store.clone()) else { return };
-        fx.tasks().spawn_blocking(move || {
+        let store = self.store.clone();
+        let read = move || {
             let body = match store.piece(&digest, offset, length) {
                 Ok(Some((total, bytes))) => Body::BlobTell { digest, total, offset, bytes },
                 Ok(None) => Body::BlobNone { digest },
@@ -136,7 +148,21 @@ impl Peers {
                     Body::BlobNone { digest }
                 }
             };
-            queue.offer(Class::Bulk, &[Frame { trace, body }]);
+            Frame { trace, body }
+        };
+        self.send_off_loop(to, read, fx);
+    }
+
+    /// Makes, compresses and queues a frame of content on another thread.
+    fn send_off_loop(&self, to: &Peer, make: impl FnOnce() -> Frame + Send + 'static, fx: &mut Fx) {
+        let queue = self.links.queue(to).filter(|_| fx.tasks().len() < self.reads_count_max);
+        let (Some(queue), threads) = (queue, self.content_threads.clone()) else { return };
+        fx.tasks().spawn(async move {
+            let _turn = threads.acquire().await;
+            let send = move || queue.offer(Class::Bulk, &[make()]);
+            if let Err(error) = tokio::task::spawn_blocking(send).await {
+                tracing::debug!(%error, "content was not sent; the peer requests it again");
+            }
         });
     }
 

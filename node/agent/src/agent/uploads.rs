@@ -41,12 +41,12 @@ impl Uploads {
         disk: &mut Disk,
         fx: &mut Fx,
     ) {
-        let Upload { head, envelope, blobs, refs, trace } = upload;
+        let Upload { head, envelope, blobs, spool, refs, trace } = upload;
         let digest = head.bundle.digest;
         // Another publisher's signature replaces the stored one, whose key may have been revoked.
-        if is_held(replica, &digest)
-            && replica.head(&digest).is_some_and(|known| known.key == head.key)
-        {
+        let is_known = is_held(replica, &digest)
+            && replica.head(&digest).is_some_and(|known| known.key == head.key);
+        if is_known && spool.is_none() {
             let _ = reply.send(Ok(()));
             return;
         }
@@ -54,15 +54,15 @@ impl Uploads {
         for (digest, bytes) in blobs.iter().cloned().chain([(digest, envelope.clone())]) {
             fx.input(Input::Content { digest, bytes });
         }
-        // Without its head, nothing would claim the bundle after a crash.
-        let mut writes =
-            vec![Write::Envelope { digest, bytes: envelope }, Write::Head(head.clone())];
+        // Without its head, nothing would claim the bundle after a crash. A known one is only repaired.
+        let mut writes = vec![Write::Envelope { digest, bytes: envelope }];
+        writes.extend((!is_known).then(|| Write::Head(head.clone())));
         writes.extend(blobs.into_iter().map(|(digest, bytes)| Write::Blob { digest, bytes }));
         self.waiting.retain(|_, waiting| {
             waiting.retain(|one| one.announcement.is_some() || !one.reply.is_closed());
             !waiting.is_empty()
         });
-        let announcement = Some(Input::BundleAdded { head, blobs: refs, trace });
+        let announcement = (!is_known).then_some(Input::BundleAdded { head, blobs: refs, trace });
         self.waiting.entry(digest).or_default().push(Waiting { announcement, reply });
         self.last_ticket += 1;
         self.tickets.insert(self.last_ticket, digest);
@@ -70,6 +70,7 @@ impl Uploads {
             ticket: TicketId::Shell(self.last_ticket),
             replica: writes,
             core: Vec::new(),
+            spool,
         });
     }
 

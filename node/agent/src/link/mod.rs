@@ -5,6 +5,7 @@
 //! | `dial`, `accept` | outbound and inbound connections |
 //! | `handshake` | TLS, then a hello from each side that proves ownership of the node's key |
 //! | `connection`, `reader` | an established connection |
+//! | `compression` | compressed frames, for content |
 //! | `fleet` | rejection of nodes from other fleets |
 //! | `queue` | the send queue of one peer |
 //! | `refusals` | counting and rate-limited logging of refused connections |
@@ -20,6 +21,7 @@
 //! Links are bidirectional, so a node that can only dial out is a full member.
 
 mod accept;
+mod compression;
 mod connection;
 mod dial;
 mod error;
@@ -263,7 +265,8 @@ impl Links {
 
     /// What may be written to a peer from elsewhere than the loop, while its link stands.
     pub fn queue(&self, peer: &Peer) -> Option<LinkQueue> {
-        self.links.get(peer).map(|link| LinkQueue(link.queue.clone()))
+        let link = self.links.get(peer)?;
+        Some(LinkQueue { queue: link.queue.clone(), protocol: link.protocol })
     }
 
     /// Bytes waiting for all peers.
@@ -497,14 +500,21 @@ impl Link {
 }
 
 /// The writing end of one link, for tasks that read the disk on behalf of a peer.
-pub struct LinkQueue(Arc<Queue>);
+pub struct LinkQueue {
+    queue: Arc<Queue>,
+    protocol: u16,
+}
 
 impl LinkQueue {
     /// Queue frames in order, up to the first that does not fit: what is dropped is asked for
-    /// again.
+    /// again. Content is compressed for a peer that can read that, so call it on a thread that may block.
     pub fn offer(&self, class: Class, frames: &[Frame]) {
         for frame in frames {
-            let pushed = frame.encode().map(|bytes| self.0.push(class, bytes));
+            let compresses = self.protocol >= 4 && matches!(frame.body, Body::BlobTell { .. });
+            let pushed = frame.encode().map(|bytes| {
+                self.queue
+                    .push(class, if compresses { compression::compress(bytes) } else { bytes })
+            });
             if !matches!(pushed, Ok(Ok(()))) {
                 tracing::debug!(
                     "link queue full; remaining frames dropped until the peer requests them again"

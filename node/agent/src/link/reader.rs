@@ -7,7 +7,7 @@ use cairn_gossip::frame::body_length;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::time::timeout;
 
-use super::LinkError;
+use super::{LinkError, compression};
 
 /// Waits for one frame; `None` for what only a later release understands. Once a frame has begun,
 /// all of it has to come `within` a time: who sends a byte now and then holds nothing for long.
@@ -29,7 +29,7 @@ pub(super) async fn next(
         body.clear();
         body.resize(length, 0);
         stream.read_exact(body).await.map_err(failed)?;
-        Ok(Frame::decode(body)?)
+        Ok(Frame::decode(compression::expand(body)?.as_mut().unwrap_or(body))?)
     };
     let late = |_| LinkError::Timeout { what: "finish a frame", limit: within };
     timeout(within, rest).await.map_err(late)?

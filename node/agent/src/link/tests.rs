@@ -141,6 +141,29 @@ async fn a_peer_gets_bulletins_in_the_protocol_that_it_speaks() {
 }
 
 #[tokio::test]
+async fn content_is_compressed_only_for_a_peer_of_protocol_4() {
+    let mut one = end(1, limits()).await;
+    let bytes = b"level: 1\n".repeat(1_000).into();
+    let body = Body::BlobTell { digest: Digest([3; 32]), total: 9_000, offset: 0, bytes };
+    let content = Frame { trace: Some("trace".to_owned()), body };
+    let mut streams = [member(&one).await, member(&one).await, member(&one).await];
+    for (stream, protocol) in streams.iter_mut().zip([2, 3, 4]) {
+        let identity = Identity::from_seed([protocol; 32]);
+        let hello = Hello { protocol_max: protocol.into(), ..hello(&identity, 1, &one.addr) };
+        let hello = greeting(stream, &identity, hello);
+        stream.write_all(&hello).await.unwrap();
+        stream.flush().await.unwrap();
+        let Input::Connected { peer, .. } = one.next().await else { panic!("no link") };
+        one.links.queue(&peer).unwrap().offer(Class::Bulk, std::slice::from_ref(&content));
+        let mut wire = Vec::new();
+        super::reader::next(stream, &mut wire, PATIENCE).await.unwrap();
+        let read = super::reader::next(stream, &mut wire, PATIENCE).await.unwrap();
+        assert_eq!(read.as_ref(), Some(&content));
+        assert_eq!(wire.len() < 1_000, protocol == 4, "{protocol}: {} bytes", wire.len());
+    }
+}
+
+#[tokio::test]
 async fn one_connection_carries_both_directions_in_order() {
     let (mut one, mut two) = (end(1, limits()).await, end(2, limits()).await);
     one.join(&mut two).await;

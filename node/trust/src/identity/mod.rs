@@ -7,6 +7,7 @@
 //! signs epochs, timer checkpoints and the steps of a rollout that an operator planned. A bridge signs the
 //! directives that a policy allows.
 
+mod offer;
 mod package;
 mod signature_cache;
 mod verifier;
@@ -25,6 +26,7 @@ use cairn_gossip::{
 use cairn_merkle::Digest;
 
 pub use cairn_control::EPOCHS_KEPT;
+pub use offer::{OFFER_BYTES_MAX, OFFER_FORMAT, Offer};
 pub use package::{PACKAGE_FORMAT, Package};
 pub(crate) use verifier::Signed;
 pub use verifier::Verifier;

@@ -1,4 +1,5 @@
-//! The binary encoding of a publisher's upload.
+//! The encoding of a publisher's upload in one piece, which every release reads. Larger bundles are sent as an
+//! [`super::Offer`].
 
 use bytes::Bytes;
 use cairn_gossip::{BundleHead, Fault};

@@ -12,6 +12,7 @@ use cairn_gossip::{BlobRef, BundleHead, Verify as _};
 use cairn_merkle::Digest;
 use cairn_trust::identity::read_envelope;
 use cairn_types::durability::Skipped;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::{ArchiveError, Archiver};
 use crate::agent::event::{Request, Upload};
@@ -28,6 +29,9 @@ const ATTEMPTS_MAX: usize = 256;
 
 /// How many bytes of chunks are read from the disk before they are written.
 const BATCH_BYTES: usize = 1 << 20;
+
+/// How many fragments are read back from etcd at a time.
+const READS_MAX: usize = 4;
 
 /// State carried from one pass to the next.
 #[derive(Default)]
@@ -86,10 +90,14 @@ impl Archiver {
         self.identify(false).await?;
         let mut stored = BTreeSet::new();
         let outcome = async {
-            for blob in published.iter().flat_map(|(_, blobs)| *blobs) {
-                if let Some(Err(skipped)) = self.read_chunks(*blob).await? {
-                    memory.damaged.insert(*blob, skipped);
-                }
+            let blobs = published.map_or(Vec::new(), |(_, blobs)| blobs.to_vec());
+            let check = |blob| async move {
+                let read = self.read_chunks(blob).await?;
+                Ok::<_, ArchiveError>(read.and_then(Result::err).map(|skipped| (blob, skipped)))
+            };
+            let mut checks = stream::iter(blobs).map(check).buffer_unordered(READS_MAX);
+            while let Some(damaged) = checks.try_next().await? {
+                memory.damaged.extend(damaged);
             }
             for _ in 0..ATTEMPTS_MAX {
                 if let Some(skipped) =
@@ -258,15 +266,17 @@ impl Archiver {
             tracing::warn!(%digest, reason, "version in etcd failed verification; skipped");
             return Ok(());
         }
-        let mut blobs = Vec::new();
-        for blob in &refs {
-            let Some(bytes) = self.fragment(*blob).await? else { return Ok(()) };
-            blobs.push((blob.digest, bytes));
+        let bytes: usize = refs.iter().map(|blob| blob.length_bytes as usize).sum();
+        let room = self.store.room_for(envelope.len() + bytes);
+        room.map_err(|full| ArchiveError::Local(full.to_string()))?;
+        let mut spool = self.store.spool();
+        for blob in refs.iter().copied() {
+            let Some(bytes) = self.fragment(blob).await? else { return Ok(()) };
+            spool = self.on_disk(move |_| spool.add(blob.digest, &bytes).map(|()| spool)).await?;
         }
-        let bytes = envelope.len() + blobs.iter().map(|(_, bytes)| bytes.len()).sum::<usize>();
-        self.store.room_for(bytes).map_err(|full| ArchiveError::Local(full.to_string()))?;
+        let (blobs, spool) = (Vec::new(), Some(spool));
         let (ruleset, version) = (head.ruleset.clone(), head.bundle.version.clone());
-        let upload = Box::new(Upload { head, envelope, blobs, refs, trace: None });
+        let upload = Box::new(Upload { head, envelope, blobs, spool, refs, trace: None });
         let added = self.ask(|reply| Request::AddBundle { upload, reply }).await?;
         added.map_err(|error| ArchiveError::Local(error.to_string()))?;
         tracing::info!(ruleset, version, "version restored from etcd");

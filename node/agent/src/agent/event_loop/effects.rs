@@ -53,11 +53,7 @@ impl EventLoop {
             Output::Gossip(output) => self.perform_gossip(output),
             Output::Arm { at } => self.timers.arm_core(at),
             Output::Persist { ticket, writes } => {
-                io.disk.persist(Persist {
-                    ticket: TicketId::Core(ticket),
-                    replica: Vec::new(),
-                    core: writes,
-                });
+                io.disk.persist(Persist::new(TicketId::Core(ticket), Vec::new(), writes));
             }
             Output::Opened { session, cursor, gap } => {
                 if gap.is_some() {
@@ -102,11 +98,7 @@ impl EventLoop {
             Output::Arm { token, at } => self.timers.arm(token, at),
             Output::Persist { ticket, writes } => {
                 self.prepare_removals(&writes);
-                self.io.disk.persist(Persist {
-                    ticket: TicketId::Replica(ticket),
-                    replica: writes,
-                    core: Vec::new(),
-                });
+                self.io.disk.persist(Persist::new(TicketId::Replica(ticket), writes, Vec::new()));
             }
             Output::Delivered { local, batch, suppressed, trace } => {
                 io.retention

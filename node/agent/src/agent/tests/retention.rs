@@ -65,7 +65,7 @@ async fn in_a_later_epoch(fleet: &Fleet, first: &AgentHandle) -> (AgentHandle, C
     let notice = sign_epoch(epoch, 0, &fleet.keys.controller, SystemTime::now());
     let write = Write::Notice { kind: notice.kind, name: String::new(), notice };
     let ticket = TicketId::Shell(1);
-    writer.persist(vec![Persist { ticket, replica: vec![write], core: Vec::new() }]).unwrap();
+    writer.persist(vec![Persist::new(ticket, vec![write], Vec::new())]).unwrap();
     done.recv().unwrap();
     writer.finish();
     drop(store);

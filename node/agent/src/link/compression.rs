@@ -1,0 +1,62 @@
+//! Compressed frames: with [`FLAG_DEFLATED`], everything after a frame's flags is one DEFLATE stream.
+//!
+//! Each frame is compressed alone, so frames can be dropped, reordered and compressed on any thread.
+
+use bytes::Bytes;
+use cairn_gossip::FrameError;
+use cairn_gossip::frame::{FLAG_DEFLATED, FRAME_BYTES_MAX};
+use cairn_types::deflate;
+
+/// Compresses an encoded frame, unless that saves too little.
+pub(super) fn compress(frame: Bytes) -> Bytes {
+    let [_, _, _, _, kind, flags, rest @ ..] = &frame[..] else { return frame };
+    let Some(rest) = deflate::compress(rest) else { return frame };
+    // It is shorter than the frame was.
+    let length = (2 + rest.len() as u32).to_le_bytes();
+    [&length[..], &[*kind, flags | FLAG_DEFLATED], &rest].concat().into()
+}
+
+/// Expands the bytes after a frame's length field; `None` if they are not compressed.
+///
+/// # Errors
+/// If they are corrupt, or expand beyond the limit of a frame.
+pub(super) fn expand(body: &[u8]) -> Result<Option<Vec<u8>>, FrameError> {
+    let [kind, flags, rest @ ..] = body else { return Ok(None) };
+    if flags & FLAG_DEFLATED == 0 {
+        return Ok(None);
+    }
+    let rest = deflate::expand(rest, FRAME_BYTES_MAX - 2).map_err(|error| {
+        FrameError::Malformed { kind: *kind, actual_bytes: body.len(), reason: error.to_string() }
+    })?;
+    Ok(Some([&[*kind, flags & !FLAG_DEFLATED], &rest[..]].concat()))
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_gossip::{Body, Frame};
+    use cairn_merkle::Digest;
+
+    use super::*;
+
+    /// Every later release must read this frame. Its compressor may write other bytes.
+    #[test]
+    fn a_compressed_frame_of_protocol_4_is_read() {
+        let sample = include_bytes!("frozen/compressed-4.bin");
+        let bytes = Bytes::from(b"level: 1\n".repeat(1_000));
+        let body = Body::BlobTell { digest: Digest([3; 32]), total: 9_000, offset: 0, bytes };
+        let mut expanded = expand(&sample[4..]).unwrap().unwrap();
+        assert_eq!(Frame::decode(&mut expanded), Ok(Some(Frame::new(body))));
+    }
+
+    #[test]
+    fn a_frame_cannot_expand_beyond_the_limit() {
+        let frame =
+            |length: usize| compress([&[0, 0, 0, 0, 11, 0], &vec![0; length][..]].concat().into());
+        assert_eq!(
+            expand(&frame(FRAME_BYTES_MAX - 2)[4..]).unwrap().unwrap().len(),
+            FRAME_BYTES_MAX
+        );
+        let error = expand(&frame(FRAME_BYTES_MAX - 1)[4..]).unwrap_err();
+        assert!(error.to_string().contains("more than 65534 bytes"), "{error}");
+    }
+}

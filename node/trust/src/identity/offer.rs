@@ -1,0 +1,80 @@
+//! The streamed encoding of a publisher's upload, which leaves out the fragments that the controller has.
+//!
+//! | bytes | content |
+//! |---|---|
+//! | 1 | [`OFFER_FORMAT`] |
+//! | 4 | length of the offer, little-endian |
+//! | that many | the [`Offer`], in postcard |
+//! | the rest | for each included fragment, a length as above and that many bytes |
+//!
+//! A fragment is raw DEFLATE if it is shorter than its manifest says. Controllers before 0.4 read only a
+//! [`super::Package`].
+
+use bytes::Bytes;
+use cairn_bundle::envelope::ENVELOPE_BYTES_MAX;
+use cairn_gossip::{BundleHead, Fault};
+use serde::{Deserialize, Serialize};
+
+/// The first byte of a streamed upload.
+pub const OFFER_FORMAT: u8 = 2;
+
+/// Largest encoded [`Offer`].
+pub const OFFER_BYTES_MAX: usize = ENVELOPE_BYTES_MAX + (32 << 10);
+
+/// The start of a streamed upload.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Offer {
+    /// The announcement.
+    pub head: BundleHead,
+    /// The encoded envelope.
+    pub envelope: Bytes,
+    /// The fragments that follow, as ascending positions in [`super::blobs_of`] the manifest.
+    pub included: Vec<u16>,
+}
+
+impl Offer {
+    /// The upload up to its first fragment.
+    pub fn encode(&self) -> Vec<u8> {
+        // Serialising into memory cannot fail.
+        let offer = postcard::to_stdvec(self).unwrap_or_default();
+        [&[OFFER_FORMAT][..], &(offer.len() as u32).to_le_bytes(), &offer].concat()
+    }
+
+    /// Reads the bytes after the format and the length. Verifies no signature.
+    ///
+    /// # Errors
+    /// If they are not exactly one offer.
+    pub fn decode(bytes: &[u8]) -> Result<Offer, Fault> {
+        let what = "bundle upload";
+        let (offer, rest) = postcard::take_from_bytes::<Offer>(bytes)
+            .map_err(|error| Fault::malformed(what, &error))?;
+        if !rest.is_empty() {
+            return Err(Fault::Trailing { what, extra_bytes: rest.len() });
+        }
+        if !offer.included.is_sorted_by(|a, b| a < b) {
+            return Err(Fault::Malformed { what, reason: "its fragments are out of order".into() });
+        }
+        Ok(offer)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_gossip::{BundleRef, Signature};
+    use cairn_merkle::Digest;
+
+    use super::*;
+
+    #[test]
+    fn the_encoding_is_frozen() {
+        let bundle =
+            BundleRef { digest: Digest([3; 32]), version: "1.0.0".into(), envelope_bytes: 8 };
+        let (key, signature) = ([0x11; 32], Signature([0x22; 64]));
+        let head = BundleHead { bundle, ruleset: "hunt".into(), published_ms: 9, key, signature };
+        let offer = Offer { head, envelope: "envelope".into(), included: vec![0, 300] };
+        let sample = include_bytes!("frozen/offer-2.bin");
+        assert_eq!(offer.encode(), sample);
+        assert_eq!(Offer::decode(&sample[5..]).as_ref(), Ok(&offer));
+        assert!(Offer::decode(&Offer { included: vec![1, 1], ..offer }.encode()[5..]).is_err());
+    }
+}
