@@ -10,7 +10,7 @@ use super::tree::{NodeId, NodeKind};
 use super::{Code, Diagnostic, literal, names};
 
 /// Blocks that hold no other blocks.
-const LEAF_BLOCKS: [&str; 6] = ["entry", "pity", "emit", "broadcast", "budget", "expect"];
+const LEAF_BLOCKS: [&str; 7] = ["entry", "pity", "emit", "broadcast", "budget", "expect", "column"];
 
 /// Whether blocks begin with this word.
 pub(super) fn is_block_start(word: &str) -> bool {

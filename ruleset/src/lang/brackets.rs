@@ -102,7 +102,9 @@ impl<'a> Parser<'a> {
                 );
                 return Err(Failed);
             }
-            if name.kind != TokenKind::Name {
+            // The keys of `schemas` are globs.
+            let is_glob = name.kind == TokenKind::Text && self.attribute_name() == "schemas";
+            if name.kind != TokenKind::Name && !is_glob {
                 return self.fail(
                     Code::ExpectedToken,
                     (name.start, name.end),
@@ -125,7 +127,8 @@ impl<'a> Parser<'a> {
             if self.begins_block(name) {
                 return self.unclosed_before(open, outside.unwrap_or_else(|| self.here()));
             }
-            let name_id = self.add(NodeKind::Name, name.start, name.end)?;
+            let kind = if is_glob { NodeKind::Text } else { NodeKind::Name };
+            let name_id = self.add(kind, name.start, name.end)?;
             self.advance();
             if self.at(TokenKind::Colon) {
                 self.colon(name, self.token);

@@ -12,7 +12,7 @@ use super::tree::NodeKind;
 use crate::ir::{BinaryOp, DECIMAL_ONE, Expr, INSTANT_MAX, On, Schedule, Type};
 
 /// Name, fewest and most arguments, usage.
-pub(super) const BUILTINS: [(&str, usize, usize, &str); 12] = [
+pub(super) const BUILTINS: [(&str, usize, usize, &str); 13] = [
     ("min", 2, 16, "min(a, b, …)"),
     ("max", 2, 16, "max(a, b, …)"),
     ("clamp", 3, 3, "clamp(value, low, high)"),
@@ -25,6 +25,7 @@ pub(super) const BUILTINS: [(&str, usize, usize, &str); 12] = [
     ("chance", 1, 1, "chance(probability)"),
     ("pick", 1, 1, "pick(n)"),
     ("bucket", 1, 1, "bucket(n)"),
+    ("lookup", 2, 3, "lookup(data.table.column, key, default)"),
 ];
 
 /// Outcomes of `pick` and `bucket`: draws have 32 bits.
@@ -77,7 +78,7 @@ impl Checker<'_, '_> {
                 }),
             );
             // Mistakes in the arguments count all the same, unless a bare name belongs there.
-            if !matches!(meant.as_deref(), Some("rate" | "active")) {
+            if !matches!(meant.as_deref(), Some("rate" | "active" | "lookup")) {
                 for arg in args {
                     self.infer(arg, None);
                 }
@@ -114,6 +115,9 @@ impl Checker<'_, '_> {
             ("pick", [arg]) => self.pick(at, *arg),
             ("bucket", [arg]) => self.bucket(at, *arg),
             ("since", [arg]) => self.since(at, *arg),
+            ("lookup", [column, key, default @ ..]) => {
+                self.lookup(at, *column, *key, default.first().copied())
+            }
             ("abs", [arg]) => self.abs(at, *arg, hint),
             ("one_of", args) => self.one_of(at, args),
             ("between", args) => self.between(at, args),

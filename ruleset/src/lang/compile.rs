@@ -1,6 +1,6 @@
 //! The entry point for rule sets that may have files, data tables, or text and list parameters.
 
-use super::{Diagnostic, Source, Span, Tested};
+use super::{Diagnostic, Record, Source, Span, Tested, cases, trace};
 use crate::data::{Inputs, Problem};
 
 /// Selects the optional results of [`compile`]. The default selects none, like [`super::check`].
@@ -44,18 +44,36 @@ impl Problems {
     /// The problem that a diagnostic reports; `None` for a diagnostic about a rule source.
     #[must_use]
     pub fn of(&self, diagnostic: &Diagnostic) -> Option<&Problem> {
+        self.position(diagnostic).map(|index| &self.0[index].2)
+    }
+
+    pub(super) fn position(&self, diagnostic: &Diagnostic) -> Option<usize> {
         let mut all = self.0.iter();
-        all.find(|(span, message, _)| *span == diagnostic.span && *message == diagnostic.message)
-            .map(|(.., problem)| problem)
+        all.position(|(span, message, _)| {
+            *span == diagnostic.span && *message == diagnostic.message
+        })
     }
 }
 
 /// Compiles a rule set with its content. `inputs` supplies the files that its blocks name.
 pub fn compile(sources: &[Source], inputs: &dyn Inputs, options: Options) -> Compiled {
-    let _ = inputs;
-    let tested = match options.cases || options.trace {
-        true => super::tested(sources, options.trace),
-        false => Tested { checked: super::check(sources), cases: Vec::new(), trace: None },
-    };
-    Compiled { tested, content: Vec::new(), problems: Problems::default() }
+    run(sources, Some(inputs), options)
+}
+
+/// Without `inputs`, blocks that name files are errors.
+pub(super) fn run(sources: &[Source], inputs: Option<&dyn Inputs>, options: Options) -> Compiled {
+    let (mut cases, mut content, mut trace) = (Vec::new(), Vec::new(), None);
+    let record = Record { index: false, trace: options.trace };
+    let (checked, session, scope) =
+        super::run(&super::sorted(sources), inputs, record, |session, scope, program, sound| {
+            if sound && options.cases {
+                cases = cases::read(session, scope, program);
+            }
+            content = scope.content.encode(session);
+        });
+    match checked.program.is_some() {
+        true => trace = session.recorder.as_ref().map(|r| trace::collect(&session, &scope, r)),
+        false => cases.clear(),
+    }
+    Compiled { tested: Tested { checked, cases, trace }, content, problems: session.problems }
 }

@@ -351,7 +351,7 @@ pub(super) fn type_of(
                         "write `decimal(0.0, 1.0)`: 5 % is 0.05".to_owned()
                     }
                     ("string" | "str" | "text", _) => {
-                        "declare an enum with the texts that can come".to_owned()
+                        "declare an enum with the texts that can come; a `param` or a `column` may be `text`".to_owned()
                     }
                     (_, Some(meant)) => format!("did you mean `{meant}`?"),
                     _ => format!("declare `enum \"{}\"`, or use another type", shorten(name)),

@@ -9,8 +9,10 @@ use super::session::{At, Session};
 use super::shape::{self, Block, Schema};
 use super::tree::{NodeKind, Tree};
 use super::{
-    Code, Diagnostic, Span, flaws, imports, loot, params, ruleset_block, timers, triggers, uses,
+    Code, Diagnostic, Span, content, flaws, imports, loot, params, ruleset_block, timers, triggers,
+    uses,
 };
+use crate::data::Inputs;
 use crate::ir::{CounterDef, EnumDef};
 
 pub(super) const fn schema(
@@ -28,7 +30,7 @@ pub(super) const COUNTER: Schema =
 pub(super) const CONDITION: Schema = schema("condition", &["when"], &["deprecated"], &[]);
 
 /// Reads every declaration of every file.
-pub(super) fn declare(session: &mut Session<'_>) -> Scope {
+pub(super) fn declare(session: &mut Session<'_>, inputs: Option<&dyn Inputs>) -> Scope {
     let mut scope = Scope::default();
     let mut found: Vec<Vec<At>> = vec![Vec::new(); super::parser::TOP_BLOCKS.len()];
     for file in 0..session.files.len() as u32 {
@@ -48,6 +50,8 @@ pub(super) fn declare(session: &mut Session<'_>) -> Scope {
         rules,
         _,
         imports,
+        data_tables,
+        files,
     ] = &found[..]
     else {
         return scope;
@@ -83,6 +87,7 @@ pub(super) fn declare(session: &mut Session<'_>) -> Scope {
         }
     }
     loot::tables(session, tables, &mut scope);
+    content::declare(session, &mut scope, (data_tables, files), inputs);
     for &at in rules {
         // The block's inside is read when its fragment is lowered.
         let name = session.child(at, 1).filter(|label| session.kind(*label) == NodeKind::Text);
@@ -225,6 +230,7 @@ pub(super) fn unique(
                         "the entries of a table have different names; two may give one `item`"
                     }
                     "value" => "the values of an enum are different",
+                    "column" => "the columns of a table have different names",
                     "field" => "the fields of a trigger have different names",
                     _ => "all files of a rule set share one set of names",
                 })

@@ -105,18 +105,18 @@ pub(super) fn describe(code: Code, span: Span, text: &str, before: &str) -> Diag
         ),
         Code::BadEscape => (
             format!("`{shown}` is no escape"),
-            "a backslash begins one of \\\" \\\\ \\n \\r \\t \\uXXXX",
+            "a backslash begins one of \\\" \\\\ \\n \\r \\t \\uXXXX \\UXXXXXXXX",
             "write `\\\\` for a backslash itself".to_owned(),
         ),
         Code::Template => (
             format!("`{shown}` is a template"),
             "strings are constants here: rules never build text",
-            "give the value an attribute of its own".to_owned(),
+            "give the value an attribute of its own; for these characters themselves, write `$${` or `%%{`".to_owned(),
         ),
         Code::Heredoc => (
             format!("`{shown}` begins a heredoc"),
             "strings are short constants here",
-            "write the text between double quotes on one line".to_owned(),
+            "write the text between double quotes on one line, with `\\n` for a line break".to_owned(),
         ),
         Code::UnterminatedComment => (
             "this `/*` has no `*/`".to_owned(),

@@ -27,6 +27,9 @@ pub(super) enum Symbol {
     /// Table, then entry.
     Entry(usize, usize),
     Rule(usize),
+    DataTable(usize),
+    /// Data table, then column.
+    Column(usize, usize),
 }
 
 impl Symbol {
@@ -41,6 +44,7 @@ impl Symbol {
             "timer" => Symbol::Timer(index),
             "loot_table" => Symbol::Table(index),
             "rule" => Symbol::Rule(index),
+            "data_table" => Symbol::DataTable(index),
             _ => return None,
         })
     }

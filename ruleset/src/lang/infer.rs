@@ -70,6 +70,11 @@ impl Shared {
         !self.is_spent()
     }
 
+    /// Counts work that equals `nodes` visits.
+    pub(super) fn charge(&mut self, nodes: u32) {
+        self.nodes = self.nodes.saturating_add(nodes);
+    }
+
     /// Visits so far.
     pub(super) fn visits(&self) -> u32 {
         self.nodes
@@ -144,6 +149,9 @@ pub(super) struct Checker<'c, 'a> {
     pub(super) uses: Vec<At>,
     /// Conditions named so far that were the same for every input here.
     pub(super) leans: BTreeSet<usize>,
+    /// Whether a `lookup` was seen. Cells are compiled as constants but may be edited, so from then on no
+    /// condition is judged constant by the form of its expression.
+    pub(super) reads_data: bool,
     draws: BTreeMap<At, u32>,
     depth: u32,
     pub(super) nodes: u32,
@@ -174,6 +182,7 @@ impl<'c, 'a> Checker<'c, 'a> {
             salt,
             uses: Vec::new(),
             leans: BTreeSet::new(),
+            reads_data: false,
             draws: BTreeMap::new(),
             depth: 0,
             nodes: 0,
@@ -287,6 +296,15 @@ impl<'c, 'a> Checker<'c, 'a> {
             index.value(span, value.ty, value.range);
         }
         value
+    }
+
+    /// Records a literal that has no value in the lowered form.
+    pub(super) fn record_literal(&mut self, at: At) {
+        if let Some(recorder) = &mut self.session.recorder {
+            recorder.enter();
+            let literal = self.constant(at, Type::Int, 0);
+            self.record(at, &literal);
+        }
     }
 
     /// Keeps an expression with its place, for explanations.

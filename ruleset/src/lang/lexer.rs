@@ -192,7 +192,7 @@ impl<'a> Lexer<'a> {
             return self.number();
         }
         if first == '"' {
-            return self.string();
+            return self.string(false);
         }
         if let Some(length) = foreign::quoted(rest) {
             self.at += length;
@@ -252,7 +252,13 @@ impl<'a> Lexer<'a> {
         self.token(TokenKind::Number, start, code.map(|code| flaw(code, start, self.at)))
     }
 
-    fn string(&mut self) -> Token {
+    /// Reads a string token again as text for people, which may have joiners and escape any character.
+    pub(super) fn prose(&self, token: Token) -> Token {
+        let mut lexer = Lexer { at: token.start as usize, ..*self };
+        if lexer.peek() == Some('"') { lexer.string(true) } else { token }
+    }
+
+    fn string(&mut self, is_prose: bool) -> Token {
         let start = self.at;
         if let Some(length) = foreign::unclosed_word(self.rest()) {
             self.at += length;
@@ -288,7 +294,7 @@ impl<'a> Lexer<'a> {
                     break;
                 }
                 Some('\\') => {
-                    self.at += escape_length(self.rest()).unwrap_or_else(|| {
+                    self.at += escape_length(self.rest(), is_prose).unwrap_or_else(|| {
                         let next = self.rest().get(1..).and_then(|rest| rest.chars().next());
                         let length =
                             1 + next.filter(|c| *c != '\n' && *c != '\r').map_or(0, char::len_utf8);
@@ -297,6 +303,9 @@ impl<'a> Lexer<'a> {
                         if cfg!(cairn_planted = "lexer") { 2 } else { length }
                     });
                 }
+                Some('$' | '%') if matches!(self.rest().get(..3), Some("$${" | "%%{")) => {
+                    self.at += 3;
+                }
                 Some('$' | '%') if self.rest().get(1..2) == Some("{") => {
                     self.at += template_length(self.rest());
                     fault(Code::Template, here, self.at);
@@ -304,7 +313,7 @@ impl<'a> Lexer<'a> {
                 None => break,
                 Some(c) => {
                     self.at += c.len_utf8();
-                    if is_hidden(c) {
+                    if is_hidden(c) && !(is_prose && is_joiner(c)) {
                         fault(Code::HiddenCharacter, here, self.at);
                     }
                 }
@@ -457,14 +466,15 @@ fn number_fault(text: &str) -> Option<Code> {
 }
 
 /// Bytes of the escape at the start of `rest`, if it is one.
-fn escape_length(rest: &str) -> Option<usize> {
+fn escape_length(rest: &str, is_prose: bool) -> Option<usize> {
     let (digits, length) = match rest.as_bytes().get(1)? {
         b'"' | b'\\' | b'n' | b'r' | b't' => return Some(2),
         b'u' => (rest.get(2..6)?, 6),
+        b'U' => (rest.get(2..10)?, 10),
         _ => return None,
     };
     let value = u32::from_str_radix(digits, 16).ok().filter(|_| !digits.starts_with('+'))?;
-    char::from_u32(value).filter(|c| !is_hidden(*c)).map(|_| length)
+    char::from_u32(value).filter(|c| is_prose || !is_hidden(*c)).map(|_| length)
 }
 
 /// Bytes of the template at the start of `rest`: to its closing brace, or to the end of the line.

@@ -104,5 +104,15 @@ pub const JITTER_MS_MAX: i64 = limits::JITTER_MS_MAX as i64;
 pub const EXCEPT_COUNT_MAX: usize = limits::EXCEPT_MAX;
 /// Days of one exception.
 pub const EXCEPT_DAYS_MAX: u32 = limits::EXCEPT_DAYS_MAX;
+/// `files` blocks of a rule set.
+pub const FILE_SET_COUNT_MAX: usize = 256;
+/// Data tables of a rule set.
+pub const DATA_TABLE_COUNT_MAX: usize = crate::content::TABLES_MAX;
+/// Columns of one data table.
+pub const COLUMN_COUNT_MAX: usize = crate::content::COLUMNS_MAX;
+/// Enum values of all columns and list parameters together; each stores its own copy of its enum.
+pub const ENUM_COPY_COUNT_MAX: usize = 1 << 20;
+/// Rows that the key of one `lookup` can reach. At five operations a row, they fit into one rule.
+pub const LOOKUP_ROW_COUNT_MAX: usize = 512;
 /// Version of the language that this compiler reads.
 pub const DIALECT: i64 = limits::DIALECT as i64;

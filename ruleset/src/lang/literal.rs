@@ -83,23 +83,43 @@ pub(super) fn string(text: &str) -> String {
         // The lexer has reported them: what can be seen is what was meant.
         return string(&inner.replace(is_hidden, ""));
     }
-    if !inner.contains('\\') {
+    decode(inner)
+}
+
+/// The value of a text parameter's literal, with its invisible characters.
+pub(super) fn text(literal: &str) -> String {
+    let inner = literal.strip_prefix('"').unwrap_or(literal);
+    decode(inner.strip_suffix('"').unwrap_or(inner))
+}
+
+/// Whether a string literal has a `${` or `%{` that is not escaped by doubling its first character.
+pub(super) fn has_template(literal: &str) -> bool {
+    [("${", '$'), ("%{", '%')].into_iter().any(|(open, sign)| {
+        literal.match_indices(open).any(|(at, _)| !literal[..at].ends_with(sign))
+    })
+}
+
+/// Replaces the escapes of a string's inside.
+fn decode(inner: &str) -> String {
+    if !inner.contains(['\\', '{']) {
         return inner.to_owned();
     }
+    let plain = |part: &str| part.replace("$${", "${").replace("%%{", "%{");
     let mut result = String::with_capacity(inner.len());
     let mut rest = inner;
     while let Some(at) = rest.find('\\') {
-        result.push_str(&rest[..at]);
+        result.push_str(&plain(&rest[..at]));
         let escaped = &rest[at + 1..];
         let (decoded, length) = match escaped.chars().next() {
             Some('n') => ('\n', 1),
             Some('r') => ('\r', 1),
             Some('t') => ('\t', 1),
-            Some('u') => {
-                let code = escaped.get(1..5).and_then(|hex| u32::from_str_radix(hex, 16).ok());
+            Some(letter @ ('u' | 'U')) => {
+                let length = if letter == 'u' { 5 } else { 9 };
+                let code = escaped.get(1..length).and_then(|hex| u32::from_str_radix(hex, 16).ok());
                 match code.and_then(char::from_u32) {
-                    Some(c) => (c, 5),
-                    None => ('u', 1),
+                    Some(c) => (c, length),
+                    None => (letter, 1),
                 }
             }
             Some(c) => (c, c.len_utf8()),
@@ -108,7 +128,7 @@ pub(super) fn string(text: &str) -> String {
         result.push(decoded);
         rest = &escaped[length..];
     }
-    result.push_str(rest);
+    result.push_str(&plain(rest));
     result
 }
 

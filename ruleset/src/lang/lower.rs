@@ -439,6 +439,7 @@ fn constant_rule(checker: &mut Checker<'_, '_>, value: &Val) {
             let about = reach.map_or(String::new(), |reach| format!(": {reach}"));
             (always, about, cause, help)
         }
+        None if checker.reads_data => return,
         None => {
             let constant = constant_conditions::find(checker.scope, checker.on, &value.ir);
             let Some(constant @ ConstantCondition { always, input, .. }) = constant else { return };

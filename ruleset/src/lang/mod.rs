@@ -8,7 +8,7 @@
 //! (`damage`).
 //!
 //! Nothing here reads a clock, a file or a random source, and the order of the sources does not
-//! matter. No input panics; every cap is in [`limits`].
+//! matter. Table sources and plain files come from the caller's [`Inputs`] (`content`). No input panics; every cap is in [`limits`].
 
 mod blocks;
 mod brackets;
@@ -21,13 +21,17 @@ mod compile;
 mod conditions;
 mod constant;
 mod constant_conditions;
+mod content;
+mod content_params;
 mod cron;
 mod damage;
+mod data_tables;
 mod dates;
 mod declare;
 mod diagnostic;
 mod except;
 mod expressions;
+mod file_sets;
 mod flaws;
 mod foreign;
 mod format;
@@ -42,6 +46,7 @@ mod leftover;
 mod lexer;
 pub mod limits;
 mod literal;
+mod lookup;
 mod loot;
 mod lower;
 mod misnomer;
@@ -68,6 +73,7 @@ mod truth;
 mod unevaluated;
 mod until;
 mod uses;
+mod value_type;
 mod warnings;
 mod witness;
 mod written;
@@ -86,6 +92,7 @@ pub(crate) use written::{Written, written};
 
 pub use crate::value::is_id;
 
+use crate::data::Inputs;
 use crate::ir::Program;
 use index::Index;
 use limits::{
@@ -143,37 +150,23 @@ pub const TEST_SUFFIX: &str = ".test.hcl";
 ///
 /// Tests are parsed and left out: what comes out is the same with and without them. Time and
 /// memory are bounded by [`limits`] whatever the sources hold.
+///
+/// This function and its variants return no content: `files` and `data_table` blocks are errors, and
+/// text and list parameters are only checked. Use [`compile`] to build a version.
 pub fn check(sources: &[Source]) -> Checked {
-    run(&sorted(sources), Record::default(), |_, _, _, _| ()).0
+    compile::run(sources, None, Options::default()).tested.checked
 }
 
 /// As [`check`], and reads the tests, too. They are judged once the rules are sound, because they
 /// are about what the rules say.
 pub fn check_with_cases(sources: &[Source]) -> Tested {
-    tested(sources, false)
+    compile::run(sources, None, Options::CASES).tested
 }
 
 /// As [`check_with_cases`], with a table that says where every part of every expression was
 /// written. Costs some times the memory of the program, bounded by [`TRACE_SIZE_MAX`].
 pub fn check_with_trace(sources: &[Source]) -> Tested {
-    tested(sources, true)
-}
-
-fn tested(sources: &[Source], traced: bool) -> Tested {
-    let mut cases = Vec::new();
-    let record = Record { index: false, trace: traced };
-    let (checked, session, scope) =
-        run(&sorted(sources), record, |session, scope, program, sound| {
-            if sound {
-                cases = cases::read(session, scope, program);
-            }
-        });
-    let mut trace = None;
-    match checked.program.is_some() {
-        true => trace = session.recorder.as_ref().map(|r| trace::collect(&session, &scope, r)),
-        false => cases.clear(),
-    }
-    Tested { checked, cases, trace }
+    compile::run(sources, None, Options::TRACE).tested
 }
 
 /// What a run keeps beside the program.
@@ -195,8 +188,9 @@ fn sorted(sources: &[Source]) -> Vec<&Source> {
 /// what is about the rules, and is told whether these are sound.
 fn run<'a>(
     sorted: &[&'a Source],
+    inputs: Option<&dyn Inputs>,
     record: Record,
-    then: impl FnOnce(&mut Session<'_>, &Scope, &Program, bool),
+    then: impl FnOnce(&mut Session<'_>, &mut Scope, &Program, bool),
 ) -> (Checked, Session<'a>, Scope) {
     let files = sorted.iter().map(|source| source.name.clone()).collect();
     let mut found = Vec::new();
@@ -204,19 +198,24 @@ fn run<'a>(
     let mut session = Session::new(parsed, found);
     session.index = record.index.then(Index::default);
     session.recorder = record.trace.then(trace::Recorder::new);
-    let mut scope = declare::declare(&mut session);
+    let mut scope = declare::declare(&mut session, inputs);
     let program = lower::lower(&mut session, &mut scope);
     let sound = session.is_sound();
     // Before anything is read that only adds to the rules: a mistake there says nothing against
     // what is worth a look here.
     budget::judge(&mut session, &scope, &program);
     warnings::report(&mut session, &scope);
-    then(&mut session, &scope, &program, sound);
+    then(&mut session, &mut scope, &program, sound);
     let outline = std::mem::take(&mut session.outline);
     let mut diagnostics = session.finish();
     // What cannot be read comes first: everything else may change once it can be.
     let key = |found: &Diagnostic| (!found.code.is_syntax(), found.span, found.code);
-    diagnostics.sort_by(|a, b| key(a).cmp(&key(b)).then_with(|| a.message.cmp(&b.message)));
+    // Problems in one table source share a span, and keep the order of their lines.
+    let tie = |a: &Diagnostic, b: &Diagnostic| {
+        let position = |found: &Diagnostic| session.problems.position(found);
+        position(a).cmp(&position(b)).then_with(|| a.message.cmp(&b.message))
+    };
+    diagnostics.sort_by(|a, b| key(a).cmp(&key(b)).then_with(|| tie(a, b)));
     let failed = diagnostics.iter().any(|found| found.severity == Severity::Error);
     let checked = Checked { files, program: (!failed).then_some(program), outline, diagnostics };
     (checked, session, scope)

@@ -4,12 +4,10 @@ use std::collections::BTreeMap;
 
 use super::constant;
 use super::limits::{OVERRIDE_COUNT_MAX, SCOPE_COUNT_MAX, SCOPE_NAME_BYTES_MAX};
-use super::params::in_range;
 use super::scope::Scope;
 use super::session::{At, Session};
 use super::shape::{self, Block, Schema};
 use super::{Code, Diagnostic, Span};
-use crate::ir::{OverrideDef, Slot, Type};
 use crate::scope::{self as place, ScopeError};
 
 pub(super) const OVERRIDE: Schema = Schema {
@@ -22,25 +20,25 @@ pub(super) const OVERRIDE: Schema = Schema {
 };
 
 /// What is known of a scope's override.
-struct Known {
+struct Known<V> {
     /// The block's first line.
     header: Span,
     /// `None` when it is wrong and reported.
-    value: Option<i64>,
+    value: Option<V>,
 }
 
 /// Reads the overrides of one parameter, sorted by scope.
 ///
-/// `ty`, `slot` and `default` are the parameter's, absent where they are wrong and reported.
-pub(super) fn read(
+/// `default` is absent after a reported error. `value` reads and checks a value, and `shown` formats one.
+pub(super) fn read<V: PartialEq>(
     session: &mut Session<'_>,
     scope: &mut Scope,
     param: &Block,
-    ty: Option<Type>,
-    slot: Option<Slot>,
-    default: Option<i64>,
-) -> Vec<OverrideDef> {
-    let mut found: BTreeMap<place::Scope, Known> = BTreeMap::new();
+    default: Option<&V>,
+    value: impl Fn(&mut Session<'_>, &Scope, At) -> Option<V>,
+    shown: impl Fn(&Scope, &V) -> String,
+) -> BTreeMap<place::Scope, V> {
+    let mut found: BTreeMap<place::Scope, Known<V>> = BTreeMap::new();
     for (index, (_, at)) in param.blocks.iter().enumerate() {
         if index == OVERRIDE_COUNT_MAX {
             session.error(
@@ -53,10 +51,7 @@ pub(super) fn read(
             break;
         }
         let block = shape::read(session, *at, &OVERRIDE);
-        let value = match (block.value("value"), ty) {
-            (Some(at), Some(ty)) => value(session, scope, param, at, ty, slot),
-            _ => None,
-        };
+        let value = block.value("value").and_then(|at| value(session, scope, at));
         let Some(here) = scope_of(session, param, &block) else { continue };
         if let Some(first) = found.get(&here) {
             session.report(
@@ -86,30 +81,11 @@ pub(super) fn read(
         }
         found.insert(here, Known { header: block.header, value });
     }
-    if let (Some(ty), Some(default)) = (ty, default) {
-        let idle = idle(scope, param, ty, default, &found);
+    if let Some(default) = default {
+        let idle = idle(param, default, &found, |value| shown(scope, value));
         scope.idle.extend(idle);
     }
-    let values = found.into_iter().filter_map(|(scope, known)| Some((scope, known.value?)));
-    values.map(|(scope, value)| OverrideDef { scope, value }).collect()
-}
-
-/// A value of the parameter's type and range.
-fn value(
-    session: &mut Session<'_>,
-    scope: &Scope,
-    param: &Block,
-    at: At,
-    ty: Type,
-    slot: Option<Slot>,
-) -> Option<i64> {
-    let before = session.found_count();
-    let value = constant::value(session, scope, at, ty);
-    if let Some(declared) = param.value("type").map(|at| session.span(at)) {
-        session.label_after(before, declared, "the type is given here");
-    }
-    let (value, slot) = (value?, slot?);
-    in_range(session, scope, param, at, "override", &slot, value).then_some(value)
+    found.into_iter().filter_map(|(scope, known)| Some((scope, known.value?))).collect()
 }
 
 /// Where an override applies; `None` when that is wrong, which is reported.
@@ -165,20 +141,19 @@ pub(super) fn is_name(session: &mut Session<'_>, at: At, word: &'static str, nam
 }
 
 /// Overrides that nobody would miss: wherever games run, without it they get the same value.
-fn idle(
-    scope: &Scope,
+fn idle<V: PartialEq>(
     param: &Block,
-    ty: Type,
-    default: i64,
-    found: &BTreeMap<place::Scope, Known>,
+    default: &V,
+    found: &BTreeMap<place::Scope, Known<V>>,
+    shown: impl Fn(&V) -> String,
 ) -> Vec<Diagnostic> {
     let value = |zone: Option<&str>, shard: Option<&str>| {
         let names = |name: Option<&str>| name.map(str::to_owned);
-        found.get(&place::Scope { zone: names(zone), shard: names(shard) })?.value
+        found.get(&place::Scope { zone: names(zone), shard: names(shard) })?.value.as_ref()
     };
     let mut warnings = Vec::new();
     for (here, known) in found {
-        let Some(own) = known.value else { continue };
+        let Some(own) = &known.value else { continue };
         let (instead, why) = match here.names() {
             (Some(zone), Some(shard)) => {
                 match (value(None, Some(shard)), value(Some(zone), None)) {
@@ -191,7 +166,7 @@ fn idle(
                 // In a zone with an override of its own, that one would come to light.
                 let covers = found.iter().any(|(other, zone)| {
                     other.shard.is_none()
-                        && zone.value != Some(own)
+                        && zone.value.as_ref() != Some(own)
                         && value(other.zone.as_deref(), Some(shard)).is_none()
                 });
                 if covers {
@@ -204,7 +179,7 @@ fn idle(
         if instead != own {
             continue;
         }
-        let text = scope.value_text(ty, own.into());
+        let text = shown(own);
         warnings.push(
             Diagnostic::warning(
                 Code::IdleOverride,

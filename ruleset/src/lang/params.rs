@@ -7,8 +7,8 @@ use super::scope::Scope;
 use super::session::{At, Session};
 use super::shape::{self, Block, Schema};
 use super::tree::NodeKind;
-use super::{Code, Diagnostic, overrides};
-use crate::ir::{ParamDef, Slot, Type};
+use super::{Code, Diagnostic, content_params, overrides, uses, value_type};
+use crate::ir::{OverrideDef, ParamDef, Slot, Type};
 
 pub(super) const PARAM: Schema = schema(
     "param",
@@ -19,8 +19,15 @@ pub(super) const PARAM: Schema = schema(
 
 /// Reads all parameters; their types may name enums.
 pub(super) fn params(session: &mut Session<'_>, found: &[At], scope: &mut Scope) {
-    for &at in found {
+    let (content, others): (Vec<At>, Vec<At>) = found.iter().partition(|at| {
+        let ty = uses::attribute(session, **at, "type");
+        ty.is_some_and(|ty| value_type::is_text_or_list(session, scope, ty))
+    });
+    for at in others {
         param(session, at, scope);
+    }
+    for at in content {
+        content_params::read(session, at, scope);
     }
 }
 
@@ -44,13 +51,7 @@ fn param(session: &mut Session<'_>, at: At, scope: &mut Scope) {
         };
         let own = block.value("type").filter(|at| session.kind(*at) == NodeKind::Call);
         if let (Some(own), Some(range)) = (own, block.value("range")) {
-            let (own, span) = (session.span(own), session.span(range));
-            session.report(
-                Diagnostic::error(Code::DuplicateAttribute, span, "the range is given twice")
-                    .label(own, "the type has one here")
-                    .cause("only one of the two could hold")
-                    .help("remove one of them"),
-            );
+            range_given_twice(session, own, range);
             slot = None;
         }
         if slot.is_none() && block.value("range").is_none() && !block.damaged {
@@ -71,7 +72,17 @@ fn param(session: &mut Session<'_>, at: At, scope: &mut Scope) {
             }
         }
     }
-    let overrides = overrides::read(session, scope, &block, typed.map(|(ty, _)| ty), slot, value);
+    let ty = typed.map(|(ty, _)| ty);
+    let overrides = overrides::read(
+        session,
+        scope,
+        &block,
+        value.as_ref(),
+        |session, scope, at| override_value(session, scope, &block, at, ty?, slot),
+        |scope, value| ty.map(|ty| scope.value_text(ty, (*value).into())).unwrap_or_default(),
+    );
+    let overrides = overrides.into_iter().map(|(scope, value)| OverrideDef { scope, value });
+    let overrides = overrides.collect();
     if let Some(name) = name {
         if external {
             scope.external.insert(name.clone());
@@ -84,6 +95,35 @@ fn param(session: &mut Session<'_>, at: At, scope: &mut Scope) {
         let doc = doc.unwrap_or_default();
         scope.params.push(ParamDef { name, slot, value, overrides, unit, doc });
     }
+}
+
+/// Reports a `range` next to a type that has one.
+pub(super) fn range_given_twice(session: &mut Session<'_>, ty: At, range: At) {
+    let (ty, span) = (session.span(ty), session.span(range));
+    session.report(
+        Diagnostic::error(Code::DuplicateAttribute, span, "the range is given twice")
+            .label(ty, "the type has one here")
+            .cause("only one of the two could hold")
+            .help("remove one of them"),
+    );
+}
+
+/// An override's value, of the parameter's type and range.
+fn override_value(
+    session: &mut Session<'_>,
+    scope: &Scope,
+    param: &Block,
+    at: At,
+    ty: Type,
+    slot: Option<Slot>,
+) -> Option<i64> {
+    let before = session.found_count();
+    let value = constant::value(session, scope, at, ty);
+    if let Some(declared) = param.value("type").map(|at| session.span(at)) {
+        session.label_after(before, declared, "the type is given here");
+    }
+    let (value, slot) = (value?, slot?);
+    in_range(session, scope, param, at, "override", &slot, value).then_some(value)
 }
 
 /// Whether a value of a parameter lies in its range; reported when not.
@@ -116,7 +156,12 @@ pub(super) fn in_range(
     false
 }
 
-fn param_range(session: &mut Session<'_>, scope: &Scope, at: At, ty: Type) -> Option<Slot> {
+pub(super) fn param_range(
+    session: &mut Session<'_>,
+    scope: &Scope,
+    at: At,
+    ty: Type,
+) -> Option<Slot> {
     if session.is_flawed(at) {
         return None;
     }

@@ -16,7 +16,7 @@ pub(super) type Parsed<T> = Result<T, Failed>;
 
 /// Blocks that stand at the top of a file; seen inside another block at the start of a line they
 /// mean that a brace is missing.
-pub(super) const TOP_BLOCKS: [&str; 11] = [
+pub(super) const TOP_BLOCKS: [&str; 13] = [
     "ruleset",
     "enum",
     "trigger",
@@ -28,11 +28,13 @@ pub(super) const TOP_BLOCKS: [&str; 11] = [
     "rule",
     "test",
     "import",
+    "data_table",
+    "files",
 ];
 
 /// Blocks that stand inside others.
-pub(super) const INNER_BLOCKS: [&str; 6] =
-    ["entry", "pity", "emit", "broadcast", "budget", "override"];
+pub(super) const INNER_BLOCKS: [&str; 7] =
+    ["entry", "pity", "emit", "broadcast", "budget", "override", "column"];
 
 pub(super) struct Parser<'a> {
     pub(super) text: &'a str,
@@ -261,6 +263,9 @@ impl<'a> Parser<'a> {
                 return;
             }
             self.token = self.lexer.next();
+            if self.token.flaw.is_some() && self.is_in_param_value() {
+                self.token = self.lexer.prose(self.token);
+            }
             if let Some(flaw) = self.token.flaw {
                 let (start, end) = (flaw.start, flaw.end);
                 let (span, text) = (self.span(start, end), self.slice(start, end));
@@ -282,6 +287,12 @@ impl<'a> Parser<'a> {
                 return;
             }
         }
+    }
+
+    /// Whether a `default` or an override's `value` is being read, whose strings may hold any text.
+    fn is_in_param_value(&self) -> bool {
+        matches!(self.attribute_name(), "default" | "value")
+            && self.slice(self.statement_start, self.attribute.0).starts_with("param")
     }
 
     /// Whether a block that was not closed, which is reported, ends before the current token.

@@ -55,6 +55,17 @@ impl Checker<'_, '_> {
                 }
                 self.broken(at)
             }
+            (Some("data"), Some(table), column) if !self.scope.content.tables.is_empty() => {
+                let column = column.unwrap_or("COLUMN");
+                self.error(
+                    Code::WrongShape,
+                    at,
+                    format!("`{}` is not a single value", shorten(text)),
+                    "a rule reads one cell of a data table, by its row's key",
+                    format!("write `lookup(data.{table}.{column}, key)`"),
+                );
+                self.broken(at)
+            }
             (Some(name), None, _) => self.bare(at, name),
             (Some(first), ..) => {
                 let scope = self.scope;
@@ -206,6 +217,9 @@ impl Checker<'_, '_> {
             return self.unknown(at, "param", name, &scope.param_names);
         };
         self.session.refers(at, Symbol::Param(index));
+        if let Some(param) = scope.content_param(index) {
+            param.report_use(self.session, scope, at);
+        }
         match (scope.params.get(index), u16::try_from(index)) {
             // The placeholder of a parameter whose type is wrong.
             (Some(param), _) if param.slot.ty == Type::Symbol => self.broken(at),
@@ -261,7 +275,7 @@ impl Checker<'_, '_> {
     pub(super) fn truth(&mut self, index: usize, value: &Val, leans: BTreeSet<usize>) -> Truth {
         let single = value.range.single();
         let open = self.shared.truths.get(&index).is_none_or(Truth::is_constant);
-        let constant = match open && single.is_none() {
+        let constant = match open && single.is_none() && !self.reads_data {
             true => {
                 // Ranges are the trigger's own only where a rule uses it.
                 let known = (self.keep == Keep::All).then_some((index, self.on));
@@ -275,7 +289,7 @@ impl Checker<'_, '_> {
     /// Whether the condition of an entry, which was just judged, is constant here.
     pub(super) fn truth_of(&mut self, value: &Val) -> Truth {
         let known = value.ty != Ty::Error;
-        let open = known && value.range.single().is_none();
+        let open = known && value.range.single().is_none() && !self.reads_data;
         let constant =
             open.then(|| constant_conditions::find(self.scope, self.on, &value.ir)).flatten();
         let leans = std::mem::take(&mut self.leans);

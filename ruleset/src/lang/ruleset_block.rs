@@ -41,6 +41,7 @@ pub(super) fn sort(session: &mut Session<'_>, at: At, found: &mut [Vec<At>]) {
         "emit" | "broadcast" => Some("rule"),
         "budget" => Some("ruleset"),
         "override" => Some("param"),
+        "column" => Some("data_table"),
         "expect" => Some("test"),
         _ => None,
     };
@@ -93,6 +94,8 @@ fn foreign(name: &str) -> Option<String> {
         "predicate" | "check" => "condition",
         "schedule" | "cron" => "timer",
         "loot" | "table" | "drops" | "drop_table" | "droptable" => "loot_table",
+        "data" | "dataset" | "sheet" | "spreadsheet" => "data_table",
+        "folder" | "directory" => "files",
         _ => return None,
     };
     Some(meant.to_owned())

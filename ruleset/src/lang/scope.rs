@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Diagnostic;
 use super::budget::Budget;
+use super::content::Content;
+use super::content_params::ContentParam;
 use super::names::Names;
 use super::session::At;
 use crate::ir::{CounterDef, EnumDef, On, ParamDef, PityDef, Slot, TimerDef, Type};
@@ -120,6 +122,7 @@ pub(super) struct Scope {
     pub(super) rules: Vec<Rule>,
     pub(super) rule_names: Names,
     pub(super) nameless: Nameless,
+    pub(super) content: Content,
 }
 
 impl Scope {
@@ -145,6 +148,24 @@ impl Scope {
     /// Whether some trigger has a field of this name, or may have it.
     pub(super) fn may_have_field(&self, name: &str) -> bool {
         !self.broken_triggers.is_empty() || self.fields.contains_key(name)
+    }
+
+    /// The text or list parameter with this index in `param_names`.
+    pub(super) fn content_param(&self, index: usize) -> Option<&ContentParam> {
+        self.content.params.get(index.checked_sub(self.params.len())?)
+    }
+
+    /// The name of a type as it is written.
+    pub(super) fn type_word(&self, ty: Type) -> &str {
+        match ty {
+            Type::Bool => "bool",
+            Type::Int => "int",
+            Type::Decimal => "decimal",
+            Type::Duration => "duration",
+            Type::Instant => "instant",
+            Type::Symbol => "symbol",
+            Type::Enum(at) => self.enums.get(usize::from(at)).map_or("enum", |def| &def.name),
+        }
     }
 
     /// A type in the words of the language.

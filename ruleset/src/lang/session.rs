@@ -12,7 +12,10 @@ use super::parser::Parse;
 use super::trace::Recorder;
 use super::tree::{NodeId, NodeKind, Tree};
 use super::truth::Truth;
-use super::{Code, Diagnostic, Edit, Severity, Source, Span, TEST_SUFFIX, literal, names};
+use super::{
+    Code, Diagnostic, Edit, Problems, Severity, Source, Span, TEST_SUFFIX, literal, names,
+};
+use crate::data::Problem;
 
 /// Warnings reported for one run; the rest comes up once these are mended.
 const WARNING_COUNT_MAX: usize = 200;
@@ -72,6 +75,8 @@ pub(super) struct Session<'a> {
     /// Grows while declarations are lowered.
     pub(super) outline: Outline,
     found: Vec<Diagnostic>,
+    /// The real locations of the diagnostics about files that are not rule sources.
+    pub(super) problems: Problems,
     /// Spelling searches left; they are the one thing whose cost is not linear.
     searches: u32,
     /// Names of declarations that could not be read: what refers to them is no mistake of its own.
@@ -99,6 +104,7 @@ impl<'a> Session<'a> {
             files,
             outline: Outline::default(),
             found,
+            problems: Problems::default(),
             searches: 64,
             lost,
             unnamed: BTreeSet::new(),
@@ -176,12 +182,13 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Notes that the first part of a path refers to a symbol.
-    pub(super) fn refers_root(&mut self, at: At, symbol: Symbol) {
-        let (span, text) = (self.span(at), self.text(at));
-        let length = text.find('.').unwrap_or(text.len()) as u32;
-        if let Some(index) = &mut self.index {
-            index.refer(symbol, Span { end: span.start + length, ..span });
+    /// Notes that a part of a path, counted from 0, refers to a symbol.
+    pub(super) fn refers_part(&mut self, at: At, part: usize, symbol: Symbol) {
+        let span = self.span(at);
+        let mut lengths = self.text(at).split('.').map(|part| part.len() as u32);
+        let start = span.start + lengths.by_ref().take(part).map(|length| length + 1).sum::<u32>();
+        if let (Some(index), Some(length)) = (&mut self.index, lengths.next()) {
+            index.refer(symbol, Span { start, end: start + length, ..span });
         }
     }
 
@@ -212,7 +219,7 @@ impl<'a> Session<'a> {
                 // A word is meant as such whatever its quotes.
                 let word = || names::is_dotted(&literal::string(text));
                 let closed = text.len() >= 2 && text.starts_with('"') && text.ends_with('"');
-                !(closed || word()) || text.contains("${") || text.contains("%{")
+                !(closed || word()) || literal::has_template(text)
             }
             NodeKind::Unary(_) => self
                 .child(at, 0)
@@ -250,12 +257,7 @@ impl<'a> Session<'a> {
             return;
         }
         // Conditions are checked once per use: their mistakes come up as often.
-        // Warnings never push the run over its limit of errors.
-        let limit = match diagnostic.severity {
-            Severity::Error => 2 * ERROR_COUNT_MAX,
-            Severity::Warning => WARNING_COUNT_MAX,
-        };
-        let room = self.count(diagnostic.severity) < limit;
+        let room = self.has_room(diagnostic.severity);
         // Many fragments may be over one budget, which stands in one place.
         let differs = |known: &Diagnostic| {
             known.code == Code::OverBudget && known.message != diagnostic.message
@@ -274,6 +276,23 @@ impl<'a> Session<'a> {
             None if room => self.found.push(diagnostic),
             None => {}
         }
+    }
+
+    /// Reports a problem in another file. Unlike other diagnostics, many may share a code and a span.
+    pub(super) fn report_problem(&mut self, diagnostic: Diagnostic, problem: Problem) {
+        if self.has_room(diagnostic.severity) {
+            self.problems.0.push((diagnostic.span, diagnostic.message.clone(), problem));
+            self.found.push(diagnostic);
+        }
+    }
+
+    /// Warnings never push the run over its limit of errors.
+    fn has_room(&self, severity: Severity) -> bool {
+        let limit = match severity {
+            Severity::Error => 2 * ERROR_COUNT_MAX,
+            Severity::Warning => WARNING_COUNT_MAX,
+        };
+        self.count(severity) < limit
     }
 
     fn count(&self, severity: Severity) -> usize {

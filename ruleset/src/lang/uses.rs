@@ -133,7 +133,7 @@ impl<'a> Walk<'_, 'a> {
                 }
             }
             ("entry" | "emit" | "broadcast", "table") => self.bare(Kind::Table, value, top),
-            ("param", "type") => self.type_of(value, top),
+            ("param" | "column", "type") => self.type_of(value, top),
             ("trigger", "fields") => {
                 for pair in self.session.children(value) {
                     if let Some(ty) = self.session.child(pair, 1) {
@@ -146,8 +146,10 @@ impl<'a> Walk<'_, 'a> {
     }
 
     fn type_of(&mut self, at: At, top: At) {
-        if self.session.kind(at) == NodeKind::Path {
-            self.bare(Kind::Enum, at, top);
+        self.bare(Kind::Enum, at, top);
+        // The argument of `list(…)`.
+        if let Some(item) = self.session.child(at, 1) {
+            self.bare(Kind::Enum, item, top);
         }
     }
 

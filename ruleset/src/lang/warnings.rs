@@ -146,7 +146,10 @@ fn unused(
     let mut used: BTreeSet<(Kind, &str)> =
         uses.iter().map(|found| (found.kind, found.name)).collect();
     // The game asks for these by itself.
-    let rolled = scope.tables.iter().filter(|table| table.id.is_some() || table.on.is_some());
+    let rolled = scope.tables.iter().filter(|table| {
+        let is_in_a_cell = scope.content.referenced_loot.contains(&table.name);
+        table.id.is_some() || table.on.is_some() || is_in_a_cell
+    });
     used.extend(rolled.map(|table| (Kind::Table, table.name.as_str())));
     let idle = scope.table_names.iter().filter(|name| !used.contains(&(Kind::Table, *name)));
     let lacks_table = lacks_table && idle.count() == 1;

@@ -323,7 +323,7 @@ impl<'c> Reader<'c, '_> {
             let table = usize::from(table);
             self.session.refers(at, Symbol::Entry(table, entry));
             if inner.is_some() {
-                self.session.refers_root(at, Symbol::Table(table));
+                self.session.refers_part(at, 0, Symbol::Table(table));
             }
         }
         if wanted.options.is_empty() {

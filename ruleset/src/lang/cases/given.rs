@@ -39,6 +39,14 @@ impl Reader<'_, '_> {
         let program = self.program;
         for (name_at, value_at) in self.pairs(block, "params") {
             let name = self.session.text(name_at);
+            let scope = self.scope;
+            if let Some(index) = scope.param_names.find(name)
+                && let Some(param) = scope.content_param(index)
+            {
+                self.session.refers(name_at, Symbol::Param(index));
+                param.report_use(self.session, scope, name_at);
+                continue;
+            }
             let Some(index) = program.params.iter().position(|param| param.name == name) else {
                 let known = program.params.iter().map(|param| param.name.as_str());
                 self.unknown(name_at, "parameter", name, known);

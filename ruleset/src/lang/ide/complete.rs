@@ -168,7 +168,7 @@ impl Analysis {
         let scope = &self.scope;
         let dotted = cursor.word.rsplit_once('.').map(|(root, _)| root);
         match (kind, attribute) {
-            ("trigger", _) if object == Some("fields") => self.types(out),
+            ("trigger", _) if object == Some("fields") => self.types(&[], out),
             ("test", _) if matches!(object, Some("trigger" | "params" | "active")) => {
                 self.truths(out);
             }
@@ -190,7 +190,16 @@ impl Analysis {
             ("entry" | "emit" | "broadcast", "table") => {
                 self.names(&scope.table_names, "loot_table", out);
             }
-            ("param", "type") => self.types(out),
+            ("param", "type") => self.types(&["text", "list"], out),
+            ("column", "type") => self.types(&["text", "list", "symbol"], out),
+            ("column", "optional") => self.truths(out),
+            ("column", "references") if dotted == Some("data") => {
+                self.names(&scope.content.table_names, "data_table", out);
+            }
+            ("column", "references") if dotted.is_none() => {
+                self.root("data", out);
+                self.choices(&["loot"], out);
+            }
             ("param", "default") => {
                 match cursor.around.last().and_then(|block| block.value("type")) {
                     Some("bool") => self.truths(out),
@@ -235,11 +244,17 @@ impl Analysis {
             (Some("timer"), _) | (None, Some("active")) => {
                 self.names(&scope.timer_names, "timer", out);
             }
-            (Some(_), _) => {}
+            (Some("data"), _) => self.names(&scope.content.table_names, "data_table", out),
+            (Some(path), _) => {
+                self.columns(path.strip_prefix("data.").unwrap_or(""), out);
+            }
             (None, Some("rate")) => self.names(&scope.counter_names, "counter", out),
             (None, _) => {
                 for root in ["trigger", "param", "condition"] {
                     self.root(root, out);
+                }
+                if call == Some("lookup") {
+                    self.root("data", out);
                 }
                 for (name, least, _, usage) in BUILTINS {
                     let doc = words::function(name).map_or("", |(_, doc)| doc);
@@ -330,6 +345,7 @@ impl Analysis {
                     self.enum_values(Some(index.into()), false, out);
                 }
             }
+            ("data_table", "key") => self.columns(block.map_or("", |block| block.label), out),
             ("rule", "on_fault") => self.choices(&["skip", "fail"], out),
             ("timer", "missed") => self.choices(&["skip", "fire"], out),
             ("timer", "zone") => {
@@ -398,8 +414,24 @@ impl Analysis {
         }
     }
 
-    fn types(&self, out: &mut Proposals) {
-        for (name, text, doc) in words::TYPES {
+    /// The columns of a data table.
+    fn columns(&self, table: &str, out: &mut Proposals) {
+        let content = &self.scope.content;
+        let table = content.table_names.find(table).and_then(|index| content.tables.get(index));
+        for column in table.iter().flat_map(|table| &table.columns) {
+            out.add(
+                CompletionKind::Reference,
+                &column.name,
+                &self.column_type(column),
+                &column.doc,
+            );
+        }
+    }
+
+    /// The types of rules, the named content types, and the enums.
+    fn types(&self, content: &[&str], out: &mut Proposals) {
+        let content = words::CONTENT_TYPES.iter().filter(|(name, ..)| content.contains(name));
+        for (name, text, doc) in words::TYPES.iter().chain(content) {
             out.snippet(CompletionKind::Type, name, "type", doc, (*text).to_owned());
         }
         for name in self.scope.enum_names.iter() {
@@ -419,6 +451,8 @@ impl Analysis {
                 .flatten();
             let (detail, doc) = match param {
                 Some(param) => (self.slot(param.slot), param.doc.as_str()),
+                // Rules cannot read text and list parameters.
+                None if kind == "param" => continue,
                 None => (kind.to_owned(), ""),
             };
             out.add(CompletionKind::Reference, name, &detail, doc);

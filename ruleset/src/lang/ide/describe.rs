@@ -13,7 +13,7 @@ use crate::lang::scope::{Entry, Table, Trigger};
 use crate::schedule::{Clockwork, Zone};
 
 /// Values of an enum, and fields of a trigger, that are listed; more are counted.
-const LISTED_MAX: usize = 32;
+pub(super) const LISTED_MAX: usize = 32;
 /// Instants of a timer that are listed.
 const INSTANT_COUNT: usize = 3;
 
@@ -38,7 +38,12 @@ impl Analysis {
                     trigger.name
                 )
             }
-            Symbol::Param(at) => self.param(at)?,
+            Symbol::Param(at) => match scope.content_param(at) {
+                Some(param) => self.content_param(param),
+                None => self.param(at)?,
+            },
+            Symbol::DataTable(at) => self.data_table(scope.content.tables.get(at)?),
+            Symbol::Column(at, column) => self.column(scope.content.tables.get(at)?, column)?,
             Symbol::Counter(at) => {
                 let counter = scope.counters.get(at)?;
                 let on = scope.triggers.get(usize::from(counter.trigger));
@@ -76,7 +81,7 @@ impl Analysis {
 
     /// A type and the values that an expression of it may take.
     pub(super) fn typed(&self, ty: Type, range: Interval) -> String {
-        let name = self.type_word(ty);
+        let name = self.scope.type_word(ty).to_owned();
         let value = |value: i64| self.value_text(ty, value);
         if let Some(single) = range.single().filter(|_| ty != Type::Symbol) {
             return format!("{name}, always {}", value(single));
@@ -84,22 +89,6 @@ impl Analysis {
         match ty {
             Type::Bool | Type::Enum(_) | Type::Symbol | Type::Instant => name,
             _ => format!("{name}, {} to {}", value(range.min), value(range.max)),
-        }
-    }
-
-    /// The name of a type as it is written.
-    pub(super) fn type_word(&self, ty: Type) -> String {
-        match ty {
-            Type::Bool => "bool".to_owned(),
-            Type::Int => "int".to_owned(),
-            Type::Decimal => "decimal".to_owned(),
-            Type::Duration => "duration".to_owned(),
-            Type::Instant => "instant".to_owned(),
-            Type::Symbol => "symbol".to_owned(),
-            Type::Enum(at) => {
-                let def = self.scope.enums.get(usize::from(at));
-                def.map_or("enum".to_owned(), |def| def.name.clone())
-            }
         }
     }
 
@@ -230,7 +219,7 @@ fn enumeration(def: &EnumDef) -> String {
     text
 }
 
-fn more(text: &mut String, count: usize) {
+pub(super) fn more(text: &mut String, count: usize) {
     if count > LISTED_MAX {
         let _ = write!(text, " and {} more", count - LISTED_MAX);
     }
@@ -296,7 +285,7 @@ pub(super) fn percent(part: u64, whole: u64) -> String {
 }
 
 /// One line that cannot end a fence or a table.
-fn plain(text: &str) -> String {
+pub(super) fn plain(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ").replace('`', "'")
 }
 

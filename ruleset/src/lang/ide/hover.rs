@@ -55,13 +55,18 @@ impl Analysis {
             Place::Value { .. } if next.kind == TokenKind::ParenOpen => {
                 if let Some((usage, doc)) = words::function(word) {
                     format!("```hcl\n{usage}\n```\n{doc}")
+                } else if let Some((_, _, doc)) =
+                    words::CONTENT_TYPES.iter().find(|known| known.0 == word && word == "list")
+                {
+                    format!("```hcl\nlist(type)\n```\n{doc}")
                 } else {
                     let (name, _, doc) = words::TYPES.iter().find(|known| known.0 == word)?;
                     format!("```hcl\n{name}(smallest, largest)\n```\n{doc}")
                 }
             }
             Place::Value { .. } => {
-                let types = words::TYPES.iter().map(|(name, _, doc)| (*name, *doc));
+                let types = words::TYPES.iter().chain(words::CONTENT_TYPES);
+                let types = types.map(|(name, _, doc)| (*name, *doc));
                 let (_, doc) =
                     words::ROOTS.iter().copied().chain(types).find(|(name, _)| *name == word)?;
                 doc.to_owned()

@@ -6,12 +6,14 @@
 //! file or a clock, and no offset in any text panics.
 
 mod complete;
+mod content;
 mod cursor;
 mod describe;
 mod hover;
 mod lines;
 mod navigate;
 mod outline;
+mod recorded;
 #[cfg(test)]
 mod reference;
 mod rename;
@@ -31,6 +33,7 @@ use super::{Checked, Diagnostic, Problems, Source, Span};
 use crate::data::Inputs;
 use crate::ir::Program;
 use crate::lang::cases::Case;
+use recorded::{Recorded, Recorder};
 
 /// A whole rule set, checked, with all that tools ask about it.
 pub struct Analysis {
@@ -41,16 +44,31 @@ pub struct Analysis {
     checked: Checked,
     cases: Vec<Case>,
     problems: Problems,
+    /// The table sources; `None` for an analysis without inputs.
+    recorded: Option<Recorded>,
 }
 
 impl Analysis {
     /// Checks a rule set. Costs what [`super::check`] costs, and a record per name and expression.
-    pub fn new(mut sources: Vec<Source>) -> Analysis {
+    /// `files` and `data_table` blocks are errors; see [`Analysis::with_inputs`].
+    pub fn new(sources: Vec<Source>) -> Analysis {
+        Analysis::of(sources, None)
+    }
+
+    /// As [`Analysis::new`], and checks the table sources and plain files that the rule set names.
+    pub fn with_inputs(sources: Vec<Source>, inputs: &dyn Inputs) -> Analysis {
+        let recorder = Recorder { inputs, recorded: Default::default() };
+        let analysis = Analysis::of(sources, Some(&recorder));
+        Analysis { recorded: Some(recorder.recorded.into_inner()), ..analysis }
+    }
+
+    fn of(mut sources: Vec<Source>, inputs: Option<&dyn Inputs>) -> Analysis {
         sources.sort();
         let sorted: Vec<&Source> = sources.iter().collect();
         let mut cases = Vec::new();
         let (checked, mut session, scope) = super::run(
             &sorted,
+            inputs,
             super::Record { index: true, trace: false },
             |session, scope, program, sound| {
                 // Names in tests count while the rules are broken, too; what is wrong with the tests
@@ -60,6 +78,7 @@ impl Analysis {
                 if !sound {
                     session.forget_after(found);
                 }
+                scope.content.drop_data();
             },
         );
         if checked.program.is_none() {
@@ -67,13 +86,8 @@ impl Analysis {
         }
         let index = session.index.take().unwrap_or_default();
         let trees = session.files.into_iter().map(|file| file.tree).collect();
-        Analysis { sources, trees, scope, index, checked, cases, problems: Problems::default() }
-    }
-
-    /// As [`Analysis::new`], and checks the table sources and plain files that the rule set names.
-    pub fn with_inputs(sources: Vec<Source>, inputs: &dyn Inputs) -> Analysis {
-        let _ = inputs;
-        Analysis::new(sources)
+        let problems = session.problems;
+        Analysis { sources, trees, scope, index, checked, cases, problems, recorded: None }
     }
 
     /// The real locations of the diagnostics about table sources and plain files.

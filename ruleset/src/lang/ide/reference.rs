@@ -4,7 +4,7 @@
 
 use std::path::PathBuf;
 
-use super::words::{SCHEMAS, TYPES, attribute, function, vocabulary};
+use super::words::{CONTENT_TYPES, SCHEMAS, TYPES, attribute, function, vocabulary};
 use crate::lang::cases::*;
 use crate::lang::limits::*;
 
@@ -31,7 +31,8 @@ fn types() -> Vec<String> {
         });
         plain.collect::<String>()
     };
-    TYPES.iter().map(|(_, snippet, doc)| row(&[&format!("`{}`", usage(snippet)), doc])).collect()
+    let types = TYPES.iter().chain(CONTENT_TYPES);
+    types.map(|(_, snippet, doc)| row(&[&format!("`{}`", usage(snippet)), doc])).collect()
 }
 
 fn functions() -> Vec<String> {
@@ -134,6 +135,14 @@ const LIMITS: &[(&str, u64)] = &[
     ("misses after which a pity gives its entry", PITY_AFTER_MAX as u64),
     ("rolls that an outcome requests", LOOT_COUNT_MAX as u64),
     ("entries drawn by an outcome, nested tables included", OUTCOME_DRAWS_MAX),
+    ("`files` blocks", FILE_SET_COUNT_MAX as u64),
+    ("plain files", crate::content::FILES_MAX as u64),
+    ("data tables", DATA_TABLE_COUNT_MAX as u64),
+    ("columns of a data table", COLUMN_COUNT_MAX as u64),
+    ("rows of a data table", crate::content::ROWS_MAX as u64),
+    ("rows that the key of a `lookup` can reach", LOOKUP_ROW_COUNT_MAX as u64),
+    ("enum values of all columns and list parameters together", ENUM_COPY_COUNT_MAX as u64),
+    ("bytes of a version, including its files and tables", crate::limits::BUNDLE_BYTES_MAX as u64),
     ("rules", RULE_COUNT_MAX as u64),
     ("rules of one file on one trigger", FRAGMENT_RULE_COUNT_MAX as u64),
     ("outcomes of a rule", OUTCOME_COUNT_MAX as u64),

@@ -6,10 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Analysis;
+use crate::data::Inputs;
 use crate::drawn::drawn_by;
 use crate::lang::index::Symbol;
 use crate::lang::limits::NAME_BYTES_MAX;
-use crate::lang::{Code, Diagnostic, Edit, Severity, Source, Span, names};
+use crate::lang::{
+    Checked, Code, Diagnostic, Edit, Options, Severity, Source, Span, compile, names,
+};
 
 /// Why nothing is renamed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -85,7 +88,7 @@ impl Analysis {
         if old == name {
             return Ok(());
         }
-        let after = crate::lang::check_with_cases(&self.edited(edits)).checked;
+        let after = self.check_edited(edits, Options::CASES);
         match added(self.diagnostics(), &after.diagnostics) {
             None => Ok(()),
             Some(mistake) => Err(RenameError::Refused {
@@ -101,7 +104,7 @@ impl Analysis {
     /// timer. Costs one check of the whole rule set. While that has errors nobody knows, and a name
     /// of a kind that draws can follow counts as one that they do.
     pub fn redraws(&self, file: u32, offset: u32, edits: &[Edit]) -> bool {
-        let after = crate::lang::check(&self.edited(edits)).program;
+        let after = self.check_edited(edits, Options::default()).program;
         if let (Some(before), Some(after)) = (self.program(), after) {
             return drawn_by(before) != drawn_by(&after);
         }
@@ -112,6 +115,12 @@ impl Analysis {
                 Symbol::Rule(_) | Symbol::Condition(_) | Symbol::Table(_) | Symbol::Timer(_)
             )
         })
+    }
+
+    /// Checks the edited sources against the unchanged table sources, whose cells may use the old name.
+    fn check_edited(&self, edits: &[Edit], options: Options) -> Checked {
+        let inputs = self.recorded.as_ref().map(|recorded| recorded as &dyn Inputs);
+        compile::run(&self.edited(edits), inputs, options).tested.checked
     }
 
     /// The sources with edits made, which must be in order and apart.

@@ -7,12 +7,12 @@ use crate::lang::builtins::BUILTINS;
 use crate::lang::parser::TOP_BLOCKS;
 use crate::lang::shape::Schema;
 use crate::lang::{
-    budget, cases, declare, imports, loot, lower, overrides, params, pity, ruleset_block, timers,
-    triggers,
+    budget, cases, data_tables, declare, file_sets, imports, loot, lower, overrides, params, pity,
+    ruleset_block, timers, triggers,
 };
 
 /// Every kind of block.
-pub(super) const SCHEMAS: [&Schema; 19] = [
+pub(super) const SCHEMAS: [&Schema; 22] = [
     &ruleset_block::RULESET,
     &imports::IMPORT,
     &budget::BUDGET,
@@ -24,6 +24,9 @@ pub(super) const SCHEMAS: [&Schema; 19] = [
     &declare::CONDITION,
     &timers::TIMER,
     &loot::TABLE,
+    &data_tables::DATA_TABLE,
+    &data_tables::COLUMN,
+    &file_sets::FILES,
     &lower::RULE,
     &loot::ENTRY,
     &pity::PITY,
@@ -97,6 +100,17 @@ const BLOCKS: &[(&str, &str, &str)] = &[
         "  entry \"${2:name}\" { weight = ${3:1} }\n",
     ),
     (
+        "data_table",
+        "A typed table whose rows come from a spreadsheet, JSON or YAML file. Games read its rows; rules use `lookup`.",
+        "  from = \"${2:items.csv}\"\n  key  = \"${3:id}\"\n\n  column \"${3:id}\" { type = ${4:symbol} }\n",
+    ),
+    ("column", "A column of a data table, with the type of its cells.", "  type = ${2:text}\n"),
+    (
+        "files",
+        "A folder that every version carries byte for byte. The label is the first component of its files' paths.",
+        "  from = \"${2:config}\"\n",
+    ),
+    (
         "rule",
         "Fires on a trigger or a timer and returns one to eight outcomes.",
         "  on   = ${2:trigger_name}\n  when = ${3:true}\n  emit \"${4:name}\" {}\n",
@@ -162,7 +176,12 @@ const ATTRIBUTES: &[(&str, &str, &str, &str)] = &[
         "The shard where it applies; with `zone`, only in that zone.",
     ),
     ("override", "value", "literal", "The overriding value, within the parameter's range."),
-    ("param", "type", "type", "`bool`, `int`, `decimal`, `duration`, `instant` or an enum."),
+    (
+        "param",
+        "type",
+        "type",
+        "`bool`, `int`, `decimal`, `duration`, `instant`, an enum, `text` or `list(…)`.",
+    ),
     (
         "param",
         "default",
@@ -294,6 +313,60 @@ const ATTRIBUTES: &[(&str, &str, &str, &str)] = &[
         "expression, bool",
         "The entry is eligible only while this is true. It cannot use random draws.",
     ),
+    (
+        "data_table",
+        "from",
+        "\"path\"",
+        "A CSV, TSV, XLSX, ODS, JSON or YAML file, relative to the rule set's folder.",
+    ),
+    (
+        "data_table",
+        "key",
+        "\"column\"",
+        "The column that identifies a row: a required int, enum, symbol or text.",
+    ),
+    ("data_table", "sheet", "\"name\"", "The sheet of a workbook."),
+    ("data_table", "doc", "\"text\"", "A description of the table."),
+    (
+        "column",
+        "type",
+        "type",
+        "The type of the cells. Required unless the column has `references`.",
+    ),
+    (
+        "column",
+        "range",
+        "[smallest, largest]",
+        "Inclusive bounds of the cells or list items. Required if rules read the column.",
+    ),
+    ("column", "optional", "true or false", "Whether a cell may be empty. Default false."),
+    (
+        "column",
+        "heading",
+        "\"text\"",
+        "The heading in the source, if it differs from the column's name.",
+    ),
+    (
+        "column",
+        "references",
+        "data.name or loot",
+        "Each value must be a key of that data table, or the name or id of a loot table.",
+    ),
+    ("column", "doc", "\"text\"", "A description of the column."),
+    ("files", "from", "\"path\"", "The folder, relative to the rule set's folder."),
+    (
+        "files",
+        "include",
+        "[\"glob\", …]",
+        "The files to carry, relative to `from`; without it, all.",
+    ),
+    ("files", "exclude", "[\"glob\", …]", "The files to leave out."),
+    (
+        "files",
+        "schemas",
+        "{ \"glob\" = \"path\", … }",
+        "The JSON Schema that validates the matching files.",
+    ),
     ("rule", "on", "trigger or timer.name", "The trigger or timer that runs the rule."),
     (
         "rule",
@@ -381,6 +454,10 @@ const FUNCTIONS: &[(&str, &str)] = &[
         "A uniformly drawn whole number from 0 to n − 1; determined by the evaluation's seed.",
     ),
     ("bucket", "A stable number from 0 to n − 1 for each player, to split players into groups."),
+    (
+        "lookup",
+        "The cell in the row with this key. The default is required if the row or the cell can be missing.",
+    ),
 ];
 
 /// Types: name, what a completion inserts, what it holds.
@@ -392,12 +469,24 @@ pub(super) const TYPES: &[(&str, &str, &str)] = &[
     ("instant", "instant", "Milliseconds since 1970, up to the year 9999."),
 ];
 
+/// Types of parameters and columns that rules cannot read, in the form of [`TYPES`].
+pub(super) const CONTENT_TYPES: &[(&str, &str, &str)] = &[
+    ("text", "text", "Any Unicode text. Only for parameters and columns that games read."),
+    ("symbol", "symbol", "An identifier, such as an item id. Only for columns."),
+    (
+        "list",
+        "list(${1:int})",
+        "A list of values of one type. Only for parameters and columns that games read.",
+    ),
+];
+
 /// The first parts of references.
 pub(super) const ROOTS: &[(&str, &str)] = &[
     ("trigger", "A field of the trigger that the rule is on: `trigger.level`."),
     ("param", "The value of a parameter: `param.drop_bonus`."),
     ("condition", "A named condition: `condition.veteran`."),
     ("timer", "A timer, after `on`: `timer.night_hunt`."),
+    ("data", "A data table or its column: `lookup(data.levels.coins, trigger.level)`."),
 ];
 
 /// What a kind of block is.
@@ -467,7 +556,7 @@ pub fn vocabulary() -> Vocabulary {
         blocks,
         attributes,
         functions: BUILTINS.iter().map(|known| known.0).collect(),
-        types: TYPES.iter().map(|known| known.0).collect(),
+        types: TYPES.iter().chain(CONTENT_TYPES).map(|known| known.0).collect(),
         roots: ROOTS.iter().map(|known| known.0).collect(),
         constants: vec!["true", "false"],
     }
