@@ -1,5 +1,6 @@
 //! C++17: one header, no dependency but the standard library.
 
+use super::content;
 use super::names::{Scope, pascal, snake, snake_setter};
 use super::spelling::{Context, Counter, Enum, Field, Head, Kind, Outcome, Spelling, Timer, Value};
 use super::text::{each, only, strings};
@@ -7,7 +8,7 @@ use crate::ir::INSTANT_MAX;
 use crate::layout::{ABI, MADE_FOR_AT, NOW_AT, PLAYER_AT, SEED_AT};
 
 /// Keywords, our own names, and the lower-case macros of common compilers and platforms.
-const KEYWORDS: &str = "\
+pub(super) const KEYWORDS: &str = "\
     alignas alignof and and_eq asm auto bitand bitor bool break case catch char char8_t char16_t \
     char32_t class compl concept const consteval constexpr constinit const_cast continue \
     co_await co_return co_yield decltype default delete do double dynamic_cast else enum \
@@ -39,10 +40,12 @@ pub(super) const SPELLING: Spelling = Spelling {
     context,
     params,
     outcome,
+    content: content::cpp::SPELLING,
     foot: "\n\n}",
 };
 
-fn head(Head { banner, ruleset, context, hash }: &Head) -> String {
+fn head(Head { banner, ruleset, context, hash, has_content }: &Head) -> String {
+    let sdk = only(*has_content, "\n#include \"cairn.hpp\"\n");
     // Inside `cairn`, for a rule set may be called like a function of the C library.
     let namespace = Scope::new(KEYWORDS).take(snake(ruleset));
     format!(
@@ -54,7 +57,7 @@ fn head(Head { banner, ruleset, context, hash }: &Head) -> String {
         #include <cstdint>
         #include <map>
         #include <optional>
-        #include <string_view>
+        #include <string_view>{sdk}
         namespace cairn::{namespace} {{
 
             /// Compare with the hash of the version that is loaded, and generate again when they differ.
@@ -64,21 +67,22 @@ fn head(Head { banner, ruleset, context, hash }: &Head) -> String {
     )
 }
 
-fn enumeration(Enum { name, ident, values }: &Enum, types: &mut Scope) -> String {
+fn enumeration(Enum { name, ident, values }: &Enum, types: &mut Scope) -> (String, String) {
     let mut scope = Scope::new(KEYWORDS);
     let members = each(values.iter().enumerate(), |(index, value)| {
         format!("{} = {index},", scope.take(pascal(value)))
     });
     let names = types.take(format!("{}_names", snake(name)));
     let (count, values) = (values.len(), strings(values));
-    format!(
+    let text = format!(
         "/// `{name}`.
         enum class {ident} : std::uint16_t {{{members}
         }};
 
         inline constexpr std::array<std::string_view, {count}> {names} = {{{values}
         }};"
-    )
+    );
+    (text, names)
 }
 
 fn context(def: &Context, _: &mut Scope) -> String {

@@ -5,7 +5,11 @@
 //! writes can be handed to the SDK as it is. Every file carries the schema's hash in its header and
 //! as a constant; a game compares it with that of the version it loads (see
 //! [`crate::schema_hash`]), and regenerates when they differ. Equal schemas give equal bytes.
+//!
+//! Data tables and text and list parameters are not part of that hash. Their generated types call the
+//! language's SDK, and check names and types against each version that they read.
 
+mod content;
 mod cpp;
 mod csharp;
 mod go;
@@ -48,4 +52,14 @@ pub fn generate(contents: &Contents, language: Language) -> String {
         Language::Cpp => &cpp::SPELLING,
     };
     walk::file(contents, spelling)
+}
+
+/// A Rust module `data` for `include!`, with the enums, the row types, and the text and list parameters. It
+/// needs the crate `cairn-sdk`. `None` if the rule set has no data table and no such parameter.
+#[must_use]
+pub fn rust_data(contents: &Contents) -> Option<String> {
+    let head =
+        "/// Data tables, and text and list parameters.\n#[allow(dead_code)]\npub mod data {";
+    let body = walk::content_only(contents, &rust::SPELLING)?;
+    Some(text::indented(&format!("{head}\n{body}\n}}"), rust::SPELLING.indent))
 }

@@ -1,12 +1,13 @@
 //! Rust: `no_std`, no allocation, no dependency.
 
+use super::content;
 use super::names::{Scope, pascal, snake, snake_setter, upper};
 use super::spelling::{Context, Counter, Enum, Field, Head, Kind, Outcome, Spelling, Timer, Value};
 use super::text::{comment, each, quoted};
 use crate::ir::INSTANT_MAX;
 use crate::layout::{ABI, MADE_FOR_AT, NOW_AT, PLAYER_AT, SEED_AT};
 
-const KEYWORDS: &str = "\
+pub(super) const KEYWORDS: &str = "\
     abstract as async await become box break const continue crate do dyn else enum extern false \
     final fn for gen if impl in let loop macro match mod move mut override priv pub ref return \
     self Self static struct super trait true try type typeof unsafe unsized use virtual where \
@@ -31,6 +32,7 @@ pub(super) const SPELLING: Spelling = Spelling {
     context,
     params,
     outcome,
+    content: content::rust::SPELLING,
     foot: "",
 };
 
@@ -59,7 +61,7 @@ fn head(Head { banner, context, hash, .. }: &Head) -> String {
     )
 }
 
-fn enumeration(Enum { name, ident, values }: &Enum, _: &mut Scope) -> String {
+fn enumeration(Enum { name, ident, values }: &Enum, _: &mut Scope) -> (String, String) {
     let idents = Scope::new("Self").all(values.iter().map(String::as_str), pascal);
     let (count, both) = (values.len(), || values.iter().zip(&idents));
     let variants = each(both().enumerate(), |(index, (value, variant))| {
@@ -67,7 +69,7 @@ fn enumeration(Enum { name, ident, values }: &Enum, _: &mut Scope) -> String {
     });
     let all = each(&idents, |variant| format!("{ident}::{variant},"));
     let names = each(both(), |(value, variant)| format!("Self::{variant} => {},", quoted(value)));
-    format!(
+    let text = format!(
         "/// `{name}`.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[repr(u16)]
@@ -88,7 +90,8 @@ fn enumeration(Enum { name, ident, values }: &Enum, _: &mut Scope) -> String {
                 }}
             }}
         }}"
-    )
+    );
+    (text, ident.clone())
 }
 
 fn context(def: &Context, _: &mut Scope) -> String {

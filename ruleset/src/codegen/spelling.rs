@@ -3,6 +3,7 @@
 //! In the parts `name` and `doc` fit into a comment, `quoted` is the name as a string literal, and `ident` is an
 //! identifier that nothing else in its scope has.
 
+use super::content::ContentSpelling;
 use super::names::Scope;
 
 /// All that [`super::walk`] has to know of a language.
@@ -28,10 +29,12 @@ pub(super) struct Spelling {
     /// The text of each part, in the order of the file. What stands beside a type takes its name from the
     /// scope of types.
     pub(super) head: fn(&Head) -> String,
-    pub(super) enumeration: fn(&Enum, &mut Scope) -> String,
+    /// Also returns the identifier of the array that lists the values.
+    pub(super) enumeration: fn(&Enum, &mut Scope) -> (String, String),
     pub(super) context: fn(&Context, &mut Scope) -> String,
     pub(super) params: fn(&[Value]) -> String,
     pub(super) outcome: fn(&Outcome, &mut Scope) -> String,
+    pub(super) content: ContentSpelling,
     pub(super) foot: &'static str,
 }
 
@@ -53,6 +56,8 @@ pub(super) struct Head {
     /// The context schema, quoted.
     pub(super) context: String,
     pub(super) hash: String,
+    /// Whether the file has row types or text or list parameters, which need the SDK.
+    pub(super) has_content: bool,
 }
 
 pub(super) struct Enum<'a> {

@@ -1,5 +1,6 @@
 //! TypeScript, ES2020: no dependency; 64-bit numbers are `bigint`.
 
+use super::content;
 use super::names::{Scope, camel};
 use super::spelling::{Context, Counter, Enum, Field, Head, Kind, Outcome, Spelling, Timer, Value};
 use super::text::{each, only, quoted, strings};
@@ -12,7 +13,7 @@ const TYPES: &str = "\
     SCHEMA String Symbol Uint8Array";
 
 /// What every object inherits: a method called like it would hide it.
-const INHERITED: &str = "\
+pub(super) const INHERITED: &str = "\
     constructor hasOwnProperty isPrototypeOf propertyIsEnumerable read toLocaleString toString \
     valueOf";
 
@@ -32,6 +33,7 @@ pub(super) const SPELLING: Spelling = Spelling {
     context,
     params,
     outcome,
+    content: content::ts::SPELLING,
     foot: "",
 };
 
@@ -52,14 +54,15 @@ fn head(Head { banner, context, hash, .. }: &Head) -> String {
     )
 }
 
-fn enumeration(Enum { name, ident, values }: &Enum, _: &mut Scope) -> String {
+fn enumeration(Enum { name, ident, values }: &Enum, _: &mut Scope) -> (String, String) {
     let values = strings(values);
-    format!(
+    let text = format!(
         "/** `{name}`, by index. */
         export const {ident} = [{values}
         ] as const;
         export type {ident} = (typeof {ident})[number];"
-    )
+    );
+    (text, ident.clone())
 }
 
 fn context(def: &Context, _: &mut Scope) -> String {
