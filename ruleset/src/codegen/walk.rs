@@ -29,7 +29,10 @@ pub(super) fn file(contents: &Contents, spelling: &Spelling) -> String {
         let ident = types.take(format!("{}Context", pascal(&trigger.name)));
         parts.push((spelling.context)(&walk.context(index, trigger, ident), &mut types));
     }
-    parts.push((spelling.params)(&walk.params()));
+    // Strict compilers reject an empty `Params`, and rule sets with content often have no other parameters.
+    if !(has_content && schema.params.is_empty()) {
+        parts.push((spelling.params)(&walk.params()));
+    }
     for label in labels(contents.fragments.iter().map(|code| &code.meta)) {
         let kind = if label.cluster { "Event" } else { "Outcome" };
         let ident = types.take(format!("{}{kind}", pascal(label.name)));

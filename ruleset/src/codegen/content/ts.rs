@@ -10,6 +10,9 @@ pub(in crate::codegen) const SPELLING: ContentSpelling = ContentSpelling {
     not_members: &[INHERITED, "then"],
     prelude: r#"import type * as cairn from "cairn";
 
+        // Unused in a rule set without triggers.
+        void inRange;
+
         /** A column as this code knows it. `values` are those of its enum. */
         type expected = readonly [name: string, spelled: string, kind: string, list: boolean, optional: boolean, values?: readonly string[]];
 
@@ -19,7 +22,7 @@ pub(in crate::codegen) const SPELLING: ContentSpelling = ContentSpelling {
           resolve(version: cairn.Version, name: string, key: string, columns: readonly expected[]): [cairn.Table, number[]] {
             const table = version.table(name);
             if (table === undefined) {
-              throw new Error(`this version has no data table \`${name}\`, or the option \`content\` excludes it`);
+              throw new Error(`this version has no data table \`${name}\`, or the content option excludes it`);
             }
             const actual = table.columns[table.key]?.name;
             if (actual !== key) {
