@@ -8,6 +8,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -169,6 +170,204 @@ private:
     bool made_ = false;
 };
 
+template <typename Item>
+class Items;
+
+/// The value of a table cell, of a text or list parameter, or of a list's item. Each accessor returns nothing
+/// for an empty cell or a value of another type. A cell and its text are valid while their `Content` lives.
+class Cell {
+public:
+    Cell() = default;
+    explicit Cell(const cairn_cell& cell) : cell_(cell) {}
+
+    cairn_cell_type type() const { return cell_.type; }
+    /// Whether it is an optional cell without a value.
+    bool is_empty() const { return cell_.type == CAIRN_CELL_EMPTY; }
+    /// An integer, a decimal times 1,000,000, milliseconds, an enum's index, 0 or 1.
+    std::optional<std::int64_t> raw() const {
+        if (is_empty() || cell_.type == CAIRN_CELL_TEXT || cell_.type == CAIRN_CELL_LIST) return std::nullopt;
+        return cell_.raw;
+    }
+    std::optional<bool> flag() const {
+        if (cell_.type != CAIRN_CELL_BOOL) return std::nullopt;
+        return cell_.raw != 0;
+    }
+    /// The text, the symbol, or the name of the enum value.
+    std::optional<std::string_view> text() const {
+        if (cell_.type != CAIRN_CELL_TEXT && cell_.type != CAIRN_CELL_ENUM) return std::nullopt;
+        return Text(cell_.text);
+    }
+    /// The items of a list.
+    std::optional<Items<Cell>> items() const;
+    /// The items of a list, each passed through `convert`.
+    template <typename Item>
+    std::optional<Items<Item>> items(Item (*convert)(const Cell&)) const {
+        if (cell_.type != CAIRN_CELL_LIST) return std::nullopt;
+        return Items<Item>(cell_, convert);
+    }
+    /// For generated code: the enum value with this name. Its index may differ between versions.
+    template <typename Enum, typename Names>
+    std::optional<Enum> named(const Names& names) const {
+        const std::optional<std::string_view> name = text();
+        const auto same = static_cast<std::size_t>(cell_.raw);
+        if (same < names.size() && names[same] == name) return static_cast<Enum>(same);
+        for (std::size_t at = 0; at < names.size(); ++at) {
+            if (names[at] == name) return static_cast<Enum>(at);
+        }
+        return std::nullopt;
+    }
+
+private:
+    cairn_cell cell_{};
+};
+
+/// The items of a list, for use in range-based for loops. Valid while their `Content` lives.
+template <typename Item>
+class Items {
+public:
+    class Iterator {
+    public:
+        Iterator(const cairn_cell& list, Item (*convert)(const Cell&)) : rest_(list), convert_(convert) { ++*this; }
+        Item operator*() const { return convert_(Cell(item_)); }
+        Iterator& operator++() {
+            left_ = rest_.raw;
+            cairn_list_next(&rest_, &item_);
+            return *this;
+        }
+        bool operator==(const Iterator& other) const { return left_ == other.left_; }
+        bool operator!=(const Iterator& other) const { return left_ != other.left_; }
+
+    private:
+        cairn_cell rest_;
+        Item (*convert_)(const Cell&);
+        cairn_cell item_{};
+        std::int64_t left_ = 0;
+    };
+
+    Items() = default;
+    std::size_t size() const { return static_cast<std::size_t>(list_.raw); }
+    bool empty() const { return list_.raw == 0; }
+    Iterator begin() const { return Iterator(list_, convert_); }
+    Iterator end() const { return Iterator(cairn_cell{}, convert_); }
+
+private:
+    friend class Cell;
+    Items(const cairn_cell& list, Item (*convert)(const Cell&)) : list_(list), convert_(convert) {}
+
+    cairn_cell list_{};
+    Item (*convert_)(const Cell&) = nullptr;
+};
+
+inline std::optional<Items<Cell>> Cell::items() const {
+    return items<Cell>([](const Cell& item) { return item; });
+}
+
+/// A row of a data table. Valid while its `Table` or `Content` lives.
+class Row {
+public:
+    explicit Row(const cairn_row& row) : row_(row) {}
+
+    /// The cell of a column, by the index from `Table::column`; nothing if the index is out of range.
+    std::optional<Cell> cell(std::size_t column) const {
+        cairn_cell found;
+        if (cairn_row_cell(&row_, column, &found) != CAIRN_OK) return std::nullopt;
+        return Cell(found);
+    }
+
+private:
+    cairn_row row_;
+};
+
+/// A data table of one version, which it keeps pinned. A lookup takes constant time and allocates nothing.
+class Table {
+public:
+    /// The number of rows.
+    std::size_t size() const { return table_.row_count; }
+    std::size_t column_count() const { return table_.column_count; }
+    /// The index of the key column.
+    std::size_t key_column() const { return table_.key_column; }
+    /// A column's index in this version. With a `type`, such as "int" or "list(text)", the column must have
+    /// that type, and may be optional only if `allow_empty` is set. `Rules::error` explains a failure.
+    std::optional<std::size_t> column(const char* name, const char* type = nullptr, bool allow_empty = false) const {
+        std::size_t index;
+        if (cairn_table_column(&table_, name, type, allow_empty, &index) != CAIRN_OK) return std::nullopt;
+        return index;
+    }
+    /// The declaration of the column with this index.
+    std::optional<cairn_column> column_at(std::size_t index) const {
+        cairn_column found;
+        if (cairn_table_column_at(&table_, index, &found) != CAIRN_OK) return std::nullopt;
+        return found;
+    }
+
+    /// The row with this text, symbol or enum name as its key; nothing if the key is missing. A key of the
+    /// wrong type also finds nothing, and sets `status` to CAIRN_REFUSED.
+    std::optional<Row> row(std::string_view key, cairn_status* status = nullptr) const {
+        cairn_row found;
+        return result(cairn_table_row(&table_, key.data(), key.size(), &found), found, status);
+    }
+    /// The same for a table whose key is an int.
+    std::optional<Row> row(std::int64_t key, cairn_status* status = nullptr) const {
+        cairn_row found;
+        return result(cairn_table_row_int(&table_, key, &found), found, status);
+    }
+    /// The row at a position below `size`. Rows are in ascending order of their keys.
+    std::optional<Row> at(std::size_t position) const {
+        cairn_row found;
+        return result(cairn_table_row_at(&table_, position, &found), found, nullptr);
+    }
+
+private:
+    friend class Content;
+    Table(std::shared_ptr<const cairn_content> pin, const cairn_table& table) : pin_(std::move(pin)), table_(table) {}
+    static std::optional<Row> result(cairn_status ended, const cairn_row& found, cairn_status* status) {
+        if (status) *status = ended;
+        return found.found ? std::optional<Row>(Row(found)) : std::nullopt;
+    }
+
+    std::shared_ptr<const cairn_content> pin_;
+    cairn_table table_;
+};
+
+/// The data tables, plain files, and text and list parameters of one version, from `Rules::pin`. The version
+/// stays mapped while any copy of this object, or any of its tables, lives. Any number of threads may read it.
+/// An unknown name returns nothing, and `Rules::error` has the reason.
+class Content {
+public:
+    /// Content without a version, on which every call fails.
+    Content() = default;
+    explicit operator bool() const { return pin_ != nullptr; }
+
+    /// A text or list parameter. With a `type`, such as "text" or "list(int)", it must have that type.
+    std::optional<Cell> param(const char* name, const char* type = nullptr) const {
+        cairn_cell found;
+        if (cairn_content_param(pin_.get(), name, type, &found) != CAIRN_OK) return std::nullopt;
+        return Cell(found);
+    }
+    /// The bytes of a plain file, by a path such as "config/server.yaml".
+    std::optional<std::string_view> file(const char* path) const {
+        cairn_file found;
+        if (cairn_content_file(pin_.get(), path, &found) != CAIRN_OK) return std::nullopt;
+        return std::string_view(reinterpret_cast<const char*>(found.data), found.length);
+    }
+    /// The paths of the files, in ascending order.
+    std::vector<std::string> paths() const {
+        std::vector<std::string> all;
+        for (cairn_file found; cairn_content_file_at(pin_.get(), all.size(), &found);) all.emplace_back(Text(found.path));
+        return all;
+    }
+    /// A data table. With a `key`, its key column must have that name.
+    std::optional<Table> table(const char* name, const char* key = nullptr) const {
+        cairn_table found;
+        if (cairn_content_table(pin_.get(), name, key, &found) != CAIRN_OK) return std::nullopt;
+        return Table(pin_, found);
+    }
+
+private:
+    friend class Rules;
+    std::shared_ptr<const cairn_content> pin_;
+};
+
 /// The rules of one channel, for one thread.
 class Rules {
 public:
@@ -208,7 +407,15 @@ public:
         return cairn_live(rules_, &version) == CAIRN_OK ? std::optional<cairn_version>(version) : std::nullopt;
     }
 
-    /// A parameter by name.
+    /// Pins the version in effect, to read its content. Pin again after a `tick` that returns true.
+    Content pin() const {
+        Content content;
+        const cairn_content* pinned;
+        if (cairn_pin(rules_, &pinned) == CAIRN_OK) content.pin_.reset(pinned, cairn_unpin);
+        return content;
+    }
+
+    /// A parameter by name. For text and lists, see `pin`.
     std::optional<Value> param(const char* name) const {
         cairn_value value;
         return cairn_param(rules_, name, &value) == CAIRN_OK ? std::optional<Value>(Value(value)) : std::nullopt;

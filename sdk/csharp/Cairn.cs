@@ -3,6 +3,7 @@
 // A single-file wrapper for libcairn.so, for C# 7.2 on Mono, Unity and .NET. Use it with the types
 // that `cairn codegen --lang csharp` generates. See docs/games.md.
 using System;
+using System.Collections;
 using System.Collections.Generic;
 using System.Runtime.InteropServices;
 using System.Text;
@@ -214,7 +215,15 @@ namespace Cairn
             return version;
         }
 
-        /// <summary>Reads a parameter's value in the game's zone and shard.</summary>
+        /// <summary>Pins the version in effect, to read its content. After a Tick that returns true, dispose of
+        /// the result and pin again.</summary>
+        public Content Pin()
+        {
+            Check(Native.cairn_pin(handle, out Content.Pin pin));
+            return new Content(pin);
+        }
+
+        /// <summary>Reads a parameter's value in the game's zone and shard. For text and lists, see Pin.</summary>
         public Value Param(string name)
         {
             Check(Native.cairn_param(handle, Name(name), out NativeValue value));
@@ -318,7 +327,7 @@ namespace Cairn
             }
         }
 
-        private static void Check(int status)
+        internal static void Check(int status)
         {
             if (status == (int)Status.Ok) return;
             IntPtr text = Native.cairn_error();
@@ -328,7 +337,7 @@ namespace Cairn
         }
 
         // A text that ends with a zero; null stays null.
-        private static byte[] Bytes(string text)
+        internal static byte[] Bytes(string text)
         {
             return text == null ? null : Encoding.UTF8.GetBytes(text + "\0");
         }
@@ -344,7 +353,7 @@ namespace Cairn
             return bytes;
         }
 
-        private static string Read(NativeText text)
+        internal static string Read(NativeText text)
         {
             var bytes = new byte[(int)text.Length];
             if (bytes.Length > 0) Marshal.Copy(text.Data, bytes, 0, bytes.Length);
@@ -467,7 +476,7 @@ namespace Cairn
         }
 
         [StructLayout(LayoutKind.Sequential)]
-        private struct NativeText
+        internal struct NativeText
         {
             internal IntPtr Data;
             internal UIntPtr Length;
@@ -515,6 +524,7 @@ namespace Cairn
             [DllImport(Library)] internal static extern void cairn_close(IntPtr rules);
             [DllImport(Library)] internal static extern int cairn_tick(Handle rules, [MarshalAs(UnmanagedType.I1)] out bool changed);
             [DllImport(Library)] internal static extern int cairn_live(Handle rules, out NativeVersion version);
+            [DllImport(Library)] internal static extern int cairn_pin(Handle rules, out Content.Pin content);
             [DllImport(Library)] internal static extern int cairn_param(Handle rules, byte[] name, out NativeValue value);
             [DllImport(Library)] internal static extern int cairn_eval(Handle rules, byte[] context, UIntPtr bytes, IntPtr misses, UIntPtr count, out NativeAnswer answer);
             [DllImport(Library)] internal static extern int cairn_begin(Handle rules, byte[] on, long nowMs, ulong seed, ulong player);
@@ -526,5 +536,426 @@ namespace Cairn
             [DllImport(Library)] internal static extern int cairn_roll(Handle rules, byte[] table, uint count, ulong seed, IntPtr misses, UIntPtr missesCount, out NativeAnswer answer);
             [DllImport(Library)] internal static extern int cairn_roll_begun(Handle rules, byte[] table, uint count, IntPtr misses, UIntPtr missesCount, out NativeAnswer answer);
         }
+    }
+
+    /// <summary>The data tables, plain files, and text and list parameters of one version, from Rules.Pin. Any
+    /// number of threads may read it. Its tables, rows, cells and bytes borrow from the mapped version: they
+    /// outlive Tick and the Rules, and throw ObjectDisposedException once this is disposed of. An unknown name
+    /// or a wrong type throws CairnException.</summary>
+    public sealed class Content : IDisposable
+    {
+        private readonly Pin pin;
+        internal Content(Pin pin) { this.pin = pin; }
+
+        /// <summary>Releases the version. Otherwise it stays mapped until it is garbage-collected.</summary>
+        public void Dispose() { pin.Dispose(); }
+
+        /// <summary>A text or list parameter. With a type, such as "text" or "list(int)", it must have that
+        /// type.</summary>
+        public ContentCell Param(string name, string type = null)
+        {
+            Rules.Check(Native.cairn_content_param(pin, Rules.Bytes(name), Rules.Bytes(type), out NativeCell cell));
+            return new ContentCell(pin, cell);
+        }
+
+        /// <summary>The bytes of a plain file, by a path such as "config/server.yaml".</summary>
+        public ContentBytes File(string path)
+        {
+            Rules.Check(Native.cairn_content_file(pin, Rules.Bytes(path), out NativeFile file));
+            return new ContentBytes(pin, file.Bytes);
+        }
+
+        /// <summary>The paths of the files, in ascending order.</summary>
+        public IReadOnlyList<string> Paths()
+        {
+            var all = new List<string>();
+            while (Native.cairn_content_file_at(pin, (UIntPtr)all.Count, out NativeFile file))
+            {
+                all.Add(new ContentBytes(pin, file.Path).ToString());
+            }
+            return all;
+        }
+
+        /// <summary>A data table. With a key, its key column must have that name.</summary>
+        public ContentTable Table(string name, string key = null)
+        {
+            Rules.Check(Native.cairn_content_table(pin, Rules.Bytes(name), Rules.Bytes(key), out NativeTable table));
+            return new ContentTable(pin, table);
+        }
+
+        [ThreadStatic] private static byte[] scratch;
+
+        // Encodes into this thread's buffer, so that a lookup by string makes no garbage.
+        internal static byte[] Encode(string text, out int length)
+        {
+            if (text == null) throw new ArgumentNullException(nameof(text));
+            int needed = Math.Max(256, Encoding.UTF8.GetMaxByteCount(text.Length));
+            if (scratch == null || scratch.Length < needed) scratch = new byte[needed];
+            length = Encoding.UTF8.GetBytes(text, 0, text.Length, scratch, 0);
+            return scratch;
+        }
+
+        internal sealed class Pin : SafeHandle
+        {
+            private Pin() : base(IntPtr.Zero, true) { }
+            public override bool IsInvalid { get { return handle == IntPtr.Zero; } }
+            protected override bool ReleaseHandle()
+            {
+                Native.cairn_unpin(handle);
+                return true;
+            }
+        }
+
+        // Keeps the version mapped during one read, even if another thread disposes of it. A default row, cell
+        // or text has no pin and points to nothing.
+        internal struct Hold : IDisposable
+        {
+            private readonly Pin pin;
+            internal Hold(Pin pin)
+            {
+                bool held = false;
+                pin?.DangerousAddRef(ref held);
+                this.pin = pin;
+            }
+            public void Dispose() { pin?.DangerousRelease(); }
+        }
+
+        [StructLayout(LayoutKind.Sequential)]
+        internal struct NativeFile
+        {
+            internal Rules.NativeText Path;
+            internal Rules.NativeText Bytes;
+        }
+        [StructLayout(LayoutKind.Sequential)]
+        internal struct NativeTable
+        {
+            internal IntPtr Content;
+            internal UIntPtr Index, RowCount, ColumnCount, KeyColumn;
+        }
+        [StructLayout(LayoutKind.Sequential)]
+        internal struct NativeColumn
+        {
+            internal Rules.NativeText Name;
+            internal int Kind;
+            internal byte List, Optional;
+        }
+        [StructLayout(LayoutKind.Sequential)]
+        internal struct NativeRow
+        {
+            internal byte Found;
+            internal IntPtr Opaque0, Opaque1, Opaque2, Opaque3, Opaque4, Opaque5;
+        }
+        [StructLayout(LayoutKind.Sequential)]
+        internal struct NativeCell
+        {
+            internal int Kind;
+            internal long Raw;
+            internal Rules.NativeText Text;
+            internal IntPtr Opaque0, Opaque1, Opaque2, Opaque3;
+        }
+
+        internal static class Native
+        {
+            private const string Library = "cairn";
+            [DllImport(Library)] internal static extern void cairn_unpin(IntPtr content);
+            [DllImport(Library)] internal static extern int cairn_content_param(Pin content, byte[] name, byte[] type, out NativeCell cell);
+            [DllImport(Library)] internal static extern int cairn_content_file(Pin content, byte[] path, out NativeFile file);
+            [DllImport(Library)] [return: MarshalAs(UnmanagedType.I1)] internal static extern bool cairn_content_file_at(Pin content, UIntPtr position, out NativeFile file);
+            [DllImport(Library)] internal static extern int cairn_content_table(Pin content, byte[] name, byte[] key, out NativeTable table);
+            [DllImport(Library)] internal static extern int cairn_table_column(ref NativeTable table, byte[] name, byte[] type, [MarshalAs(UnmanagedType.I1)] bool allowEmpty, out UIntPtr index);
+            [DllImport(Library)] internal static extern int cairn_table_column_at(ref NativeTable table, UIntPtr index, out NativeColumn column);
+            [DllImport(Library)] internal static extern int cairn_table_row(ref NativeTable table, byte[] key, UIntPtr length, out NativeRow row);
+            [DllImport(Library)] internal static extern int cairn_table_row(ref NativeTable table, IntPtr key, UIntPtr length, out NativeRow row);
+            [DllImport(Library)] internal static extern int cairn_table_row_int(ref NativeTable table, long key, out NativeRow row);
+            [DllImport(Library)] internal static extern int cairn_table_row_at(ref NativeTable table, UIntPtr position, out NativeRow row);
+            [DllImport(Library)] internal static extern int cairn_row_cell(ref NativeRow row, UIntPtr column, out NativeCell cell);
+            [DllImport(Library)] [return: MarshalAs(UnmanagedType.I1)] internal static extern bool cairn_list_next(ref NativeCell list, out NativeCell item);
+        }
+    }
+
+    /// <summary>A data table of one version. A lookup takes constant time and allocates nothing. It returns
+    /// null for a missing key, and throws CairnException for a key of the wrong type.</summary>
+    public sealed class ContentTable
+    {
+        private readonly Content.Pin pin;
+        private Content.NativeTable table;
+        internal ContentTable(Content.Pin pin, Content.NativeTable table)
+        {
+            this.pin = pin;
+            this.table = table;
+        }
+
+        /// <summary>The number of rows.</summary>
+        public int Count { get { return (int)table.RowCount; } }
+        /// <summary>The number of columns.</summary>
+        public int ColumnCount { get { return (int)table.ColumnCount; } }
+        /// <summary>The index of the key column.</summary>
+        public int KeyColumn { get { return (int)table.KeyColumn; } }
+
+        /// <summary>A column's index in this version. With a type, such as "int" or "list(text)", the column
+        /// must have that type, and may be optional only if allowEmpty is set.</summary>
+        public int Column(string name, string type = null, bool allowEmpty = false)
+        {
+            using (new Content.Hold(pin))
+            {
+                Rules.Check(Content.Native.cairn_table_column(ref table, Rules.Bytes(name), Rules.Bytes(type), allowEmpty, out UIntPtr index));
+                return (int)index;
+            }
+        }
+        /// <summary>The name of the column with this index.</summary>
+        public string ColumnName(int index)
+        {
+            using (new Content.Hold(pin))
+            {
+                Rules.Check(Content.Native.cairn_table_column_at(ref table, (UIntPtr)unchecked((uint)index), out Content.NativeColumn column));
+                return Rules.Read(column.Name);
+            }
+        }
+
+        /// <summary>The row with this text, symbol or enum name as its key.</summary>
+        public ContentRow? Row(string key)
+        {
+            byte[] bytes = Content.Encode(key, out int length);
+            using (new Content.Hold(pin))
+            {
+                return Found(Content.Native.cairn_table_row(ref table, bytes, (UIntPtr)length, out Content.NativeRow row), row);
+            }
+        }
+        /// <summary>The same with the text of a cell, to follow a reference.</summary>
+        public ContentRow? Row(ContentBytes key)
+        {
+            using (new Content.Hold(pin))
+            using (new Content.Hold(key.Pin))
+            {
+                return Found(Content.Native.cairn_table_row(ref table, key.Native.Data, key.Native.Length, out Content.NativeRow row), row);
+            }
+        }
+        /// <summary>The row with this int as its key.</summary>
+        public ContentRow? Row(long key)
+        {
+            using (new Content.Hold(pin))
+            {
+                return Found(Content.Native.cairn_table_row_int(ref table, key, out Content.NativeRow row), row);
+            }
+        }
+        /// <summary>The row at a position below Count. Rows are in ascending order of their keys.</summary>
+        public ContentRow At(int position)
+        {
+            using (new Content.Hold(pin))
+            {
+                int status = Content.Native.cairn_table_row_at(ref table, (UIntPtr)unchecked((uint)position), out Content.NativeRow row);
+                return Found(status, row) ?? throw new ArgumentOutOfRangeException(nameof(position));
+            }
+        }
+
+        private ContentRow? Found(int status, Content.NativeRow row)
+        {
+            Rules.Check(status);
+            return row.Found != 0 ? new ContentRow(pin, row) : (ContentRow?)null;
+        }
+    }
+
+    /// <summary>A row of a data table.</summary>
+    public struct ContentRow
+    {
+        private readonly Content.Pin pin;
+        private Content.NativeRow row;
+        internal ContentRow(Content.Pin pin, Content.NativeRow row)
+        {
+            this.pin = pin;
+            this.row = row;
+        }
+
+        /// <summary>The cell of a column, by the index from ContentTable.Column.</summary>
+        public ContentCell this[int column]
+        {
+            get
+            {
+                using (new Content.Hold(pin))
+                {
+                    Rules.Check(Content.Native.cairn_row_cell(ref row, (UIntPtr)unchecked((uint)column), out Content.NativeCell cell));
+                    return new ContentCell(pin, cell);
+                }
+            }
+        }
+    }
+
+    /// <summary>The type of a cell.</summary>
+    public enum CellKind
+    {
+        /// <summary>An optional cell without a value.</summary>
+        Empty = 0,
+        /// <summary>Raw is 0 or 1.</summary>
+        Bool = 1,
+        /// <summary>Raw is an integer.</summary>
+        Int = 2,
+        /// <summary>Raw is a decimal, times 1,000,000.</summary>
+        Decimal = 3,
+        /// <summary>Raw is milliseconds.</summary>
+        Duration = 4,
+        /// <summary>Raw is milliseconds since 1970.</summary>
+        Instant = 5,
+        /// <summary>Raw is the index of an enum value in this version, and Text is its name.</summary>
+        Enum = 6,
+        /// <summary>Text or a symbol.</summary>
+        Text = 7,
+        /// <summary>A list.</summary>
+        List = 8,
+    }
+
+    /// <summary>The value of a table cell, of a text or list parameter, or of a list's item. Reading an empty
+    /// cell, or reading a value as another type, throws CairnException.</summary>
+    public struct ContentCell
+    {
+        private readonly Content.Pin pin;
+        private readonly Content.NativeCell cell;
+        internal ContentCell(Content.Pin pin, Content.NativeCell cell)
+        {
+            this.pin = pin;
+            this.cell = cell;
+        }
+
+        /// <summary>The type of the value.</summary>
+        public CellKind Kind { get { return (CellKind)cell.Kind; } }
+        /// <summary>Whether it is an optional cell without a value.</summary>
+        public bool IsEmpty { get { return Kind == CellKind.Empty; } }
+        /// <summary>An integer, a decimal times 1,000,000, milliseconds, an enum's index, 0 or 1.</summary>
+        public long Raw { get { return Kind >= CellKind.Bool && Kind <= CellKind.Enum ? cell.Raw : throw Wrong("a number"); } }
+        /// <summary>A bool.</summary>
+        public bool Flag { get { return Kind == CellKind.Bool ? cell.Raw != 0 : throw Wrong("a bool"); } }
+        /// <summary>The text, the symbol, or the name of the enum value.</summary>
+        public ContentBytes Text
+        {
+            get { return Kind == CellKind.Text || Kind == CellKind.Enum ? new ContentBytes(pin, cell.Text) : throw Wrong("text"); }
+        }
+        /// <summary>The items of a list.</summary>
+        public ContentList<ContentCell> Items() { return Items(item => item); }
+        /// <summary>The items of a list, each passed through a conversion.</summary>
+        public ContentList<T> Items<T>(Func<ContentCell, T> convert)
+        {
+            return Kind == CellKind.List ? new ContentList<T>(pin, cell, convert) : throw Wrong("a list");
+        }
+        /// <summary>For generated code: the position of the enum value's name, or null. Its index may differ
+        /// between versions.</summary>
+        public int? IndexIn(IReadOnlyList<string> names)
+        {
+            ContentBytes name = Text;
+            if (cell.Raw < names.Count && name.Is(names[(int)cell.Raw])) return (int)cell.Raw;
+            for (int at = 0; at < names.Count; at++)
+            {
+                if (name.Is(names[at])) return at;
+            }
+            return null;
+        }
+
+        private CairnException Wrong(string expected)
+        {
+            return new CairnException(Status.Refused, "the cell is " + Kind + ", expected " + expected);
+        }
+    }
+
+    /// <summary>The items of a list. A foreach loop over them allocates nothing.</summary>
+    public struct ContentList<T> : IReadOnlyCollection<T>
+    {
+        private readonly Enumerator start;
+        internal ContentList(Content.Pin pin, Content.NativeCell list, Func<ContentCell, T> convert)
+        {
+            start = new Enumerator(pin, list, convert);
+            Count = (int)list.Raw;
+        }
+
+        /// <summary>The number of items.</summary>
+        public int Count { get; }
+        /// <summary>Starts at the first item.</summary>
+        public Enumerator GetEnumerator() { return start; }
+        IEnumerator<T> IEnumerable<T>.GetEnumerator() { return start; }
+        IEnumerator IEnumerable.GetEnumerator() { return start; }
+
+        /// <summary>A position in the list.</summary>
+        public struct Enumerator : IEnumerator<T>
+        {
+            private readonly Content.Pin pin;
+            private readonly Func<ContentCell, T> convert;
+            private Content.NativeCell rest;
+            internal Enumerator(Content.Pin pin, Content.NativeCell list, Func<ContentCell, T> convert)
+            {
+                this.pin = pin;
+                this.convert = convert;
+                rest = list;
+                Current = default(T);
+            }
+
+            /// <summary>The item at this position.</summary>
+            public T Current { get; private set; }
+            object IEnumerator.Current { get { return Current; } }
+            /// <summary>Advances to the next item.</summary>
+            public bool MoveNext()
+            {
+                using (new Content.Hold(pin))
+                {
+                    if (!Content.Native.cairn_list_next(ref rest, out Content.NativeCell item)) return false;
+                    Current = convert(new ContentCell(pin, item));
+                    return true;
+                }
+            }
+            void IEnumerator.Reset() { throw new NotSupportedException(); }
+            /// <summary>Does nothing.</summary>
+            public void Dispose() { }
+        }
+    }
+
+    /// <summary>UTF-8 text or a file's bytes, borrowed from the mapped version. Only ToArray and ToString
+    /// allocate.</summary>
+    public struct ContentBytes
+    {
+        internal readonly Content.Pin Pin;
+        internal readonly Rules.NativeText Native;
+        internal ContentBytes(Content.Pin pin, Rules.NativeText native)
+        {
+            Pin = pin;
+            Native = native;
+        }
+
+        /// <summary>The number of bytes.</summary>
+        public int Length { get { return (int)Native.Length; } }
+        /// <summary>The byte at an offset.</summary>
+        public byte this[int offset]
+        {
+            get
+            {
+                if (offset < 0 || offset >= Length) throw new ArgumentOutOfRangeException(nameof(offset));
+                using (new Content.Hold(Pin)) return Marshal.ReadByte(Native.Data, offset);
+            }
+        }
+        /// <summary>Copies count bytes, starting at offset, into an array at an index.</summary>
+        public void CopyTo(int offset, byte[] array, int index, int count)
+        {
+            if (offset < 0 || count < 0 || count > Length - offset) throw new ArgumentOutOfRangeException(nameof(count));
+            if (count == 0) return;
+            using (new Content.Hold(Pin)) Marshal.Copy(Native.Data + offset, array, index, count);
+        }
+        /// <summary>Whether the bytes are this text in UTF-8.</summary>
+        public bool Is(string text)
+        {
+            byte[] bytes = Content.Encode(text, out int length);
+            if (length != Length) return false;
+            using (new Content.Hold(Pin))
+            {
+                for (int at = 0; at < length; at++)
+                {
+                    if (Marshal.ReadByte(Native.Data, at) != bytes[at]) return false;
+                }
+            }
+            return true;
+        }
+        /// <summary>A copy of the bytes.</summary>
+        public byte[] ToArray()
+        {
+            var bytes = new byte[Length];
+            CopyTo(0, bytes, 0, Length);
+            return bytes;
+        }
+        /// <summary>A copy, decoded as UTF-8.</summary>
+        public override string ToString() { return Encoding.UTF8.GetString(ToArray()); }
     }
 }

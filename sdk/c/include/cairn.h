@@ -6,6 +6,7 @@
  *   A process that forks must open it after the fork: an inherited handle receives no updates.
  * - Input strings are NUL-terminated UTF-8. The library copies those that it needs later.
  * - The handle owns the memory that a result points to, until the next call on it. Copy what you keep.
+ *   Results of pinned content are the exception: they stay valid until `cairn_unpin`.
  * - An output pointer may be null if the result is not needed.
  * - Once warm, an evaluation allocates nothing and makes no system call.
  * - Nothing calls back into the game, and no exception or signal leaves the library.
@@ -96,6 +97,54 @@ typedef enum cairn_type {
      */
     CAIRN_SYMBOL = 6,
 } cairn_type;
+
+/**
+ * The type of a cell.
+ */
+typedef enum cairn_cell_type {
+    /**
+     * An optional cell without a value.
+     */
+    CAIRN_CELL_EMPTY = 0,
+    /**
+     * `raw` is 0 or 1.
+     */
+    CAIRN_CELL_BOOL = 1,
+    /**
+     * `raw` is an integer.
+     */
+    CAIRN_CELL_INT = 2,
+    /**
+     * `raw` is a decimal, times 1,000,000.
+     */
+    CAIRN_CELL_DECIMAL = 3,
+    /**
+     * `raw` is milliseconds.
+     */
+    CAIRN_CELL_DURATION = 4,
+    /**
+     * `raw` is milliseconds since 1970.
+     */
+    CAIRN_CELL_INSTANT = 5,
+    /**
+     * `raw` is the index of an enum value in this version, and `text` is its name.
+     */
+    CAIRN_CELL_ENUM = 6,
+    /**
+     * `text` is the text or the symbol.
+     */
+    CAIRN_CELL_TEXT = 7,
+    /**
+     * `raw` is the number of items that `cairn_list_next` has yet to return.
+     */
+    CAIRN_CELL_LIST = 8,
+} cairn_cell_type;
+
+/**
+ * The data tables, plain files, and text and list parameters of one version. Obtained from
+ * `cairn_pin`, released by `cairn_unpin`. It is immutable, so any number of threads may read it.
+ */
+typedef struct cairn_content cairn_content;
 
 /**
  * The rules of one channel, for one thread of a game. Opened by `cairn_open`, closed by `cairn_close`.
@@ -291,6 +340,108 @@ typedef struct cairn_answer {
     size_t misses_count;
 } cairn_answer;
 
+/**
+ * The value of a table cell, of a text or list parameter, or of a list's item.
+ */
+typedef struct cairn_cell {
+    /**
+     * Says which of `raw` and `text` hold the value.
+     */
+    enum cairn_cell_type type;
+    /**
+     * The raw value; otherwise 0.
+     */
+    int64_t raw;
+    /**
+     * The text, which may contain NUL; otherwise empty.
+     */
+    struct cairn_text text;
+    /**
+     * Private to the library.
+     */
+    const void *opaque[4];
+} cairn_cell;
+
+/**
+ * A plain file.
+ */
+typedef struct cairn_file {
+    /**
+     * The name of its `files` block, `/`, and its path in that directory.
+     */
+    struct cairn_text path;
+    /**
+     * Its bytes, which are read-only and not NUL-terminated.
+     */
+    const uint8_t *data;
+    /**
+     * Length of `data`.
+     */
+    size_t length;
+} cairn_file;
+
+/**
+ * A data table. It is a view of its content, and may be copied but not modified.
+ */
+typedef struct cairn_table {
+    /**
+     * The content that it belongs to.
+     */
+    const struct cairn_content *content;
+    /**
+     * Its position among the content's tables.
+     */
+    size_t index;
+    /**
+     * The number of rows.
+     */
+    size_t row_count;
+    /**
+     * The number of columns.
+     */
+    size_t column_count;
+    /**
+     * The index of the key column.
+     */
+    size_t key_column;
+} cairn_table;
+
+/**
+ * The declaration of a column.
+ */
+typedef struct cairn_column {
+    /**
+     * Its name.
+     */
+    struct cairn_text name;
+    /**
+     * The type of its cells, or of their items if `list` is set.
+     */
+    enum cairn_cell_type type;
+    /**
+     * Whether a cell is a list.
+     */
+    bool list;
+    /**
+     * Whether a cell may be empty.
+     */
+    bool optional;
+} cairn_column;
+
+/**
+ * The result of a row lookup. It is a view of its content, and may be copied but not modified.
+ */
+typedef struct cairn_row {
+    /**
+     * Whether the table has the row.
+     */
+    bool found;
+    /**
+     * Private to the library.
+     */
+    const void *opaque[6];
+} cairn_row;
+
 #ifdef __cplusplus
 extern "C" {
 #endif // __cplusplus
@@ -333,7 +484,7 @@ enum cairn_status cairn_tick(struct cairn_rules *rules,
 enum cairn_status cairn_live(struct cairn_rules *rules, struct cairn_version *version);
 
 /**
- * Reads a parameter's value in the handle's zone and shard.
+ * Reads a parameter's value in the handle's zone and shard. For text and lists, see `cairn_pin`.
  */
 enum cairn_status cairn_param(struct cairn_rules *rules,
                               const char *name,
@@ -414,6 +565,106 @@ enum cairn_status cairn_roll_begun(struct cairn_rules *rules,
                                    const struct cairn_misses *misses,
                                    size_t misses_count,
                                    struct cairn_answer *answer);
+
+/**
+ * Pins the handle's version, to read its data tables, files, and text and list parameters. The
+ * content, and every table, row, cell, text and file read from it, stays valid and unchanged until
+ * `cairn_unpin`, also after `cairn_tick` and `cairn_close`. Pin again after a tick that reports a
+ * change. No call on content allocates unless it fails. On failure, `content` is set to null.
+ */
+enum cairn_status cairn_pin(struct cairn_rules *rules, const struct cairn_content **content);
+
+/**
+ * Releases the result of one `cairn_pin`. Releasing an old version's last pin unmaps it. Accepts null.
+ */
+void cairn_unpin(const struct cairn_content *content);
+
+/**
+ * Reads a text or list parameter in the handle's zone and shard. Unless `expected_type` is null, the
+ * parameter must have that type, such as `text` or `list(int)`.
+ */
+enum cairn_status cairn_content_param(const struct cairn_content *content,
+                                      const char *name,
+                                      const char *expected_type,
+                                      struct cairn_cell *cell);
+
+/**
+ * Reads a plain file, by a path such as `config/server.yaml`.
+ */
+enum cairn_status cairn_content_file(const struct cairn_content *content,
+                                     const char *path,
+                                     struct cairn_file *file);
+
+/**
+ * Lists the files, in ascending order of their paths. Returns false after the last position.
+ */
+bool cairn_content_file_at(const struct cairn_content *content,
+                           size_t position,
+                           struct cairn_file *file);
+
+/**
+ * Finds a data table. Unless `expected_key` is null, the key column must have that name.
+ */
+enum cairn_status cairn_content_table(const struct cairn_content *content,
+                                      const char *name,
+                                      const char *expected_key,
+                                      struct cairn_table *table);
+
+/**
+ * Finds a column's index, which is valid for this content only. Unless `expected_type` is null, the
+ * column must have that type, such as `int`, `list(text)` or an enum's name, and may be optional only
+ * if `allow_empty` is set.
+ */
+enum cairn_status cairn_table_column(const struct cairn_table *table,
+                                     const char *name,
+                                     const char *expected_type,
+                                     bool allow_empty,
+                                     size_t *index);
+
+/**
+ * Describes the column with this index.
+ */
+enum cairn_status cairn_table_column_at(const struct cairn_table *table,
+                                        size_t index,
+                                        struct cairn_column *column);
+
+/**
+ * Looks up a row, in constant time, in a table whose key is text, a symbol or an enum value's name.
+ * `key` need not be NUL-terminated. A missing key is not a failure: `row->found` is false.
+ */
+enum cairn_status cairn_table_row(const struct cairn_table *table,
+                                  const char *key,
+                                  size_t key_length,
+                                  struct cairn_row *row);
+
+/**
+ * Looks up a row, in constant time, in a table whose key is an int. A missing key is not a failure:
+ * `row->found` is false.
+ */
+enum cairn_status cairn_table_row_int(const struct cairn_table *table,
+                                      int64_t key,
+                                      struct cairn_row *row);
+
+/**
+ * Lists the rows, in ascending order of their keys. From `row_count` on, `row->found` is false.
+ */
+enum cairn_status cairn_table_row_at(const struct cairn_table *table,
+                                     size_t position,
+                                     struct cairn_row *row);
+
+/**
+ * Reads a row's cell, by the index of its column.
+ */
+enum cairn_status cairn_row_cell(const struct cairn_row *row,
+                                 size_t column,
+                                 struct cairn_cell *cell);
+
+/**
+ * Moves the first item of `list` into `item`. Returns false if no item is left, or if `list` is not a
+ * list. To read a list twice, copy its cell first.
+ */
+bool cairn_list_next(struct cairn_cell *list,
+                     struct cairn_cell *item);
 
 #ifdef __cplusplus
 }  // extern "C"

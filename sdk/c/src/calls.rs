@@ -13,7 +13,7 @@ use crate::{cairn_rules, given};
 ///
 /// # Safety
 /// `rules` is null, or a handle that `cairn_open` gave and nobody closes meanwhile.
-unsafe fn handle<'a>(rules: *mut cairn_rules) -> Result<MutexGuard<'a, Rules>> {
+pub(crate) unsafe fn handle<'a>(rules: *mut cairn_rules) -> Result<MutexGuard<'a, Rules>> {
     // SAFETY: As above.
     let rules = unsafe { rules.as_ref() }.ok_or_else(|| Failure::refused("the handle is null"))?;
     match rules.0.try_lock() {
@@ -46,7 +46,7 @@ unsafe fn with_misses<'a>(
 ///
 /// # Safety
 /// `into` is null, then nobody wants it, or a place for it.
-unsafe fn give<T>(into: *mut T, answer: T) {
+pub(crate) unsafe fn give<T>(into: *mut T, answer: T) {
     if !into.is_null() {
         // SAFETY: As above; what lay there has nothing to be dropped.
         unsafe { into.write(answer) };
@@ -139,7 +139,7 @@ pub unsafe extern "C" fn cairn_live(
     })
 }
 
-/// Reads a parameter's value in the handle's zone and shard.
+/// Reads a parameter's value in the handle's zone and shard. For text and lists, see `cairn_pin`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_param(
     rules: *mut cairn_rules,

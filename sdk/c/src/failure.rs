@@ -6,6 +6,7 @@ use std::ffi::{CString, c_char};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use cairn_sdk::Error;
+use cairn_sdk::content::ContentError;
 
 use crate::abi::cairn_status;
 
@@ -24,6 +25,12 @@ pub(crate) type Result<T> = std::result::Result<T, Failure>;
 impl Failure {
     pub(crate) fn refused(text: impl Into<String>) -> Failure {
         Failure { status: cairn_status::CAIRN_REFUSED, text: text.into() }
+    }
+}
+
+impl From<ContentError> for Failure {
+    fn from(error: ContentError) -> Failure {
+        Failure::refused(error.to_string())
     }
 }
 

@@ -3,16 +3,20 @@
 //! `include/cairn.h` is generated from these files and documents the whole API. A game opens one handle
 //! per evaluating thread. The handle owns all memory that a result points to, so the game frees nothing,
 //! and the library never calls back into it. `given` validates arguments, `answer` lays out results, and
-//! `failure::call` converts every failure into a status and a message.
+//! `failure::call` converts every failure into a status and a message. `content` reads data tables, files,
+//! and text and list parameters from a version that the game has pinned.
 #![allow(non_camel_case_types, reason = "the names are those that C sees")]
 #![allow(clippy::missing_safety_doc, reason = "the header says once what all functions want")]
 
 pub mod abi;
 mod answer;
 mod calls;
+mod content;
 mod failure;
 mod given;
 mod rules;
 
 pub use calls::*;
+pub use content::abi::*;
+pub use content::calls::*;
 pub use rules::cairn_rules;

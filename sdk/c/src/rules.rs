@@ -116,8 +116,18 @@ impl Rules {
         let image = self.version.image();
         let param = self.version.param_index(name).and_then(|index| image.param(index));
         let known = param.and_then(|param| Some((param, self.version.param_raw(param.index)?)));
-        let (param, raw) = known.ok_or_else(|| self.unknown("parameter", name))?;
+        let (param, raw) = known.ok_or_else(|| match self.version.content().param(name) {
+            Some(param) => Failure::refused(format!(
+                "parameter `{name}` has the type {}: pin the version and read it from the content",
+                param.def().ty
+            )),
+            None => self.unknown("parameter", name),
+        })?;
         Ok(answer::value(&self.version, param.name, param.slot.ty, raw))
+    }
+
+    pub(crate) fn pin(&self) -> Arc<Version> {
+        Arc::clone(&self.version)
     }
 
     fn unknown(&self, what: &str, name: &str) -> Failure {

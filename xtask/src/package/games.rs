@@ -146,7 +146,10 @@ fn wheel(library: &Library, into: &Path) -> Result<(), String> {
         "build_tag.py",
         "README.md",
         "src/cairn_game/__init__.py",
+        "src/cairn_game/_content.py",
+        "src/cairn_game/_error.py",
         "src/cairn_game/_native.py",
+        "src/cairn_game/_values.py",
         "src/cairn_game/py.typed",
     ] {
         copy(&format!("sdk/python/{file}"), &tree.join(file))?;

@@ -15,7 +15,12 @@ from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
 from . import _native
+from ._content import Cell, Content, Row, Table
+from ._error import RulesError
+from ._error import check as _check
 from ._native import Agent, Kind, Status
+from ._native import decode as _text
+from ._values import EPOCH, MILLISECOND, Plain, Value
 
 if TYPE_CHECKING:
     from types import TracebackType
@@ -24,60 +29,24 @@ __version__ = "0.4.0"
 __all__ = [
     "Agent",
     "Answer",
+    "Cell",
+    "Content",
     "Drop",
     "Kind",
     "Live",
     "Misses",
     "Outcome",
     "Plain",
+    "Row",
     "Rules",
     "RulesError",
     "Status",
+    "Table",
     "Value",
 ]
 
-Plain = bool | int | str | Decimal | _dt.timedelta | _dt.datetime
-"""The Python type of a rule value. Enum values and symbols are strings."""
-
 Misses = dict[tuple[str, str], int]
 """One player's pity counters: a map from (table, entry) to misses."""
-
-_EPOCH = _dt.datetime(1970, 1, 1, tzinfo=_dt.timezone.utc)
-_MILLISECOND = _dt.timedelta(milliseconds=1)
-
-
-class RulesError(Exception):
-    """A call failed. The current version stays in effect."""
-
-    def __init__(self, status: Status, message: str) -> None:
-        """Store the status with the message."""
-        super().__init__(message)
-        self.status = status
-
-
-@dataclass(frozen=True)
-class Value:
-    """A parameter, or a value of an outcome."""
-
-    name: str
-    kind: Kind
-    raw: int
-    """A decimal times 1,000,000, milliseconds, an index, 0 or 1."""
-    text: str
-    """The name of an enum value or the text of a symbol; otherwise empty."""
-
-    @property
-    def value(self) -> Plain:
-        """The raw value converted to its Python type."""
-        if self.kind is Kind.BOOL:
-            return self.raw != 0
-        if self.kind is Kind.DECIMAL:
-            return Decimal(self.raw).scaleb(-6)
-        if self.kind is Kind.DURATION:
-            return self.raw * _MILLISECOND
-        if self.kind is Kind.INSTANT:
-            return _EPOCH + self.raw * _MILLISECOND
-        return self.text if self.kind in (Kind.ENUM, Kind.SYMBOL) else self.raw
 
 
 @dataclass(frozen=True)
@@ -139,14 +108,10 @@ def _plain(value: Plain) -> str:
     if isinstance(value, Decimal):
         return format(value, "f")
     if isinstance(value, _dt.timedelta):
-        return f"{value // _MILLISECOND}ms"
+        return f"{value // MILLISECOND}ms"
     if isinstance(value, _dt.datetime):
-        return str((value - _EPOCH) // _MILLISECOND)
+        return str((value - EPOCH) // MILLISECOND)
     return str(value)
-
-
-def _text(text: _native.Text) -> str:
-    return _native.string_at(text.data, text.length).decode() if text.length else ""
 
 
 def _value(value: _native.Value) -> Value:
@@ -213,7 +178,7 @@ class Rules:
         self._lock = _threading.Lock()
         self._handle = _native.Handle()
         encoded = [None if text is None else text.encode() for text in texts]
-        self._check(_native.library.cairn_open(*encoded, _native.byref(self._handle)))
+        _check(_native.library.cairn_open(*encoded, _native.byref(self._handle)))
 
     def close(self) -> None:
         """Close the handle. Later calls fail."""
@@ -239,12 +204,6 @@ class Rules:
         if getattr(self, "_handle", None):
             self.close()
 
-    @staticmethod
-    def _check(status: int) -> None:
-        if status != Status.OK:
-            text: bytes = _native.library.cairn_error()
-            raise RulesError(Status(status), text.decode())
-
     def tick(self) -> bool:
         """Poll for a new version; call it about once a frame.
 
@@ -252,14 +211,14 @@ class Rules:
         """
         changed = _native.c_bool()
         with self._lock:
-            self._check(_native.library.cairn_tick(self._handle, _native.byref(changed)))
+            _check(_native.library.cairn_tick(self._handle, _native.byref(changed)))
         return changed.value
 
     def live(self) -> Live:
         """Return the version in effect, the agent's liveness and the staleness of the rules."""
         live = _native.Version()
         with self._lock:
-            self._check(_native.library.cairn_live(self._handle, _native.byref(live)))
+            _check(_native.library.cairn_live(self._handle, _native.byref(live)))
             return Live(
                 live.generation,
                 _text(live.ruleset),
@@ -268,14 +227,24 @@ class Rules:
                 _text(live.schema),
                 Agent(live.agent),
                 live.agent_run,
-                live.stale_ms * _MILLISECOND,
+                live.stale_ms * MILLISECOND,
             )
 
+    def pin(self) -> Content:
+        """Pin the version in effect, to read its content. Pin again when ``tick`` returns True."""
+        pinned = _native.Handle()
+        with self._lock:
+            _check(_native.library.cairn_pin(self._handle, _native.byref(pinned)))
+        return Content(pinned)
+
     def param(self, name: str) -> Value:
-        """Return a parameter's value in the game's zone and shard."""
+        """Return a parameter's value in the game's zone and shard.
+
+        For text and lists, see :meth:`pin`.
+        """
         value, call = _native.Value(), _native.library.cairn_param
         with self._lock:
-            self._check(call(self._handle, name.encode(), _native.byref(value)))
+            _check(call(self._handle, name.encode(), _native.byref(value)))
             return _value(value)
 
     def eval(
@@ -299,7 +268,7 @@ class Rules:
         answer, call = _native.Answer(), _native.library.cairn_decide
         with self._lock:
             self._begin(on, fields or {}, now_ms, seed, player, rates or {}, active or {})
-            self._check(call(self._handle, lent, count, _native.byref(answer)))
+            _check(call(self._handle, lent, count, _native.byref(answer)))
             return _answer(answer)
 
     def roll(
@@ -328,7 +297,7 @@ class Rules:
             else:
                 self._begin(on, fields or {}, now_ms, seed, player, {}, {})
                 status = library.cairn_roll_begun(self._handle, name, count, lent, given, into)
-            self._check(status)
+            _check(status)
             return _answer(answer)
 
     def _begin(
@@ -343,10 +312,10 @@ class Rules:
     ) -> None:
         library, handle = _native.library, self._handle
         now = _time.time_ns() // 1_000_000 if now_ms is None else now_ms
-        self._check(library.cairn_begin(handle, on.encode(), now, seed, player))
+        _check(library.cairn_begin(handle, on.encode(), now, seed, player))
         for name, value in fields.items():
-            self._check(library.cairn_set_text(handle, name.encode(), _plain(value).encode()))
+            _check(library.cairn_set_text(handle, name.encode(), _plain(value).encode()))
         for name, count in rates.items():
-            self._check(library.cairn_rate(handle, name.encode(), count))
+            _check(library.cairn_rate(handle, name.encode(), count))
         for name, said in active.items():
-            self._check(library.cairn_active(handle, name.encode(), said))
+            _check(library.cairn_active(handle, name.encode(), said))

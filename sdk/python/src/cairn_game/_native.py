@@ -21,7 +21,7 @@ from ctypes import (
 )
 from pathlib import Path
 
-__all__ = ["Handle", "byref", "c_bool", "library", "string_at"]
+__all__ = ["Handle", "byref", "c_bool", "decode", "library"]
 
 
 class Status(enum.IntEnum):
@@ -70,6 +70,11 @@ class Text(Structure):
     def of(cls, text: bytes) -> Text:
         """Point to bytes, which the caller must keep alive."""
         return cls(cast(c_char_p(text), c_void_p).value, len(text))
+
+
+def decode(text: Text) -> str:
+    """Copy a string out of the library."""
+    return string_at(text.data, text.length).decode() if text.length else ""
 
 
 class Value(Structure):
@@ -176,6 +181,58 @@ class Version(Structure):
     stale_ms: int
 
 
+class Cell(Structure):
+    """A table cell, a text or list parameter, or an item of a list."""
+
+    _fields_ = (("kind", c_int), ("raw", c_int64), ("text", Text), ("opaque", c_void_p * 4))
+
+    kind: int
+    raw: int
+    text: Text
+
+
+class Table(Structure):
+    """A data table."""
+
+    _fields_ = (
+        ("content", c_void_p),
+        ("index", c_size_t),
+        ("row_count", c_size_t),
+        ("column_count", c_size_t),
+        ("key_column", c_size_t),
+    )
+
+    row_count: int
+    column_count: int
+    key_column: int
+
+
+class Column(Structure):
+    """The declaration of a column."""
+
+    _fields_ = (("name", Text), ("kind", c_int), ("list", c_bool), ("optional", c_bool))
+
+    name: Text
+
+
+class Row(Structure):
+    """The result of a row lookup."""
+
+    _fields_ = (("found", c_bool), ("opaque", c_void_p * 6))
+
+    found: bool
+
+
+class File(Structure):
+    """A plain file."""
+
+    _fields_ = (("path", Text), ("data", c_void_p), ("length", c_size_t))
+
+    path: Text
+    data: int
+    length: int
+
+
 Handle = c_void_p
 
 
@@ -194,14 +251,28 @@ def _load() -> CDLL:
         "cairn_decide": (Handle, *kept, POINTER(Answer)),
         "cairn_roll": (Handle, text, c_uint32, c_uint64, *kept, POINTER(Answer)),
         "cairn_roll_begun": (Handle, text, c_uint32, *kept, POINTER(Answer)),
+        "cairn_pin": (Handle, POINTER(Handle)),
+        "cairn_content_param": (Handle, text, text, POINTER(Cell)),
+        "cairn_content_file": (Handle, text, POINTER(File)),
+        "cairn_content_table": (Handle, text, text, POINTER(Table)),
+        "cairn_table_column_at": (POINTER(Table), c_size_t, POINTER(Column)),
+        "cairn_table_row": (POINTER(Table), text, c_size_t, POINTER(Row)),
+        "cairn_table_row_int": (POINTER(Table), c_int64, POINTER(Row)),
+        "cairn_table_row_at": (POINTER(Table), c_size_t, POINTER(Row)),
+        "cairn_row_cell": (POINTER(Row), c_size_t, POINTER(Cell)),
     }
     for name, arguments in functions.items():
         function = getattr(library, name)
         function.argtypes = arguments
         function.restype = c_int
     library.cairn_error.restype = c_char_p
-    library.cairn_close.argtypes = (Handle,)
-    library.cairn_close.restype = None
+    for release in (library.cairn_close, library.cairn_unpin):
+        release.argtypes = (Handle,)
+        release.restype = None
+    library.cairn_content_file_at.argtypes = (Handle, c_size_t, POINTER(File))
+    library.cairn_content_file_at.restype = c_bool
+    library.cairn_list_next.argtypes = (POINTER(Cell), POINTER(Cell))
+    library.cairn_list_next.restype = c_bool
     return library
 
 

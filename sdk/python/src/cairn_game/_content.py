@@ -1,0 +1,153 @@
+"""Data tables, plain files, and text and list parameters, read from the mapped version."""
+
+from __future__ import annotations
+
+import operator
+import weakref
+from collections.abc import Iterator, Mapping
+from ctypes import byref, c_ubyte
+from typing import Any, NoReturn
+
+from . import _native
+from ._error import check
+from ._native import Kind, decode, library
+from ._values import Plain, Value
+
+Cell = Plain | list[Plain] | None
+"""The Python type of a table cell. An empty optional cell is None."""
+
+# `cairn_cell_type`. The types of single values are those of `Kind`, plus one.
+_EMPTY, _LIST = 0, 8
+_INT64 = range(-(2**63), 2**63)
+
+
+def _single(cell: _native.Cell) -> Plain:
+    return Value("", Kind(cell.kind - 1), cell.raw, decode(cell.text)).value
+
+
+def _items(cell: _native.Cell) -> list[Plain]:
+    item, items = _native.Cell(), []
+    while library.cairn_list_next(byref(cell), byref(item)):
+        items.append(_single(item))
+    return items
+
+
+class Content:
+    """The data tables, plain files, and text and list parameters of one version.
+
+    It comes from :meth:`Rules.pin`, never changes, and may be shared by threads. The version stays
+    mapped while this object, or any table, row or file view from it, is referenced. An unknown name
+    raises :class:`RulesError`.
+    """
+
+    def __init__(self, pinned: _native.Handle) -> None:
+        """Take ownership of a pin."""
+        self._pinned = pinned
+        # Not at exit, when other threads and exit handlers may still be reading.
+        weakref.finalize(self, library.cairn_unpin, pinned).atexit = False
+
+    def __reduce__(self) -> NoReturn:
+        """Refuse to be copied or pickled, because a copy would not hold the pin."""
+        raise TypeError("pinned content cannot be copied or pickled")
+
+    def param(self, name: str) -> str | list[Plain]:
+        """Return a text or list parameter's value in the game's zone and shard."""
+        cell = _native.Cell()
+        check(library.cairn_content_param(self._pinned, name.encode(), None, byref(cell)))
+        return _items(cell) if cell.kind == _LIST else decode(cell.text)
+
+    def file(self, path: str) -> memoryview:
+        """Return a read-only view of a file, by a path such as ``config/server.yaml``."""
+        file = _native.File()
+        check(library.cairn_content_file(self._pinned, path.encode(), byref(file)))
+        borrowed: Any = (c_ubyte * file.length).from_address(file.data)
+        # The view and its slices refer to the array, which keeps the version mapped.
+        borrowed.content = self
+        return memoryview(borrowed).cast("B").toreadonly()
+
+    def paths(self) -> list[str]:
+        """Return the paths of the files, in ascending order."""
+        file = _native.File()
+        paths: list[str] = []
+        while library.cairn_content_file_at(self._pinned, len(paths), byref(file)):
+            paths.append(decode(file.path))
+        return paths
+
+    def table(self, name: str) -> Table:
+        """Return a data table. Keep it for the whole version: this call reads its columns."""
+        table = _native.Table()
+        check(library.cairn_content_table(self._pinned, name.encode(), None, byref(table)))
+        return Table(self, table)
+
+
+class Table(Mapping[int | str, "Row"]):
+    """A data table: a read-only mapping from keys, in ascending order, to rows.
+
+    A missing key raises KeyError, and a key of the wrong type raises :class:`RulesError`.
+    """
+
+    def __init__(self, content: Content, table: _native.Table) -> None:
+        """Wrap a table of this content."""
+        self._content, self._table = content, table
+        self._columns: dict[str, int] = {}
+        column = _native.Column()
+        for index in range(table.column_count):
+            check(library.cairn_table_column_at(byref(table), index, byref(column)))
+            self._columns[decode(column.name)] = index
+
+    @property
+    def columns(self) -> list[str]:
+        """The names of the columns, in the order of their declaration."""
+        return list(self._columns)
+
+    def __getitem__(self, key: int | str) -> Row:
+        """Look up a row in constant time. An enum key is the value's name."""
+        row = _native.Row()
+        if isinstance(key, str):
+            text = key.encode()
+            check(library.cairn_table_row(byref(self._table), text, len(text), byref(row)))
+        elif operator.index(key) in _INT64:
+            check(library.cairn_table_row_int(byref(self._table), operator.index(key), byref(row)))
+        if not row.found:
+            raise KeyError(key)
+        return Row(self._content, self._columns, row)
+
+    def __iter__(self) -> Iterator[int | str]:
+        """Iterate over the keys."""
+        row, key = _native.Row(), _native.Cell()
+        for position in range(len(self)):
+            check(library.cairn_table_row_at(byref(self._table), position, byref(row)))
+            check(library.cairn_row_cell(byref(row), self._table.key_column, byref(key)))
+            yield key.raw if key.kind - 1 == Kind.INT else decode(key.text)
+
+    def __len__(self) -> int:
+        """Return the number of rows."""
+        return self._table.row_count
+
+
+class Row(Mapping[str, Cell]):
+    """A row: a read-only mapping from column names to cells. An unknown column raises KeyError."""
+
+    def __init__(self, content: Content, columns: Mapping[str, int], row: _native.Row) -> None:
+        """Wrap a row of this content."""
+        self._content, self._columns, self._row = content, columns, row
+
+    def __getitem__(self, column: str) -> Cell:
+        """Read a cell."""
+        cell = _native.Cell()
+        check(library.cairn_row_cell(byref(self._row), self._columns[column], byref(cell)))
+        if cell.kind == _EMPTY:
+            return None
+        return _items(cell) if cell.kind == _LIST else _single(cell)
+
+    def __iter__(self) -> Iterator[str]:
+        """Iterate over the names of the columns."""
+        return iter(self._columns)
+
+    def __len__(self) -> int:
+        """Return the number of columns."""
+        return len(self._columns)
+
+    def __repr__(self) -> str:
+        """Show every cell."""
+        return f"Row({dict(self)!r})"
