@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::header::{CACHE_CONTROL, ETAG, IF_NONE_MATCH};
-use axum::http::{HeaderMap, HeaderValue};
-use axum::response::Response;
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
+use axum::response::{IntoResponse as _, Response};
 use cairn_runtime::live::Live;
 use cairn_types::problem::Problem;
 
@@ -38,6 +38,11 @@ pub fn tagged(mut response: Response, tag: &str) -> Response {
     response
 }
 
+/// The 304 response for a tag.
+pub fn not_modified(tag: &str) -> Response {
+    tagged(StatusCode::NOT_MODIFIED.into_response(), tag)
+}
+
 /// What is live, held back for up to `wait` while the client's tag is the current one, which `tag`
 /// makes of it.
 ///
@@ -53,18 +58,32 @@ pub async fn changed(
     wait: Duration,
     tag: impl Fn(&Live) -> Result<String, Problem>,
 ) -> Result<Read, Problem> {
+    changed_async(api, channel, headers, wait, move |live| std::future::ready(tag(&live))).await
+}
+
+/// [`changed`] for a tag that is computed asynchronously.
+///
+/// # Errors
+/// As [`changed`].
+pub async fn changed_async<F: Future<Output = Result<String, Problem>>>(
+    api: &Api,
+    channel: Option<&str>,
+    headers: &HeaderMap,
+    wait: Duration,
+    tag: impl Fn(Arc<Live>) -> F,
+) -> Result<Read, Problem> {
     let deadline = tokio::time::Instant::now() + wait;
     let mut changes = api.agent.live_changes();
     loop {
         // Marked seen before the look: an activation between the two wakes us again.
         changes.mark_unchanged();
-        let outcome = api.live(channel).and_then(|live| {
-            let tag = tag(&live)?;
-            Ok(match matches(headers, &tag) {
+        let outcome = match api.live(channel) {
+            Ok(live) => tag(live.clone()).await.map(|tag| match matches(headers, &tag) {
                 true => Read::Unchanged(tag),
                 false => Read::Changed(live, tag),
-            })
-        });
+            }),
+            Err(problem) => Err(problem),
+        };
         match outcome {
             Ok(Read::Changed(live, tag)) => return Ok(Read::Changed(live, tag)),
             Err(problem) if problem.code != "nothing-live" => return Err(problem),

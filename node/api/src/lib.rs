@@ -14,6 +14,7 @@
 )]
 
 pub mod access;
+mod arrival;
 pub mod aside;
 pub mod body;
 pub mod bundle;
@@ -21,10 +22,12 @@ pub mod bundles;
 pub mod channels;
 mod connections;
 pub mod consumers;
+pub mod content;
 pub mod cursor;
 pub mod etag;
 pub mod evaluate;
 pub mod events;
+pub mod files;
 pub mod heads;
 pub mod health;
 mod idle;
@@ -43,6 +46,7 @@ pub mod server;
 pub mod signals;
 pub mod socket;
 pub mod status;
+pub mod tables;
 mod trace;
 pub mod versions;
 pub mod wait;

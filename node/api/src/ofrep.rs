@@ -23,7 +23,7 @@ use cairn_types::number::Whole;
 use cairn_types::problem::Problem;
 use cairn_types::query::Path;
 use cairn_types::suggest;
-use cairn_types::value::Shown;
+use cairn_types::value::ParamValue;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
@@ -52,7 +52,11 @@ struct Flag {
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
 enum Decided {
-    Param(Shown),
+    Param(ParamValue),
+    /// OFREP has no array type.
+    List {
+        items: ParamValue,
+    },
     Fired(bool),
     Outcomes(Box<Outcome>),
 }
@@ -228,14 +232,18 @@ fn of_param(param: ParamInfo, metadata: Metadata) -> Flag {
     // `STATIC` lets a client keep the value for every context.
     let reason = if param.overrides.is_empty() { "STATIC" } else { "TARGETING_MATCH" };
     let variant = param.origin.word();
-    Flag { key: param.name, value: Decided::Param(Shown(param.value)), reason, variant, metadata }
+    let value = match param.value {
+        one @ ParamValue::One(_) => Decided::Param(one),
+        items @ ParamValue::List(_) => Decided::List { items },
+    };
+    Flag { key: param.name, value, reason, variant, metadata }
 }
 
 fn of_rule(live: &Live, key: &str, at: &Circumstances) -> Result<Flag, Failure> {
     let name = key.strip_suffix(OUTCOMES).unwrap_or(key);
     let rules = live.fragments().iter().flat_map(|meta| meta.rules.iter().map(move |r| (meta, r)));
     let Some((fragment, _)) = rules.clone().find(|(_, rule)| rule.name == name) else {
-        let params = live.image().params().map(|param| param.name);
+        let params = live.param_names().into_iter();
         let known: Vec<_> = params.chain(rules.map(|(_, rule)| rule.name.as_str())).collect();
         let hint = suggest::hint(name, known);
         let error_details = format!("no parameter or rule is named `{name}`; {hint}");
@@ -296,7 +304,7 @@ fn flags(live: &Live, scope: &Scope, at: &Circumstances) -> Vec<Flag> {
         let request = EvalRequest { trigger: Some(about.name.to_owned()), ..request };
         let Some(Ok(evaluated)) = live.evaluate(&[request]).into_iter().next() else { continue };
         for name in rules {
-            if image.param_index(name).is_some() {
+            if image.param_index(name).is_some() || live.content().param(name).is_some() {
                 continue;
             }
             let has = |names: &[String]| names.iter().any(|known| known == name);

@@ -4,16 +4,15 @@ use std::collections::BTreeMap;
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::HeaderMap;
 use axum::response::{IntoResponse as _, Response};
-use cairn_runtime::live::given::type_word;
 use cairn_runtime::live::json::refused;
 use cairn_runtime::live::{Live, ParamInfo, Place};
 use cairn_types::problem::Problem;
 use cairn_types::query::{Path, Query};
 use cairn_types::served::Served;
 use cairn_types::suggest;
-use cairn_types::value::Shown;
+use cairn_types::value::{ParamValue, ShownType};
 use serde::{Deserialize, Serialize};
 
 use crate::etag::{self, Read};
@@ -33,16 +32,14 @@ pub struct Which {
 /// One parameter.
 #[derive(Debug, Serialize)]
 struct Param {
-    #[serde(rename = "type")]
-    ty: &'static str,
-    value: Shown,
+    #[serde(flatten)]
+    ty: ShownType,
+    value: ParamValue,
     /// What decided the value: `default`, `zone`, `shard`, `zone and shard`.
     origin: &'static str,
-    default: Shown,
+    default: ParamValue,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     overrides: Vec<Override>,
-    min: Shown,
-    max: Shown,
     #[serde(skip_serializing_if = "Option::is_none")]
     unit: Option<String>,
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -53,7 +50,7 @@ struct Param {
 struct Override {
     #[serde(flatten)]
     scope: Scope,
-    value: Shown,
+    value: ParamValue,
 }
 
 #[derive(Debug, Serialize)]
@@ -79,17 +76,15 @@ struct One {
 impl Param {
     fn of(info: ParamInfo) -> Param {
         Param {
-            ty: type_word(&info.value),
-            value: Shown(info.value),
+            ty: info.ty,
+            value: info.value,
             origin: info.origin.word(),
-            default: Shown(info.default),
+            default: info.default,
             overrides: info
                 .overrides
                 .into_iter()
-                .map(|(scope, value)| Override { scope: Scope::of(&scope), value: Shown(value) })
+                .map(|(scope, value)| Override { scope: Scope::of(&scope), value })
                 .collect(),
-            min: Shown(info.min),
-            max: Shown(info.max),
             unit: info.unit,
             doc: info.doc,
         }
@@ -126,13 +121,12 @@ pub async fn read(
 ) -> Result<Response, Problem> {
     let show = |live: &Live, at: &cairn_sdk::Scope| {
         let Some(info) = live.param(&name, at) else {
-            let known: Vec<_> = live.image().params().map(|param| param.name).collect();
             return Err(Problem::missing(
                 "unknown-param",
                 "unknown parameter",
                 format!("`{name}` in {} {}", live.ruleset(), live.version()),
             )
-            .hint(suggest::hint(&name, known)));
+            .hint(suggest::hint(&name, live.param_names())));
         };
         let (served, scope) = (live.served(), Scope::of(at));
         let body = One { served, scope, name: info.name.clone(), param: Param::of(info) };
@@ -163,6 +157,6 @@ async fn answer(
     let tag = |live: &Live| Ok(live.etag_at(&scope(live)?));
     Ok(match etag::changed(api, channel, headers, hold, tag).await? {
         Read::Changed(live, tag) => etag::tagged(show(&live, &scope(&live)?)?, &tag),
-        Read::Unchanged(tag) => etag::tagged(StatusCode::NOT_MODIFIED.into_response(), &tag),
+        Read::Unchanged(tag) => etag::not_modified(&tag),
     })
 }

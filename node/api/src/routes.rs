@@ -12,8 +12,9 @@ use cairn_types::suggest;
 
 use self::Method::{Get, Post, Put};
 use crate::{
-    Api, aside, bundle, bundles, channels, consumers, evaluate, events, heads, health, keys, kills,
-    metrics, ofrep, openapi, params, roll, ruleset, signals, socket, status, trace, versions,
+    Api, aside, bundle, bundles, channels, consumers, evaluate, events, files, heads, health, keys,
+    kills, metrics, ofrep, openapi, params, roll, ruleset, signals, socket, status, tables, trace,
+    versions,
 };
 
 /// One method on one path.
@@ -49,6 +50,11 @@ pub static ROUTES: &[Route] = &[
     route(Get, "/v1/ruleset", READER, |method| on(method, ruleset::read)),
     route(Get, "/v1/params", READER, |method| on(method, params::list)),
     route(Get, "/v1/params/{name}", READER, |method| on(method, params::read)),
+    route(Get, "/v1/tables", READER, |method| on(method, tables::list)),
+    route(Get, "/v1/tables/{name}", READER, |method| on(method, tables::page)),
+    route(Get, "/v1/tables/{name}/{*key}", READER, |method| on(method, tables::row)),
+    route(Get, "/v1/files", READER, |method| on(method, files::list)),
+    route(Get, "/v1/files/{*path}", READER, |method| on(method, files::read)),
     route(Post, "/v1/evaluate", READER, |method| on(method, evaluate::evaluate)),
     route(Get, "/v1/socket", READER, |method| on(method, socket::open)),
     route(Post, "/v1/roll", READER, |method| on(method, roll::roll)),

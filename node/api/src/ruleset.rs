@@ -2,7 +2,7 @@
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::HeaderMap;
 use axum::response::{IntoResponse as _, Response};
 use cairn_runtime::live::Live;
 use cairn_types::problem::Problem;
@@ -53,6 +53,6 @@ pub async fn read(
             let body = Json(Ruleset { served: live.served(), schema, off });
             etag::tagged(body.into_response(), &tag)
         }
-        Read::Unchanged(tag) => etag::tagged(StatusCode::NOT_MODIFIED.into_response(), &tag),
+        Read::Unchanged(tag) => etag::not_modified(&tag),
     })
 }

@@ -1,6 +1,9 @@
 //! Values of the rule language as JSON: decimals through their exact text, durations and instants
-//! as whole milliseconds, enums and symbols by name.
+//! as whole milliseconds, enums and symbols by name, lists as arrays.
 
+use std::fmt;
+
+use cairn_bundle::content::{Cell, CellType, Kind};
 use cairn_bundle::value::Value;
 use serde::{Serialize, Serializer};
 use serde_json::value::RawValue;
@@ -22,6 +25,115 @@ impl Serialize for Shown {
                 .serialize(serializer),
             Value::Enum(name) | Value::Symbol(name) => serializer.serialize_str(name),
         }
+    }
+}
+
+/// A table cell in a response; an empty one is `null`.
+#[derive(Clone, Copy, Debug)]
+pub struct ShownCell<'a>(pub Cell<'a>);
+
+impl Serialize for ShownCell<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.0 {
+            Cell::List(items) => serializer.collect_seq(items.map(ShownCell)),
+            Cell::Text(text) | Cell::Enum(_, text) => serializer.serialize_str(text),
+            cell => cell.to_value().map(Shown).serialize(serializer),
+        }
+    }
+}
+
+/// The value of a parameter of any type. Text is a [`Value::Symbol`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ParamValue {
+    /// A single value.
+    One(Value),
+    /// The items of a list.
+    List(Vec<Value>),
+}
+
+impl From<Cell<'_>> for ParamValue {
+    fn from(cell: Cell<'_>) -> ParamValue {
+        let items = || cell.list().into_iter().flatten().filter_map(Cell::to_value).collect();
+        cell.to_value().map_or_else(|| ParamValue::List(items()), ParamValue::One)
+    }
+}
+
+impl Serialize for ParamValue {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            ParamValue::One(value) => Shown(value.clone()).serialize(serializer),
+            ParamValue::List(items) => serializer.collect_seq(items.iter().cloned().map(Shown)),
+        }
+    }
+}
+
+/// As JSON.
+impl fmt::Display for ParamValue {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&serde_json::to_string(self).map_err(|_| fmt::Error)?)
+    }
+}
+
+/// The type and range of a parameter or a column in a response.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct ShownType {
+    /// The name of the type, or `list`.
+    #[serde(rename = "type")]
+    pub word: &'static str,
+    /// The type of a list's items.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub items: Option<&'static str>,
+    /// The smallest value or item; text has none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub min: Option<Shown>,
+    /// The largest value or item; text has none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max: Option<Shown>,
+}
+
+impl ShownType {
+    /// The type of single values in this range.
+    pub fn of_range(min: Value, max: Value) -> ShownType {
+        let word = match min {
+            Value::Bool(_) => "bool",
+            Value::Int(_) => "int",
+            Value::Decimal(_) => "decimal",
+            Value::Duration(_) => "duration_ms",
+            Value::Instant(_) => "instant_ms",
+            Value::Enum(_) => "enum",
+            Value::Symbol(_) => "symbol",
+        };
+        ShownType { word, items: None, min: Some(Shown(min)), max: Some(Shown(max)) }
+    }
+
+    /// The type of a column, or of a text or list parameter.
+    pub fn of_cells(ty: &CellType) -> ShownType {
+        let bound = |raw: i64| match &ty.kind {
+            Kind::Bool => Some(Value::Bool(raw != 0)),
+            Kind::Int => Some(Value::Int(raw)),
+            Kind::Decimal => Some(Value::Decimal(raw)),
+            Kind::Duration => Some(Value::Duration(raw)),
+            Kind::Instant => Some(Value::Instant(raw)),
+            Kind::Enum(of) => of.values.get(raw as usize).cloned().map(Value::Enum),
+            _ => None,
+        };
+        let word = kind_word(&ty.kind);
+        let (word, items) = if ty.is_list { ("list", Some(word)) } else { (word, None) };
+        ShownType { word, items, min: bound(ty.min).map(Shown), max: bound(ty.max).map(Shown) }
+    }
+}
+
+/// The API's name for the type of a single value.
+pub fn kind_word(kind: &Kind) -> &'static str {
+    match kind {
+        Kind::Bool => "bool",
+        Kind::Int => "int",
+        Kind::Decimal => "decimal",
+        Kind::Duration => "duration_ms",
+        Kind::Instant => "instant_ms",
+        Kind::Enum(_) => "enum",
+        Kind::Symbol => "symbol",
+        _ => "text",
     }
 }
 

@@ -32,6 +32,8 @@ pub const ANSWERS: u32 = 17;
 pub const ROLLED: u32 = 18;
 /// Answers a frame that cannot be read.
 pub const REFUSED: u32 = 19;
+/// Carries a piece of a file or a table of the next version.
+pub const PIECE: u32 = 20;
 
 /// How an answer begins that says what the rules decided.
 const DECIDED: u16 = 0;

@@ -4,6 +4,8 @@
 //! then upgraded to frames; see [`frame`]. The agent describes the live version first, and again before the
 //! first response from a different version.
 
+mod catalog;
+mod feed;
 pub mod frame;
 pub mod version;
 
@@ -19,12 +21,15 @@ use cairn_runtime::live::json::refused;
 use cairn_runtime::live::{Caller, EvalError, Live, Place};
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
+use futures::future::OptionFuture;
 use hyper_util::rt::TokioIo;
 use serde::Deserialize;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 use crate::Api;
 use crate::idle::{Busy, USAGE, Usage};
+use catalog::Listing;
+use feed::Feed;
 use frame::{Asked, Writer};
 use version::Described;
 
@@ -67,7 +72,9 @@ pub async fn open(
         // Every connection of the server has one.
         Problem::of(StatusCode::INTERNAL_SERVER_ERROR, "internal", "connection state is missing")
     })?;
-    let (conversation, speaks) = (Conversation::new(api, live, place), usage.clone());
+    let feed = Feed::requested(request.headers());
+    let conversation = Conversation { api, place, live, caller: None, feed, outbox: Vec::new() };
+    let speaks = usage.clone();
     let upgraded = hyper::upgrade::on(request);
     usage.goes_on_with(async move {
         let Ok(io) = upgraded.await else { return };
@@ -104,17 +111,15 @@ enum Next {
 struct Conversation {
     api: Api,
     place: Place,
-    caller: Caller,
+    /// The newest version that this connection knows of.
+    live: Arc<Live>,
+    /// Evaluates on the last version that was announced; `None` before the first.
+    caller: Option<Caller>,
+    feed: Option<Feed>,
     outbox: Vec<u8>,
 }
 
 impl Conversation {
-    fn new(api: Api, live: Arc<Live>, place: Place) -> Conversation {
-        let mut outbox = Vec::new();
-        let caller = meet(live, &place, &mut outbox);
-        Conversation { api, place, caller, outbox }
-    }
-
     /// Answers until the client leaves, sends what cannot be read on from, or the server stops.
     async fn hold<S>(mut self, mut io: S, usage: &Arc<Usage>) -> std::io::Result<()>
     where
@@ -131,6 +136,7 @@ impl Conversation {
         });
         loop {
             changes.mark_unchanged();
+            self.follow();
             let next = self.answer(&mut inbox, usage);
             if !self.outbox.is_empty() {
                 let _busy = Busy::new(usage.clone());
@@ -147,7 +153,11 @@ impl Conversation {
             // back the room of those before, so that most are one read.
             inbox.reserve(if inbox.is_empty() { INBOX_BYTES } else { 1 });
             tokio::select! {
-                read = io.read_buf(&mut inbox) => if read? == 0 { return Ok(()) },
+                // Requests wait in the socket until there is a version to answer them.
+                read = io.read_buf(&mut inbox), if self.caller.is_some() => {
+                    if read? == 0 { return Ok(()) }
+                }
+                Some(ready) = OptionFuture::from(self.feed.as_mut().map(Feed::ready)) => ready?,
                 // The sender is gone only when the agent is.
                 changed = changes.changed() => if changed.is_err() { return Ok(()) },
                 () = &mut ends => return io.shutdown().await,
@@ -155,18 +165,32 @@ impl Conversation {
         }
     }
 
-    /// Answers the frames that are whole, on what is live at this moment.
-    fn answer(&mut self, inbox: &mut BytesMut, usage: &Arc<Usage>) -> Next {
-        let now = self.api.agent.live(self.caller.live().channel());
-        if let Some(live) = now.filter(|live| !Arc::ptr_eq(live, self.caller.live())) {
-            self.caller = meet(live, &self.place, &mut self.outbox);
+    /// Announces the live version if it is new, once the client has its content.
+    fn follow(&mut self) {
+        if let Some(live) = self.api.agent.live(self.live.channel()) {
+            self.live = live;
         }
-        while self.outbox.len() < OUTBOX_BYTES {
+        if self.caller.as_ref().is_some_and(|caller| Arc::ptr_eq(caller.live(), &self.live)) {
+            return;
+        }
+        let listing = match self.feed.as_mut().map(|feed| feed.send(&self.live, &mut self.outbox)) {
+            Some(None) => return,
+            sent => sent.flatten(),
+        };
+        self.caller = Some(meet(self.live.clone(), &self.place, listing, &mut self.outbox));
+    }
+
+    /// Answers the frames that are whole, on the last version that was announced.
+    fn answer(&mut self, inbox: &mut BytesMut, usage: &Arc<Usage>) -> Next {
+        let Some(caller) = &mut self.caller else { return Next::Read };
+        // Content that is already in the outbox must not keep requests waiting.
+        let full = self.outbox.len() + OUTBOX_BYTES;
+        while self.outbox.len() < full {
             match frame::cut(inbox) {
                 Ok(None) => return Next::Read,
                 Ok(Some((kind, body))) => {
                     let _busy = Busy::new(usage.clone());
-                    if let Err(problem) = self.one(kind, &body) {
+                    if let Err(problem) = one(caller, &mut self.outbox, kind, &body) {
                         refuse(&mut self.outbox, &problem);
                     }
                 }
@@ -178,38 +202,38 @@ impl Conversation {
         }
         Next::Answer
     }
+}
 
-    fn one(&mut self, kind: u32, body: &[u8]) -> Result<(), Problem> {
-        let staleness_ms = self.caller.live().staleness_ms();
-        match frame::read(kind, body)? {
-            Asked::Evaluate(all) => {
-                let mut writer = Writer::new(&mut self.outbox, frame::ANSWERS);
-                writer.staleness(staleness_ms);
-                self.caller.evaluate(&all, &mut writer);
-                writer.finish();
-            }
-            Asked::Roll(table, count, one) => {
-                let outbox = &mut self.outbox;
-                let rolled = self.caller.roll(table, count, &one, |drops, misses| {
-                    let mut writer = Writer::new(outbox, frame::ROLLED);
-                    writer.staleness(staleness_ms);
-                    writer.loot(drops);
-                    writer.misses(misses);
-                    writer.finish();
-                });
-                rolled.map_err(|error| problem_of(&error))?;
-            }
+/// Answers one frame.
+fn one(caller: &mut Caller, outbox: &mut Vec<u8>, kind: u32, body: &[u8]) -> Result<(), Problem> {
+    let staleness_ms = caller.live().staleness_ms();
+    match frame::read(kind, body)? {
+        Asked::Evaluate(all) => {
+            let mut writer = Writer::new(outbox, frame::ANSWERS);
+            writer.staleness(staleness_ms);
+            caller.evaluate(&all, &mut writer);
+            writer.finish();
         }
-        Ok(())
+        Asked::Roll(table, count, one) => {
+            let rolled = caller.roll(table, count, &one, |drops, misses| {
+                let mut writer = Writer::new(outbox, frame::ROLLED);
+                writer.staleness(staleness_ms);
+                writer.loot(drops);
+                writer.misses(misses);
+                writer.finish();
+            });
+            rolled.map_err(|error| problem_of(&error))?;
+        }
     }
+    Ok(())
 }
 
 /// Tells a version, for whoever asks it from now on.
-fn meet(live: Arc<Live>, place: &Place, outbox: &mut Vec<u8>) -> Caller {
+fn meet(live: Arc<Live>, place: &Place, listing: Option<&Listing>, outbox: &mut Vec<u8>) -> Caller {
     // It fitted when the connection was opened, and a version has no say in it.
     let scope = live.scope(place).map_or_else(|_| live.home().clone(), |scope| scope.into_owned());
     let mut writer = Writer::new(outbox, frame::VERSION);
-    writer.bytes(&serde_json::to_vec(&Described::of(&live, &scope)).unwrap_or_default());
+    writer.bytes(&serde_json::to_vec(&Described::of(&live, &scope, listing)).unwrap_or_default());
     writer.finish();
     Caller::new(live, scope)
 }

@@ -8,6 +8,7 @@ use cairn_runtime::live::Live;
 use cairn_types::served::Served;
 use serde::Serialize;
 
+use super::catalog::{Catalog, Listing};
 use crate::served::Scope;
 
 /// One version at one place. Everything is found by its index in these lists. Numbers of 64 bits are
@@ -30,6 +31,9 @@ pub struct Described<'a> {
     /// Table and entry of each count of misses.
     pity: Vec<(&'a str, &'a str)>,
     fragments: Vec<Fragment<'a>>,
+    /// Only for a client that asks for content.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    content: Option<Catalog<'a>>,
 }
 
 /// A type: its word, and which enum it is.
@@ -115,7 +119,11 @@ impl Kind {
 
 impl<'a> Described<'a> {
     /// What is live, where the client's games run. Linear in the rule set.
-    pub fn of(live: &'a Live, scope: &cairn_sdk::Scope) -> Described<'a> {
+    pub(super) fn of(
+        live: &'a Live,
+        scope: &cairn_sdk::Scope,
+        listing: Option<&'a Listing>,
+    ) -> Described<'a> {
         let image = live.image();
         let page = image.page(scope);
         let params = image.params().zip(&page.values).map(|(param, raw)| {
@@ -159,6 +167,7 @@ impl<'a> Described<'a> {
             timers: index(image.timer_count()).filter_map(|at| image.timer_name(at)).collect(),
             pity: (0..image.pity_count()).filter_map(|slot| image.pity_name(slot)).collect(),
             fragments: live.fragments().iter().map(Fragment::of).collect(),
+            content: listing.map(|listing| Catalog::of(live, scope, listing)),
         }
     }
 }

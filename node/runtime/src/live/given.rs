@@ -1,23 +1,9 @@
-//! Rule-language values as clients pass them in JSON, and the names of their types.
+//! Rule-language values as clients pass them in JSON.
 
-use cairn_bundle::value::Value;
 use cairn_types::number;
 use serde_json::value::RawValue;
 
 use crate::live::Given;
-
-/// The word for a value's type.
-pub fn type_word(value: &Value) -> &'static str {
-    match value {
-        Value::Bool(_) => "bool",
-        Value::Int(_) => "int",
-        Value::Decimal(_) => "decimal",
-        Value::Duration(_) => "duration_ms",
-        Value::Instant(_) => "instant_ms",
-        Value::Enum(_) => "enum",
-        Value::Symbol(_) => "symbol",
-    }
-}
 
 /// What a client gave for a field, with numbers as their exact text.
 ///

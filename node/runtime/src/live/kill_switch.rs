@@ -39,6 +39,7 @@ impl Live {
             figures: self.figures.clone(),
             kills: kills.clone(),
             loaded: self.loaded.clone(),
+            digests: self.digests.clone(),
         }
     }
 

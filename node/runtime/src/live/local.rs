@@ -83,6 +83,7 @@ impl Live {
             figures: Arc::default(),
             kills: Kills::default(),
             loaded: Arc::new(loaded),
+            digests: Arc::default(),
         }
     }
 }

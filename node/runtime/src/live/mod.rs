@@ -13,6 +13,7 @@ mod kill_switch;
 mod local;
 mod packed;
 mod params;
+mod parts;
 mod pity;
 mod place;
 mod roll;
@@ -44,6 +45,7 @@ pub use kill_switch::Switched;
 pub use local::Runner;
 pub use packed::{Answers, Caller, Packed};
 pub use params::ParamInfo;
+pub use parts::Part;
 pub use pity::UnknownPity;
 pub use place::Place;
 pub use roll::{Eligible, LeftOut, RollRequest, Rolled, Spoils};
@@ -58,6 +60,7 @@ pub struct Live {
     figures: Arc<Figures>,
     kills: Kills,
     loaded: Arc<Loaded>,
+    digests: Arc<parts::Digests>,
 }
 
 impl Live {
@@ -238,6 +241,7 @@ impl LiveTable {
             figures: Arc::new(figures),
             kills: switched.kills.clone(),
             loaded: staged.loaded.clone(),
+            digests: Arc::default(),
         })));
         if let Some(before) = before.filter(|before| !Arc::ptr_eq(&before.loaded, &staged.loaded)) {
             if before.loaded.is_awake() {

@@ -1,8 +1,10 @@
 //! The parameters and timers of a live version, in human-readable form.
 
+use cairn_bundle::content::Param;
 use cairn_bundle::ir::TimerDef;
 use cairn_bundle::value::Value;
 use cairn_sdk::{Origin, Page, Scope};
+use cairn_types::value::{ParamValue, ShownType};
 
 use super::Live;
 
@@ -12,21 +14,35 @@ pub struct ParamInfo {
     /// Its name.
     pub name: String,
     /// Its value where the games run.
-    pub value: Value,
+    pub value: ParamValue,
     /// What decided it.
     pub origin: Origin,
     /// Its value where no override applies.
-    pub default: Value,
+    pub default: ParamValue,
     /// Its overrides, by zone and shard.
-    pub overrides: Vec<(Scope, Value)>,
-    /// The smallest it may be.
-    pub min: Value,
-    /// The largest it may be.
-    pub max: Value,
+    pub overrides: Vec<(Scope, ParamValue)>,
+    /// Its type and range.
+    pub ty: ShownType,
     /// What it counts.
     pub unit: Option<String>,
     /// What it is for.
     pub doc: String,
+}
+
+impl ParamInfo {
+    fn of_content(param: Param<'_>, scope: &Scope) -> ParamInfo {
+        let (def, (value, origin)) = (param.def(), param.at(scope));
+        ParamInfo {
+            name: def.name.clone(),
+            value: value.into(),
+            origin,
+            default: param.default().into(),
+            overrides: param.overrides().map(|(at, value)| (at.clone(), value.into())).collect(),
+            ty: ShownType::of_cells(&def.ty),
+            unit: def.unit.clone(),
+            doc: def.doc.clone(),
+        }
+    }
 }
 
 impl Live {
@@ -35,7 +51,13 @@ impl Live {
         self.image().timers().collect()
     }
 
-    /// Every parameter as it is somewhere, in order of declaration.
+    /// The names of all parameters.
+    pub fn param_names(&self) -> Vec<&str> {
+        let others = self.content().params().map(|param| param.def().name.as_str());
+        self.image().params().map(|param| param.name).chain(others).collect()
+    }
+
+    /// Every parameter in a scope: those that rules can read in order of declaration, then text and lists.
     pub fn params(&self, scope: &Scope) -> Vec<ParamInfo> {
         let (image, page) = (self.image(), self.page(scope));
         let mut overrides = vec![Vec::new(); image.param_count()];
@@ -45,11 +67,15 @@ impl Live {
             }
         }
         let all = (0u16..).zip(overrides);
-        all.filter_map(|(index, own)| self.param_at(index, &page, own)).collect()
+        let others = self.content().params().map(|param| ParamInfo::of_content(param, scope));
+        all.filter_map(|(index, own)| self.param_at(index, &page, own)).chain(others).collect()
     }
 
     /// A parameter by name, as it is somewhere.
     pub fn param(&self, name: &str, scope: &Scope) -> Option<ParamInfo> {
+        if let Some(param) = self.content().param(name) {
+            return Some(ParamInfo::of_content(param, scope));
+        }
         let (image, page) = (self.image(), self.page(scope));
         let index = image.param_index(name)?;
         let own = image.overrides().filter(|known| known.param == index);
@@ -60,15 +86,15 @@ impl Live {
     fn param_at(&self, index: u16, page: &Page, own: Vec<(Scope, i64)>) -> Option<ParamInfo> {
         let image = self.image();
         let param = image.param(index)?;
-        let value = |raw| Value::from_raw(param.slot.ty, raw, image);
+        let single = |raw| Value::from_raw(param.slot.ty, raw, image);
+        let value = |raw| ParamValue::One(single(raw));
         Some(ParamInfo {
             name: param.name.to_owned(),
             value: value(*page.values.get(usize::from(index))?),
             origin: *page.origins.get(usize::from(index))?,
             default: value(param.default),
             overrides: own.into_iter().map(|(scope, raw)| (scope, value(raw))).collect(),
-            min: value(param.slot.min),
-            max: value(param.slot.max),
+            ty: ShownType::of_range(single(param.slot.min), single(param.slot.max)),
             unit: param.unit.map(str::to_owned),
             doc: param.doc.to_owned(),
         })

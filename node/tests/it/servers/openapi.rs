@@ -92,6 +92,13 @@ fn every_route_and_every_answer_is_in_the_document() {
         let (.., body) = ask(host, "GET", "/v1/ruleset", "");
         serde_json::from_str::<Value>(&body).unwrap()["digest"].as_str().unwrap().to_owned()
     };
+    let read = |path: &str| serde_json::from_str::<Value>(&ask(host, "GET", path, "").2).unwrap();
+    let tables = read("/v1/tables");
+    let (name, declared) = tables["tables"].as_object().unwrap().iter().next().unwrap();
+    let table = format!("/v1/tables/{name}");
+    let key = read(&table)["rows"][0][declared["key"].as_str().unwrap()].to_string();
+    let row = format!("{table}/{}", key.trim_matches('"'));
+    let file = format!("/v1/files/{}", read("/v1/files")["files"][0]["path"].as_str().unwrap());
     let kill = json!({"trigger": "boss_kill", "seed": "7", "player": 1, "context": {
         "level": 50, "zone": "crypt", "boss": "lich", "role": "mage", "party": 2, "took": "90s",
         "deaths": 0, "first": true, "weather": "clear"
@@ -106,6 +113,11 @@ fn every_route_and_every_answer_is_in_the_document() {
         ("GET", "/v1/ruleset", "/v1/ruleset?channel=no", "", "404"),
         ("GET", "/v1/params", "/v1/params?zone=sa-east", "", "200"),
         ("GET", "/v1/params/{name}", "/v1/params/welcome_coins", "", "200"),
+        ("GET", "/v1/tables", "/v1/tables", "", "200"),
+        ("GET", "/v1/tables/{name}", &format!("{table}?limit=1"), "", "200"),
+        ("GET", "/v1/tables/{name}/{key}", &row, "", "200"),
+        ("GET", "/v1/files", "/v1/files", "", "200"),
+        ("GET", "/v1/files/{path}", &file, "", "200"),
         ("POST", "/v1/evaluate", "/v1/evaluate", &batch, "200"),
         ("POST", "/v1/evaluate", "/v1/evaluate", "{", "400"),
         ("POST", "/v1/roll", "/v1/roll", r#"{"table":"crypt_rare","seed":3,"count":9}"#, "200"),

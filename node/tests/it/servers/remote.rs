@@ -107,6 +107,11 @@ async fn each_role_reaches_its_routes_and_no_other() {
         ("GET", "/v1/ruleset", "reader"),
         ("GET", "/v1/params", "reader"),
         ("GET", "/v1/params/coins", "reader"),
+        ("GET", "/v1/tables", "reader"),
+        ("GET", "/v1/tables/weapons", "reader"),
+        ("GET", "/v1/tables/weapons/axe", "reader"),
+        ("GET", "/v1/files", "reader"),
+        ("GET", "/v1/files/config/server.yaml", "reader"),
         ("POST", "/v1/evaluate", "reader"),
         ("POST", "/v1/roll", "reader"),
         ("GET", "/v1/socket", "reader"),
@@ -141,7 +146,7 @@ async fn each_role_reaches_its_routes_and_no_other() {
         }
     }
     let figures = ask("GET", "/metrics", Some(&reader)).await;
-    assert!(figures.contains("cairn_api_refused_total{reason=\"token-missing\"} 28"), "{figures}");
+    assert!(figures.contains("cairn_api_refused_total{reason=\"token-missing\"} 33"), "{figures}");
 
     // The command line needs the cluster's secret and a token, and nothing else.
     let [dir, other] = [dir, home.path().join("other")];

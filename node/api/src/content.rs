@@ -1,0 +1,91 @@
+//! The query, version check and suggestions that `/v1/files` and `/v1/tables` share.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::Response;
+use cairn_merkle::Digest;
+use cairn_runtime::live::Live;
+use cairn_types::problem::Problem;
+use cairn_types::suggest;
+use serde::Deserialize;
+
+use crate::etag::{self, Read};
+use crate::{Api, wait};
+
+/// Names on each side of an unknown one that are compared with it.
+const NEIGHBOURS_COUNT: usize = 128;
+/// Longest name that is suggested or repeated in full.
+const NAME_BYTES_MAX: usize = 256;
+
+/// Query of a read of content.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Which {
+    pub(crate) channel: Option<String>,
+    pub(crate) wait: Option<String>,
+    /// The version that the client expects, so that several reads are consistent.
+    pub(crate) digest: Option<Digest>,
+}
+
+impl Which {
+    pub(crate) fn channel(&self) -> Option<&str> {
+        self.channel.as_deref()
+    }
+
+    pub(crate) fn wait(&self) -> Result<Duration, Problem> {
+        wait::parse(self.wait.as_deref())
+    }
+
+    /// Fails unless the expected version, if any, is the live one.
+    pub(crate) fn check(&self, live: &Live) -> Result<(), Problem> {
+        let Some(expected) = self.digest.filter(|digest| *digest != live.digest()) else {
+            return Ok(());
+        };
+        let (version, digest) = (live.version(), live.digest());
+        Err(Problem::of(StatusCode::CONFLICT, "version-changed", "another version is live")
+            .detail(format!("the request expects {expected}, but {version} is {digest}"))
+            .hint("discard the earlier responses, and start again without `cursor` or `digest`"))
+    }
+}
+
+/// Responds with `show`, under the live version's entity tag and with long polling.
+///
+/// # Errors
+/// 409 if the expected version is not the live one; see [`Api::live`].
+pub async fn conditional<F: Future<Output = Result<Response, Problem>>>(
+    api: &Api,
+    which: &Which,
+    headers: &HeaderMap,
+    show: impl FnOnce(Arc<Live>) -> F,
+) -> Result<Response, Problem> {
+    let tag = |live: &Live| which.check(live).map(|()| live.etag());
+    Ok(match etag::changed(api, which.channel(), headers, which.wait()?, tag).await? {
+        Read::Changed(live, tag) => etag::tagged(show(live).await?, &tag),
+        Read::Unchanged(tag) => etag::not_modified(&tag),
+    })
+}
+
+/// The 404 for a `file`, a `table` or a `key`.
+pub(crate) fn unknown(live: &Live, what: &str, name: &str) -> Problem {
+    let name: String = name.chars().take(NAME_BYTES_MAX).collect();
+    let detail = format!("`{name}` in {} {}", live.ruleset(), live.version());
+    Problem::missing(&format!("unknown-{what}"), &format!("unknown {what}"), detail)
+}
+
+/// The nearest of `count` names in ascending order. It compares only the neighbours of `name` in that order,
+/// so a miss in a large table stays cheap.
+pub(crate) fn nearest<'a>(
+    name: &str,
+    count: usize,
+    name_at: impl Fn(usize) -> &'a str,
+) -> Option<&'a str> {
+    let (mut low, mut high) = (0, count);
+    while low < high {
+        let middle = low.midpoint(high);
+        if name_at(middle) < name { low = middle + 1 } else { high = middle }
+    }
+    let near = low.saturating_sub(NEIGHBOURS_COUNT)..count.min(low + NEIGHBOURS_COUNT);
+    suggest::nearest_by_edits(name, near.map(name_at).filter(|known| known.len() <= NAME_BYTES_MAX))
+}

@@ -1,0 +1,122 @@
+//! `/v1/files`: the plain files of the live version.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use axum::Json;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::header::CONTENT_LENGTH;
+use axum::http::{HeaderMap, HeaderValue};
+use axum::response::{IntoResponse as _, Response};
+use cairn_merkle::Digest;
+use cairn_runtime::live::{Live, Part};
+use cairn_types::problem::Problem;
+use cairn_types::query::{Path, Query};
+use cairn_types::served::Served;
+use serde::Serialize;
+
+use crate::Api;
+use crate::content::{self, Which};
+use crate::etag::{self, Read};
+
+/// Bytes handed to the connection at a time, which bounds what it copies for a slow client.
+const PIECE_BYTES: usize = 64 << 10;
+
+/// A file comes from a rule set's author, and a page of the agent's origin could use the whole local API. These
+/// headers keep a browser from rendering or running it, and other sites from embedding it.
+const INERT: [(&str, &str); 5] = [
+    ("content-type", "application/octet-stream"),
+    ("x-content-type-options", "nosniff"),
+    ("content-disposition", "attachment"),
+    ("content-security-policy", "sandbox; default-src 'none'"),
+    ("cross-origin-resource-policy", "same-origin"),
+];
+
+#[derive(Serialize)]
+struct List<'a> {
+    #[serde(flatten)]
+    served: Served,
+    files: Vec<Entry<'a>>,
+}
+
+#[derive(Serialize)]
+struct Entry<'a> {
+    path: &'a str,
+    bytes: usize,
+    etag: Digest,
+}
+
+/// Every file's path, size and entity tag.
+///
+/// # Errors
+/// See [`content::conditional`].
+pub async fn list(
+    State(api): State<Api>,
+    Query(which): Query<Which>,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let show = |live: Arc<Live>| async move {
+        let mut files = Vec::new();
+        for file in live.content().files().collect::<Vec<_>>() {
+            let etag = live.file_part(file).digest().await.map_err(Problem::stopped)?;
+            files.push(Entry { path: file.path, bytes: file.bytes.len(), etag });
+        }
+        Ok(Json(List { served: live.served(), files }).into_response())
+    };
+    content::conditional(&api, &which, &headers, show).await
+}
+
+/// One file, byte for byte. Its entity tag is the hash of its bytes, so a long poll outlasts versions that
+/// leave the file unchanged.
+///
+/// # Errors
+/// 404 with the nearest path, also during a long poll if a new version removes the file; 409 if `digest` is
+/// not the live version's; see [`Api::live`].
+pub async fn read(
+    State(api): State<Api>,
+    Path(path): Path<String>,
+    Query(which): Query<Which>,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let tag = |live: Arc<Live>| {
+        let part = which.check(&live).and_then(|()| find(&live, &path));
+        async move { Ok(part?.digest().await.map_err(Problem::stopped)?.to_string()) }
+    };
+    let read = etag::changed_async(&api, which.channel(), &headers, which.wait()?, tag).await?;
+    Ok(match read {
+        Read::Changed(live, tag) => etag::tagged(download(&live, &find(&live, &path)?), &tag),
+        Read::Unchanged(tag) => etag::not_modified(&tag),
+    })
+}
+
+fn find(live: &Arc<Live>, path: &str) -> Result<Part, Problem> {
+    if let Some(file) = live.content().file(path) {
+        return Ok(live.file_part(file));
+    }
+    let paths: Vec<&str> = live.content().files().map(|file| file.path).collect();
+    // The usual mistake is to leave out the name of the `files` block.
+    let longer = |known: &&str| known.strip_suffix(path).is_some_and(|start| start.ends_with('/'));
+    let nearest = paths.iter().copied().find(longer);
+    let nearest = nearest.or_else(|| content::nearest(path, paths.len(), |at| paths[at]));
+    Err(content::unknown(live, "file", path).hint(match nearest {
+        Some(nearest) => format!("did you mean `{nearest}`?"),
+        None => "GET /v1/files lists the files".to_owned(),
+    }))
+}
+
+fn download(live: &Live, part: &Part) -> Response {
+    let bytes = part.bytes();
+    let length = bytes.len();
+    let piece = move |at| Ok::<_, Infallible>(bytes.slice(at..length.min(at + PIECE_BYTES)));
+    let body =
+        Body::from_stream(futures::stream::iter((0..length).step_by(PIECE_BYTES).map(piece)));
+    let version = [
+        ("cairn-channel", live.channel().to_owned()),
+        ("cairn-version", live.version().to_owned()),
+        ("cairn-generation", live.generation().to_string()),
+        ("cairn-digest", live.digest().to_string()),
+        ("cairn-staleness-ms", live.staleness_ms().to_string()),
+    ];
+    (INERT, version, [(CONTENT_LENGTH, HeaderValue::from(length))], body).into_response()
+}

@@ -1,0 +1,123 @@
+//! The JSON description of a version's content, for clients that keep it in their own process.
+
+use cairn_bundle::content::{self, Cell, CellType, Kind};
+use cairn_merkle::Digest;
+use cairn_runtime::live::Live;
+use cairn_sdk::Scope;
+use serde::Serialize;
+
+// Tables are sent as they are stored, so another stored format would need a conversion here.
+const _: () = assert!(content::FORMAT == 1);
+
+/// The files and tables that a client has selected, by name, with the digests of their parts.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Listing {
+    pub(super) tables: Vec<(String, Digest)>,
+    pub(super) files: Vec<(String, Digest)>,
+}
+
+/// The text and list parameters in one scope, and a [`Listing`]. Numbers of 64 bits are strings.
+#[derive(Debug, Serialize)]
+pub(super) struct Catalog<'a> {
+    params: Vec<Param<'a>>,
+    tables: Vec<Table<'a>>,
+    files: Vec<File<'a>>,
+}
+
+#[derive(Debug, Serialize)]
+struct Param<'a> {
+    name: &'a str,
+    #[serde(rename = "type")]
+    word: &'static str,
+    list: bool,
+    /// One item unless it is a list.
+    items: Vec<Item<'a>>,
+}
+
+#[derive(Debug, Serialize)]
+struct Item<'a> {
+    raw: String,
+    text: &'a str,
+}
+
+#[derive(Debug, Serialize)]
+struct Table<'a> {
+    name: &'a str,
+    key: usize,
+    rows: usize,
+    columns: Vec<Column<'a>>,
+    part: Digest,
+}
+
+#[derive(Debug, Serialize)]
+struct Column<'a> {
+    name: &'a str,
+    #[serde(rename = "type")]
+    word: &'static str,
+    list: bool,
+    optional: bool,
+    values: &'a [String],
+    min: String,
+    max: String,
+}
+
+#[derive(Debug, Serialize)]
+struct File<'a> {
+    path: &'a str,
+    part: Digest,
+}
+
+impl<'a> Catalog<'a> {
+    pub(super) fn of(live: &'a Live, scope: &Scope, listing: &'a Listing) -> Catalog<'a> {
+        let params = live.content().params().map(|param| {
+            let (def, (value, _)) = (param.def(), param.at(scope));
+            let items = match value.list() {
+                Some(list) => list.map(Item::of).collect(),
+                None => vec![Item::of(value)],
+            };
+            Param { name: &def.name, word: word(&def.ty), list: def.ty.is_list, items }
+        });
+        let tables = listing.tables.iter().filter_map(|(name, part)| {
+            let table = live.content().table(name)?;
+            let columns = table.def().columns.iter().map(Column::of).collect();
+            Some(Table {
+                name,
+                key: table.def().key,
+                rows: table.rows().len(),
+                columns,
+                part: *part,
+            })
+        });
+        let files = listing.files.iter().map(|(path, part)| File { path, part: *part });
+        Catalog { params: params.collect(), tables: tables.collect(), files: files.collect() }
+    }
+}
+
+impl<'a> Item<'a> {
+    fn of(cell: Cell<'a>) -> Item<'a> {
+        Item { raw: cell.raw().unwrap_or(0).to_string(), text: cell.text().unwrap_or_default() }
+    }
+}
+
+impl<'a> Column<'a> {
+    fn of(column: &'a content::Column) -> Column<'a> {
+        let ty = &column.ty;
+        Column {
+            name: &column.name,
+            word: word(ty),
+            list: ty.is_list,
+            optional: column.is_optional,
+            values: match &ty.kind {
+                Kind::Enum(of) => &of.values,
+                _ => &[],
+            },
+            min: ty.min.to_string(),
+            max: ty.max.to_string(),
+        }
+    }
+}
+
+/// The protocol's name for a type; the HTTP API appends the unit.
+fn word(ty: &CellType) -> &'static str {
+    cairn_types::value::kind_word(&ty.kind).trim_end_matches("_ms")
+}

@@ -1,0 +1,263 @@
+//! `/v1/tables`: the data tables of the live version.
+
+use std::collections::BTreeMap;
+use std::future::ready;
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::State;
+use axum::http::HeaderMap;
+use axum::response::{IntoResponse as _, Response};
+use cairn_bundle::content::{self as data, Key, Kind, Reference, Row, Table};
+use cairn_merkle::Digest;
+use cairn_runtime::live::Live;
+use cairn_types::problem::Problem;
+use cairn_types::query::{Path, Query};
+use cairn_types::served::Served;
+use cairn_types::suggest;
+use cairn_types::value::{ShownCell, ShownType};
+use serde::{Deserialize, Serialize, Serializer};
+use serde_json::value::{RawValue, to_raw_value};
+
+use crate::Api;
+use crate::content::{self, Which};
+
+/// Rows of a page unless the request sets `limit`.
+const ROWS_COUNT_DEFAULT: usize = 1_000;
+/// Largest `limit`.
+const ROWS_COUNT_MAX: usize = 10_000;
+/// A page ends with the row that takes it to this size.
+const PAGE_BYTES: usize = 1 << 20;
+
+/// Query of a page.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct WhichPage {
+    channel: Option<String>,
+    wait: Option<String>,
+    digest: Option<Digest>,
+    limit: Option<usize>,
+    cursor: Option<String>,
+}
+
+#[derive(Serialize)]
+struct List<'a> {
+    #[serde(flatten)]
+    served: Served,
+    tables: BTreeMap<&'a str, Declaration<'a>>,
+}
+
+#[derive(Serialize)]
+struct Declaration<'a> {
+    key: &'a str,
+    row_count: usize,
+    columns: Vec<Column<'a>>,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    doc: &'a str,
+}
+
+#[derive(Serialize)]
+struct Column<'a> {
+    name: &'a str,
+    #[serde(flatten)]
+    ty: ShownType,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    values: Option<&'a [String]>,
+    optional: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    references: Option<String>,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    doc: &'a str,
+}
+
+#[derive(Serialize)]
+struct Page<'a> {
+    #[serde(flatten)]
+    served: Served,
+    table: &'a str,
+    row_count: usize,
+    rows: Vec<Box<RawValue>>,
+    /// Selects the next page; absent from the last one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cursor: Option<String>,
+}
+
+#[derive(Serialize)]
+struct One<'a> {
+    #[serde(flatten)]
+    served: Served,
+    table: &'a str,
+    row: Cells<'a>,
+}
+
+/// A row as an object with one field per column.
+struct Cells<'a>(Row<'a>);
+
+impl Serialize for Cells<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(self.0.cells().map(|(column, cell)| (&column.name, ShownCell(cell))))
+    }
+}
+
+impl<'a> Declaration<'a> {
+    fn of(table: Table<'a>) -> Declaration<'a> {
+        Declaration {
+            key: &table.key_column().name,
+            row_count: table.rows().len(),
+            columns: table.def().columns.iter().map(Column::of).collect(),
+            doc: &table.def().doc,
+        }
+    }
+}
+
+impl<'a> Column<'a> {
+    fn of(column: &'a data::Column) -> Column<'a> {
+        Column {
+            name: &column.name,
+            ty: ShownType::of_cells(&column.ty),
+            values: match &column.ty.kind {
+                Kind::Enum(of) => Some(&of.values),
+                _ => None,
+            },
+            optional: column.is_optional,
+            references: match &column.references {
+                Some(Reference::Table(name)) => Some(format!("data.{name}")),
+                Some(Reference::Loot) => Some("loot".to_owned()),
+                _ => None,
+            },
+            doc: &column.doc,
+        }
+    }
+}
+
+/// Every table's key, columns and number of rows.
+///
+/// # Errors
+/// See [`content::conditional`].
+pub async fn list(
+    State(api): State<Api>,
+    Query(which): Query<Which>,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let show = |live: Arc<Live>| {
+        let tables = live.content().tables();
+        let tables = tables.map(|table| (table.def().name.as_str(), Declaration::of(table)));
+        ready(Ok(Json(List { served: live.served(), tables: tables.collect() }).into_response()))
+    };
+    content::conditional(&api, &which, &headers, show).await
+}
+
+/// A page of rows, in ascending order of their keys.
+///
+/// # Errors
+/// 400 for an invalid `limit` or `cursor`, 404 with the nearest name, 409 if the cursor is of a version that is
+/// no longer live.
+pub async fn page(
+    State(api): State<Api>,
+    Path(name): Path<String>,
+    Query(query): Query<WhichPage>,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let limit = query.limit.unwrap_or(ROWS_COUNT_DEFAULT);
+    if !(1..=ROWS_COUNT_MAX).contains(&limit) {
+        let detail = format!("limit is {limit}, must be 1 to {ROWS_COUNT_MAX}");
+        return Err(Problem::bad("bad-query", "invalid query parameters", detail)
+            .hint("follow the response's `cursor` to read more rows")
+            .field("limit"));
+    }
+    let (first, digest) = match &query.cursor {
+        Some(cursor) => decode(cursor, query.digest)?,
+        None => (0, query.digest),
+    };
+    let show = |live: Arc<Live>| blocking(move || encode(&live, &name, first, limit));
+    let which = Which { channel: query.channel, wait: query.wait, digest };
+    content::conditional(&api, &which, &headers, show).await
+}
+
+/// A cursor is the position of the next row, a dot, and the version's digest.
+fn decode(cursor: &str, expected: Option<Digest>) -> Result<(usize, Option<Digest>), Problem> {
+    let parts = cursor.split_once('.');
+    let parts = parts.and_then(|(first, digest)| Some((first.parse().ok()?, digest.parse().ok()?)));
+    match parts {
+        Some((first, digest)) if expected.is_none_or(|expected| expected == digest) => {
+            Ok((first, Some(digest)))
+        }
+        _ => {
+            Err(Problem::bad("bad-cursor", "invalid cursor", "it is not of a page of this version")
+                .hint("pass the `cursor` of the previous page unchanged")
+                .field("cursor"))
+        }
+    }
+}
+
+fn encode(live: &Live, name: &str, first: usize, limit: usize) -> Result<Response, Problem> {
+    let table = find(live, name)?;
+    let (row_count, mut rows, mut bytes) = (table.rows().len(), Vec::new(), 0);
+    for row in (first..row_count).take(limit).map_while(|at| table.row_at(at)) {
+        let row = to_raw_value(&Cells(row)).map_err(|error| {
+            let status = axum::http::StatusCode::INTERNAL_SERVER_ERROR;
+            Problem::of(status, "internal", "cannot encode a row").detail(error.to_string())
+        })?;
+        bytes += row.get().len();
+        rows.push(row);
+        if bytes >= PAGE_BYTES {
+            break;
+        }
+    }
+    let next = first + rows.len();
+    let cursor = (next < row_count).then(|| format!("{next}.{}", live.digest()));
+    Ok(Json(Page { served: live.served(), table: name, row_count, rows, cursor }).into_response())
+}
+
+/// The row with a key.
+///
+/// # Errors
+/// 404 with the nearest name or key; see [`content::conditional`].
+pub async fn row(
+    State(api): State<Api>,
+    Path((name, key)): Path<(String, String)>,
+    Query(which): Query<Which>,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let show = |live: Arc<Live>| {
+        blocking(move || {
+            let table = find(&live, &name)?;
+            let row = table.row_named(&key).ok_or_else(|| unknown_key(&live, table, &key))?;
+            Ok(Json(One { served: live.served(), table: &name, row: Cells(row) }).into_response())
+        })
+    };
+    content::conditional(&api, &which, &headers, show).await
+}
+
+/// Encodes rows on a blocking thread, because a single cell may be large.
+async fn blocking(
+    encode: impl FnOnce() -> Result<Response, Problem> + Send + 'static,
+) -> Result<Response, Problem> {
+    tokio::task::spawn_blocking(encode).await.map_err(Problem::stopped)?
+}
+
+fn find<'a>(live: &'a Live, name: &str) -> Result<Table<'a>, Problem> {
+    live.content().table(name).ok_or_else(|| {
+        let known = live.content().tables().map(|table| table.def().name.as_str());
+        content::unknown(live, "table", name).hint(suggest::hint(name, known))
+    })
+}
+
+fn unknown_key(live: &Live, table: Table<'_>, key: &str) -> Problem {
+    let (name, count) = (&table.def().name, table.rows().len());
+    let key_at = |at| table.row_at(at).map(Row::key);
+    let text_at = |at| match key_at(at) {
+        Some(Key::Text(text)) => text,
+        _ => "",
+    };
+    let hint = match (key_at(0), key_at(count.saturating_sub(1))) {
+        (Some(Key::Int(first)), Some(Key::Int(last))) => {
+            format!("the keys of `{name}` are integers between {first} and {last}")
+        }
+        _ => match content::nearest(key, count, text_at) {
+            Some(nearest) => format!("did you mean `{nearest}`?"),
+            None => format!("GET /v1/tables/{name} lists the rows"),
+        },
+    };
+    content::unknown(live, "key", key).hint(hint)
+}
