@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use cairn_client::keys;
 use cairn_merkle::Digest;
+use cairn_ruleset::content::chunk;
 use cairn_ruleset::envelope::Envelope;
 use cairn_ruleset::trust::Role;
 use cairn_ruleset::upload::Upload;
@@ -12,16 +13,19 @@ use cairn_trust::directory;
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
+use cairn_types::text::plural;
 use serde::Serialize;
 
 use super::local;
-use crate::authoring::compile;
 use crate::flags::KeyArgs;
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
   cairn build rules/ --version 1.4.2                          # print the digest only
   cairn build rules/ --version 1.4.2 --out hunt-1.4.2.bundle  # write a bundle to publish later";
+
+/// The kind that the report gives a chunk of content.
+const CONTENT: &str = "content";
 
 /// Compile rules to a reproducible bundle
 #[derive(Debug, clap::Args)]
@@ -70,9 +74,7 @@ struct Fragment {
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     check_version(&args.version)?;
     let started = Instant::now();
-    let program = local::program(&args.rules)?;
-    let built = compile::bundle(&program, &args.version, &args.revision)
-        .map_err(|error| local::refused(&args.rules, &error.into()))?;
+    let built = local::build(&args.rules, &args.version, &args.revision)?;
     let key = match &args.keys.keys {
         Some(dir) => {
             Some(directory::secret(dir, Role::Publisher).map_err(|error| keys::failed(&error))?)
@@ -100,7 +102,10 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             .iter()
             .map(|entry| Fragment {
                 name: entry.name.clone(),
-                kind: format!("{:?}", entry.kind).to_lowercase(),
+                kind: match chunk::is_chunk(entry) {
+                    true => CONTENT.to_owned(),
+                    false => format!("{:?}", entry.kind).to_lowercase(),
+                },
                 digest: entry.digest,
                 bytes: entry.length_bytes,
             })
@@ -112,8 +117,9 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     match format {
         Format::Json => output::json(&report)?,
         Format::Table => {
-            let rows: Vec<Vec<String>> = report
-                .fragments
+            let (chunks, others): (Vec<_>, Vec<_>) =
+                report.fragments.iter().partition(|fragment| fragment.kind == CONTENT);
+            let mut rows: Vec<Vec<String>> = others
                 .iter()
                 .map(|fragment| {
                     vec![
@@ -124,6 +130,11 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
                     ]
                 })
                 .collect();
+            if !chunks.is_empty() {
+                let bytes: u32 = chunks.iter().map(|chunk| chunk.bytes).sum();
+                let name = format!("({})", plural(chunks.len(), "chunk"));
+                rows.push(vec![name, CONTENT.to_owned(), bytes.to_string(), "-".to_owned()]);
+            }
             output::line(&output::table(&["FRAGMENT", "KIND", "BYTES", "DIGEST"], &rows));
             output::line(&format!(
                 "{} {} is {} ({} bytes in {} fragments, {})",

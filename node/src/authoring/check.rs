@@ -1,9 +1,11 @@
 //! `cairn check`: reports all errors and warnings in a rule set.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use cairn_ruleset::cost::Cost;
+use cairn_ruleset::image::{self, Image};
+use cairn_ruleset::lang::Options;
 use cairn_sources::{Overlooked, Which};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -13,8 +15,9 @@ use serde::Serialize;
 
 use super::cost::{self, CostReport};
 use super::local;
+use crate::authoring::compile::{self, Judged};
 use crate::authoring::diagnostics::{self, Tally};
-use crate::authoring::{compile, github, sarif};
+use crate::authoring::{github, sarif};
 use crate::output::{self, Output};
 
 const EXAMPLES: &str = "Examples:
@@ -75,6 +78,8 @@ struct Summary {
     timers: usize,
     /// Cases of tests.
     cases: usize,
+    plain_files: usize,
+    data_tables: usize,
 }
 
 /// Prints the findings; exit code 3 when one is an error, or a warning that is denied.
@@ -87,29 +92,38 @@ pub fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
     }
     let found = cairn_sources::find(&args.rules, Which::RulesAndTests)
         .map_err(|error| local::unreadable(&args.rules, &error))?;
-    let places: BTreeMap<String, PathBuf> =
+    let mut places: BTreeMap<String, PathBuf> =
         found.iter().map(|found| (found.source.name.clone(), found.path.clone())).collect();
     let read = found.into_iter().map(|found| found.source).collect();
-    let (judged, cases) = compile::judge_sources_with_cases(read);
-    let overlooked = cairn_sources::overlooked(&args.rules, &judged.sources);
+    let judged = compile::judge_at(&args.rules, read, Options::CASES);
+    if let Ok(base) = cairn_sources::base(&args.rules) {
+        let problems = judged.diagnostics.iter().filter_map(|found| judged.problems.of(found));
+        let place = |file: &String| (file.clone(), cairn_sources::import_path(&base, file));
+        places.extend(problems.map(|problem| place(&problem.file)));
+    }
+    let overlooked = judged.inputs.overlooked(&args.rules, &judged.sources);
     local::overlooked(&overlooked);
     let mut tally = Tally::of(&judged.diagnostics);
     tally.warnings += overlooked.len();
+    let (params, data_tables, plain_files) = counts(&args.rules, &judged)?;
     let summary = judged.program.as_ref().map(|program| Summary {
         ruleset: program.ruleset.clone(),
         context: program.context.clone(),
         rules: program.fragments.iter().map(|fragment| fragment.rules.len()).sum(),
         fragments: program.fragments.len(),
-        params: program.params.len(),
+        params: program.params.len() + params,
         tables: program.tables.len(),
         timers: program.timers.len(),
-        cases: cases.len(),
+        cases: judged.cases.len(),
+        plain_files,
+        data_tables,
     });
     let files = judged.sources.len();
     let cost = judged.program.as_ref().map(Cost::of);
     match output {
         Output::Json => {
-            let findings = diagnostics::findings(&judged.sources, &judged.diagnostics);
+            let findings =
+                diagnostics::findings(&judged.sources, &judged.diagnostics, &judged.problems);
             let cost = cost.as_ref().map(CostReport::of);
             let unread = |one: &Overlooked| Unread {
                 file: one.name.clone(),
@@ -120,25 +134,42 @@ pub fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
             output::json(&Report { files, tally, findings, overlooked, summary, cost })?;
         }
         Output::Github => {
-            let lines = github::annotations(&places, &judged.sources, &judged.diagnostics);
+            let lines = github::annotations(
+                &places,
+                &judged.sources,
+                &judged.diagnostics,
+                &judged.problems,
+            );
             if !lines.is_empty() {
                 output::line(&lines);
             }
             output::note(&format!("{} in {}", tally.show(), plural(files, "file")));
         }
         Output::Sarif => {
-            output::json(&sarif::document(&places, &judged.sources, &judged.diagnostics))?;
+            output::json(&sarif::document(
+                &places,
+                &judged.sources,
+                &judged.diagnostics,
+                &judged.problems,
+            ))?;
         }
         Output::Table | Output::Junit | Output::Csv => {
             let colour = diagnostics::colour_on_stdout();
-            let text = diagnostics::render(&judged.sources, &judged.diagnostics, colour);
+            let text =
+                diagnostics::render(&judged.sources, &judged.diagnostics, &judged.problems, colour);
             if !text.is_empty() {
                 output::line(&text);
                 output::line("");
             }
             let holds = summary.map_or_else(String::new, |summary| {
+                let content: String =
+                    [(summary.data_tables, "data table"), (summary.plain_files, "plain file")]
+                        .iter()
+                        .filter(|(count, _)| *count > 0)
+                        .map(|(count, noun)| format!(", {}", plural(*count, noun)))
+                        .collect();
                 format!(
-                    ": {} with {} in {}, {}, {}, {}, {}",
+                    ": {} with {} in {}, {}, {}, {}, {}{content}",
                     summary.ruleset,
                     plural(summary.rules, "rule"),
                     plural(summary.fragments, "fragment"),
@@ -163,4 +194,20 @@ pub fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
     }
     let fails = tally.errors > 0 || (args.deny_warnings && tally.warnings > 0);
     Ok(if fails { Exit::Findings } else { Exit::Ok })
+}
+
+/// Counts the parameters, data tables and files of the content. Building the bundle for that also shows
+/// whether rules and content fit into one version.
+fn counts(rules: &Path, judged: &Judged) -> Result<(usize, usize, usize), Failure> {
+    let Some(program) = judged.program.as_ref().filter(|_| !judged.content.is_empty()) else {
+        return Ok((0, 0, 0));
+    };
+    let built = compile::bundle(program, "0.0.0", "")
+        .and_then(|built| compile::with_content(built, &judged.content))
+        .map_err(|error| local::refused(rules, &error.into()))?;
+    let internal = |error: image::ImageError| Failure::internal(error.to_string());
+    let bytes = image::build(&built.manifest, &|digest| built.blobs.get(digest).cloned());
+    let image = Image::open(bytes.map_err(internal)?).map_err(internal)?;
+    let content = image.content();
+    Ok((content.params().len(), content.tables().len(), content.files().len()))
 }

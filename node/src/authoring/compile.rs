@@ -4,11 +4,12 @@
 use std::path::Path;
 
 use cairn_ruleset::cases::Case;
+use cairn_ruleset::content::chunk;
 use cairn_ruleset::emit::{self, BuildError, Built};
 use cairn_ruleset::ir::Program;
-use cairn_ruleset::lang::{self, Diagnostic, Outline, Source, Trace};
+use cairn_ruleset::lang::{self, Diagnostic, Options, Outline, Problems, Source, Trace};
 use cairn_ruleset::manifest::Provenance;
-use cairn_sources::SourcesError;
+use cairn_sources::{Folder, Snapshot, SourcesError};
 
 /// The builder that manifests name. It is part of a bundle's digest, so it changes only when the compiler
 /// emits different bytes for the same source, not with each release.
@@ -25,6 +26,16 @@ pub struct Judged {
     pub program: Option<Program>,
     /// What its words are.
     pub outline: Outline,
+    /// The test cases, if they were requested and there is no error.
+    pub cases: Vec<Case>,
+    /// The location of every expression, if it was requested and there is no error.
+    pub trace: Option<Trace>,
+    /// The encoded files, data tables, and text and list parameters.
+    pub content: Vec<u8>,
+    /// The real locations of the diagnostics about table sources and plain files.
+    pub problems: Problems,
+    /// The table sources, plain files and schemas that were read.
+    pub inputs: Snapshot,
 }
 
 /// Why a folder gives no bundle.
@@ -46,53 +57,26 @@ pub enum CompileError {
 /// # Errors
 /// When a file cannot be read. Mistakes in the rules are in [`Judged::diagnostics`].
 pub fn judge(path: &Path) -> Result<Judged, SourcesError> {
-    Ok(judge_sources(cairn_sources::read(path)?))
+    Ok(judge_at(path, cairn_sources::read(path)?, Options::default()))
 }
 
-/// Checks sources that were read.
-pub fn judge_sources(mut sources: Vec<Source>) -> Judged {
+/// Checks the sources of the rule set at `path`, and reads the content that they name.
+pub fn judge_at(path: &Path, mut sources: Vec<Source>, options: Options) -> Judged {
     // Spans count files in order of their names.
     sources.sort();
-    let checked = lang::check(&sources);
-    Judged {
-        sources,
-        diagnostics: checked.diagnostics,
-        program: checked.program,
-        outline: checked.outline,
-    }
+    let folder = Folder::new(path);
+    let lang::Compiled { tested, content, problems, .. } =
+        lang::compile(&sources, &folder, options);
+    let lang::Tested { checked, cases, trace } = tested;
+    let lang::Checked { program, outline, diagnostics, .. } = checked;
+    let inputs = folder.into_snapshot();
+    Judged { sources, diagnostics, program, outline, cases, trace, content, problems, inputs }
 }
 
-/// Checks sources that were read, tests included.
-pub fn judge_sources_with_cases(mut sources: Vec<Source>) -> (Judged, Vec<Case>) {
-    sources.sort();
-    let lang::Tested { checked, cases, .. } = lang::check_with_cases(&sources);
-    let judged = Judged {
-        sources,
-        diagnostics: checked.diagnostics,
-        program: checked.program,
-        outline: checked.outline,
-    };
-    (judged, cases)
-}
-
-/// As [`judge_sources`], with a table of where everything was written; absent when there is an
-/// error.
-pub fn judge_sources_with_trace(sources: Vec<Source>) -> (Judged, Option<Trace>) {
-    let (judged, tested) = judge_traced(sources);
-    (judged, tested.1)
-}
-
-/// Rules, tests and the table of where everything was written.
-pub fn judge_traced(mut sources: Vec<Source>) -> (Judged, (Vec<Case>, Option<Trace>)) {
-    sources.sort();
-    let lang::Tested { checked, cases, trace } = lang::check_with_trace(&sources);
-    let judged = Judged {
-        sources,
-        diagnostics: checked.diagnostics,
-        program: checked.program,
-        outline: checked.outline,
-    };
-    (judged, (cases, trace))
+/// Checks sources that have no folder. A `files` or `data_table` block is an error.
+pub fn judge_sources(sources: Vec<Source>) -> Judged {
+    // The empty path never exists.
+    judge_at(Path::new(""), sources, Options::default())
 }
 
 impl Judged {
@@ -106,9 +90,29 @@ impl Judged {
             None => Err(CompileError::Rules(Box::new(self))),
         }
     }
+
+    /// Builds the bundle of one version with its content. Equal inputs, version and revision give equal
+    /// bytes.
+    ///
+    /// # Errors
+    /// If there are errors, or the bundle is over a limit.
+    pub fn bundle(self, version: &str, revision: &str) -> Result<(Program, Built), CompileError> {
+        let Some(program) = self.program else { return Err(CompileError::Rules(Box::new(self))) };
+        let built = with_content(bundle(&program, version, revision)?, &self.content)?;
+        Ok((program, built))
+    }
 }
 
-/// Builds the bundle of one version. Equal sources, version and revision give equal bytes.
+/// Adds the content to a bundle of rules.
+///
+/// # Errors
+/// If the bundle is then over a limit.
+pub fn with_content(mut built: Built, content: &[u8]) -> Result<Built, BuildError> {
+    chunk::attach(content, &mut built.manifest, &mut built.blobs)?;
+    Ok(built)
+}
+
+/// Builds a bundle of the rules alone, to evaluate them. A version comes from [`Judged::bundle`].
 ///
 /// # Errors
 /// When the rules do not fit a limit of the bundle.
@@ -131,8 +135,7 @@ mod tests {
     #[test]
     fn unchanged_source_keeps_its_digest() {
         let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/digest");
-        let program = judge(&rules).unwrap().program().unwrap();
-        let manifest = bundle(&program, "1.4.2", "abc123").unwrap().manifest;
+        let manifest = judge(&rules).unwrap().bundle("1.4.2", "abc123").unwrap().1.manifest;
         let expected = "f3ec8a86d7a8e302a9eeaa5cc47475b4718bf02f1fc497f19ceac9f32782db0d";
         assert_eq!(Envelope::seal(&manifest, &[]).unwrap().digest().to_string(), expected);
     }

@@ -4,8 +4,9 @@ use std::io::IsTerminal as _;
 use std::ops::Range;
 
 use annotate_snippets::renderer::DecorStyle;
-use annotate_snippets::{AnnotationKind, Group, Level, Renderer, Snippet};
-use cairn_ruleset::lang::{Code, Diagnostic, Severity, Source, Span};
+use annotate_snippets::{AnnotationKind, Group, Level, Origin, Renderer, Snippet};
+use cairn_ruleset::data::Problem;
+use cairn_ruleset::lang::{Code, Diagnostic, Problems, Severity, Source, Span};
 use cairn_types::finding::{Finding, Label, Place};
 use cairn_types::text::plural;
 use serde::Serialize;
@@ -41,29 +42,49 @@ impl Tally {
     }
 }
 
+/// The problem behind a diagnostic, if it is at a line of a table source or a plain file. One about a whole
+/// file, which may not exist, stays at the block that names the file.
+pub fn located<'a>(problems: &'a Problems, found: &Diagnostic) -> Option<&'a Problem> {
+    problems.of(found).filter(|problem| problem.line > 0)
+}
+
+/// The position of a [`located`] problem.
+pub fn problem_place(problem: &Problem) -> Place {
+    let (line, column) = (problem.line as usize, problem.column.max(1) as usize);
+    Place { file: problem.file.clone(), line, column, end_line: line, end_column: column }
+}
+
 /// The findings as plain values.
-pub fn findings(sources: &[Source], diagnostics: &[Diagnostic]) -> Vec<Finding> {
-    let place = |span: Span| place(sources, span);
-    diagnostics
-        .iter()
-        .map(|found| Finding {
-            code: found.code.to_string(),
-            severity: word(found.severity),
-            message: found.message.clone(),
-            place: place(found.span),
-            labels: found
-                .labels
-                .iter()
-                .map(|(span, text)| Label { place: place(*span), message: text.clone() })
-                .collect(),
-            cause: found.cause.clone(),
-            fix: found.help.clone(),
-        })
-        .collect()
+pub fn findings(
+    sources: &[Source],
+    diagnostics: &[Diagnostic],
+    problems: &Problems,
+) -> Vec<Finding> {
+    let label = |span, text: &str| Label { place: place(sources, span), message: text.to_owned() };
+    let finding = |found: &Diagnostic| {
+        let mut labels: Vec<_> =
+            found.labels.iter().map(|(span, text)| label(*span, text)).collect();
+        let (message, place) = match located(problems, found) {
+            Some(problem) => {
+                labels.push(label(found.span, "read by this block"));
+                (problem.message.clone(), problem_place(problem))
+            }
+            None => (found.message.clone(), place(sources, found.span)),
+        };
+        let (code, severity) = (found.code.to_string(), word(found.severity));
+        let (cause, fix) = (found.cause.clone(), found.help.clone());
+        Finding { code, severity, message, place, labels, cause, fix }
+    };
+    diagnostics.iter().map(finding).collect()
 }
 
 /// The findings as text, one block each. Colour only when `colour`, see [`colour_on_stdout`].
-pub fn render(sources: &[Source], diagnostics: &[Diagnostic], colour: bool) -> String {
+pub fn render(
+    sources: &[Source],
+    diagnostics: &[Diagnostic],
+    problems: &Problems,
+    colour: bool,
+) -> String {
     let renderer = if colour { Renderer::styled() } else { Renderer::plain() };
     let renderer = renderer.decor_style(DecorStyle::Ascii);
     let mut text = String::new();
@@ -71,7 +92,7 @@ pub fn render(sources: &[Source], diagnostics: &[Diagnostic], colour: bool) -> S
         if !text.is_empty() {
             text.push_str("\n\n");
         }
-        text.push_str(&renderer.render(&[group(sources, found)]));
+        text.push_str(&renderer.render(&[group(sources, found, located(problems, found))]));
     }
     text
 }
@@ -112,14 +133,22 @@ fn word(severity: Severity) -> &'static str {
     }
 }
 
-fn group<'a>(sources: &'a [Source], found: &'a Diagnostic) -> Group<'a> {
+fn group<'a>(
+    sources: &'a [Source],
+    found: &'a Diagnostic,
+    problem: Option<&'a Problem>,
+) -> Group<'a> {
     let level = match found.severity {
         Severity::Error => Level::ERROR,
         Severity::Warning => Level::WARNING,
     };
-    let title = level.primary_title(&found.message).id(found.code.to_string());
-    let mut group = Group::with_title(title);
-    if let Some(source) = sources.get(found.span.file as usize) {
+    let message = problem.map_or(&found.message, |problem| &problem.message);
+    let mut group = Group::with_title(level.primary_title(message).id(found.code.to_string()));
+    if let Some(problem) = problem {
+        // The line is not quoted: the file may be binary, or hold a secret.
+        let Place { file, line, column, .. } = problem_place(problem);
+        group = group.element(Origin::path(file).line(line).char_column(column));
+    } else if let Some(source) = sources.get(found.span.file as usize) {
         let window = Window::around(&source.text, &[range(&source.text, found.span)]);
         let mut snippet = window
             .snippet(source)

@@ -135,10 +135,10 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             Err(FormatError::Syntax(found)) => {
                 let mut source = outcome.source.clone();
                 source.name.clone_from(&outcome.name);
-                let source = [source];
-                report.findings.extend(diagnostics::findings(&source, found));
+                let (source, none) = ([source], cairn_ruleset::lang::Problems::default());
+                report.findings.extend(diagnostics::findings(&source, found, &none));
                 if format == Format::Table {
-                    output::note(&diagnostics::render(&source, found, false));
+                    output::note(&diagnostics::render(&source, found, &none, false));
                     output::note("");
                 }
             }

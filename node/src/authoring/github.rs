@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use cairn_ruleset::lang::{Diagnostic, Source};
+use cairn_ruleset::lang::{Diagnostic, Problems, Source};
 
 use crate::authoring::diagnostics;
 
@@ -14,8 +14,9 @@ pub fn annotations(
     places: &BTreeMap<String, PathBuf>,
     read: &[Source],
     found: &[Diagnostic],
+    problems: &Problems,
 ) -> String {
-    let lines: Vec<String> = diagnostics::findings(read, found)
+    let lines: Vec<String> = diagnostics::findings(read, found, problems)
         .into_iter()
         .map(|finding| {
             let place = &finding.place;
@@ -66,7 +67,7 @@ mod tests {
         let checked = cairn_ruleset::lang::check(&source);
         let here = std::env::current_dir().unwrap();
         let places = [("a.rules.hcl".to_owned(), here.join("rules/a.rules.hcl"))].into();
-        let lines = annotations(&places, &source, &checked.diagnostics);
+        let lines = annotations(&places, &source, &checked.diagnostics, &Problems::default());
         assert!(
             lines.starts_with(
                 "::error file=rules/a.rules.hcl,line=2,col=13,endColumn=14,title=C0310::dialect 2"

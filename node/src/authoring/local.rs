@@ -3,9 +3,8 @@
 use std::path::Path;
 
 use cairn_merkle::Digest;
-use cairn_ruleset::emit::Built;
+use cairn_ruleset::emit::{BuildError, Built};
 use cairn_ruleset::envelope::MANIFEST_DOMAIN;
-use cairn_ruleset::ir::Program;
 use cairn_ruleset::upload::Upload;
 use cairn_runtime::live::Live;
 use cairn_sources::{Fault, Overlooked, SourcesError};
@@ -17,12 +16,20 @@ use crate::authoring::compile::{self, CompileError, Judged};
 use crate::authoring::diagnostics::{self, Tally};
 use crate::output;
 
-/// The program of a folder or a file.
+/// Builds one version of a folder or a file, and prints the warnings about its table sources and plain files.
 ///
 /// # Errors
 /// Exit code 3 with every finding, 2 when there is nothing to read.
-pub fn program(path: &Path) -> Result<Program, Failure> {
-    judged(path)?.program().map_err(|error| refused(path, &error))
+pub fn build(path: &Path, version: &str, revision: &str) -> Result<Built, Failure> {
+    let judged = judged(path)?;
+    if judged.program.is_some() {
+        for problem in judged.diagnostics.iter().filter_map(|one| judged.problems.of(one)) {
+            let hint = problem.help.as_ref().map(|help| format!("\n  hint: {help}"));
+            output::note(&format!("warning: {problem}{}", hint.unwrap_or_default()));
+        }
+    }
+    let (_, built) = judged.bundle(version, revision).map_err(|error| refused(path, &error))?;
+    Ok(built)
 }
 
 /// A folder or a file that was read and judged. What looks like rules and was not read is told.
@@ -31,7 +38,7 @@ pub fn program(path: &Path) -> Result<Program, Failure> {
 /// As [`unreadable`].
 pub fn judged(path: &Path) -> Result<Judged, Failure> {
     let judged = compile::judge(path).map_err(|error| unreadable(path, &error))?;
-    overlooked(&cairn_sources::overlooked(path, &judged.sources));
+    overlooked(&judged.inputs.overlooked(path, &judged.sources));
     Ok(judged)
 }
 
@@ -50,9 +57,7 @@ pub fn live(path: &Path, evaluates: bool) -> Result<Live, Failure> {
     if let Some(upload) = version::upload(path)? {
         return of_upload(upload, evaluates);
     }
-    let program = program(path)?;
-    let built =
-        compile::bundle(&program, "0.0.0", "").map_err(|error| refused(path, &error.into()))?;
+    let (_, built) = judged(path)?.bundle("0.0.0", "").map_err(|error| refused(path, &error))?;
     let digest = Digest::derive(MANIFEST_DOMAIN, &[&built.manifest.encode()]);
     Live::local(&built.manifest, &built.blobs, digest, evaluates).map_err(Failure::internal)
 }
@@ -75,6 +80,11 @@ pub fn refused(path: &Path, error: &CompileError) -> Failure {
     match error {
         CompileError::Sources(error) => unreadable(path, error),
         CompileError::Rules(judged) => wrong(path, judged),
+        CompileError::Build(BuildError::Bundle(error)) => {
+            let path = path.display();
+            let message = format!("{path} cannot be built: the bundle is over a limit: {error}");
+            Failure::new(Exit::Findings, message).hint(error.hint())
+        }
         CompileError::Build(error) => {
             Failure::new(Exit::Findings, format!("{} cannot be built: {error}", path.display()))
                 .hint("split the rules into more files, or into two rule sets")
@@ -91,8 +101,10 @@ pub fn wrong(path: &Path, judged: &Judged) -> Failure {
     if let Some(explain) = diagnostics::explain(&judged.diagnostics) {
         failure = failure.hint(format!("fix the errors above\n  {explain}"));
     }
-    failure.findings = diagnostics::findings(&judged.sources, &judged.diagnostics);
-    failure.shown = Some(diagnostics::render(&judged.sources, &judged.diagnostics, false));
+    failure.findings =
+        diagnostics::findings(&judged.sources, &judged.diagnostics, &judged.problems);
+    failure.shown =
+        Some(diagnostics::render(&judged.sources, &judged.diagnostics, &judged.problems, false));
     failure
 }
 

@@ -4,20 +4,27 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use cairn_ruleset::lang::{self, Code, Diagnostic, Severity, Source, Span};
+use cairn_ruleset::lang::{self, Code, Diagnostic, Problems, Severity, Source, Span};
 use serde_json::{Value, json};
+
+use crate::authoring::diagnostics;
 
 type Places = BTreeMap<String, PathBuf>;
 
 /// One document with one run. Every code that was found is a rule with its page as help; columns
 /// count UTF-16 code units, as the document says and viewers expect. `places` are the real paths of
 /// the sources by their names.
-pub fn document(places: &Places, read: &[Source], found: &[Diagnostic]) -> Value {
+pub fn document(
+    places: &Places,
+    read: &[Source],
+    found: &[Diagnostic],
+    problems: &Problems,
+) -> Value {
     let mut codes: Vec<Code> = found.iter().map(|found| found.code).collect();
     codes.sort_unstable();
     codes.dedup();
     let results: Vec<Value> =
-        found.iter().map(|found| result(places, read, &codes, found)).collect();
+        found.iter().map(|found| result(places, read, &codes, found, problems)).collect();
     json!({
         "$schema": "https://json.schemastore.org/sarif-2.1.0.json",
         "version": "2.1.0",
@@ -46,7 +53,13 @@ fn rule(code: Code) -> Value {
     })
 }
 
-fn result(places: &Places, read: &[Source], codes: &[Code], found: &Diagnostic) -> Value {
+fn result(
+    places: &Places,
+    read: &[Source],
+    codes: &[Code],
+    found: &Diagnostic,
+    problems: &Problems,
+) -> Value {
     let related: Vec<Value> = (found.labels.iter().enumerate())
         .map(|(index, (span, note))| {
             let mut place = location(places, read, *span);
@@ -55,7 +68,15 @@ fn result(places: &Places, read: &[Source], codes: &[Code], found: &Diagnostic) 
             place
         })
         .collect();
-    let message = format!("{}\ncause: {}\nfix: {}", found.message, found.cause, found.help);
+    let (message, place) = match diagnostics::located(problems, found) {
+        Some(problem) => {
+            let place = diagnostics::problem_place(problem);
+            let at = (place.line, place.column);
+            (&problem.message, region(places, &place.file, at, at))
+        }
+        None => (&found.message, location(places, read, found.span)),
+    };
+    let message = format!("{message}\ncause: {}\nfix: {}", found.cause, found.help);
     let mut result = json!({
         "ruleId": found.code.to_string(),
         "ruleIndex": codes.binary_search(&found.code).unwrap_or(0),
@@ -64,7 +85,7 @@ fn result(places: &Places, read: &[Source], codes: &[Code], found: &Diagnostic) 
             Severity::Warning => "warning",
         },
         "message": { "text": message },
-        "locations": [location(places, read, found.span)],
+        "locations": [place],
         "relatedLocations": related,
     });
     if let Some(fix) = &found.fix {
@@ -87,9 +108,12 @@ fn result(places: &Places, read: &[Source], codes: &[Code], found: &Diagnostic) 
 fn location(places: &Places, read: &[Source], span: Span) -> Value {
     let source = read.get(span.file as usize);
     let (name, text) = source.map_or(("", ""), |source| (&*source.name, &*source.text));
+    region(places, name, position(text, span.start), position(text, span.end.max(span.start)))
+}
+
+fn region(places: &Places, name: &str, start: (usize, usize), end: (usize, usize)) -> Value {
     let path = places.get(name).map_or(Path::new(name), |path| cairn_sources::shown(path));
-    let (start_line, start_column) = position(text, span.start);
-    let (end_line, end_column) = position(text, span.end.max(span.start));
+    let ((start_line, start_column), (end_line, end_column)) = (start, end);
     json!({
         "physicalLocation": {
             "artifactLocation": { "uri": uri(path) },

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
+use cairn_ruleset::lang::{Options, Source};
 use cairn_sources::SourcesError;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -10,7 +11,7 @@ use cairn_types::failure::Failure;
 use super::local;
 use super::testing::{Coverage, Report, json, junit, run_cases, text};
 use super::watch::{Edit, Watch};
-use crate::authoring::compile;
+use crate::authoring::compile::{self, Judged};
 use crate::output::{self, Output};
 use crate::signal::Stop;
 
@@ -46,7 +47,8 @@ pub fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
     if args.watch {
         return crate::executor::runtime()?.block_on(follow(args, output));
     }
-    once(args, cairn_sources::read_with_tests(&args.rules), output)
+    let began = Instant::now();
+    once(args, judge(args, cairn_sources::read_with_tests(&args.rules))?, began, output)
 }
 
 async fn follow(args: &Args, output: Output) -> Result<Exit, Failure> {
@@ -60,7 +62,9 @@ async fn follow(args: &Args, output: Output) -> Result<Exit, Failure> {
     let mut next = first;
     loop {
         // What is wrong is shown, and the next edit may mend it.
-        if let Err(failure) = once(args, next, output) {
+        let began = Instant::now();
+        let judged = judge(args, next).inspect(|judged| watch.follow_inputs(&judged.inputs));
+        if let Err(failure) = judged.and_then(|judged| once(args, judged, began, output)) {
             output::failure(output.of_errors(), &failure);
         }
         if !output::is_read() {
@@ -79,20 +83,14 @@ async fn follow(args: &Args, output: Output) -> Result<Exit, Failure> {
     }
 }
 
-fn once(
-    args: &Args,
-    read: Result<Vec<cairn_ruleset::lang::Source>, SourcesError>,
-    output: Output,
-) -> Result<Exit, Failure> {
-    let began = Instant::now();
+fn judge(args: &Args, read: Result<Vec<Source>, SourcesError>) -> Result<Judged, Failure> {
     let sources = read.map_err(|error| local::unreadable(&args.rules, &error))?;
-    let (judged, (cases, trace)) = match args.coverage {
-        true => compile::judge_traced(sources),
-        false => {
-            let (judged, cases) = compile::judge_sources_with_cases(sources);
-            (judged, (cases, None))
-        }
-    };
+    let options = if args.coverage { Options::TRACE } else { Options::CASES };
+    Ok(compile::judge_at(&args.rules, sources, options))
+}
+
+fn once(args: &Args, mut judged: Judged, began: Instant, output: Output) -> Result<Exit, Failure> {
+    let cases = std::mem::take(&mut judged.cases);
     let Some(program) = &judged.program else { return Err(local::wrong(&args.rules, &judged)) };
     if cases.is_empty() {
         return Err(no_tests(&args.rules));
@@ -108,7 +106,7 @@ fn once(
         .hint("the names are shown by `cairn test` without --filter"));
     }
     let results = run_cases(program, &judged.sources, &cases)?;
-    let coverage = match &trace {
+    let coverage = match &judged.trace {
         Some(trace) => Some(Coverage::of(program, &judged.sources, trace, &cases)?),
         None => None,
     };

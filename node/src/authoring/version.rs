@@ -22,7 +22,6 @@ use cairn_types::failure::Failure;
 use hyper::Method;
 
 use super::local;
-use crate::authoring::compile;
 use crate::flags::{ChannelArgs, NodeArgs};
 
 /// A version, opened up.
@@ -52,9 +51,8 @@ impl Version {
     fn rules(path: &Path) -> Result<Version, Failure> {
         let judged = local::judged(path)?;
         let outline = judged.outline.clone();
-        let program = judged.program().map_err(|error| local::refused(path, &error))?;
-        let built = compile::bundle(&program, "0.0.0", "")
-            .map_err(|error| local::refused(path, &error.into()))?;
+        let (program, built) =
+            judged.bundle("0.0.0", "").map_err(|error| local::refused(path, &error))?;
         let digest = digest(&built.manifest);
         let contents = Contents::of_sources(program, outline, &built).map_err(|e| unfit(&e))?;
         Ok(Version { label: String::new(), digest, contents })

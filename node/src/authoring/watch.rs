@@ -7,6 +7,9 @@
 //! A filesystem watch follows a directory, not its path. The path is therefore polled: when it resolves to
 //! another directory (after a checkout, a move of a parent, a switched `current` symlink, or deletion and
 //! re-creation), the watch moves there.
+//!
+//! Table sources, plain files and schemas may lie beside the directory, or not exist yet, and may be large.
+//! Their metadata is therefore polled, and compared again on every notification.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
@@ -18,7 +21,7 @@ use std::time::{Duration, Instant};
 
 use cairn_merkle::Digest;
 use cairn_ruleset::lang::Source;
-use cairn_sources::{Overlooked, SourcesError};
+use cairn_sources::{Overlooked, Snapshot, SourcesError};
 use cairn_types::failure::Failure;
 use notify::event::{AccessKind, AccessMode, EventKind, ModifyKind};
 use notify::{RecommendedWatcher, RecursiveMode, Watcher as _};
@@ -37,6 +40,9 @@ const LOOK_PERIOD: Duration = Duration::from_millis(250);
 /// The folder is read after this long even if it never is quiet.
 const QUIET_MAX: Duration = Duration::from_millis(500);
 
+/// The polling period is at least so many times the duration of a poll, which bounds the idle CPU use.
+const POLL_SHARE: u32 = 20;
+
 /// How the folder is read.
 pub(crate) type Read = fn(&Path) -> Result<Vec<Source>, SourcesError>;
 
@@ -45,6 +51,8 @@ pub(crate) struct Watch {
     path: PathBuf,
     read: Read,
     last: Option<Digest>,
+    /// The table sources, plain files and schemas of the last compilation.
+    inputs: Snapshot,
     unreadable: Option<SourcesError>,
     /// What looks like rules and is not read.
     overlooked: Vec<Overlooked>,
@@ -63,7 +71,7 @@ pub(crate) struct Watch {
 
 /// What the folder reads like now.
 pub(crate) enum Edit {
-    /// Other sources than before, and when the system said so.
+    /// The sources after an edit to them or to their inputs, and when it was noticed.
     Sources(Vec<Source>, Instant),
     /// It cannot be read.
     Unreadable(SourcesError),
@@ -114,6 +122,7 @@ impl Watch {
             path,
             read,
             last: None,
+            inputs: Snapshot::default(),
             unreadable: None,
             overlooked: Vec::new(),
             notified,
@@ -144,8 +153,9 @@ impl Watch {
 
     /// The next notification, or the moment when the name stands for another folder.
     async fn notice(&mut self) -> Result<Instant, Failure> {
+        let mut period = LOOK_PERIOD;
         loop {
-            let notified = tokio::time::timeout(LOOK_PERIOD, self.notified.recv()).await;
+            let notified = tokio::time::timeout(period, self.notified.recv()).await;
             match notified {
                 Ok(Some(at)) => return Ok(at),
                 Ok(None) => {
@@ -155,6 +165,32 @@ impl Watch {
                 Err(_) if identity(&self.path) != self.held => return Ok(Instant::now()),
                 Err(_) => {}
             }
+            let polled = Instant::now();
+            if self.inputs.refreshed() != self.inputs {
+                return Ok(polled);
+            }
+            period = LOOK_PERIOD.max(polled.elapsed() * POLL_SHARE);
+        }
+    }
+
+    /// Follows the table sources, plain files and schemas that a compilation read.
+    pub(crate) fn follow_inputs(&mut self, inputs: &Snapshot) {
+        self.inputs = inputs.clone();
+    }
+
+    /// If the inputs have changed, waits until they stop changing, and makes the next read count as an edit.
+    async fn settle_inputs(&mut self) {
+        let began = Instant::now();
+        loop {
+            let now = self.inputs.refreshed();
+            if now == self.inputs {
+                return;
+            }
+            (self.inputs, self.last) = (now, None);
+            if began.elapsed() > QUIET_MAX {
+                return;
+            }
+            tokio::time::sleep(QUIET).await;
         }
     }
 
@@ -166,7 +202,7 @@ impl Watch {
 
     /// What looks like rules beside these and is not read, if some of it was not told before.
     pub(crate) fn overlooked(&mut self, sources: &[Source]) -> Option<Vec<Overlooked>> {
-        let now = cairn_sources::overlooked(&self.path, sources);
+        let now = self.inputs.overlooked(&self.path, sources);
         let before = std::mem::replace(&mut self.overlooked, now.clone());
         now.iter().any(|one| !before.contains(one)).then_some(now)
     }
@@ -206,6 +242,7 @@ impl Watch {
             };
             self.due = Some(at);
             self.quiet(at).await;
+            self.settle_inputs().await;
             self.due = None;
             // Before the read: no edit falls between the two.
             self.hold();

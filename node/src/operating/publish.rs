@@ -24,7 +24,7 @@ use cairn_types::text::words;
 use cairn_types::versions::UPLOAD_BYTES_MAX;
 
 use super::upload_progress::Meter;
-use crate::authoring::{build, compile, local};
+use crate::authoring::{build, local};
 use crate::flags::{KeyArgs, NodeArgs};
 use crate::output::{self, Format};
 
@@ -144,9 +144,7 @@ fn content(args: &Args) -> Result<Content, Failure> {
             .hint("sources have no version of their own: add --version 1.4.2")
     })?;
     build::check_version(version)?;
-    let program = local::program(&args.source)?;
-    let built = compile::bundle(&program, version, &args.revision)
-        .map_err(|error| local::refused(&args.source, &error.into()))?;
+    let built = local::build(&args.source, version, &args.revision)?;
     Ok((built.manifest, built.blobs))
 }
 
@@ -192,6 +190,7 @@ mod tests {
     use cairn_ruleset::lang::Source;
 
     use super::*;
+    use crate::authoring::compile;
 
     /// What is said of so many tables, with `more` in the first.
     fn warning(more: &str, count: usize) -> Option<String> {

@@ -7,9 +7,18 @@
 //!
 //! Paths are canonicalized once, at the start: `..` after a symbolic link resolves as the operating
 //! system resolves it, and a file reachable in two ways has one path.
+//!
+//! [`Folder`] supplies the table sources and plain files that the rules name. JSON Schemas are applied only
+//! with the feature `schemas`, which build scripts do not need.
 
 mod fault;
+mod files;
+mod folder;
+mod input;
 mod overlooked;
+mod snapshot;
+mod syntax;
+pub mod table;
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
@@ -21,7 +30,9 @@ use cairn_ruleset::lang::{self, SUFFIX, Source, TEST_SUFFIX, limits};
 use rustix::fs::OFlags;
 
 pub use fault::{Fault, SourcesError, not_text};
+pub use folder::Folder;
 pub use overlooked::{OVERLOOKED_COUNT_MAX, Overlooked, Why, overlooked};
+pub use snapshot::Snapshot;
 
 /// Largest source file. A larger one is refused by its length, before it is read.
 pub const FILE_BYTES_MAX: u64 = limits::SOURCE_BYTES_MAX as u64;

@@ -88,8 +88,8 @@ pub(super) fn run(args: &Args, dir: &Path, format: Format) -> Result<Exit, Failu
             .hint("a rule, as in `crypt_drop`; `condition.veteran`; or an entry, as in `crypt_rare.lich_crown`"));
     };
     let read = cairn_sources::read(dir).map_err(|error| local::unreadable(dir, &error))?;
-    let (judged, trace) = compile::judge_sources_with_trace(read);
-    let (Some(program), Some(trace)) = (&judged.program, trace) else {
+    let mut judged = compile::judge_at(dir, read, cairn_ruleset::lang::Options::TRACE);
+    let (Some(program), Some(trace)) = (&judged.program, judged.trace.take()) else {
         return Err(local::wrong(dir, &judged));
     };
     if !trace.complete {

@@ -190,8 +190,8 @@ pub(super) fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let mut all: BTreeMap<&str, &Source> =
         there.iter().map(|one| (one.name.as_str(), one)).collect();
     all.extend(merged.files.iter().map(|one| (one.name.as_str(), one)));
-    let judged = compile::judge_sources(all.into_values().cloned().collect());
     let place = args.out.as_deref().unwrap_or(&args.file);
+    let judged = compile::judge_at(place, all.into_values().cloned().collect(), Default::default());
     if judged.program.is_none() {
         return Err(local::wrong(place, &judged));
     }

@@ -16,12 +16,14 @@ use std::time::Instant;
 use cairn_agent::agent::Defects;
 use cairn_agent::descriptors;
 use cairn_agent::telemetry::{self, LogFormat};
+use cairn_ruleset::lang::{self, Source};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use serde::Serialize;
 
+use crate::authoring::compile::{self, Judged};
+use crate::authoring::local;
 use crate::authoring::watch::{Edit, Watch};
-use crate::authoring::{compile, local};
 use crate::output::Format;
 use crate::serving::node::{self, Node, Place};
 use crate::signal::Stop;
@@ -78,7 +80,7 @@ pub async fn run(options: Options) -> Result<Exit, Failure> {
     let mut fleet = Fleet::new()?;
     // Whatever ends the work, the fleet is stopped and its files go.
     let outcome = tokio::select! {
-        outcome = work(&options, &mut fleet) => outcome,
+        outcome = Box::pin(work(&options, &mut fleet)) => outcome,
         () = stop.requested() => Ok(()),
     };
     let report = Report::new(options.format);
@@ -102,12 +104,12 @@ async fn work(options: &Options, fleet: &mut Fleet) -> Result<(), Failure> {
     let mut watch = Watch::start(&options.rules, cairn_sources::read)?;
     let first = cairn_sources::read(&options.rules).map_err(unreadable)?;
     watch.seen(&first);
-    let overlooked = watch.overlooked(&first).unwrap_or_default();
+    let started = Instant::now();
+    let judged = judge(options, first, &mut watch);
+    let overlooked = watch.overlooked(&judged.sources).unwrap_or_default();
     if !overlooked.is_empty() {
         report.say(&Step::Overlooked { found: &overlooked });
     }
-    let started = Instant::now();
-    let judged = compile::judge_sources(first);
     let Some(program) = &judged.program else {
         return Err(local::wrong(&options.rules, &judged));
     };
@@ -118,7 +120,8 @@ async fn work(options: &Options, fleet: &mut Fleet) -> Result<(), Failure> {
     }
     fleet.start(&program.ruleset, options, &report).await?;
     let mut releases = Releases::new(fleet)?;
-    releases.release(program, Instant::now(), &report).await?;
+    releases.release(program, &judged.content, Instant::now(), &report).await?;
+    drop(judged);
     let ready = Ready {
         channel: fleet.channel().to_owned(),
         keys: fleet.keys().display().to_string(),
@@ -139,7 +142,7 @@ async fn work(options: &Options, fleet: &mut Fleet) -> Result<(), Failure> {
         tokio::select! {
             edited = watch.next() => match edited? {
                 Edit::Sources(edited, at) => {
-                    edit(options, edited, at, &mut releases, &report).await?;
+                    edit(options, edited, at, &mut watch, &mut releases, &report).await?;
                 }
                 Edit::Overlooked(found) => report.say(&Step::Overlooked { found: &found }),
                 Edit::Unreadable(error) => {
@@ -154,16 +157,24 @@ async fn work(options: &Options, fleet: &mut Fleet) -> Result<(), Failure> {
     }
 }
 
+/// Compiles the sources, and has the watch follow the content that they name.
+fn judge(options: &Options, sources: Vec<Source>, watch: &mut Watch) -> Judged {
+    let judged = compile::judge_at(&options.rules, sources, lang::Options::default());
+    watch.follow_inputs(&judged.inputs);
+    judged
+}
+
 /// One edit: shown when it is broken, live when it is not.
 async fn edit(
     options: &Options,
-    edited: Vec<cairn_ruleset::lang::Source>,
+    edited: Vec<Source>,
     at: Instant,
+    watch: &mut Watch,
     releases: &mut Releases<'_>,
     report: &Report,
 ) -> Result<(), Failure> {
     let compiling = Instant::now();
-    let judged = compile::judge_sources(edited);
+    let judged = judge(options, edited, watch);
     let Some(program) = &judged.program else {
         let live = releases.live_version();
         report.say(&Step::Broken { judged: &judged, live });
@@ -184,12 +195,12 @@ async fn edit(
         });
         return Ok(());
     }
-    if releases.stands(program) {
+    if releases.stands(program, &judged.content) {
         let version = releases.live_version().unwrap_or_default();
         report.say(&Step::Unchanged { version: &version });
         return Ok(());
     }
-    match releases.release(program, at, report).await {
+    match releases.release(program, &judged.content, at, report).await {
         Ok(()) => Ok(()),
         // A version that is refused leaves the live one alone; the designer edits on.
         Err(failure) => {

@@ -6,6 +6,7 @@ use cairn_agent::agent::{AddBundleError, AgentHandle, ProposeError};
 use cairn_client::keys;
 use cairn_control::command::{Author, Change};
 use cairn_gossip::SignedDirective;
+use cairn_merkle::Digest;
 use cairn_ruleset::emit;
 use cairn_ruleset::envelope::Envelope;
 use cairn_ruleset::ir::Program;
@@ -39,8 +40,8 @@ pub(super) struct Releases<'a> {
     next: u64,
     /// The newest generation that was reported.
     reported: u64,
-    /// What was released last, and as which version.
-    released: Option<(Program, String)>,
+    /// The last release: its program, the digest of its content, and its version.
+    released: Option<(Program, Digest, String)>,
     /// Compiles what an edit changed.
     builder: emit::Builder,
 }
@@ -74,11 +75,11 @@ impl<'a> Releases<'a> {
         Some(live.version().to_owned())
     }
 
-    /// Whether `program` is what is live: only comments or layout were edited.
-    pub(super) fn stands(&self, program: &Program) -> bool {
+    /// Whether the program and the content are live: only comments or layout were edited.
+    pub(super) fn stands(&self, program: &Program, content: &[u8]) -> bool {
         let live = self.live_version();
-        let same = |(released, version): &(Program, String)| {
-            released == program && live.as_ref() == Some(version)
+        let same = |(released, digest, version): &(Program, Digest, String)| {
+            released == program && *digest == Digest::of(content) && live.as_ref() == Some(version)
         };
         self.released.as_ref().is_some_and(same)
     }
@@ -87,6 +88,7 @@ impl<'a> Releases<'a> {
     pub(super) async fn release(
         &mut self,
         program: &Program,
+        content: &[u8],
         began: Instant,
         report: &Report,
     ) -> Result<(), Failure> {
@@ -96,6 +98,7 @@ impl<'a> Releases<'a> {
             self.next += 1;
             let step = Instant::now();
             let built = self.builder.bundle(program, &version, compile::provenance(""));
+            let built = built.and_then(|built| compile::with_content(built, content));
             let built = built.map_err(|error| {
                 local::refused(std::path::Path::new("the folder"), &error.into())
             })?;
@@ -123,7 +126,7 @@ impl<'a> Releases<'a> {
         };
         let generation = self.propose(agent, &head.bundle).await?;
         self.reported = generation;
-        self.released = Some((program.clone(), version.clone()));
+        self.released = Some((program.clone(), Digest::of(content), version.clone()));
         let nodes = self.activations(generation, began).await;
         report.say(&Step::Activated { version: &version, generation, why: "edit", nodes: &nodes });
         if nodes.iter().any(|node| node.after.is_none()) {

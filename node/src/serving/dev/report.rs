@@ -109,12 +109,14 @@ fn text(step: &Step<'_>) -> String {
         ),
         Step::Warned { judged } => {
             let colour = diagnostics::colour_on_stdout();
-            let shown = diagnostics::render(&judged.sources, &judged.diagnostics, colour);
+            let shown =
+                diagnostics::render(&judged.sources, &judged.diagnostics, &judged.problems, colour);
             format!("{shown}\nwarned     {}", Tally::of(&judged.diagnostics).show())
         }
         Step::Broken { judged, live } => {
             let colour = diagnostics::colour_on_stdout();
-            let shown = diagnostics::render(&judged.sources, &judged.diagnostics, colour);
+            let shown =
+                diagnostics::render(&judged.sources, &judged.diagnostics, &judged.problems, colour);
             let live = live.as_deref().unwrap_or("nothing");
             format!(
                 "{shown}\nbroken     {}; {live} stays live",
@@ -163,11 +165,11 @@ fn document(step: &Step<'_>) -> Value {
         }),
         Step::Warned { judged } => json!({
             "step": "warned",
-            "findings": diagnostics::findings(&judged.sources, &judged.diagnostics),
+            "findings": diagnostics::findings(&judged.sources, &judged.diagnostics, &judged.problems),
         }),
         Step::Broken { judged, live } => json!({
             "step": "broken", "live": live,
-            "findings": diagnostics::findings(&judged.sources, &judged.diagnostics),
+            "findings": diagnostics::findings(&judged.sources, &judged.diagnostics, &judged.problems),
         }),
         Step::Unreadable { reason } => json!({"step": "unreadable", "reason": reason}),
         Step::Overlooked { found } => json!({

@@ -1,0 +1,116 @@
+//! Reads and checks the files of a `files` block.
+
+mod globs;
+mod listing;
+mod private_key;
+#[cfg(feature = "schemas")]
+mod schemas;
+#[cfg(test)]
+mod tests;
+
+use cairn_ruleset::content::FILES_MAX;
+use cairn_ruleset::data::{FileSet, Files, Problem};
+use cairn_ruleset::limits::BUNDLE_BYTES_MAX;
+
+use crate::syntax::{Format, Text};
+use crate::{Folder, input};
+use globs::Globs;
+pub(crate) use listing::Listing;
+
+/// Most problems that one block reports. Errors come first, and the rest are counted.
+const PROBLEMS_MAX: usize = 100;
+
+/// Stands in `schemas` in place of a schema's path, for files that are carried without any check.
+const UNCHECKED: &str = "unchecked";
+
+/// An error for `set` if all blocks together are over a limit of a version.
+pub(crate) fn over_limit<'a>(
+    set: &FileSet,
+    all: impl Iterator<Item = &'a Listing> + Clone,
+) -> Option<Problem> {
+    let files = all.flat_map(|listing| {
+        listing.files.iter().map(move |(path, stamp)| (stamp.length_bytes, listing, path))
+    });
+    let total = files.clone().fold(0_u64, |sum, (length, ..)| sum.saturating_add(length));
+    let message = if files.clone().count() > FILES_MAX {
+        format!("the version would have more than {FILES_MAX} files, which is the limit")
+    } else if total > BUNDLE_BYTES_MAX as u64 {
+        let (length, listing, path) = files.max_by_key(|(length, ..)| *length)?;
+        format!(
+            "the version's files have {total} bytes, limit {BUNDLE_BYTES_MAX} (64 MiB); the largest \
+             is {} with {length} bytes",
+            listing.name(path)
+        )
+    } else {
+        return None;
+    };
+    let help = "narrow the selection with `include` or `exclude`, or split the rule set";
+    Some(Problem::error(&set.from, message).help(help))
+}
+
+/// Reads the listed files into `found`, and checks them.
+pub(crate) fn read(folder: &Folder, set: &FileSet, listing: Listing, found: &mut Files) {
+    let Files { files, problems, .. } = found;
+    problems.clone_from(&listing.problems);
+    for (path, stamp) in &listing.files {
+        let name = listing.name(path);
+        match input::read(&listing.folder.join(path), &name, stamp.length_bytes) {
+            Ok(bytes) => files.push((path.clone(), bytes)),
+            Err(_) if input::Stamp::at(&listing.folder.join(path)) != Some(*stamp) => {
+                let problem = Problem::error(name, "the file changed while it was read");
+                problems.push(problem.help("run the command again"));
+            }
+            Err(problem) => problems.push(problem),
+        }
+    }
+    let (unchecked, _) = patterns(set);
+    match Globs::new(&set.from, &unchecked) {
+        Ok(unchecked) => {
+            let checked = files.iter().filter(|(path, _)| !unchecked.matches(path));
+            check(folder, set, &listing, checked, problems);
+        }
+        Err(problem) => problems.push(problem),
+    }
+    problems.sort_by_key(|problem| problem.is_warning);
+    if let Some(first) = problems.get(PROBLEMS_MAX) {
+        let message = format!("{} more problems are not shown", problems.len() - PROBLEMS_MAX);
+        let mut rest = Problem::error(&set.from, message).help("fix the problems above first");
+        rest.is_warning = first.is_warning;
+        problems.truncate(PROBLEMS_MAX);
+        problems.push(rest);
+    }
+}
+
+/// Splits `schemas` into the patterns of unchecked files, and the pairs of a pattern and a schema.
+fn patterns(set: &FileSet) -> (Vec<String>, Vec<&(String, String)>) {
+    let (unchecked, schemas): (Vec<_>, _) =
+        set.schemas.iter().partition(|(_, to)| to == UNCHECKED);
+    (unchecked.into_iter().map(|(pattern, _)| pattern.clone()).collect(), schemas)
+}
+
+fn check<'a>(
+    folder: &Folder,
+    set: &FileSet,
+    listing: &Listing,
+    files: impl Iterator<Item = &'a (String, Vec<u8>)>,
+    problems: &mut Vec<Problem>,
+) {
+    let mut sound = Vec::new();
+    for (path, bytes) in files {
+        let name = listing.name(path);
+        problems.extend(private_key::warning(&name, bytes));
+        let Some(format) = Format::of(path) else { continue };
+        match Text::decode(&name, format, bytes).and_then(|text| text.check(problems)) {
+            Ok(()) => sound.push((path.as_str(), format, bytes.as_slice())),
+            Err(problem) => problems.push(problem),
+        }
+    }
+    #[cfg(feature = "schemas")]
+    schemas::validate(folder, set, listing, &sound, problems);
+    #[cfg(not(feature = "schemas"))]
+    for (_, schema) in patterns(set).1 {
+        let _ = (folder, &sound);
+        let help = "enable the feature `schemas` of cairn-sources, or run `cairn check`";
+        problems.push(Problem::warning(schema, "the schema was not applied").help(help));
+    }
+}

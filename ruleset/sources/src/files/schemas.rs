@@ -1,0 +1,179 @@
+//! Validates carried files against JSON Schemas.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use cairn_ruleset::data::{FileSet, Problem};
+use jsonschema::error::ValidationErrorKind;
+use jsonschema::{Retrieve, Uri, ValidationError, Validator};
+use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use serde_json::Value;
+
+use super::{Globs, Listing};
+use crate::syntax::{Format, Text};
+use crate::{Folder, input};
+
+/// Largest schema file.
+const SCHEMA_BYTES_MAX: u64 = 4 << 20;
+/// Most files that one schema may consist of.
+const PARTS_MAX: usize = 256;
+/// Most violations that are reported for one file and schema.
+const VIOLATIONS_MAX: usize = 10;
+/// The URI of the rule set's folder. It is deep enough that a reference which escapes stays recognizable.
+const BASE: &str = "cairn:///above/parent/rules/";
+
+/// Validates each of the parsed `files` against every schema whose pattern matches it.
+pub(super) fn validate(
+    folder: &Folder,
+    set: &FileSet,
+    listing: &Listing,
+    files: &[(&str, Format, &[u8])],
+    problems: &mut Vec<Problem>,
+) {
+    for (pattern, schema) in super::patterns(set).1 {
+        let globs = Globs::new(&set.from, std::slice::from_ref(pattern));
+        let (globs, validator) = match globs.and_then(|globs| Ok((globs, load(folder, schema)?))) {
+            Ok(loaded) => loaded,
+            Err(problem) => {
+                problems.push(problem);
+                continue;
+            }
+        };
+        let applies = |path: &str| globs.matches(path) && Format::of(path).is_some_and(is_data);
+        if !listing.files.keys().any(|path| applies(path)) {
+            let message = format!("the pattern `{pattern}` matches no JSON, YAML or TOML file");
+            let help = "correct the pattern in `schemas`; it is relative to `from`";
+            problems.push(Problem::warning(schema, message).help(help));
+        }
+        for (path, format, bytes) in files.iter().filter(|(path, ..)| applies(path)) {
+            let name = listing.name(path);
+            let text = Text::decode(&name, *format, bytes);
+            match text.and_then(|text| violations(&text, &validator, schema)) {
+                Ok(found) => problems.extend(found),
+                Err(problem) => problems.push(problem),
+            }
+        }
+    }
+}
+
+fn is_data(format: Format) -> bool {
+    format != Format::Xml
+}
+
+fn violations(text: &Text, validator: &Validator, schema: &str) -> Result<Vec<Problem>, Problem> {
+    let mut found = Vec::new();
+    for document in text.documents()? {
+        let value = document.to_json();
+        for error in validator.iter_errors(&value).take(VIOLATIONS_MAX - found.len()) {
+            let mut pointer = error.instance_path().to_string();
+            let message = format!("{}{}", prefix(&pointer), describe(&error));
+            if let ValidationErrorKind::AdditionalProperties { unexpected } = error.kind()
+                && let Some(key) = unexpected.first()
+            {
+                pointer = format!("{pointer}/{}", key.replace('~', "~0").replace('/', "~1"));
+            }
+            let help = format!("correct the value, or change {schema} at {}", error.schema_path());
+            found.push(text.error(document.find(&pointer), message).help(help));
+        }
+    }
+    found.sort_by_key(|problem| (problem.line, problem.column));
+    Ok(found)
+}
+
+fn prefix(pointer: &str) -> String {
+    if pointer.is_empty() { String::new() } else { format!("{pointer:.200}: ") }
+}
+
+/// The library's message, without a value that could be as long as the file.
+fn describe(error: &ValidationError) -> String {
+    let message = match error.instance().as_ref() {
+        Value::Object(_) => error.masked_with("the object").to_string(),
+        Value::Array(_) => error.masked_with("the array").to_string(),
+        Value::String(text) if text.len() > 80 => error.masked_with("the string").to_string(),
+        _ => error.to_string(),
+    };
+    format!("{message:.400}")
+}
+
+/// Compiles a schema with the files that it refers to.
+fn load(folder: &Folder, schema: &str) -> Result<Validator, Problem> {
+    let root = read(folder, schema)?;
+    let name = input::normalize(schema)?;
+    let encoded = name.split('/').map(|part| match part {
+        ".." => part.to_owned(),
+        _ => utf8_percent_encode(part, NON_ALPHANUMERIC).to_string(),
+    });
+    let uri = format!("{BASE}{}", encoded.collect::<Vec<_>>().join("/"));
+    let parts = Parts::default();
+    // The library keeps its retriever, which therefore cannot borrow the folder: a missing part fails the
+    // build, is read here, and is available to the next attempt.
+    loop {
+        let options = jsonschema::options().with_base_uri(&uri).with_retriever(parts.clone());
+        let error = match options.build(&root) {
+            Ok(validator) => return Ok(validator),
+            Err(error) => error,
+        };
+        let mut parts = parts.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(uri) = parts.missing.take() else {
+            let at = prefix(error.instance_path().as_str());
+            let message = format!("not a valid JSON Schema: {at}{}", describe(&error));
+            return Err(Problem::error(schema, message).help("correct the schema"));
+        };
+        let Some(name) = local_name(&uri) else {
+            let message = format!("the schema refers to {uri:.200}, which is not a local file");
+            return Err(Problem::error(schema, message).help(
+                "nothing is downloaded: copy that schema next to this one and refer to it by a \
+                 relative path; an `$id` with a URL turns relative references into remote ones",
+            ));
+        };
+        if parts.known.len() >= PARTS_MAX {
+            let message = format!("the schema refers to more than {PARTS_MAX} files");
+            return Err(Problem::error(schema, message).help("merge small schemas"));
+        }
+        parts.known.insert(uri, read(folder, &name)?);
+    }
+}
+
+/// The path, relative to the rule set's folder, that a URI below [`BASE`]'s root stands for.
+fn local_name(uri: &str) -> Option<String> {
+    let path = uri.strip_prefix("cairn:")?.trim_start_matches('/');
+    let path = percent_decode_str(path).decode_utf8_lossy();
+    Some(match path.strip_prefix("above/parent/") {
+        Some(path) => path.strip_prefix("rules/").map_or(format!("../{path}"), str::to_owned),
+        None => format!("../../{}", path.strip_prefix("above/").unwrap_or(&path)),
+    })
+}
+
+fn read(folder: &Folder, name: &str) -> Result<Value, Problem> {
+    let bytes = folder.read(name, SCHEMA_BYTES_MAX)?;
+    let format = Format::of(name).filter(|format| is_data(*format)).unwrap_or(Format::Json);
+    let documents = Text::decode(name, format, &bytes).and_then(|text| text.documents());
+    match &documents.map_err(|problem| problem.help("correct the schema"))?[..] {
+        [document] => Ok(document.to_json()),
+        _ => Err(Problem::error(name, "a schema is one document").help("correct the schema")),
+    }
+}
+
+/// Resolves references from memory, never from the network or the disk.
+#[derive(Clone, Default)]
+struct Parts(Arc<Mutex<Loaded>>);
+
+#[derive(Default)]
+struct Loaded {
+    known: BTreeMap<String, Value>,
+    /// The URI that was last requested in vain.
+    missing: Option<String>,
+}
+
+impl Retrieve for Parts {
+    fn retrieve(
+        &self,
+        uri: &Uri<String>,
+    ) -> Result<Value, Box<dyn std::error::Error + Send + Sync>> {
+        let mut parts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        parts.known.get(uri.as_str()).cloned().ok_or_else(|| {
+            parts.missing = Some(uri.as_str().to_owned());
+            "not loaded".into()
+        })
+    }
+}

@@ -1,0 +1,218 @@
+use std::ffi::OsStr;
+use std::fs;
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::symlink;
+use std::path::PathBuf;
+
+use cairn_ruleset::data::Inputs as _;
+
+use super::*;
+
+/// A temporary directory with the rule set's folder `repo/rules`.
+struct Disk(tempfile::TempDir);
+
+impl Disk {
+    fn with(files: &[(&str, &str)]) -> Disk {
+        let disk = Disk(tempfile::tempdir().unwrap());
+        fs::create_dir_all(disk.at("")).unwrap();
+        files.iter().for_each(|(name, text)| disk.put(name, text));
+        disk
+    }
+
+    fn at(&self, name: &str) -> PathBuf {
+        self.0.path().join("repo/rules").join(name)
+    }
+
+    fn put(&self, name: &str, text: &str) {
+        fs::create_dir_all(self.at(name).parent().unwrap()).unwrap();
+        fs::write(self.at(name), text).unwrap();
+    }
+
+    fn folder(&self) -> Folder {
+        Folder::new(&self.at(""))
+    }
+
+    fn paths(&self, set: &FileSet) -> Vec<String> {
+        let found = self.folder().files(set);
+        assert_eq!(found.problems, []);
+        found.files.into_iter().map(|(path, _)| path).collect()
+    }
+
+    #[track_caller]
+    fn assert_problems(&self, set: &FileSet, expected: &[&str]) {
+        let found = self.folder().files(set).problems;
+        let found: Vec<String> = found.iter().map(ToString::to_string).collect();
+        let agree = found.iter().zip(expected).all(|(found, start)| found.starts_with(start));
+        assert!(agree && found.len() == expected.len(), "{found:#?}");
+    }
+}
+
+fn config() -> FileSet {
+    FileSet::new("config", "c")
+}
+
+fn with_schema(pattern: &str, schema: &str) -> FileSet {
+    let mut set = config();
+    set.schemas.push((pattern.to_owned(), schema.to_owned()));
+    set
+}
+
+#[test]
+fn files_are_selected_and_come_in_byte_order() {
+    let names = ["b", "a/z", "a.txt", "Z", ".env", "a/x.bak", "logs/1", ".git/HEAD", "a/.git"];
+    let disk = Disk::with(&[("c/x.rules.hcl", "")]);
+    names.iter().for_each(|name| disk.put(&format!("c/{name}"), "\u{feff}a\r\n"));
+    let mut set = config();
+    set.exclude = vec!["*.bak".into(), "logs".into()];
+    assert_eq!(disk.paths(&set), [".env", "Z", "a.txt", "a/z", "b"]);
+    assert_eq!(disk.folder().files(&set).files[0].1, b"\xef\xbb\xbfa\r\n");
+    set.include = vec!["a".into()];
+    assert_eq!(disk.paths(&set), ["a/z"]);
+    set.include = vec!["*.yaml".into()];
+    disk.assert_problems(&set, &["c: the `files` block \"config\" matches no file"]);
+}
+
+#[test]
+fn from_reaches_as_far_as_imports() {
+    let disk = Disk::with(&[("../beside/a", ""), ("../../far/deep/a", ""), ("own", "")]);
+    symlink("../../far", disk.at("link")).unwrap();
+    let set = |from: &str| FileSet::new("config", from);
+    assert_eq!(disk.paths(&set("./x/../../beside/")), ["a"]);
+    for (from, reason) in [
+        ("../../far", "the path leaves"),
+        ("x/../../../far", "the path leaves"),
+        ("link/deep", "the path leaves"),
+        ("link", "`from` is a file or a link"),
+        ("link/", "`from` is a file or a link"),
+        ("own", "`from` is a file or a link"),
+        ("gone", "there is no such"),
+        (disk.at("../beside").to_str().unwrap(), "the path is not relative"),
+    ] {
+        disk.assert_problems(&set(from), &[&format!("{from}: {reason}")]);
+    }
+    fs::remove_file(disk.at("link")).unwrap();
+    assert_eq!(disk.paths(&set(".")), ["own"]);
+    assert_eq!(disk.paths(&set("..")), ["beside/a", "rules/own"]);
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn entries_that_are_not_portable_are_refused_unless_excluded() {
+    let disk =
+        Disk::with(&[("c/a", ""), ("c/A", ""), ("c/d/1", ""), ("c/D/2", ""), ("c/x\\y", "")]);
+    symlink("a", disk.at("c/link")).unwrap();
+    drop(std::os::unix::net::UnixListener::bind(disk.at("c/socket")).unwrap());
+    fs::write(disk.at("c").join(OsStr::from_bytes(b"z\xff")), "").unwrap();
+    let expected = [
+        "c/a: the name differs only by case from c/A",
+        "c/d: the name differs only by case from c/D",
+        "c/link: a version cannot carry a symbolic link",
+        "c/socket: a version cannot carry a device",
+        "c/x\\y: the path",
+        "c/z\u{fffd}: the name is not UTF-8",
+    ];
+    disk.assert_problems(&config(), &expected);
+    let mut set = config();
+    set.exclude = ["A", "D", "link", "socket", "x*", "z*"].map(String::from).into();
+    assert_eq!(disk.paths(&set), ["a", "d/1"]);
+    symlink("d", disk.at("c/folder")).unwrap();
+    set.include = vec!["1".into()];
+    disk.assert_problems(&set, &["c/folder: a version cannot carry a symbolic link"]);
+}
+
+#[test]
+fn the_limits_hold_for_all_blocks_together() {
+    let disk = Disk::with(&[("more/a", "")]);
+    (0..FILES_MAX).for_each(|number| disk.put(&format!("c/{number}"), ""));
+    let folder = disk.folder();
+    assert_eq!(folder.files(&config()).files.len(), FILES_MAX);
+    let more = folder.files(&FileSet::new("more", "more"));
+    assert!(more.problems[0].message.contains("more than 5000 files"), "{more:?}");
+    // A sparse file, which would take long to read.
+    fs::File::create(disk.at("more/b")).unwrap().set_len(1 << 36).unwrap();
+    let expected = "more: the version's files have 68719476736 bytes, limit 67108864 (64 MiB); the \
+                    largest is more/b";
+    disk.assert_problems(&FileSet::new("more", "more"), &[expected]);
+}
+
+#[test]
+fn errors_are_never_crowded_out_and_unchecked_files_pass() {
+    let key = format!("a\n-----BEGIN OPENSSH PRIVATE {}-----\n", "KEY");
+    let disk = Disk::with(&[("c/a", &key), ("c/b.p12", ""), ("c/z.json", "// c\n{}")]);
+    let expected = [
+        "c/z.json:1:1: invalid JSON",
+        "c/a:2: the file seems to contain",
+        "c/b.p12: the file's name",
+    ];
+    disk.assert_problems(&config(), &expected);
+    assert_eq!(disk.paths(&with_schema("{a,b.*,z.json}", "unchecked")).len(), 3);
+    (0..PROBLEMS_MAX).for_each(|number| disk.put(&format!("c/{number}.key"), ""));
+    let problems = disk.folder().files(&config()).problems;
+    assert!(!problems[0].is_warning);
+    assert_eq!(problems.last().unwrap().message, "3 more problems are not shown");
+}
+
+#[test]
+#[cfg(feature = "schemas")]
+fn schemas_apply_to_every_document_and_refer_to_local_files() {
+    let item = r#"{"properties": {"damage": {"$ref": "../../shared/a b.yaml"}},
+        "required": ["damage"], "additionalProperties": false}"#;
+    let disk = Disk::with(&[
+        ("s/item.json", &item.replace("a b", "a%20b")),
+        ("../shared/a b.yaml", "type: integer\nmaximum: 10\n"),
+        ("c/items/a.json", "{\n  \"damage\": 11\n}"),
+        ("c/items/b.yaml", "damage: 1\n---\ndamage: 2\nname: x\n---\n{}"),
+        ("c/items/c.toml", "\ndamage = 'x'"),
+        ("c/items/d.txt", ""),
+        ("c/other.json", "1"),
+    ]);
+    let expected = [
+        "c/items/a.json:2:13: /damage: 11 is greater than the maximum of 10",
+        "c/items/b.yaml:4:7: Additional properties are not allowed ('name' was unexpected)",
+        "c/items/b.yaml:6:1: \"damage\" is a required property",
+        "c/items/c.toml:2:10: /damage: \"x\" is not of type \"integer\"",
+    ];
+    disk.assert_problems(&with_schema("items/*", "s/item.json"), &expected);
+    let unused = "s/item.json: the pattern `item/*` matches no";
+    disk.assert_problems(&with_schema("item/*", "s/item.json"), &[unused]);
+}
+
+#[test]
+#[cfg(feature = "schemas")]
+fn a_schema_is_valid_local_and_never_fetched() {
+    let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    server.set_nonblocking(true).unwrap();
+    let disk = Disk::with(&[("c/a.json", "1"), ("../../far.json", "{}")]);
+    let refer = |to: &str| format!(r#"{{"$ref": "{to}"}}"#);
+    for (schema, expected) in [
+        (refer(&format!("http://{}/s", server.local_addr().unwrap())), "s.json: the schema refers"),
+        (refer(&format!("file://{}", disk.at("c/a.json").display())), "s.json: the schema refers"),
+        (refer("../../far.json"), "../../far.json: the path leaves"),
+        (refer("gone.json"), "gone.json: there is no such file"),
+        (r#"{"type": "intger"}"#.to_owned(), "s.json: not a valid JSON Schema"),
+        ("{\n]".to_owned(), "s.json:2:1: invalid JSON"),
+    ] {
+        disk.put("s.json", &schema);
+        disk.assert_problems(&with_schema("*.json", "s.json"), &[expected]);
+    }
+    assert_eq!(server.accept().unwrap_err().kind(), std::io::ErrorKind::WouldBlock);
+    disk.put("s.json", r##"{"$schema": "http://json-schema.org/draft-07/schema#", "$ref": "#"}"##);
+    disk.assert_problems(&with_schema("*.json", "s.json"), &[]);
+}
+
+#[test]
+fn a_snapshot_changes_with_its_inputs_only() {
+    let disk = Disk::with(&[("c/a", "1")]);
+    let (folder, mut set) = (disk.folder(), config());
+    set.exclude = vec!["*.bak".into()];
+    folder.files(&set);
+    assert!(folder.table("../t.csv", None).is_err());
+    let mut snapshot = folder.into_snapshot();
+    for (name, is_input) in [("c/a", true), ("c/a.bak", false), ("c/d/e", true), ("../t.csv", true)]
+    {
+        disk.put(name, "22");
+        let now = snapshot.refreshed();
+        assert_eq!(now != snapshot, is_input, "{name}");
+        snapshot = now;
+    }
+}

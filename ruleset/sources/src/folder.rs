@@ -1,0 +1,62 @@
+//! Supplies the compiler with the table sources and plain files of a rule set on disk.
+
+use std::cell::RefCell;
+use std::path::Path;
+use std::sync::Arc;
+
+use cairn_ruleset::data::{FileSet, Files, Grid, Inputs, Problem, SOURCE_BYTES_MAX};
+
+use crate::files::{self, Listing};
+use crate::input::{self, Stamp};
+use crate::snapshot::Snapshot;
+
+/// A rule set's folder as the compiler's [`Inputs`]. Use a new one for each compilation.
+///
+/// Like imports, paths may reach the folder above the rule set's own, and no further.
+#[derive(Debug)]
+pub struct Folder {
+    seen: RefCell<Snapshot>,
+}
+
+impl Folder {
+    /// The inputs of a rule set that is a folder or a single rule file. Nothing is read yet.
+    #[must_use]
+    pub fn new(rules: &Path) -> Folder {
+        Folder { seen: RefCell::new(Snapshot::new(rules)) }
+    }
+
+    /// Everything that was requested so far, in its state just before it was read.
+    #[must_use]
+    pub fn into_snapshot(self) -> Snapshot {
+        self.seen.into_inner()
+    }
+
+    /// Reads a single file of at most `bytes_max` bytes.
+    pub(crate) fn read(&self, from: &str, bytes_max: u64) -> Result<Vec<u8>, Problem> {
+        let mut seen = self.seen.borrow_mut();
+        let path = input::locate(&seen.rules, from);
+        seen.files.insert(from.to_owned(), path.as_deref().ok().and_then(Stamp::at));
+        input::read(&path?, from, bytes_max)
+    }
+}
+
+impl Inputs for Folder {
+    fn table(&self, from: &str, sheet: Option<&str>) -> Result<Arc<Grid>, Problem> {
+        let bytes = self.read(from, SOURCE_BYTES_MAX as u64)?;
+        crate::table::parse(from, &bytes, sheet).map(Arc::new)
+    }
+
+    fn files(&self, set: &FileSet) -> Files {
+        let mut seen = self.seen.borrow_mut();
+        let listing = Listing::of(&seen.rules, set);
+        seen.sets.insert(set.clone(), listing.clone());
+        let over = files::over_limit(set, seen.sets.values());
+        drop(seen);
+        let mut found = Files::default();
+        match over {
+            Some(problem) => found.problems.push(problem),
+            None => files::read(self, set, listing, &mut found),
+        }
+        found
+    }
+}

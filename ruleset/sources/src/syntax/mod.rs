@@ -1,0 +1,162 @@
+//! Checks the syntax of JSON, YAML, TOML and XML files. The parsed form is only used for validation: a
+//! version carries the original bytes.
+#![cfg_attr(
+    not(feature = "schemas"),
+    expect(dead_code, reason = "only schemas need parsed values")
+)]
+
+mod json;
+mod node;
+#[cfg(test)]
+mod tests;
+mod toml;
+mod xml;
+mod yaml;
+
+use std::borrow::Cow;
+use std::rc::Rc;
+
+use cairn_ruleset::data::Problem;
+use encoding_rs::{DecoderResult, Encoding, UTF_8};
+
+use node::{At, Node};
+
+/// Deepest nesting of values. It equals serde_json's limit.
+const DEPTH_MAX: usize = 128;
+/// Most values of a file that is validated against a schema, and most that YAML aliases may add to any file.
+const VALUES_MAX: usize = 1_000_000;
+/// Largest YAML or TOML file that is checked. Their parsers need up to a hundred times as much memory.
+const PARSED_BYTES_MAX: usize = 16 << 20;
+
+const UNCHECKED: &str = "or map it to \"unchecked\" in `schemas` to carry it as it is";
+
+/// A format that is recognized by a file's extension.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Format {
+    Json,
+    Yaml,
+    Toml,
+    Xml,
+}
+
+impl Format {
+    pub(crate) fn of(path: &str) -> Option<Format> {
+        match path.rsplit_once('.')?.1.to_ascii_lowercase().as_str() {
+            "json" => Some(Format::Json),
+            "yaml" | "yml" => Some(Format::Yaml),
+            "toml" => Some(Format::Toml),
+            "xml" => Some(Format::Xml),
+            _ => None,
+        }
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Format::Json => "JSON",
+            Format::Yaml => "YAML",
+            Format::Toml => "TOML",
+            Format::Xml => "XML",
+        }
+    }
+}
+
+/// A decoded file, without its byte order mark.
+pub(crate) struct Text<'a> {
+    name: &'a str,
+    format: Format,
+    encoding: &'static Encoding,
+    text: Cow<'a, str>,
+}
+
+impl<'a> Text<'a> {
+    /// Decodes by the byte order mark or the XML declaration, and otherwise as UTF-8.
+    pub(crate) fn decode(name: &'a str, format: Format, bytes: &'a [u8]) -> Result<Self, Problem> {
+        let mut file = Text { name, format, encoding: UTF_8, text: Cow::Borrowed("") };
+        if matches!(format, Format::Yaml | Format::Toml) && bytes.len() > PARSED_BYTES_MAX {
+            let (length, format) = (bytes.len(), format.name());
+            let message = format!(
+                "{length} bytes of {format} are too many to check, limit {PARSED_BYTES_MAX}"
+            );
+            return Err(Problem::error(name, message).help(format!("split the file, {UNCHECKED}")));
+        }
+        let (encoding, skipped) = match Encoding::for_bom(bytes) {
+            Some(marked) => marked,
+            None if format == Format::Xml => (xml::encoding(&file, bytes)?, 0),
+            None => (UTF_8, 0),
+        };
+        let bytes = &bytes[skipped..];
+        file.encoding = encoding;
+        if let Some(text) = encoding.decode_without_bom_handling_and_without_replacement(bytes) {
+            return Ok(Text { text, ..file });
+        }
+        let mut decoder = encoding.new_decoder_without_bom_handling();
+        let mut valid = String::with_capacity(bytes.len().saturating_mul(3));
+        let (result, _) = decoder.decode_to_string_without_replacement(bytes, &mut valid, true);
+        debug_assert!(matches!(result, DecoderResult::Malformed(..)));
+        let at = At::Byte(valid.len());
+        file.text = Cow::Owned(valid);
+        let problem = file.error(at, format!("the text is not valid {}", encoding.name()));
+        Err(problem.help(format!("save the file as UTF-8, {UNCHECKED}")))
+    }
+
+    /// Returns the first syntax error, and adds warnings to `warnings`.
+    pub(crate) fn check(&self, warnings: &mut Vec<Problem>) -> Result<(), Problem> {
+        if self.encoding != UTF_8 && matches!(self.format, Format::Json | Format::Toml) {
+            let (format, encoding) = (self.format.name(), self.encoding.name());
+            let message = format!("the file is {encoding}, but {format} must be UTF-8");
+            let help = format!("save the file as UTF-8, {UNCHECKED}");
+            warnings.push(Problem::warning(self.name, message).help(help));
+        }
+        match self.format {
+            Format::Json => json::check(self, warnings).map(drop),
+            Format::Yaml => yaml::parse(self, false).map(drop),
+            Format::Toml => toml::check(self),
+            Format::Xml => xml::check(self, warnings),
+        }
+    }
+
+    /// The file's documents; only YAML can have several, and XML has none.
+    pub(crate) fn documents(&self) -> Result<Vec<Rc<Node>>, Problem> {
+        match self.format {
+            Format::Json => json::parse(self).map(|root| vec![root]),
+            Format::Yaml => yaml::parse(self, true),
+            Format::Toml => toml::parse(self).map(|root| vec![root]),
+            Format::Xml => Ok(Vec::new()),
+        }
+    }
+
+    /// An error at a position.
+    pub(crate) fn error(&self, at: At, message: impl Into<String>) -> Problem {
+        let (line, column) = match at {
+            At::Line(line, column) => (line, column),
+            At::Byte(offset) => cairn_ruleset::lang::line_col(&self.text, offset as u32),
+        };
+        Problem::error(self.name, message).at(line, column)
+    }
+
+    fn invalid(&self, at: At, reason: impl std::fmt::Display) -> Problem {
+        self.invalid_with(at, reason, "correct the file")
+    }
+
+    fn invalid_with(&self, at: At, reason: impl std::fmt::Display, help: &str) -> Problem {
+        let reason = reason.to_string().replace(char::is_control, " ");
+        self.error(at, format!("invalid {}: {reason:.300}", self.format.name()))
+            .help(format!("{help}, {UNCHECKED}"))
+    }
+
+    /// Refuses the control characters that YAML and XML forbid, which their parsers let pass.
+    fn check_characters(&self) -> Result<(), Problem> {
+        let is_forbidden = |byte: &u8| *byte < b' ' && !b"\t\n\r".contains(byte);
+        match self.text.bytes().enumerate().find(|(_, byte)| is_forbidden(byte)) {
+            Some((at, byte)) => {
+                Err(self.invalid(At::Byte(at), format!("control character U+{byte:04X}")))
+            }
+            None => Ok(()),
+        }
+    }
+
+    fn too_many_values(&self) -> Problem {
+        let message = format!("more than {VALUES_MAX} values are too many to validate");
+        Problem::error(self.name, message).help("split the file, or remove it from `schemas`")
+    }
+}

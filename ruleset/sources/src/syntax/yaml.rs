@@ -1,0 +1,228 @@
+//! YAML 1.2 with the core schema, merge keys, several documents and any tags.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use cairn_ruleset::data::Problem;
+use saphyr_parser::{Event, Marker, Parser, ScalarStyle, Tag};
+use serde_json::Value;
+
+use super::node::{self, At, Kind, Node};
+use super::{DEPTH_MAX, Text, VALUES_MAX};
+
+/// A scalar counts as one more value for so many bytes, so that aliases cannot multiply long texts.
+const BYTES_PER_VALUE: usize = 64;
+
+/// Checks a file, and returns its documents if `keeps`. Aliases are measured, never expanded.
+pub(super) fn parse(file: &Text, keeps: bool) -> Result<Vec<Rc<Node>>, Problem> {
+    file.check_characters()?;
+    let mut reader = Reader {
+        file,
+        keeps,
+        open: Vec::new(),
+        anchors: BTreeMap::new(),
+        documents: Vec::new(),
+        written: 0,
+        aliased: 0,
+    };
+    for event in Parser::new_from_str(&file.text) {
+        let (event, span) = event.map_err(|error| {
+            let at = position(*error.marker());
+            let line = file.text.lines().nth(error.marker().line().saturating_sub(1));
+            match line.is_some_and(|line| line.trim_start_matches(' ').starts_with('\t')) {
+                true => file.invalid_with(at, "a tab in the indentation", "indent with spaces"),
+                false => file.invalid(at, error.info()),
+            }
+        })?;
+        reader.event(event, position(span.start))?;
+    }
+    Ok(reader.documents)
+}
+
+fn position(marker: Marker) -> At {
+    At::Line(marker.line() as u32, marker.col() as u32 + 1)
+}
+
+/// A value, measured with its aliases expanded.
+#[derive(Clone)]
+struct Parsed {
+    /// Its children are missing unless the reader keeps them.
+    node: Rc<Node>,
+    size: usize,
+    height: usize,
+    /// Whether it is a mapping or a sequence of mappings.
+    can_merge: bool,
+    /// The spelling of a scalar that is not a string.
+    spelling: Option<Rc<str>>,
+}
+
+/// A sequence or a mapping that is not complete yet.
+struct Open {
+    node: Node,
+    anchor: usize,
+    size: usize,
+    height: usize,
+    can_merge: bool,
+    /// The key whose value comes next.
+    key: Option<Parsed>,
+    /// The line of each scalar key so far, by its value in JSON.
+    keys: BTreeMap<String, u32>,
+}
+
+struct Reader<'a> {
+    file: &'a Text<'a>,
+    keeps: bool,
+    open: Vec<Open>,
+    anchors: BTreeMap<usize, Parsed>,
+    documents: Vec<Rc<Node>>,
+    written: usize,
+    aliased: usize,
+}
+
+impl Reader<'_> {
+    fn event(&mut self, event: Event, at: At) -> Result<(), Problem> {
+        match event {
+            Event::DocumentStart(_) => self.anchors.clear(),
+            Event::SequenceStart(anchor, _) => self.start(at, Kind::List(Vec::new()), anchor)?,
+            Event::MappingStart(anchor, _) => self.start(at, Kind::Map(BTreeMap::new()), anchor)?,
+            Event::SequenceEnd | Event::MappingEnd => {
+                if let Some(Open { node, anchor, size, height, can_merge, .. }) = self.open.pop() {
+                    let (at, node) = (node.at, Rc::new(node));
+                    self.add(Parsed { node, size, height, can_merge, spelling: None }, anchor, at)?;
+                }
+            }
+            Event::Scalar(text, style, anchor, tag) => {
+                let value = scalar(&text, style, tag.as_deref());
+                // A document that is only a separator or comments has nothing to validate.
+                if self.open.is_empty() && text.is_empty() && value.is_null() {
+                    return Ok(());
+                }
+                let spelling = (!value.is_string()).then(|| text.as_ref().into());
+                let node = Rc::new(Node { at, kind: Kind::Scalar(value) });
+                let size = 1 + text.len() / BYTES_PER_VALUE;
+                self.add(Parsed { node, size, height: 0, can_merge: false, spelling }, anchor, at)?;
+            }
+            Event::Alias(anchor) => {
+                let Some(target) = self.anchors.get(&anchor).cloned() else {
+                    let reason = "the alias refers to its own parent or to another document";
+                    return Err(self.file.invalid(at, reason));
+                };
+                self.aliased += target.size;
+                if self.aliased > VALUES_MAX {
+                    let reason = format!("the aliases expand to more than {VALUES_MAX} values");
+                    return Err(self.file.invalid_with(at, reason, "use fewer nested aliases"));
+                }
+                self.check_depth(at, target.height)?;
+                self.add(target, 0, at)?;
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn check_depth(&self, at: At, height: usize) -> Result<(), Problem> {
+        match self.open.len() + height > DEPTH_MAX {
+            true => Err(self.file.invalid(at, format!("nested more than {DEPTH_MAX} levels deep"))),
+            false => Ok(()),
+        }
+    }
+
+    fn start(&mut self, at: At, kind: Kind, anchor: usize) -> Result<(), Problem> {
+        self.check_depth(at, 1)?;
+        let (node, keys) = (Node { at, kind }, BTreeMap::new());
+        self.open.push(Open { node, anchor, size: 1, height: 1, can_merge: true, key: None, keys });
+        Ok(())
+    }
+
+    /// Adds a complete value, written at `at`, to its parent.
+    fn add(&mut self, value: Parsed, anchor: usize, at: At) -> Result<(), Problem> {
+        let (file, keeps) = (self.file, self.keeps);
+        if anchor > 0 {
+            self.anchors.insert(anchor, value.clone());
+        }
+        let is_key = |open: &Open| matches!(open.node.kind, Kind::Map(_)) && open.key.is_none();
+        self.written += usize::from(!self.open.last().is_some_and(is_key));
+        if keeps && self.written > VALUES_MAX {
+            return Err(file.too_many_values());
+        }
+        let Some(parent) = self.open.last_mut() else {
+            self.documents.extend(keeps.then_some(value.node));
+            return Ok(());
+        };
+        parent.size += value.size;
+        parent.height = parent.height.max(value.height + 1);
+        match (&mut parent.node.kind, parent.key.take()) {
+            (Kind::List(items), _) => {
+                parent.can_merge &= matches!(value.node.kind, Kind::Map(_));
+                items.extend(keeps.then_some(value.node));
+            }
+            (Kind::Map(entries), Some(key)) => match key_text(&key) {
+                Some("<<") if !value.can_merge => {
+                    return Err(file.invalid(at, "`<<` needs a mapping or a list of mappings"));
+                }
+                Some("<<") => merge(entries, &value.node),
+                Some(key) if keeps => drop(entries.insert(key.to_owned(), value.node)),
+                None if keeps => {
+                    let message = "a list or a mapping as a key cannot be validated";
+                    let help = "quote the key, or remove the file from `schemas`";
+                    return Err(file.error(key.node.at, message).help(help));
+                }
+                _ => {}
+            },
+            (_, _) => {
+                if let (Kind::Scalar(key), At::Line(line, _)) = (&value.node.kind, at)
+                    && let Some(first) = parent.keys.insert(key.to_string(), line)
+                {
+                    let key = key_text(&value).unwrap_or_default();
+                    let reason = format!("the key `{key:.80}` is already on line {first}");
+                    let help = match key {
+                        "<<" => "merge several mappings with `<<: [*a, *b]`",
+                        _ => "remove one of the two",
+                    };
+                    return Err(file.invalid_with(at, reason, help));
+                }
+                parent.key = Some(value);
+            }
+        }
+        Ok(())
+    }
+}
+
+fn key_text(key: &Parsed) -> Option<&str> {
+    match &key.node.kind {
+        Kind::Scalar(Value::String(text)) => Some(text),
+        _ => key.spelling.as_deref(),
+    }
+}
+
+/// Applies `<<`: a mapping's own keys win, then those of earlier sources.
+fn merge(entries: &mut BTreeMap<String, Rc<Node>>, source: &Node) {
+    match &source.kind {
+        Kind::List(sources) => sources.iter().for_each(|source| merge(entries, source)),
+        Kind::Map(merged) => merged.iter().for_each(|(key, node)| {
+            entries.entry(key.clone()).or_insert_with(|| node.clone());
+        }),
+        Kind::Scalar(_) => {}
+    }
+}
+
+/// Resolves a scalar by the core schema. One with an application's tag is a string.
+fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Value {
+    let is_typed = |tag: &Tag| tag.is_yaml_core_schema() && tag.suffix != "str";
+    if !tag.map_or(style == ScalarStyle::Plain, is_typed) {
+        return text.into();
+    }
+    let radix = |prefix, radix| u64::from_str_radix(text.strip_prefix(prefix)?, radix).ok();
+    let is_numeric = |byte: u8| byte.is_ascii_digit() || b"+-.eE".contains(&byte);
+    match text {
+        "" | "~" | "null" | "Null" | "NULL" => Value::Null,
+        "true" | "True" | "TRUE" => true.into(),
+        "false" | "False" | "FALSE" => false.into(),
+        ".inf" | ".Inf" | ".INF" | "+.inf" | "+.Inf" | "+.INF" => node::float(f64::INFINITY),
+        "-.inf" | "-.Inf" | "-.INF" => node::float(f64::NEG_INFINITY),
+        _ => (text.parse::<i64>().ok().map(Value::from))
+            .or_else(|| radix("", 10).or(radix("0x", 16)).or(radix("0o", 8)).map(Value::from))
+            .or_else(|| text.parse().ok().filter(|_| text.bytes().all(is_numeric)).map(node::float))
+            .unwrap_or_else(|| text.into()),
+    }
+}
