@@ -162,7 +162,7 @@ fn an_unclear_sheet_is_asked_about_and_a_foreign_one_named() {
     assert!(code == 3 && err.contains("no rows below the headings"), "{err}");
     fs::write(at.join("loot.xlsx"), b"PK\x03\x04 and no more").unwrap();
     let (code, _, err) = cairn(at, &["import", "table", "loot.xlsx"]);
-    assert!(code == 3 && err.contains("loot.xlsx is not a readable workbook"), "{err}");
+    assert!(code == 3 && err.contains("loot.xlsx: the file is not a readable workbook"), "{err}");
 }
 
 #[test]

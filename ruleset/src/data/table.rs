@@ -1,9 +1,14 @@
-//! Reads declared tables into typed rows.
+//! Reads declared tables, and checks their keys and references.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use super::{Inputs, Problem};
-use crate::content::{Datum, TableDef};
+use super::cell::{Mismatch, shown};
+use super::headings::{self, Headings};
+use super::report::Report;
+use super::suggestion::did_you_mean;
+use super::{Grid, Inputs, Problem, rows};
+use crate::content::{Datum, Kind, Reference, TableDef};
 
 /// A `data_table` block.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,10 +59,140 @@ pub fn read_tables(
     inputs: &dyn Inputs,
     loot: &BTreeSet<String>,
 ) -> Vec<TableRows> {
-    let _ = loot;
-    let read = |spec: &TableSpec| TableRows {
-        rows: Vec::new(),
-        problems: inputs.table(&spec.from, spec.sheet.as_deref()).err().into_iter().collect(),
+    let mut reports: Vec<Report> = specs.iter().map(|_| Report::default()).collect();
+    let tables: Vec<Option<Table<'_>>> = specs
+        .iter()
+        .zip(&mut reports)
+        .map(|(spec, report)| Table::read(spec, inputs, report))
+        .collect();
+    for (table, report) in tables.iter().zip(&mut reports) {
+        if let Some(table) = table {
+            table.check_references(&tables, loot, report);
+        }
+    }
+    let outcome = |(table, report): (Option<Table<'_>>, Report)| TableRows {
+        rows: table.filter(|_| !report.has_errors()).map(|table| table.rows).unwrap_or_default(),
+        problems: report.finish(),
     };
-    specs.iter().map(read).collect()
+    tables.into_iter().zip(reports).map(outcome).collect()
+}
+
+/// A table whose cells have been read, possibly with errors.
+struct Table<'a> {
+    def: &'a TableDef,
+    grid: Arc<Grid>,
+    headings: Headings,
+    rows: Vec<Vec<Datum>>,
+    /// Indices of the rows that have a valid key, in ascending order of their keys.
+    by_key: Vec<usize>,
+}
+
+impl<'a> Table<'a> {
+    fn read(spec: &'a TableSpec, inputs: &dyn Inputs, report: &mut Report) -> Option<Table<'a>> {
+        let grid = inputs.table(&spec.from, spec.sheet.as_deref());
+        let grid = grid.map_err(|problem| report.error(problem)).ok()?;
+        let headings = headings::find(spec, &grid, report)?;
+        let rows = rows::read(spec, &grid, &headings, report)?;
+        let key = |row: usize| rows[row].get(spec.def.key).filter(|key| **key != Datum::Empty);
+        let mut by_key: Vec<usize> = (0..rows.len()).filter(|row| key(*row).is_some()).collect();
+        by_key.sort_by_key(|row| key(*row));
+        let table = Table { def: &spec.def, grid, headings, rows, by_key };
+        table.check_keys(report);
+        Some(table)
+    }
+
+    fn key(&self, row: usize) -> &Datum {
+        &self.rows[row][self.def.key]
+    }
+
+    /// Whether every row's key is known, so that a value which is not among them is a dangling reference.
+    fn has_all_keys(&self) -> bool {
+        self.by_key.len() == self.grid.row_count() - self.headings.first_row
+    }
+
+    fn cell_error(
+        &self,
+        (row, column): (usize, usize),
+        report: &mut Report,
+        describe: impl FnOnce() -> Mismatch,
+    ) {
+        let row = self.grid.row(self.headings.first_row + row);
+        report.row_error(&self.grid, &row, self.headings.sources.get(column), describe);
+    }
+
+    fn check_keys(&self, report: &mut Report) {
+        for same in self.by_key.chunk_by(|a, b| self.key(*a) == self.key(*b)) {
+            for row in &same[1..] {
+                self.cell_error((*row, self.def.key), report, || {
+                    let key = text_of(&self.def.columns[self.def.key].ty.kind, self.key(*row));
+                    let first =
+                        self.grid.row_name(&self.grid.row(self.headings.first_row + same[0]));
+                    Mismatch::new(&key, format!("is already the key of {first}"))
+                        .help("give each row its own key")
+                });
+            }
+        }
+    }
+
+    fn check_references(
+        &self,
+        tables: &[Option<Table<'_>>],
+        loot: &BTreeSet<String>,
+        report: &mut Report,
+    ) {
+        for (index, column) in self.def.columns.iter().enumerate() {
+            // `None` stands for the loot tables.
+            let target = match &column.references {
+                Some(Reference::Loot) => None,
+                Some(Reference::Table(name)) => {
+                    match tables.iter().flatten().find(|table| table.def.name == *name) {
+                        Some(table) if table.has_all_keys() => Some(table),
+                        // The target has reported its own errors.
+                        _ => continue,
+                    }
+                }
+                _ => continue,
+            };
+            let exists = |value: &Datum| match (target, value) {
+                (Some(table), _) => {
+                    table.by_key.binary_search_by(|row| table.key(*row).cmp(value)).is_ok()
+                }
+                (None, Datum::Text(name)) => loot.contains(name),
+                (None, _) => false,
+            };
+            for (row, values) in self.rows.iter().enumerate() {
+                let values = match &values[index] {
+                    Datum::Empty => &[],
+                    Datum::List(items) => &items[..],
+                    value => std::slice::from_ref(value),
+                };
+                for value in values.iter().filter(|value| !exists(value)) {
+                    self.cell_error((row, index), report, || {
+                        dangling(&text_of(&column.ty.kind, value), target, loot)
+                    });
+                }
+            }
+        }
+    }
+}
+
+fn dangling(value: &str, target: Option<&Table<'_>>, loot: &BTreeSet<String>) -> Mismatch {
+    let Some(table) = target else {
+        let help = did_you_mean(value, loot.iter().map(String::as_str));
+        return Mismatch { help, ..Mismatch::new(value, "is not a loot table") };
+    };
+    let keys = table.by_key.iter().filter_map(|row| match table.key(*row) {
+        Datum::Text(key) => Some(key.as_str()),
+        _ => None,
+    });
+    let predicate = format!("is not a key of the table `{}`", table.def.name);
+    Mismatch { help: did_you_mean(value, keys), ..Mismatch::new(value, predicate) }
+}
+
+fn text_of(kind: &Kind, value: &Datum) -> String {
+    match value {
+        Datum::Raw(raw) => shown(kind, *raw),
+        Datum::Text(text) => text.clone(),
+        _ => String::new(),
+    }
 }

@@ -10,11 +10,12 @@
 //! bound time and memory for any input.
 
 mod beside;
+mod declaration;
 mod document;
 mod leaves;
 mod minecraft;
 mod naming;
-mod number;
+mod records;
 mod report;
 pub mod sheet;
 mod source;
@@ -23,10 +24,12 @@ mod tests;
 mod values;
 
 pub use beside::ruleset;
+pub use declaration::{Declaration, declaration};
 pub use document::{DOCUMENT_BYTES_MAX, DocumentError, NESTING_MAX, NODE_COUNT_MAX};
 pub use leaves::leaves;
 pub use minecraft::{ATOM_COUNT_MAX, CASE_COUNT_MAX, TRIGGERED_COUNT_MAX, loot_tables};
 pub use naming::word;
+pub use records::records;
 pub use report::{Effect, Fate, Item, Report};
 pub use values::{LINE_COUNT_MAX, suggest, values};
 

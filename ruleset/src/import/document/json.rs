@@ -1,15 +1,24 @@
 //! A JSON parser that keeps source positions, exact numbers and repeated keys, unlike a data-binding parser.
 //! It accepts comments and trailing commas, which are common in game files.
 
-use super::{NESTING_MAX, NODE_COUNT_MAX, Node, Value};
+use super::{NESTING_MAX, NODE_COUNT_MAX, Node, Sink, Value};
 use crate::import::report::Place;
 
 type Refused = (Place, String);
 
 /// The value and how many nodes it has.
 pub(super) fn read(text: &str) -> Result<(Node, usize), Refused> {
+    parse(text, None)
+}
+
+/// The outermost value without its items, which go to `sink`. The limit on nodes applies to each item.
+pub(in crate::import) fn stream<'a>(text: &'a str, sink: Sink<'a>) -> Result<Node, Refused> {
+    parse(text, Some(sink)).map(|(root, _)| root)
+}
+
+fn parse<'a>(text: &'a str, sink: Option<Sink<'a>>) -> Result<(Node, usize), Refused> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    let mut reader = Reader { rest: text.chars().peekable(), place: Place::START, nodes: 0 };
+    let mut reader = Reader { rest: text.chars().peekable(), place: Place::START, nodes: 0, sink };
     let root = reader.value(0)?;
     match reader.peek() {
         None => Ok((root, reader.nodes)),
@@ -28,6 +37,7 @@ struct Reader<'a> {
     rest: std::iter::Peekable<std::str::Chars<'a>>,
     place: Place,
     nodes: usize,
+    sink: Option<Sink<'a>>,
 }
 
 impl Reader<'_> {
@@ -120,7 +130,11 @@ impl Reader<'_> {
                 return Err(self.expected("`:`"));
             }
             self.next();
-            entries.push((key, self.value(depth + 1)?));
+            let node = self.value(depth + 1)?;
+            match &mut self.sink {
+                Some(sink) if depth == 0 => sink(Some(key), node).map(|()| self.nodes = 0)?,
+                _ => entries.push((key, node)),
+            }
             match self.peek() {
                 Some(',') => {
                     self.next();
@@ -143,7 +157,11 @@ impl Reader<'_> {
             return Ok(Value::List(nodes));
         }
         loop {
-            nodes.push(self.value(depth + 1)?);
+            let node = self.value(depth + 1)?;
+            match &mut self.sink {
+                Some(sink) if depth == 0 => sink(None, node).map(|()| self.nodes = 0)?,
+                _ => nodes.push(node),
+            }
             match self.peek() {
                 Some(',') => {
                     self.next();

@@ -1,9 +1,9 @@
 //! A document as a tree in which every value has its source position.
 
-mod json;
+pub(super) mod json;
 mod lines;
 mod toml;
-mod yaml;
+pub(super) mod yaml;
 
 use super::report::Place;
 
@@ -13,6 +13,9 @@ pub const DOCUMENT_BYTES_MAX: usize = 1 << 20;
 pub const NESTING_MAX: usize = 32;
 /// Values of one document, aliases counted as often as they are used.
 pub const NODE_COUNT_MAX: usize = 100_000;
+
+/// Receives each value of the outermost list or map, with its key, instead of the tree. An error ends reading.
+type Sink<'a> = &'a mut dyn FnMut(Option<String>, Node) -> Result<(), (Place, String)>;
 
 /// A document that cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -2,14 +2,21 @@
 //! are explicit here: numbers stay text, keys may repeat, aliases are copied and counted, merge
 //! keys are merged, and unknown tags and a second document are rejected.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 
-use saphyr_parser::{Event, Marker, Parser, ScalarStyle, Span, Tag};
+use saphyr_parser::{Event, Marker, Parser, ScalarStyle, ScanError, Span, Tag};
 
-use super::{NESTING_MAX, NODE_COUNT_MAX, Node, Value};
+use super::{NESTING_MAX, NODE_COUNT_MAX, Node, Sink, Value};
 use crate::import::report::Place;
 
 type Refused = (Place, String);
+
+/// Most memory for the copies of anchored values, which aliases can multiply.
+const COPIED_BYTES_MAX: usize = 256 << 20;
+/// Most characters that the parser may read ahead. It holds all tokens of a `[…]` or `{…}` that could be a
+/// key, at about 100 bytes each.
+const LOOKAHEAD_MAX: usize = 2 << 20;
 
 /// A list or a map that is not complete yet.
 struct Open {
@@ -19,25 +26,62 @@ struct Open {
     key: Option<String>,
 }
 
-struct Reader {
+struct Reader<'a> {
     open: Vec<Open>,
     /// Complete values by anchor, with how many nodes each has.
     anchors: BTreeMap<usize, (Node, usize)>,
     root: Option<Node>,
     nodes: usize,
+    copied_bytes: usize,
+    sink: Option<Sink<'a>>,
 }
 
 /// The value and how many nodes it has. Linear in the text and the nodes.
 pub(super) fn read(text: &str) -> Result<(Node, usize), Refused> {
-    let mut reader = Reader { open: Vec::new(), anchors: BTreeMap::new(), root: None, nodes: 0 };
+    parse(Parser::new_from_str(text), None)
+}
+
+/// The outermost value without its items, which go to `sink`. The limit on nodes applies to each item.
+pub(in crate::import) fn stream(text: &str, sink: Sink<'_>) -> Result<Node, Refused> {
+    // The parser would take a NUL for the end of the text.
+    if let Some((before, _)) = text.split_once('\0') {
+        let line = u32::try_from(before.split('\n').count()).unwrap_or(u32::MAX);
+        return Err((Place { line, column: 0 }, "the line contains a NUL character".to_owned()));
+    }
+    let ahead = Cell::new(0);
+    let chars = text.chars().take_while(|_| ahead.replace(ahead.get() + 1) < LOOKAHEAD_MAX);
+    let events = Parser::new_from_iter(chars).map(|event| {
+        if ahead.replace(0) <= LOOKAHEAD_MAX {
+            return event;
+        }
+        let marker = event.map_or_else(|error| *error.marker(), |(_, span)| span.start);
+        let reason = format!(
+            "a single value or `[…]` exceeds the limit of {LOOKAHEAD_MAX} characters; use block style or JSON"
+        );
+        Err(ScanError::new(marker, reason))
+    });
+    parse(events, Some(sink)).map(|(root, _)| root)
+}
+
+fn parse<'t>(
+    events: impl Iterator<Item = Result<(Event<'t>, Span), ScanError>>,
+    sink: Option<Sink<'_>>,
+) -> Result<(Node, usize), Refused> {
+    let (open, anchors) = (Vec::new(), BTreeMap::new());
+    let mut reader = Reader { open, anchors, root: None, nodes: 0, copied_bytes: 0, sink };
     let mut documents = 0;
-    for event in Parser::new_from_str(text) {
+    for event in events {
         let (event, span) =
             event.map_err(|error| (place(*error.marker()), error.info().to_owned()))?;
         if let Event::DocumentStart(_) = event {
             documents += 1;
             if documents > 1 {
-                let reason = "a second document begins here; import one at a time".to_owned();
+                let advice = if reader.sink.is_some() {
+                    "make each a list item"
+                } else {
+                    "import one at a time"
+                };
+                let reason = format!("a second document begins here; {advice}");
                 return Err((place(span.start), reason));
             }
             continue;
@@ -53,7 +97,7 @@ fn place(marker: Marker) -> Place {
     Place { line: number(marker.line()), column: number(marker.col().saturating_add(1)) }
 }
 
-impl Reader {
+impl Reader<'_> {
     fn event(&mut self, event: Event<'_>, span: Span) -> Result<(), Refused> {
         let at = place(span.start);
         match event {
@@ -90,7 +134,8 @@ impl Reader {
                     let reason = format!("with its aliases more than {NODE_COUNT_MAX} values");
                     return Err((at, reason));
                 }
-                let mut node = known.clone();
+                let mut node =
+                    copy(known, &mut self.copied_bytes).map_err(|reason| (at, reason))?;
                 renumber(&mut node, &mut self.nodes, at);
                 self.done(node, 0)
             }
@@ -141,7 +186,13 @@ impl Reader {
         if anchor > 0 {
             let mut count = 0;
             node.walk(&mut |_| count += 1);
-            self.anchors.insert(anchor, (node.clone(), count));
+            let copy =
+                copy(&node, &mut self.copied_bytes).map_err(|reason| (node.place, reason))?;
+            self.anchors.insert(anchor, (copy, count));
+        }
+        if let (Some(sink), [outermost]) = (&mut self.sink, &mut self.open[..]) {
+            self.nodes = 0;
+            return sink(outermost.key.take(), node);
         }
         match self.open.last_mut() {
             None => self.root = Some(node),
@@ -164,6 +215,18 @@ impl Reader {
             }
             _ => Ok(()),
         }
+    }
+}
+
+/// Clones a value, and adds its size to `copied_bytes`.
+fn copy(node: &Node, copied_bytes: &mut usize) -> Result<Node, String> {
+    node.walk(&mut |one| {
+        let keys: usize = one.entries().iter().map(|(key, _)| key.len()).sum();
+        *copied_bytes += size_of::<Node>() + keys + one.text().or(one.number()).map_or(0, str::len);
+    });
+    match *copied_bytes > COPIED_BYTES_MAX {
+        true => Err(format!("anchors and aliases exceed the limit of {COPIED_BYTES_MAX} bytes")),
+        false => Ok(node.clone()),
     }
 }
 

@@ -7,9 +7,9 @@
 use super::cond::{Cond, LEVEL_MAX};
 use super::provider::Odds;
 use super::{Carry, Chance};
+use crate::data::number::{Exact, decimal};
 use crate::import::document::Node;
 use crate::import::naming::bare;
-use crate::import::number::{Exact, decimal};
 use crate::import::report::Effect;
 
 /// The fields of triggers that are levels of an enchantment, as the game limits them.

@@ -526,7 +526,7 @@ impl<'a> Carry<'a> {
         match self.draws.get(draw) {
             Some(Chance::Share(Share { part, whole })) => {
                 let millionths = u128::from(*part) * 1_000_000 / u128::from(*whole);
-                format!("chance({})", super::number::decimal(millionths as i128))
+                format!("chance({})", crate::data::number::decimal(millionths as i128))
             }
             Some(Chance::Levelled { text, .. }) => text.clone(),
             None => "false".to_owned(),

@@ -1,9 +1,9 @@
 //! Number providers: constant, uniform and binomial.
 
 use super::Carry;
+use crate::data::number::Exact;
 use crate::import::document::{Node, Value};
 use crate::import::naming::bare;
-use crate::import::number::Exact;
 
 /// Largest number that is looked at, either side of zero.
 const NUMBER_MAX: i64 = 1_000_000;

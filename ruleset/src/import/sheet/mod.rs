@@ -10,17 +10,20 @@ mod merge;
 #[cfg(test)]
 mod tests;
 
-pub use amount::Mark;
+pub use crate::data::amount::Mark;
 pub use heading::{Column, score};
 pub use merge::{Change, Merged, merge};
 
 use std::collections::BTreeMap;
 
-use amount::{Amount, parse};
 use heading::Heading;
 
 use super::naming::no_id;
-use super::number::Exact;
+use crate::data::amount::{Amount, parse};
+use crate::data::cell::SPREADSHEET_ERRORS;
+use crate::data::grid::letters;
+use crate::data::is_total;
+use crate::data::number::Exact;
 use crate::lang::limits::{ITEM_COUNT_MAX, TABLE_COUNT_MAX, WEIGHT_SUM_MAX};
 
 /// A sheet as its program saved it.
@@ -193,33 +196,8 @@ pub fn tables(sheet: &Sheet, reading: &Reading) -> Result<Tables, Vec<Question>>
 
 /// `C5`.
 fn place(row: usize, column: usize) -> String {
-    let (mut letters, mut left) = (Vec::new(), column + 1);
-    while left > 0 {
-        left -= 1;
-        letters.push(char::from(b'A' + (left % 26) as u8));
-        left /= 26;
-    }
-    let letters: String = letters.into_iter().rev().collect();
-    format!("{letters}{row}")
+    format!("{}{row}", letters(column))
 }
-
-/// What spreadsheets show where a formula fails.
-const ERRORS: [&str; 7] = ["#N/A", "#REF!", "#VALUE!", "#NAME?", "#DIV/0!", "#NUM!", "#NULL!"];
-
-/// How the sum of a column is called.
-const SUMS: [&str; 11] = [
-    "total",
-    "totals",
-    "sum",
-    "summe",
-    "gesamt",
-    "somme",
-    "suma",
-    "totale",
-    "合計",
-    "合计",
-    "итого",
-];
 
 /// An entry whose amount is not yet one of a whole.
 struct Drawn {
@@ -276,11 +254,7 @@ impl<'a> Reader<'a> {
 
     /// Whether a row is the sum of those above.
     fn is_sum(&self, row: &'a Row, is_last: bool) -> bool {
-        let says = |column| {
-            let cell = self.cell(row, column)?;
-            let word = cell.text.trim().trim_end_matches(':').to_lowercase();
-            Some(SUMS.contains(&word.as_str()))
-        };
+        let says = |column| self.cell(row, column).map(|cell| is_total(&cell.text));
         if self.cell(row, Column::Rolls).is_some() {
             return false;
         }
@@ -329,7 +303,7 @@ impl<'a> Reader<'a> {
                 self.ask(row, column, message, "format the cell as text, and write the name again");
                 return true;
             }
-            if ERRORS.contains(&text) {
+            if SPREADSHEET_ERRORS.contains(&text) {
                 let message = format!("it holds the error {text} instead of a name");
                 self.ask(row, column, message, "mend its formula, or write the name");
                 return true;

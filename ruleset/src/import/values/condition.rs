@@ -1,8 +1,8 @@
 //! Conditions of a document: `all`, `any` and `not` over `field`, `op`, `value`.
 
 use super::{CONDITION, Carry, filled, number, quoted};
+use crate::data::number::Exact;
 use crate::import::document::{Node, Value};
-use crate::import::number::Exact;
 use crate::import::values::mapping::Ty;
 
 /// Where a condition cannot be carried over, and why.

@@ -1,9 +1,9 @@
 //! The mapping file: which path of a document is which parameter, weight or condition.
 
 use super::path::Path;
+use crate::data::number::Exact;
 use crate::import::DocumentError;
 use crate::import::document::{Document, Node};
-use crate::import::number::Exact;
 use crate::lang::is_name;
 
 /// Lines of one mapping.

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use super::number_of;
+use crate::data::number::{Exact, decimal};
 use crate::import::document::{Document, Node, Value};
 use crate::import::naming::{no_id, word};
-use crate::import::number::{Exact, decimal};
 use crate::import::{DocumentError, Input};
 
 /// Parts of the names of maps that look like weights.

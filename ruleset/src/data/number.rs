@@ -7,14 +7,14 @@ const EXPONENT_MAX: i64 = 10_000;
 
 /// `digits × 10^-scale`, without zeros at the end of its fraction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Exact {
+pub(crate) struct Exact {
     digits: i128,
     scale: u32,
 }
 
 /// A text that is not an exact number of a size that can be kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum NumberError {
+pub(crate) enum NumberError {
     #[error("not a number")]
     Malformed,
     #[error("more than {DIGIT_COUNT_MAX} digits")]
@@ -23,7 +23,7 @@ pub(super) enum NumberError {
 
 impl Exact {
     /// Reads a number of JSON, with an exponent or without.
-    pub(super) fn parse(text: &str) -> Result<Exact, NumberError> {
+    pub(crate) fn parse(text: &str) -> Result<Exact, NumberError> {
         let (number, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
         let (negative, number) = match number.strip_prefix('-') {
             Some(number) => (true, number),
@@ -31,7 +31,9 @@ impl Exact {
         };
         let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
         let sound = |text: &str| text.bytes().all(|b| b.is_ascii_digit());
-        if !sound(whole) || !sound(fraction) || whole.len() + fraction.len() == 0 {
+        let power = exponent.strip_prefix(['+', '-']).unwrap_or(exponent);
+        let is_empty = whole.len() + fraction.len() == 0 || power.is_empty();
+        if is_empty || !sound(whole) || !sound(fraction) || !sound(power) {
             return Err(NumberError::Malformed);
         }
         let all = format!("{whole}{fraction}");
@@ -40,7 +42,9 @@ impl Exact {
             return Ok(Exact { digits: 0, scale: 0 });
         }
         let exponent: i64 = exponent.parse().map_err(|_| NumberError::TooLong)?;
-        if significant.len() > DIGIT_COUNT_MAX || exponent.abs() > EXPONENT_MAX {
+        if significant.len() > DIGIT_COUNT_MAX
+            || !(-EXPONENT_MAX..=EXPONENT_MAX).contains(&exponent)
+        {
             return Err(NumberError::TooLong);
         }
         let cut = all.len() - all.trim_end_matches('0').len();
@@ -59,18 +63,18 @@ impl Exact {
     }
 
     /// The number, when it has no fraction and fits.
-    pub(super) fn whole(self) -> Option<i64> {
+    pub(crate) fn whole(self) -> Option<i64> {
         (self.scale == 0).then(|| i64::try_from(self.digits).ok()).flatten()
     }
 
     /// The nearest whole number, halves up.
-    pub(super) fn nearest(self) -> Option<i64> {
+    pub(crate) fn nearest(self) -> Option<i64> {
         let one = 10_i128.pow(self.scale);
         i64::try_from((2 * self.digits + one).div_euclid(2 * one)).ok()
     }
 
     /// `digits × 10^-scale`.
-    pub(super) fn of(mut digits: i128, mut scale: u32) -> Exact {
+    pub(crate) fn of(mut digits: i128, mut scale: u32) -> Exact {
         while scale > 0 && digits % 10 == 0 {
             (digits, scale) = (digits / 10, scale - 1);
         }
@@ -78,12 +82,12 @@ impl Exact {
     }
 
     /// A percentage as a part of 1.
-    pub(super) fn hundredth(self) -> Exact {
+    pub(crate) fn hundredth(self) -> Exact {
         Exact::of(self.digits, self.scale + 2)
     }
 
     /// A part of 1 as a percentage.
-    pub(super) fn hundredfold(self) -> Exact {
+    pub(crate) fn hundredfold(self) -> Exact {
         match self.scale.checked_sub(2) {
             Some(scale) => Exact { scale, ..self },
             None => Exact { digits: self.digits * 10_i128.pow(2 - self.scale), scale: 0 },
@@ -91,19 +95,19 @@ impl Exact {
     }
 
     /// So much of a whole, where that is a whole number above 0.
-    pub(super) fn times(self, whole: u64) -> Option<u64> {
+    pub(crate) fn times(self, whole: u64) -> Option<u64> {
         let (product, one) =
             (self.digits.checked_mul(whole.into())?, 10_i128.checked_pow(self.scale)?);
         u64::try_from(product / one).ok().filter(|part| product % one == 0 && *part > 0)
     }
 
     /// How many digits follow the point.
-    pub(super) fn scale(self) -> u32 {
+    pub(crate) fn scale(self) -> u32 {
         self.scale
     }
 
     /// In units of `10^-scale`, cut toward zero where it has more digits.
-    pub(super) fn units(self, scale: u32) -> Option<i128> {
+    pub(crate) fn units(self, scale: u32) -> Option<i128> {
         match scale.checked_sub(self.scale) {
             Some(more) => self.digits.checked_mul(10_i128.checked_pow(more)?),
             None => Some(self.digits / 10_i128.pow(self.scale - scale)),
@@ -111,7 +115,7 @@ impl Exact {
     }
 
     /// In units of `10^-scale`, the nearest where it has more digits.
-    pub(super) fn rounded(self, scale: u32) -> Option<i128> {
+    pub(crate) fn rounded(self, scale: u32) -> Option<i128> {
         match self.scale.checked_sub(scale) {
             None | Some(0) => self.units(scale),
             Some(fewer) => {
@@ -135,7 +139,7 @@ impl std::fmt::Display for Exact {
 }
 
 /// `units × 10^-6` as a literal of the language.
-pub(super) fn decimal(units: i128) -> String {
+pub(crate) fn decimal(units: i128) -> String {
     let (sign, size) = (if units < 0 { "-" } else { "" }, units.unsigned_abs());
     let fraction = format!("{:06}", size % 1_000_000);
     let fraction = fraction.trim_end_matches('0');
@@ -167,7 +171,7 @@ mod tests {
             assert_eq!(Exact::parse(text), Err(NumberError::TooLong), "{text}");
         }
         assert!(Exact::parse(&"9".repeat(30)).is_ok());
-        for text in ["", ".", "x", "1x", "--1"] {
+        for text in ["", ".", "x", "1x", "--1", "0eggs", "0e"] {
             assert_eq!(Exact::parse(text), Err(NumberError::Malformed), "{text}");
         }
     }

@@ -1,0 +1,123 @@
+//! Splits CSV and TSV into cells.
+//!
+//! The `csv` crate accepts any input: it drops misplaced quotation marks, and lets an unclosed one swallow the
+//! following rows. This reader reports those instead.
+
+use std::borrow::Cow;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use cairn_ruleset::data::{CellKind, Grid, Layout, Problem};
+
+use super::Decoded;
+
+/// The possible separators, in order of preference.
+const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
+/// The number of rows from which the separator is chosen.
+const SAMPLE_ROWS: usize = 200;
+
+/// The cells of delimited text. A first line such as `sep=;` names the separator. Otherwise it is the one with
+/// the highest `score` for the first rows, and among equals the one that splits them most evenly.
+///
+/// # Errors
+/// If a quotation mark is misplaced, or the table exceeds a limit.
+pub fn delimited(
+    file: &str,
+    decoded: &Decoded<'_>,
+    score: &dyn Fn(&Grid) -> usize,
+) -> Result<Grid, Problem> {
+    let text: Cow<'_, str> = match decoded.text.contains('\r') {
+        true => decoded.text.replace("\r\n", "\n").replace('\r', "\n").into(),
+        false => Cow::Borrowed(&decoded.text),
+    };
+    let named = SEPARATORS
+        .into_iter()
+        .find_map(|one| Some((one, text.strip_prefix(&format!("sep={one}\n"))?)));
+    let is_tsv = file.to_ascii_lowercase().ends_with(".tsv");
+    let rank = |(index, separator): &(usize, char)| {
+        // An error is reported below, if this separator is chosen.
+        let (sample, _) = split(file, &text, *separator, 1, SAMPLE_ROWS);
+        let shape = shape(&sample);
+        (score(&sample), is_tsv && *separator == '\t' && shape.0 > 0, shape, Reverse(*index))
+    };
+    let (separator, body, line) = match named {
+        Some((separator, body)) => (separator, body, 2),
+        None => (
+            SEPARATORS.into_iter().enumerate().max_by_key(rank).map_or(',', |best| best.1),
+            &*text,
+            1,
+        ),
+    };
+    let (mut grid, outcome) = split(file, body, separator, line, usize::MAX);
+    if let Some(encoding) = decoded.guessed {
+        grid.set_guessed_encoding(encoding);
+    }
+    outcome.map(|()| grid)
+}
+
+/// Of the rows with several fields: their number, the number with the commonest width, and that width.
+fn shape(grid: &Grid) -> (usize, Option<(usize, usize)>) {
+    let mut counts: BTreeMap<usize, usize> = BTreeMap::new();
+    for row in grid.rows().filter(|row| row.width > 1) {
+        *counts.entry(row.width).or_default() += 1;
+    }
+    (counts.values().sum(), counts.into_iter().map(|(width, count)| (count, width)).max())
+}
+
+/// The first `rows_max` rows, up to the first error. `line` is the number of the first line.
+fn split(
+    file: &str,
+    mut rest: &str,
+    separator: char,
+    mut line: u32,
+    rows_max: usize,
+) -> (Grid, Result<(), Problem>) {
+    let mut grid = Grid::new(file, Layout::Delimited(separator));
+    let mut number = 0;
+    while !rest.is_empty() && grid.row_count() < rows_max {
+        number += 1;
+        grid.start_row(number, line);
+        for column in 0.. {
+            let Some((text, after)) = field(rest, separator) else {
+                let problem =
+                    Problem::error(file, format!("row {number}: a quotation mark is not closed"))
+                        .at(line, column as u32 + 1)
+                        .help("close or remove it; inside quotes, write a quotation mark twice");
+                return (grid, Err(problem));
+            };
+            if let Err(problem) = grid.push(column, CellKind::Text, &text) {
+                return (grid, Err(problem));
+            }
+            line += text.bytes().filter(|byte| *byte == b'\n').count() as u32;
+            rest = after.get(1..).unwrap_or("");
+            if !after.starts_with(separator) {
+                break;
+            }
+        }
+        line += 1;
+    }
+    (grid, Ok(()))
+}
+
+/// The first field, and the text from the separator or line break after it. `None` if its quotes are malformed.
+fn field(text: &str, separator: char) -> Option<(Cow<'_, str>, &str)> {
+    let end = text.bytes().position(|byte| byte == b'\n' || char::from(byte) == separator);
+    let (plain, after_plain) = text.split_at(end.unwrap_or(text.len()));
+    let Some(inner) = text.trim_start_matches(' ').strip_prefix('"') else {
+        return Some((plain.into(), after_plain));
+    };
+    let mut close = inner.find('"')?;
+    while inner[close + 1..].starts_with('"') {
+        close += 2 + inner[close + 2..].find('"')?;
+    }
+    let (quoted, after) = (&inner[..close], inner[close + 1..].trim_start_matches(' '));
+    if after.is_empty() || after.starts_with([separator, '\n']) {
+        let text =
+            if quoted.contains('"') { quoted.replace("\"\"", "\"").into() } else { quoted.into() };
+        return Some((text, after));
+    }
+    // `"Big" sword` is an unquoted field, but `"a "b" c"` is a quoted one with unescaped quotes inside.
+    let is_unquoted = after.len() > after_plain.len()
+        && (separator == '\t' || !(plain.trim_end().ends_with('"') || quoted.ends_with('\\')));
+    is_unquoted.then_some((plain.into(), after_plain))
+}

@@ -1,0 +1,222 @@
+//! Reads the sheets of a workbook, cell by cell.
+
+use std::fmt::Display;
+use std::io::{Cursor, Read as _};
+
+use cairn_ruleset::data::{CellKind, Grid, Layout, Problem};
+use calamine::{Data, Reader, SheetType, SheetVisible, Xls, XlsOptions, Xlsb, Xlsx};
+use zip::ZipArchive;
+
+use super::ods;
+
+/// Largest sum of a workbook's unpacked parts, and of its sheets' cells in memory.
+const UNPACKED_BYTES_MAX: usize = 256 << 20;
+/// Most cells of an `.xls` file, whose reader also stores the empty cells between the others.
+const XLS_CELLS_MAX: usize = 4_000_000;
+
+const ZIP_MAGIC: &[u8] = b"PK\x03\x04";
+/// The start of a file of Excel before 2007, or of an encrypted workbook.
+const XLS_MAGIC: &[u8] = &[0xd0, 0xcf, 0x11, 0xe0];
+
+/// Whether the bytes start like a workbook.
+#[must_use]
+pub fn is_workbook(bytes: &[u8]) -> bool {
+    bytes.starts_with(ZIP_MAGIC) || bytes.starts_with(XLS_MAGIC)
+}
+
+/// The sheet with this title, or without a title every visible sheet. Reads XLSX, ODS, XLSB and XLS.
+///
+/// # Errors
+/// If the workbook is damaged or over a limit, or has no such sheet.
+pub fn workbook(file: &str, bytes: &[u8], title: Option<&str>) -> Result<Vec<Grid>, Problem> {
+    let mut sheets =
+        Sheets { file, wanted: title, titles: Vec::new(), grids: Vec::new(), size_bytes: 0 };
+    if bytes.starts_with(XLS_MAGIC) {
+        xls(bytes, &mut sheets)?;
+    } else {
+        let mut archive =
+            ZipArchive::new(Cursor::new(bytes)).map_err(|error| unreadable(file, error))?;
+        if unpacks_to_more_than(&mut archive, UNPACKED_BYTES_MAX as u64) {
+            return Err(too_large(file));
+        }
+        if archive.index_for_name("xl/workbook.bin").is_some() {
+            xlsb(bytes, &mut sheets)?;
+        } else if let Ok(content) = archive.by_name("content.xml") {
+            ods::read(content, &mut sheets)?;
+        } else {
+            xlsx(bytes, &mut sheets)?;
+        }
+    }
+    match title {
+        Some(title) if sheets.grids.is_empty() => Err(Problem::error(
+            file,
+            format!("the workbook has no sheet {title:?}"),
+        )
+        .help(format!("its sheets are {}", listed(sheets.titles.iter().map(String::as_str))))),
+        _ => Ok(sheets.grids),
+    }
+}
+
+/// Collects the wanted sheets.
+pub(super) struct Sheets<'a> {
+    pub(super) file: &'a str,
+    wanted: Option<&'a str>,
+    titles: Vec<String>,
+    grids: Vec<Grid>,
+    size_bytes: usize,
+}
+
+impl Sheets<'_> {
+    /// An empty grid for the sheet, if it is wanted.
+    pub(super) fn start(&mut self, title: &str, is_visible: bool) -> Result<Option<Grid>, Problem> {
+        self.count(size_of::<Grid>() + title.len())?;
+        self.titles.push(title.to_owned());
+        let is_wanted = self.wanted.map_or(is_visible, |wanted| wanted == title);
+        Ok(is_wanted.then(|| Grid::new(self.file, Layout::Workbook(title.to_owned()))))
+    }
+
+    pub(super) fn add(&mut self, grid: Grid) -> Result<(), Problem> {
+        self.count(grid.size_bytes())?;
+        self.grids.push(grid);
+        Ok(())
+    }
+
+    fn count(&mut self, bytes: usize) -> Result<(), Problem> {
+        self.size_bytes += bytes;
+        if self.size_bytes > UNPACKED_BYTES_MAX { Err(too_large(self.file)) } else { Ok(()) }
+    }
+
+    /// Calls `read` with the title of each wanted worksheet of a book that calamine has opened.
+    fn read_each(
+        &mut self,
+        all: Vec<calamine::Sheet>,
+        mut read: impl FnMut(&str, &mut Filler) -> Result<(), Problem>,
+    ) -> Result<(), Problem> {
+        for sheet in all.iter().filter(|sheet| sheet.typ == SheetType::WorkSheet) {
+            if let Some(grid) = self.start(&sheet.name, sheet.visible == SheetVisible::Visible)? {
+                let mut filler = Filler { grid, row: None };
+                read(&sheet.name, &mut filler)?;
+                self.add(filler.grid)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Adds calamine's cells to a grid.
+struct Filler {
+    grid: Grid,
+    row: Option<u32>,
+}
+
+impl Filler {
+    fn push(
+        &mut self,
+        (row, column): (u32, u32),
+        value: Data,
+        has_formula: bool,
+    ) -> Result<(), Problem> {
+        let (kind, text) = match value {
+            Data::Empty if has_formula => (CellKind::Formula, "=".to_owned()),
+            Data::Empty => return Ok(()),
+            Data::String(text) => (CellKind::Text, text),
+            Data::Int(value) => (CellKind::Number, value.to_string()),
+            Data::Float(value) => (CellKind::Number, number(value)),
+            Data::Bool(value) => (CellKind::Bool, value.to_string()),
+            Data::DateTime(date) if date.is_datetime() && (1.0..3e6).contains(&date.as_f64()) => {
+                let (year, month, day, ..) = date.to_ymd_hms_milli();
+                (CellKind::Date, format!("{year}-{month:02}-{day:02}"))
+            }
+            Data::DateTime(time) => (CellKind::Date, format!("{time} days")),
+            Data::DateTimeIso(text) | Data::DurationIso(text) => (CellKind::Date, text),
+            Data::Error(error) => (CellKind::Error, error.to_string()),
+        };
+        if self.row.replace(row) != Some(row) {
+            self.grid.start_row(row.saturating_add(1), row.saturating_add(1));
+        }
+        self.grid.push(column as usize, kind, &text)
+    }
+}
+
+fn xlsx(bytes: &[u8], sheets: &mut Sheets<'_>) -> Result<(), Problem> {
+    let file = sheets.file;
+    let damaged = |error| unreadable(file, error);
+    let mut book = Xlsx::new(Cursor::new(bytes)).map_err(damaged)?;
+    sheets.read_each(book.sheets_metadata().to_vec(), |title, filler| {
+        let mut cells = book.worksheet_cells_reader(title).map_err(damaged)?;
+        while let Some(cell) = cells.next_cell_with_formula_metadata().map_err(damaged)? {
+            filler.push(cell.pos, cell.value.into(), cell.formula.is_some())?;
+        }
+        Ok(())
+    })
+}
+
+fn xlsb(bytes: &[u8], sheets: &mut Sheets<'_>) -> Result<(), Problem> {
+    let file = sheets.file;
+    let damaged = |error| unreadable(file, error);
+    let mut book = Xlsb::new(Cursor::new(bytes)).map_err(damaged)?;
+    sheets.read_each(book.sheets_metadata().to_vec(), |title, filler| {
+        let mut cells = book.worksheet_cells_reader(title).map_err(damaged)?;
+        while let Some(cell) = cells.next_cell().map_err(damaged)? {
+            filler.push(cell.get_position(), cell.get_value().clone().into(), false)?;
+        }
+        Ok(())
+    })
+}
+
+fn xls(bytes: &[u8], sheets: &mut Sheets<'_>) -> Result<(), Problem> {
+    let file = sheets.file;
+    let damaged = |error| unreadable(file, error);
+    let mut options = XlsOptions::default();
+    options.max_cells = XLS_CELLS_MAX;
+    let mut book = Xls::new_with_options(Cursor::new(bytes), options).map_err(damaged)?;
+    sheets.read_each(book.sheets_metadata().to_vec(), |title, filler| {
+        let range = book.worksheet_range(title).map_err(damaged)?;
+        let (top, left) = range.start().unwrap_or_default();
+        range.used_cells().try_for_each(|(row, column, value)| {
+            filler.push((top + row as u32, left + column as u32), value.clone(), false)
+        })
+    })
+}
+
+/// A number as a spreadsheet shows it. Calculations leave noise after the 15th digit: 0.1 + 0.2 shows as 0.3.
+pub(super) fn number(value: f64) -> String {
+    let shortest = value.to_string();
+    match shortest.split_once('.') {
+        Some((_, decimals)) if decimals.len() > 6 => {
+            format!("{value:.14e}").parse().unwrap_or(value).to_string()
+        }
+        _ => shortest,
+    }
+}
+
+/// Unpacks the parts to count their bytes, since an archive can understate them. A damaged part is left to its
+/// reader to report.
+fn unpacks_to_more_than(archive: &mut ZipArchive<Cursor<&[u8]>>, mut left: u64) -> bool {
+    (0..archive.len()).any(|index| {
+        let Ok(part) = archive.by_index(index) else { return false };
+        if part.size() > left {
+            return true;
+        }
+        let mut part = part.take(left + 1);
+        let _ = std::io::copy(&mut part, &mut std::io::sink());
+        left = part.limit().saturating_sub(1);
+        part.limit() == 0
+    })
+}
+
+fn too_large(file: &str) -> Problem {
+    let message =
+        format!("the workbook exceeds the limit of {UNPACKED_BYTES_MAX} bytes (256 MiB) unpacked");
+    Problem::error(file, message).help("save the sheet as CSV")
+}
+
+pub(super) fn unreadable(file: &str, reason: impl Display) -> Problem {
+    Problem::error(file, format!("the file is not a readable workbook: {reason}"))
+        .help("save it as .xlsx, .ods or .csv, without a password")
+}
+
+/// The first few titles, separated by commas.
+pub(super) fn listed<'a>(titles: impl Iterator<Item = &'a str>) -> String {
+    titles.take(20).map(|title| format!("{title:?}")).collect::<Vec<_>>().join(", ")
+}

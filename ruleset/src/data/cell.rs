@@ -1,0 +1,286 @@
+//! Gives one cell its type. The spellings are listed in the documentation of [`super`].
+
+use super::amount::{self, Mark, Says};
+use super::grid::{CellKind, Grid, GridCell, Layout, quoted};
+use super::list;
+use super::suggestion::{did_you_mean, folded, listed};
+use crate::content::{CellType, Datum, Kind};
+use crate::ir::EnumDef;
+use crate::value::{self, Value};
+
+/// The values that spreadsheets show for a failed formula.
+pub(crate) const SPREADSHEET_ERRORS: [&str; 7] =
+    ["#N/A", "#REF!", "#VALUE!", "#NAME?", "#DIV/0!", "#NUM!", "#NULL!"];
+/// Significant digits that a spreadsheet keeps of a number.
+const SPREADSHEET_DIGITS_MAX: usize = 15;
+/// From this power of ten, Excel exports only the first six digits of a number.
+const SHORTENED_EXPONENT_MIN: u32 = 11;
+
+const AS_TEXT: &str = "format the cell as text and enter the value again";
+
+/// The reason why a cell does not fit its column.
+#[derive(Debug)]
+pub(crate) struct Mismatch {
+    /// Starts with the value.
+    pub(crate) message: String,
+    pub(crate) help: Option<String>,
+}
+
+impl Mismatch {
+    pub(super) fn new(text: &str, predicate: impl std::fmt::Display) -> Mismatch {
+        Mismatch { message: format!("{} {predicate}", quoted(text)), help: None }
+    }
+
+    pub(super) fn help(self, help: impl Into<String>) -> Mismatch {
+        Mismatch { help: Some(help.into()), ..self }
+    }
+}
+
+/// Parses the cells of one column.
+#[derive(Clone, Copy)]
+pub(crate) struct CellParser<'a> {
+    grid: &'a Grid,
+    ty: &'a CellType,
+    /// The column's decimal mark, if it is known.
+    mark: Option<Mark>,
+}
+
+impl<'a> CellParser<'a> {
+    /// A parser for a column with these cells, which are read only to find a decimal mark.
+    pub(crate) fn new(
+        grid: &'a Grid,
+        ty: &'a CellType,
+        cells: impl Iterator<Item = GridCell<'a>>,
+    ) -> CellParser<'a> {
+        let (mut has_point, mut has_comma) = (false, false);
+        if ty.kind == Kind::Decimal && !ty.is_list {
+            for cell in cells.filter(|cell| cell.kind == CellKind::Text) {
+                match amount::says(cell.text) {
+                    Says::Mark(Mark::Point) => has_point = true,
+                    Says::Mark(Mark::Comma) => has_comma = true,
+                    Says::Nothing | Says::Either => {}
+                }
+            }
+        }
+        let prefers_point = matches!(grid.layout(), Layout::Delimited(',') | Layout::Records);
+        let mark = match (has_point, has_comma) {
+            (false, true) => Some(Mark::Comma),
+            (true, true) => None,
+            (_, false) => (has_point || prefers_point).then_some(Mark::Point),
+        };
+        CellParser { grid, ty, mark }
+    }
+
+    pub(crate) fn parse(&self, cell: GridCell<'_>) -> Result<Datum, Mismatch> {
+        self.check_intact(cell)?;
+        let items: Result<Vec<Datum>, Mismatch> = match cell.kind {
+            _ if !self.ty.is_list || cell.kind == CellKind::Map => {
+                return self.single(cell.kind, cell.text);
+            }
+            CellKind::List => {
+                self.grid.items(cell).map(|item| self.single(item.kind, item.text)).collect()
+            }
+            _ if !self.grid.is_sheet() => {
+                return Err(Mismatch::new(cell.text, "is not a list").help("put it in brackets"));
+            }
+            CellKind::Text => {
+                let (items, has_commas) = list::split(cell.text, &self.ty.kind)?;
+                let parser =
+                    CellParser { mark: self.mark.or(has_commas.then_some(Mark::Point)), ..*self };
+                items.into_iter().map(|item| parser.single(CellKind::Text, item)).collect()
+            }
+            _ => self.single(cell.kind, cell.text).map(|item| vec![item]),
+        };
+        items.map(Datum::List)
+    }
+
+    /// Rejects a cell that no longer holds the value that was entered.
+    fn check_intact(&self, GridCell { kind, text, .. }: GridCell<'_>) -> Result<(), Mismatch> {
+        let mismatch = |message: &str, help: &str| {
+            Err(Mismatch { message: message.to_owned(), help: Some(help.to_owned()) })
+        };
+        let digits = || text.trim_start_matches(['-', '0', '.']).matches(char::is_numeric).count();
+        let is_error =
+            kind == CellKind::Error || (self.grid.is_sheet() && SPREADSHEET_ERRORS.contains(&text));
+        match (kind, self.grid.guessed_encoding()) {
+            _ if is_error => {
+                Err(Mismatch::new(text, "is a spreadsheet error").help("fix its formula"))
+            }
+            (CellKind::Date, _) => {
+                let example = match self.ty.kind {
+                    Kind::Instant => ", with a time zone: 2026-12-24T18:00:00Z",
+                    Kind::Duration => ", with units: 1h30m",
+                    _ => "; spreadsheets turn `1-2` or `MAR1` into a date",
+                };
+                Err(Mismatch::new(text, "is a spreadsheet date or time")
+                    .help(format!("{AS_TEXT}{example}")))
+            }
+            (CellKind::Formula, _) => mismatch(
+                "the formula has no saved result",
+                "open the workbook in a spreadsheet application and save it",
+            ),
+            (CellKind::Number, _) if self.grid.is_sheet() && digits() > SPREADSHEET_DIGITS_MAX => {
+                let predicate = format!(
+                    "has more than the {SPREADSHEET_DIGITS_MAX} digits that a spreadsheet keeps"
+                );
+                Err(Mismatch::new(text, predicate).help(AS_TEXT))
+            }
+            (_, Some(encoding)) if !text.is_ascii() => {
+                let predicate =
+                    format!("is the text in {encoding}, but the file's encoding is unknown");
+                Err(Mismatch::new(text, predicate).help("save the file as UTF-8"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn single(&self, kind: CellKind, text: &str) -> Result<Datum, Mismatch> {
+        let message = match kind {
+            CellKind::List => Some("the value is a list, but the column is not"),
+            CellKind::Map => Some("the value is a map; declare a column for each of its fields"),
+            CellKind::Nested => Some("an item is null, a list or a map"),
+            _ => (text.is_empty() && self.ty.kind != Kind::Text).then_some("an item is empty"),
+        };
+        if let Some(message) = message {
+            return Err(Mismatch { message: message.to_owned(), help: None });
+        }
+        let raw = match &self.ty.kind {
+            Kind::Bool => boolean(text)?,
+            Kind::Int | Kind::Decimal => self.number(kind, text)?,
+            Kind::Duration => value::parse_duration(text).map_err(|_| {
+                Mismatch::new(text, "is not a duration")
+                    .help("write whole numbers with units, such as 90s, 1h30m or 250ms")
+            })?,
+            Kind::Instant => instant(text)?,
+            Kind::Enum(of) => variant(of, text)?,
+            _ => return self.text(kind, text),
+        };
+        if (self.ty.min..=self.ty.max).contains(&raw) {
+            return Ok(Datum::Raw(raw));
+        }
+        let (min, max) = (shown(&self.ty.kind, self.ty.min), shown(&self.ty.kind, self.ty.max));
+        Err(Mismatch::new(text, format!("is outside the range {min} to {max}"))
+            .help("change the value, or widen the column's `range`"))
+    }
+
+    fn text(&self, kind: CellKind, text: &str) -> Result<Datum, Mismatch> {
+        let is_whole = kind == CellKind::Number && !text.contains('.');
+        if kind != CellKind::Text && !(is_whole && self.grid.is_sheet()) {
+            let ty = if kind == CellKind::Bool { "boolean" } else { "number" };
+            let help = if self.grid.is_sheet() { AS_TEXT } else { "put it in quotes" };
+            return Err(Mismatch::new(text, format!("is a {ty}, not text")).help(help));
+        }
+        if text.contains('\0') {
+            return Err(Mismatch::new(text, "contains a NUL character").help("remove it"));
+        }
+        if self.ty.kind == Kind::Symbol && !value::is_id(text) {
+            return Err(Mismatch::new(text, "is not a symbol")
+                .help("a symbol has 1 to 128 bytes of visible text; otherwise use `type = text`"));
+        }
+        Ok(Datum::Text(text.to_owned()))
+    }
+
+    fn number(&self, kind: CellKind, text: &str) -> Result<i64, Mismatch> {
+        let is_int = self.ty.kind == Kind::Int;
+        let unsigned = text.trim_start_matches(['-', '+']).as_bytes();
+        if kind == CellKind::Number && matches!(unsigned, [b'0', b'0'..=b'9', ..]) {
+            return Err(Mismatch::new(text, "is octal in YAML 1.1 and decimal in YAML 1.2")
+                .help("remove the leading zeros"));
+        }
+        if is_int && let Ok(number) = text.parse() {
+            return Ok(number);
+        }
+        let mark = if kind == CellKind::Number { Mark::Point } else { self.mark_of(text)? };
+        let wanted = if is_int { "is not a whole number" } else { "is not a number" };
+        let amount = amount::parse(text, mark).filter(|amount| !(is_int && amount.is_percent));
+        let amount = amount.ok_or_else(|| Mismatch::new(text, wanted))?;
+        let exponent = text.split_once(['e', 'E']).and_then(|(_, power)| power.parse::<u32>().ok());
+        if kind == CellKind::Text && exponent.is_some_and(|power| power >= SHORTENED_EXPONENT_MIN) {
+            return Err(Mismatch::new(text, "may have lost digits in a spreadsheet's export")
+                .help("write all its digits"));
+        }
+        let exact = if amount.is_percent { amount.exact.hundredth() } else { amount.exact };
+        let scale = if is_int { 0 } else { 6 };
+        if exact.scale() > scale {
+            return Err(match is_int {
+                true => Mismatch::new(text, wanted).help("round it, or use `type = decimal`"),
+                false => Mismatch::new(text, format!("has {} decimals, limit 6", exact.scale()))
+                    .help("round it in the source, for example with ROUND(…, 6)"),
+            });
+        }
+        let raw = exact.units(scale).and_then(|units| i64::try_from(units).ok());
+        raw.ok_or_else(|| Mismatch::new(text, "is too large for the column's type"))
+    }
+
+    /// The decimal mark of a number that is written as text.
+    fn mark_of(&self, text: &str) -> Result<Mark, Mismatch> {
+        let own = if text.contains(',') { Mark::Comma } else { Mark::Point };
+        match amount::says(text) {
+            Says::Nothing => Ok(Mark::Point),
+            Says::Mark(mark) => Ok(mark),
+            Says::Either if self.ty.kind == Kind::Decimal && self.mark == Some(own) => Ok(own),
+            Says::Either if amount::parse(text, own).is_none() => Ok(own),
+            Says::Either => {
+                let whole = text.replace([',', '.'], "");
+                let help = match self.ty.kind {
+                    Kind::Int => format!("write `{whole}` if that is the number"),
+                    _ => format!("write `{whole}`, or add a fourth decimal such as a final 0"),
+                };
+                Err(Mismatch::new(
+                    text,
+                    "is ambiguous: its mark may separate thousands or decimals",
+                )
+                .help(help))
+            }
+        }
+    }
+}
+
+fn boolean(text: &str) -> Result<i64, Mismatch> {
+    let is_any = |words: [&str; 3]| words.iter().any(|word| word.eq_ignore_ascii_case(text));
+    match (is_any(["true", "yes", "1"]), is_any(["false", "no", "0"])) {
+        (false, false) => {
+            Err(Mismatch::new(text, "is not a bool").help("write true, false, yes, no, 1 or 0"))
+        }
+        (is_true, _) => Ok(is_true.into()),
+    }
+}
+
+fn instant(text: &str) -> Result<i64, Mismatch> {
+    match chrono::DateTime::parse_from_rfc3339(text) {
+        Ok(at) if at.timestamp_subsec_nanos() % 1_000_000 == 0 => Ok(at.timestamp_millis()),
+        Ok(_) => Err(Mismatch::new(text, "is more precise than a millisecond")),
+        Err(_) => Err(Mismatch::new(text, "is not an instant")
+            .help("write the date, the time and its offset, such as 2026-12-24T18:00:00Z")),
+    }
+}
+
+fn variant(of: &EnumDef, text: &str) -> Result<i64, Mismatch> {
+    if let Some(index) = of.values.iter().position(|name| name == text) {
+        return Ok(index as i64);
+    }
+    // Other punctuation may carry meaning: `rare+` is not `rare`.
+    let is_plain = text.starts_with(char::is_alphanumeric)
+        && text.ends_with(char::is_alphanumeric)
+        && text.chars().all(|c| c.is_alphanumeric() || matches!(c, ' ' | '_' | '-'));
+    let own = folded(text);
+    let mut alike = (0..).zip(&of.values).filter(|(_, name)| is_plain && folded(name) == own);
+    if let (Some((index, _)), None) = (alike.next(), alike.next()) {
+        return Ok(index);
+    }
+    let names = || of.values.iter().map(String::as_str);
+    let help = did_you_mean(text, names())
+        .unwrap_or_else(|| format!("its values are {}", listed(names().map(quoted))));
+    Err(Mismatch::new(text, format!("is not a value of the enum `{}`", of.name)).help(help))
+}
+
+/// A raw value as the language writes it.
+pub(super) fn shown(kind: &Kind, raw: i64) -> String {
+    match kind {
+        Kind::Decimal => Value::Decimal(raw).to_string(),
+        Kind::Duration => Value::Duration(raw).to_string(),
+        Kind::Instant => Value::Instant(raw).to_string(),
+        Kind::Enum(of) => of.values.get(raw as usize).cloned().unwrap_or_default(),
+        _ => raw.to_string(),
+    }
+}

@@ -1,0 +1,92 @@
+//! Collects the problems of one table, up to a limit.
+
+use std::collections::BTreeMap;
+
+use super::Problem;
+use super::cell::Mismatch;
+use super::grid::{Grid, GridRow, quoted};
+
+/// Most errors that are reported for one column, so that a wrong type does not hide the other columns' errors.
+const COLUMN_ERRORS_MAX: usize = 5;
+/// Most errors that are reported for one table.
+const ERRORS_MAX: usize = 20;
+/// Reading stops after this many errors.
+const COUNTED_MAX: usize = 1_000;
+
+/// The place of a declared column in the source.
+#[derive(Clone, Debug)]
+pub(super) struct Source {
+    pub(super) heading: String,
+    /// `None` for a field that no record has.
+    pub(super) column: Option<usize>,
+}
+
+#[derive(Default)]
+pub(super) struct Report {
+    problems: Vec<Problem>,
+    /// The number of errors by heading; `None` stands for whole rows.
+    counts: BTreeMap<Option<String>, usize>,
+    shown: usize,
+    hidden: usize,
+}
+
+impl Report {
+    pub(super) fn has_errors(&self) -> bool {
+        self.shown > 0
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.shown + self.hidden >= COUNTED_MAX
+    }
+
+    /// Adds an error about the whole table.
+    pub(super) fn error(&mut self, problem: Problem) {
+        if self.shown < ERRORS_MAX {
+            self.shown += 1;
+            self.problems.push(problem);
+        } else {
+            self.hidden += 1;
+        }
+    }
+
+    pub(super) fn warning(&mut self, problem: Problem) {
+        self.problems.push(Problem { is_warning: true, ..problem });
+    }
+
+    /// Adds an error about a row, or about its cell in `source`. `describe` runs only if the error is shown.
+    pub(super) fn row_error(
+        &mut self,
+        grid: &Grid,
+        row: &GridRow<'_>,
+        source: Option<&Source>,
+        describe: impl FnOnce() -> Mismatch,
+    ) {
+        let count = self.counts.entry(source.map(|source| source.heading.clone())).or_default();
+        *count += 1;
+        if *count > COLUMN_ERRORS_MAX || self.shown >= ERRORS_MAX {
+            self.hidden += 1;
+            return;
+        }
+        let Mismatch { message, help } = describe();
+        let mut place = grid.row_name(row);
+        if let Some(source) = source {
+            let noun = if grid.is_sheet() { "column" } else { "field" };
+            place = format!("{place}, {noun} {}", quoted(&source.heading));
+        }
+        let column = source.and_then(|source| source.column);
+        let line = column.and_then(|column| row.cell(column)).map_or(row.line, |cell| cell.line);
+        let column = column.filter(|_| grid.is_sheet()).map_or(0, |column| column as u32 + 1);
+        self.error(Problem { help, ..grid.error(format!("{place}: {message}")).at(line, column) });
+    }
+
+    /// The problems, and a count of those that are not shown.
+    pub(super) fn finish(mut self) -> Vec<Problem> {
+        if let Some(first) = self.problems.first().filter(|_| self.hidden > 0) {
+            let at_least = if self.is_full() { "at least " } else { "" };
+            let errors = if self.hidden == 1 { "error is" } else { "errors are" };
+            let message = format!("{at_least}{} more {errors} not shown", self.hidden);
+            self.problems.push(Problem::error(first.file.clone(), message));
+        }
+        self.problems
+    }
+}
