@@ -50,6 +50,7 @@ pub(crate) fn fetch() -> Result<Programs, String> {
         ("CAIRN_MCS", mcs),
         ("CAIRN_MONO", mono),
         ("CAIRN_PROMTOOL", tools::promtool()?),
+        ("CAIRN_NGINX", tools::nginx()?),
         ("CAIRN_LUA", lua),
         ("CAIRN_CHROMIUM", tools::chromium()?),
     ];

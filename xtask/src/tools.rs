@@ -177,6 +177,21 @@ pub(crate) fn promtool() -> Result<PathBuf, String> {
     Ok(promtool)
 }
 
+/// nginx, which gets its configuration from agents: `CAIRN_NGINX`, then `PATH`, then Debian's package
+/// unpacked below `target/tools`.
+///
+/// # Errors
+/// If it is missing and cannot be fetched.
+pub(crate) fn nginx() -> Result<PathBuf, String> {
+    let [nginx] = compilers("nginx", "nginx", &[], [("CAIRN_NGINX", "nginx")], |into| {
+        let at = into.display();
+        Ok([format!(
+            "LD_LIBRARY_PATH=\"$(echo '{at}'/usr/lib/*-linux-gnu)\" exec '{at}/usr/sbin/nginx' \"$@\""
+        )])
+    })?;
+    Ok(nginx)
+}
+
 /// Lua 5.1, in which Argo CD's health checks are written, and its linter: `CAIRN_LUA` and `CAIRN_LUACHECK`,
 /// then `PATH`, then Debian's packages unpacked below `target/tools`.
 ///

@@ -12,6 +12,7 @@ use cairn_merkle::Digest;
 use cairn_types::channels::Channel;
 use cairn_types::problem::Problem;
 
+use crate::command::BRIDGE;
 use crate::report::names;
 
 /// What a node knows about a channel.
@@ -29,6 +30,8 @@ pub struct Known {
     pub served_by: Vec<String>,
     /// The live nodes that run a release before 0.2.
     pub outdated: Vec<String>,
+    /// The live nodes that serve the channel, or may, and run a release before 0.4.
+    pub without_content: Vec<String>,
     /// The versions that this node holds, or that a live node serves on the channel.
     pub supplied: BTreeSet<Digest>,
     /// The versions that this node is fetching, or has only just begun to search for.
@@ -44,6 +47,9 @@ pub struct Proposal {
     pub expected: u64,
     /// See [`crate::authority::is_scoped`].
     pub is_scoped: bool,
+    /// Whether its version has files, data tables, or text and list parameters. It matters only while
+    /// [`Known::without_content`] has nodes.
+    pub has_content: bool,
 }
 
 /// Why a proposal is not admitted. The channel is unchanged.
@@ -62,10 +68,12 @@ pub enum Refusal {
         nodes: Vec<String>,
     },
     /// Some nodes could not follow the change.
-    #[error("{feature} needs Cairn 0.2 on every agent; not upgraded yet: {}", names(nodes))]
+    #[error("{feature} needs Cairn {release} on every agent; not upgraded yet: {}", names(nodes))]
     Outdated {
         /// What they lack.
         feature: &'static str,
+        /// The first release that has it.
+        release: &'static str,
         /// Their names.
         nodes: Vec<String>,
     },
@@ -142,6 +150,9 @@ impl Known {
         self.check_generation(&directive, proposal.expected, order(base).0)?;
         self.check_fleet(&directive, proposal.is_scoped)?;
         self.check_content(&directive, base)?;
+        if proposal.has_content {
+            self.check_readers(&directive, base)?;
+        }
         let base = predecessor(&directive, base, self.revoked && stored.is_none())?;
         let record = ChannelRecord::following(base, proposal.signed.clone());
         record.check(verify).map_err(invalid)?;
@@ -189,6 +200,32 @@ impl Known {
         })
     }
 
+    /// Refuses to release a version with content to nodes that would reject it. Such a node may join at any
+    /// time, and must not block a rollback or a rollout that is running.
+    fn check_readers(
+        &self,
+        directive: &Directive,
+        base: Option<&ChannelRecord>,
+    ) -> Result<(), Refusal> {
+        let versions = base.map(ChannelRecord::versions).unwrap_or_default();
+        let is_release = match versions.iter().position(|one| one.digest == directive.target.digest)
+        {
+            _ if directive.plan.is_some() || directive.writer == ROLLBACK => false,
+            Some(0) => false,
+            // A bridge rolls back by naming an earlier version.
+            Some(_) => directive.writer != BRIDGE,
+            None => true,
+        };
+        if !is_release || self.without_content.is_empty() {
+            return Ok(());
+        }
+        Err(Refusal::Outdated {
+            feature: "a version with files, data tables, or text and list parameters",
+            release: "0.4",
+            nodes: self.without_content.clone(),
+        })
+    }
+
     fn check_fleet(&self, directive: &Directive, is_scoped: bool) -> Result<(), Refusal> {
         if directive.deleted && !self.served_by.is_empty() {
             return Err(Refusal::InUse { nodes: self.served_by.clone() });
@@ -213,7 +250,9 @@ impl Known {
     pub fn require(&self, feature: &'static str) -> Result<(), Refusal> {
         match self.outdated.is_empty() {
             true => Ok(()),
-            false => Err(Refusal::Outdated { feature, nodes: self.outdated.clone() }),
+            false => {
+                Err(Refusal::Outdated { feature, release: "0.2", nodes: self.outdated.clone() })
+            }
         }
     }
 }
@@ -243,5 +282,47 @@ fn predecessor<'a>(
             "it does not follow the directive of generation {}",
             order(base).0
         ))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_gossip::{BundleRef, Signature};
+
+    use super::*;
+    use crate::command::{Author, Change, ROLLOUT};
+
+    /// The directive that makes a version live after `record`, and the record that results.
+    fn change(
+        record: Option<&ChannelRecord>,
+        version: u8,
+        writer: &'static str,
+    ) -> (Directive, ChannelRecord) {
+        let digest = Digest([version; 32]);
+        let target = BundleRef { digest, version: format!("{version}.0.0"), envelope_bytes: 1 };
+        let author = Author { actor: "test".to_owned(), reason: "test".to_owned(), time_ms: 1 };
+        let now = Channel::of("hunt/prod", record).unwrap();
+        let directive = Change::to(target, writer).directive(&now, &author, None).unwrap();
+        let body = directive.encode().unwrap();
+        let signed = SignedDirective { body, key: [0; 32], signature: Signature::default() };
+        (directive, ChannelRecord::following(record, signed))
+    }
+
+    #[test]
+    fn older_nodes_block_the_release_of_content_but_no_rollback() {
+        let (_, first) = change(None, 1, ROLLOUT);
+        let (_, record) = change(Some(&first), 2, ROLLOUT);
+        let known = Known { without_content: vec!["old-1".to_owned()], ..Known::default() };
+        let check = |known: &Known, version, writer| {
+            known.check_readers(&change(Some(&record), version, writer).0, Some(&record))
+        };
+        for (version, writer) in [(3, ROLLOUT), (3, BRIDGE), (1, ROLLOUT)] {
+            let refusal = check(&known, version, writer).unwrap_err().to_string();
+            assert!(refusal.ends_with("0.4 on every agent; not upgraded yet: old-1"), "{refusal}");
+            assert_eq!(check(&Known::default(), version, writer), Ok(()));
+        }
+        for (version, writer) in [(1, ROLLBACK), (3, ROLLBACK), (1, BRIDGE), (2, "cli freeze")] {
+            assert_eq!(check(&known, version, writer), Ok(()), "{version} by {writer}");
+        }
     }
 }

@@ -36,7 +36,10 @@ fn status(
     let replica = core.replica();
     let directive = directive(replica, name);
     let desired = directive.map_or(0, |directive| directive.generation);
-    let serving = host.serving(name);
+    let (serving, files_fault) = match host.files(name).map(|files| files.report(desired)) {
+        Some((serving, fault)) => (serving.cloned(), fault.cloned()),
+        None => (host.serving(name), None),
+    };
     let active_generation = serving.as_ref().map_or(0, |serving| serving.generation);
     let fault = activation
         .and_then(|activation| activation.rejected.as_ref())
@@ -61,7 +64,7 @@ fn status(
             replica.bundle(&wanted?.digest)?.rejected.filter(|_| progress < Progress::Stored)?;
         Some(Rejection { code: FETCH_CODE.to_owned(), reason })
     };
-    let fault = rejected.or_else(|| host.fault(name, desired)).or(fault);
+    let fault = rejected.or(files_fault).or_else(|| host.fault(name, desired)).or(fault);
     let kept = activation.into_iter().flat_map(|activation| &activation.kept);
     ChannelStatus {
         channel: name.to_owned(),

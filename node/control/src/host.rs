@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cairn_core::files::Reloader;
 use cairn_core::{ActivationRecord, StageFault};
 use cairn_gossip::{Gates, Notice};
 use cairn_types::status::Rejection;
@@ -13,6 +14,11 @@ pub trait Host {
 
     /// The transient local fault that keeps a generation from being served, if there is one.
     fn fault(&self, channel: &str, generation: u64) -> Option<StageFault>;
+
+    /// The progress of a channel's plain files, if this node writes them to a directory.
+    fn files(&self, _channel: &str) -> Option<&Reloader> {
+        None
+    }
 
     /// The first gate that the version being served on a channel fails.
     fn failed_gate(&self, channel: &str, gates: &Gates) -> Option<Rejection>;

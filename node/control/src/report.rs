@@ -8,7 +8,9 @@ use cairn_gossip::NodeId;
 use cairn_gossip::status::{LEGACY_STATUS_BYTES_MAX, STATUS_BYTES_MAX};
 use cairn_merkle::Digest;
 use cairn_types::durability::{ContentUsage, Skipped};
-use cairn_types::status::{ChannelStatus, MemberChannel, Rejection, Trial};
+use cairn_types::status::{
+    CHECK_CODE, ChannelStatus, MemberChannel, Rejection, Trial, is_of_reload,
+};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -17,11 +19,16 @@ use crate::archive::marks::Marks;
 const FORMAT: u8 = 1;
 /// The feature level of release 0.2: directive format 4, scoped keys and long reports.
 pub(crate) const LEVEL_EXTENDED: u8 = 1;
-
-/// The feature level of this release: the archive, and fleet identity.
-pub(crate) const LEVEL: u8 = 2;
+/// The feature level of release 0.3: the archive, and fleet identity.
+pub(crate) const LEVEL_ARCHIVE: u8 = 2;
+/// The feature level of release 0.4: versions with files, data tables, or text and list parameters.
+pub(crate) const LEVEL_CONTENT: u8 = 3;
+/// The feature level of this release.
+pub(crate) const LEVEL: u8 = LEVEL_CONTENT;
 /// Most characters of a reason in a report; the rest is cut.
 const REASON_CHARS_MAX: usize = 160;
+/// The same for a reason that ends with a command's output, whose last words matter most.
+const OUTPUT_CHARS_MAX: usize = 400;
 /// An older agent's report with less room than this may have omitted channels. It does not say.
 const LEGACY_ROOM_BYTES: usize = 128;
 /// Most nodes that a message names; the others are counted.
@@ -180,7 +187,7 @@ impl Report {
     /// those with a failure or a rollout go last. The regular limit fits all 64 channels that a node may have.
     pub(crate) fn encode(mut self, is_legacy: bool) -> Vec<u8> {
         let bytes_max = if is_legacy { LEGACY_STATUS_BYTES_MAX } else { STATUS_BYTES_MAX };
-        self.shorten_reasons(REASON_CHARS_MAX);
+        self.shorten_reasons(1);
         let whole = self.bytes();
         if whole.len() <= bytes_max {
             return whole;
@@ -189,7 +196,7 @@ impl Report {
         if let Some(stored) = &mut self.stored {
             (stored.skipped, stored.error) = (Vec::new(), None);
         }
-        self.shorten_reasons(REASON_CHARS_MAX / 8);
+        self.shorten_reasons(8);
         let rollouts = &self.rollouts;
         self.channels.sort_by_key(|served| {
             let rollout = rollouts.iter().find(|rollout| rollout.channel == served.channel);
@@ -210,13 +217,18 @@ impl Report {
         }
     }
 
-    fn shorten_reasons(&mut self, chars_max: usize) {
+    /// Cuts every reason to its limit, divided by `divisor`.
+    fn shorten_reasons(&mut self, divisor: usize) {
         let rejected = self.channels.iter_mut().filter_map(|served| served.rejected.as_mut());
         let failed = self.rollouts.iter_mut().filter_map(|rollout| rollout.failed.as_mut());
         let others =
             self.witnessed.iter_mut().map(|one| &mut one.reason).chain(&mut self.read_only);
-        for reason in rejected.chain(failed).map(|one| &mut one.reason).chain(others) {
-            if let Some((end, _)) = reason.char_indices().nth(chars_max) {
+        let coded = rejected.chain(failed).map(|Rejection { code, reason }| {
+            let has_output = code == CHECK_CODE || is_of_reload(code);
+            (reason, if has_output { OUTPUT_CHARS_MAX } else { REASON_CHARS_MAX })
+        });
+        for (reason, chars_max) in coded.chain(others.map(|reason| (reason, REASON_CHARS_MAX))) {
+            if let Some((end, _)) = reason.char_indices().nth(chars_max / divisor) {
                 reason.truncate(end);
             }
         }
@@ -364,7 +376,7 @@ mod tests {
     #[test]
     fn all_channels_fit_even_with_the_longest_names_and_reasons() {
         let mut report = report(64, 254);
-        let long = Rejection { code: "stage.compile".to_owned(), reason: "界".repeat(500) };
+        let long = Rejection { code: CHECK_CODE.to_owned(), reason: "界".repeat(500) };
         report.channels.iter_mut().for_each(|served| served.rejected = Some(long.clone()));
         report.rollouts.iter_mut().for_each(|rollout| rollout.failed = Some(long.clone()));
         let decoded = Report::decode(&report.encode(false)).unwrap();

@@ -7,7 +7,7 @@
 //! - A *consumer* has a durable cursor that only acks advance ([`Input::Ack`]); a *session*
 //!   streams the events that the cursor does not cover, in the node's causal local order.
 //! - A *channel* advances through fixed steps from a directive to a live version; see
-//!   [`Pointers`].
+//!   [`Pointers`]. Its plain [`files`] follow the live version.
 //!
 //! The core has no access to payloads (a [`Delivery`] refers to a position in the node's log), bundle
 //! contents (the shell stages them and reports the result), sockets, files or clocks.
@@ -20,6 +20,7 @@ mod config;
 mod consumer;
 mod cursor;
 mod error;
+pub mod files;
 mod input;
 mod log;
 mod output;

@@ -8,7 +8,7 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::kills::KillStatus;
 use cairn_types::status::{
-    ChannelStatus, MemberState, MemberStatus, Rejection, Status, is_passing,
+    ChannelStatus, MemberState, MemberStatus, Rejection, Status, is_of_reload, is_passing,
 };
 use cairn_types::text::{plural, words};
 use serde::Deserialize as _;
@@ -116,7 +116,11 @@ fn channel_row(channel: &ChannelStatus) -> Vec<String> {
         format!("{} ms", channel.staleness_ms),
         match &channel.rejected {
             Some(Rejection { code, reason }) => {
-                let verdict = if is_passing(code) { "retrying" } else { "rejected" };
+                let verdict = match code {
+                    code if is_passing(code) => "retrying",
+                    code if is_of_reload(code) => "not reloaded",
+                    _ => "rejected",
+                };
                 format!("{verdict}: {reason} ({code})")
             }
             None => or_dash(channel.reason.as_deref()),

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_agent::agent::{self, AgentConfig, AgentHandle, Defects, Limits};
+use cairn_agent::agent::{self, AgentConfig, AgentHandle, Defects, FilesConfig, Limits};
 use cairn_agent::descriptors;
 use cairn_agent::telemetry::{self, LogFormat, TelemetryError};
 use cairn_api::{ApiConfig, ApiError};
@@ -26,7 +26,7 @@ use cairn_types::failure::Failure;
 use cairn_types::{duration, size};
 use tokio::signal::unix::Signal;
 
-use super::{config, coordinator};
+use super::{config, coordinator, files};
 use crate::authoring::place;
 use crate::output::{self, Format};
 use crate::serving::node::{self, Node, NodeError};
@@ -65,7 +65,7 @@ pub struct Args {
     pub(super) trust: Option<PathBuf>,
     /// Channels to serve, as RULESET/NAME (required; repeatable or comma-separated)
     #[arg(long, env = "CAIRN_CHANNELS", value_name = "CHANNEL", value_delimiter = ',')]
-    channel: Vec<String>,
+    pub(super) channel: Vec<String>,
     #[command(flatten)]
     pub(super) coordinator: coordinator::Args,
     /// Listen address for gossip. A non-loopback address such as 0.0.0.0:7601 requires cluster.key or
@@ -103,6 +103,8 @@ pub struct Args {
     /// users or in other containers
     #[arg(long, env = "CAIRN_GAMES", value_name = "DIR")]
     games: Option<PathBuf>,
+    #[command(flatten)]
+    pub(super) files: files::Args,
     /// Declare that no game reads from this agent, which excludes it from canaries
     #[arg(long, env = "CAIRN_NO_GAMES", value_parser = clap::builder::BoolishValueParser::new())]
     no_games: bool,
@@ -370,6 +372,7 @@ pub struct Checked {
     controller_file: Option<PathBuf>,
     channels: Vec<String>,
     coordinator: coordinator::Choice,
+    files: Option<FilesConfig>,
 }
 
 /// Looks at everything before anything is opened for writing and before any socket is bound.
@@ -393,6 +396,10 @@ pub fn check(args: &Args, settings: &Settings) -> Result<Checked, Failure> {
         ));
     }
     check_channels(&channels)?;
+    let files = args.files.config()?;
+    if let Some(files) = &files {
+        files.validate(&channels).map_err(|error| refused(&NodeError::Agent(error)))?;
+    }
     let secret = args.cluster_key.clone().unwrap_or_else(|| trust_dir.join("cluster.key"));
     if !args.api.ip().is_loopback() && args.api_cert.is_none() && !secret.exists() {
         return Err(refused(&ApiError::NoCertificate { addr: args.api }.into()));
@@ -427,6 +434,7 @@ pub fn check(args: &Args, settings: &Settings) -> Result<Checked, Failure> {
         controller_file,
         channels,
         coordinator,
+        files,
     })
 }
 
@@ -445,6 +453,7 @@ fn agent_config(args: Args, settings: &Settings, defects: Defects) -> Result<Age
         controller_file,
         channels,
         coordinator,
+        files,
     } = check(&args, settings)?;
     cairn_store::make_room(&state_dir);
     let coordinator = coordinator.open(&state_dir)?;
@@ -466,6 +475,7 @@ fn agent_config(args: Args, settings: &Settings, defects: Defects) -> Result<Age
         channels,
         has_games: !args.no_games,
         games: args.games,
+        files,
         code_cache: None,
         compile: Compile::default(),
         limits: Limits {

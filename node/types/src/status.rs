@@ -136,9 +136,9 @@ pub struct ChannelStatus {
     /// How far the desired version got here.
     #[serde(default)]
     pub progress: Progress,
-    /// Why it was rejected here, if it was.
+    /// Why it was rejected here, or why its reload failed.
     pub rejected: Option<Rejection>,
-    /// Generation that answers reads, 0 when none.
+    /// Generation that answers reads, 0 when none. With `--files`, it advances once the reload has ended.
     pub active_generation: u64,
     /// Version that answers reads.
     pub active: Option<String>,
@@ -224,7 +224,7 @@ pub enum MemberState {
     Lagging,
     /// Its disk has no room for events and versions.
     DiskFull,
-    /// It does not take a version, and serves the one before.
+    /// It does not take a version, and serves the one before; or it has failed to reload a version's files.
     Rejecting,
     /// It trusts another root key than this node.
     OtherRoot,
@@ -482,6 +482,18 @@ pub const NO_ANSWER_YET: &str = "no answer yet";
 
 /// The code of content that could not be had so far. It is asked for again.
 pub const FETCH_CODE: &str = "fetch";
+
+/// The code of a version whose files `--check-files` has rejected.
+pub const CHECK_CODE: &str = "stage.check";
+/// The code of a version that is live although `--on-activate` has failed.
+pub const RELOAD_FAILED_CODE: &str = "reload.failed";
+/// The code of a version that is live although `--on-activate` has timed out.
+pub const RELOAD_TIMEOUT_CODE: &str = "reload.timeout";
+
+/// Whether a fault with this code concerns a version that is live, but that the program may not have loaded.
+pub fn is_of_reload(code: &str) -> bool {
+    [RELOAD_FAILED_CODE, RELOAD_TIMEOUT_CODE].contains(&code)
+}
 
 /// Whether a fault with this code ends by itself: the version is not rejected, its node tries on.
 pub fn is_passing(code: &str) -> bool {

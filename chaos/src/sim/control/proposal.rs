@@ -73,7 +73,8 @@ impl Cluster {
             return;
         };
         let is_scoped = authority::is_scoped(&*process.verifier.list(), &signed);
-        let (agent, step) = (process.id(), Step::Prepare(Proposal { signed, expected, is_scoped }));
+        let proposal = Proposal { signed, expected, is_scoped, has_content: false };
+        let (agent, step) = (process.id(), Step::Prepare(proposal));
         self.schedule(InFlight { agent, writer, action, decided, directive, step });
     }
 

@@ -17,6 +17,7 @@ use tracing::Instrument as _;
 
 use super::completion::Completion;
 use super::config::AgentConfig;
+use super::files::{FileStaging, Files};
 use super::fx::Fx;
 use super::kill_switch::switched;
 use super::prestaging::Prestaging;
@@ -37,6 +38,7 @@ pub(super) struct Activator {
     traces: BTreeMap<String, String>,
     prestaging: Prestaging,
     retries: Retries,
+    pub(super) files: Files,
 }
 
 impl Activator {
@@ -46,6 +48,7 @@ impl Activator {
         stager: Arc<Stager>,
         live: Arc<LiveTable>,
         metrics: Arc<Metrics>,
+        files: Files,
     ) -> Activator {
         Activator {
             name: config.name.clone(),
@@ -59,6 +62,7 @@ impl Activator {
             traces: BTreeMap::new(),
             prestaging: Prestaging::default(),
             retries: Retries::default(),
+            files,
         }
     }
 
@@ -73,24 +77,43 @@ impl Activator {
 
     /// When [`Activator::retry`] is due.
     pub(super) fn next_retry(&self) -> Option<Time> {
-        self.retries.next()
+        self.retries.next().into_iter().chain(self.files.next_poll()).min()
     }
 
-    /// Starts staging. A version that is staged already is answered at once.
-    pub(super) fn stage(&mut self, channel: String, generation: u64, digest: Digest, fx: &mut Fx) {
+    /// Starts staging. A version that is staged already is answered at once, unless it has files to write.
+    pub(super) fn stage(
+        &mut self,
+        (channel, generation, digest): (String, u64, Digest),
+        core: &Agent,
+        fx: &mut Fx,
+    ) {
         // What was superseded during staging was neither activated nor rejected.
         self.staging_since.retain(|(name, at), _| *name != channel || *at > generation);
-        if self.staged.get(&digest).is_some_and(Staged::is_whole) {
+        let files = self.files.staging(&channel, digest, core);
+        if files.is_none() && self.staged.get(&digest).is_some_and(Staged::is_whole) {
             return fx.input(Input::Staged { channel, generation, digest, result: Ok(()) });
         }
         self.staging_since.insert((channel.clone(), generation), Instant::now());
-        self.spawn_staging(channel, generation, digest, fx);
+        self.spawn_staging((channel, generation, digest), files, fx);
     }
 
-    fn spawn_staging(&self, channel: String, generation: u64, digest: Digest, fx: &mut Fx) {
+    fn spawn_staging(
+        &self,
+        (channel, generation, digest): (String, u64, Digest),
+        files: Option<FileStaging>,
+        fx: &mut Fx,
+    ) {
         let (span, stager) = (self.stage_span(&channel, generation, &digest), self.stager.clone());
+        let known = self.staged.get(&digest).filter(|staged| staged.is_whole()).cloned();
         let staging = async move {
-            let result = stager.stage(&digest).await;
+            let staged = match known {
+                Some(staged) => Ok(staged),
+                None => stager.stage(&digest).await,
+            };
+            let result = match (staged, files) {
+                (Ok(staged), Some(files)) => files.run(staged).await?,
+                (result, _) => result,
+            };
             Some(Completion::Staged { channel, generation, digest, result })
         };
         fx.spawn(staging.instrument(span));
@@ -203,7 +226,15 @@ impl Activator {
         let off = switched(&kills.disabled(&channel), |rule, fragment| {
             staged.has_rule_in(rule, fragment)
         });
-        if let Err(error) = self.live.activate(&channel, &record, &staged, &off, self.store.dir()) {
+        let activated = self.live.activate(&channel, &record, &staged, &off, self.store.dir());
+        // On a full disk it is live in spite of the error.
+        let live = self.live.load(&channel);
+        if live
+            .is_some_and(|live| (live.generation(), live.digest()) == (generation, record.digest))
+        {
+            self.files.activated(&channel, &record, &staged, fx);
+        }
+        if let Err(error) = activated {
             return self.put_off(&channel, generation, Goal::Serve(record), &error, fx);
         }
         self.metrics.activated(&channel, generation, began.elapsed());
@@ -245,6 +276,7 @@ impl Activator {
 
     /// Runs the retries that are due.
     pub(super) fn retry(&mut self, core: &Agent, kills: &Kills, fx: &mut Fx) {
+        self.files.poll(fx);
         for (channel, generation, goal) in self.retries.due(fx.now()) {
             if !goal.is_wanted(core, &channel, generation) {
                 self.retries.settled(&channel, generation);
@@ -256,8 +288,12 @@ impl Activator {
                 {
                     self.activate(channel, record, core, kills, fx);
                 }
-                Goal::Serve(ActivationRecord { digest, .. }) | Goal::Stage(digest) => {
-                    self.spawn_staging(channel, generation, digest, fx);
+                Goal::Serve(record) => {
+                    self.spawn_staging((channel, generation, record.digest), None, fx);
+                }
+                Goal::Stage(digest) => {
+                    let files = self.files.staging(&channel, digest, core);
+                    self.spawn_staging((channel, generation, digest), files, fx);
                 }
             }
         }
@@ -356,7 +392,8 @@ impl Activator {
         content
     }
 
-    /// Keep in memory what channels keep and what may be next; the rest is on disk.
+    /// Keep in memory what channels keep and what may be next; the rest is on disk. A version with content
+    /// stays only while it is live or a candidate.
     fn forget_staged(&mut self, core: &Agent) {
         let channels = core.channels();
         let kept = |digest: &Digest| {
@@ -365,13 +402,20 @@ impl Activator {
                 channel.kept.iter().chain(candidate).any(|record| record.digest == *digest)
             })
         };
-
-        self.staged.retain(|digest, _| self.prestaging.keeps(digest) || kept(digest));
+        let is_needed = |digest: &Digest| {
+            let mut needed = channels.iter().flat_map(|one| one.live.iter().chain(&one.candidate));
+            needed.any(|record| record.digest == *digest)
+        };
+        self.staged.retain(|digest, staged| match staged.has_content() {
+            true => is_needed(digest),
+            false => self.prestaging.keeps(digest) || kept(digest),
+        });
     }
 
     /// Waits for staging that is running. Aborting its task does not end its thread, which may still write.
     pub(super) async fn finish(&self) {
         self.stager.finished().await;
+        self.files.finish().await;
     }
 }
 

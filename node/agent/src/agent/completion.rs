@@ -1,7 +1,9 @@
 //! Completions that tasks, threads and dropped handles report to the event loop.
 
+use std::path::PathBuf;
+
 use cairn_coordinator::{Leadership, NodeRecord, Revision};
-use cairn_core::SessionId;
+use cairn_core::{SessionId, StageFault};
 use cairn_gossip::BlobRef;
 use cairn_merkle::Digest;
 use cairn_runtime::stage::{StageError, Staged};
@@ -15,6 +17,8 @@ pub(crate) enum Completion {
     Staged { channel: String, generation: u64, digest: Digest, result: Result<Staged, StageError> },
     /// The newest version of a rule set went through staging before a directive asked for it.
     Prestaged { ruleset: String, digest: Digest, result: Result<Staged, StageError> },
+    /// A step on a channel's plain files has ended.
+    Files { channel: String, done: FilesDone },
     /// An envelope from a peer was verified.
     EnvelopeOpened { digest: Digest, result: Result<Vec<BlobRef>, String> },
     /// The nodes in the coordinator's registry when this one started.
@@ -31,4 +35,12 @@ pub(crate) enum Completion {
     SetAside(u64),
     /// Keys and certificates are to be reloaded.
     Reload,
+}
+
+/// The result of a step on a channel's plain files.
+pub(crate) enum FilesDone {
+    /// They are current. Their folder is given if the program has yet to reload it.
+    Swapped(Result<Option<PathBuf>, StageFault>),
+    /// The reload command has ended.
+    Reloaded(Result<(), StageFault>),
 }

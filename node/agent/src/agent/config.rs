@@ -13,6 +13,7 @@ use cairn_gossip::Address;
 use cairn_runtime::stage::Compile;
 use cairn_trust::tls::CredentialFiles;
 
+use super::files::FilesConfig;
 use crate::telemetry::Metrics;
 
 /// Everything an agent needs to start; the local API and the command line build on the handle.
@@ -60,6 +61,8 @@ pub struct AgentConfig {
     pub channels: Vec<String>,
     /// Where games of other users read the rules: a directory that everybody may enter. `None` without any.
     pub games: Option<PathBuf>,
+    /// Where the versions' plain files are written. `None` writes none.
+    pub files: Option<FilesConfig>,
     /// Machine code shared by agents of one machine. Default: `STATE/code`.
     ///
     /// It must be as private as the state directory: machine code is executed as it is found.
@@ -107,6 +110,7 @@ impl AgentConfig {
             api: None,
             channels,
             games: None,
+            files: None,
             code_cache: None,
             compile: Compile::default(),
             limits: Limits::default(),

@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
+use cairn_bundle::content::chunk;
 use cairn_control::admission::{Known, Proposal, Refusal};
 use cairn_control::authority;
 use cairn_coordinator::{Coordinator, CoordinatorError};
 use cairn_gossip::{Directive, SignedDirective, Verify as _};
+use cairn_merkle::Digest;
+use cairn_types::text::with_sources;
 use tokio::time::Instant;
 
 use super::error::{NoCoordinator, ProposeError};
@@ -41,11 +44,13 @@ impl AgentHandle {
         };
         let directive = verifier.directive(&signed).map_err(|fault| refused(fault.to_string()))?;
         let mut release = Release::submitted(self.name(), &signed, &directive);
-        let Directive { channel, generation, reason, .. } = directive;
+        let Directive { channel, generation, reason, target, .. } = directive;
 
-        let proposal =
-            Proposal { is_scoped: authority::is_scoped(verifier, &signed), signed, expected };
+        let is_scoped = authority::is_scoped(verifier, &signed);
+        let mut proposal = Proposal { is_scoped, signed, expected, has_content: false };
         let known = self.known_with_content(&channel, &proposal).await?;
+        proposal.has_content =
+            !known.without_content.is_empty() && self.has_content(target.digest).await;
         let conflict =
             |actual| ProposeError::Conflict { channel: channel.clone(), expected, actual };
         let admit = |stored| {
@@ -101,6 +106,21 @@ impl AgentHandle {
             }
             tokio::time::sleep(POLL_PERIOD).await;
         }
+    }
+
+    /// Whether a version is known to have content. If its envelope cannot be read, older agents reject the
+    /// version themselves; a fault of this disk must not block a rollback.
+    async fn has_content(&self, digest: Digest) -> bool {
+        let (store, verifier) = (self.store().clone(), self.shared.verifier.clone());
+        let read = tokio::task::spawn_blocking(move || {
+            let envelope = store.envelope(&digest).map_err(|error| with_sources(&error))?;
+            let manifest = verifier.open_envelope(&digest, &envelope.ok_or("it is not stored")?)?;
+            Ok(chunk::has_content(&manifest))
+        });
+        read.await.unwrap_or_else(|error| Err(error.to_string())).unwrap_or_else(|reason| {
+            tracing::warn!(%digest, reason, "cannot tell whether older agents support a version");
+            false
+        })
     }
 
     /// Gives the fleet its id before its first directive is recorded.

@@ -8,11 +8,12 @@
 //! That directory may outlive the state directory, as when a DaemonSet pod is replaced. Its last version then
 //! stays readable until the new agent has one, and games that have it open keep following.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, OpenOptions, Permissions};
 use std::os::unix::fs::{FileExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use cairn_runtime::live::LiveTable;
 use cairn_sdk::agent::{BEAT, Beat, beat_path};
@@ -21,6 +22,7 @@ use cairn_sdk::live::{LiveRecord, generation_path, image_path, later_record_path
 use cairn_store::StoreError;
 use cairn_types::text::with_sources;
 
+use super::compare::is_copy;
 use super::error::StartError;
 
 /// What everybody may enter, and read.
@@ -67,7 +69,7 @@ impl Games {
         let mut beats = tokio::time::interval(BEAT);
         let mut count = 0;
         let (mut told, mut copied) = (true, true);
-        let mut adopted = BTreeSet::new();
+        let mut copies = Copies::default();
         loop {
             let written = tokio::select! {
                 _ = beats.tick() => {
@@ -84,10 +86,10 @@ impl Games {
                         return;
                     }
                     let games = self.clone();
-                    let copy = move || (games.copy_all(&mut adopted), adopted);
+                    let copy = move || (games.copy_all(&mut copies), copies);
                     // Otherwise the runtime ends.
                     let Ok((done, now)) = tokio::task::spawn_blocking(copy).await else { return };
-                    adopted = now;
+                    copies = now;
                     copied = done.is_ok();
                     done
                 }
@@ -110,32 +112,31 @@ impl Games {
         }
     }
 
-    /// `adopted` has the channels that this run has copied before.
-    fn copy_all(&self, adopted: &mut BTreeSet<String>) -> Result<(), StoreError> {
+    fn copy_all(&self, copies: &mut Copies) -> Result<(), StoreError> {
         let Some(open) = &self.open else { return Ok(()) };
         let mut images = BTreeSet::new();
         for channel in &self.channels {
             // Read first: a later change makes readers check once more.
             if let Some(word) = read(&generation_path(&self.state, channel))? {
-                let is_new_history = self.copy(open, channel)? && !adopted.contains(channel);
+                let is_new_history =
+                    self.copy(open, channel, copies)? && !copies.channels.contains(channel);
                 // Readers ignore a generation that does not increase, unless the word's file is another.
                 let write = if is_new_history { replace } else { in_place };
                 write(&generation_path(open, channel), &word, FILE_MODE)?;
-                adopted.insert(channel.clone());
+                copies.channels.insert(channel.clone());
             }
             images.extend(Records::read(open, channel)?.live().map(|live| live.image));
         }
+        copies.images.retain(|image, _| images.contains(image));
         drop_others(&open.join("images"), &images)
     }
 
     /// Copies a channel's files in the order in which readers need them. Returns whether they changed
     /// without a higher generation.
-    fn copy(&self, open: &Path, channel: &str) -> Result<bool, StoreError> {
+    fn copy(&self, open: &Path, channel: &str, copies: &mut Copies) -> Result<bool, StoreError> {
         let (new, old) = (Records::read(&self.state, channel)?, Records::read(open, channel)?);
         for live in new.live() {
-            if let Some(image) = read(&image_path(&self.state, &live.image))? {
-                mirror(&image_path(open, &live.image), Some(&image))?;
-            }
+            copies.copy_image(&self.state, open, live.image)?;
         }
         let kills = read(&kills_path(&self.state, channel))?;
         let mut is_changed = mirror(&kills_path(open, channel), kills.as_deref())?;
@@ -143,6 +144,32 @@ impl Games {
             is_changed |= mirror(&path(open, channel), record.as_deref())?;
         }
         Ok(is_changed && new.generation() <= old.generation())
+    }
+}
+
+/// The copies that this run of the agent has made or verified.
+#[derive(Default)]
+struct Copies {
+    channels: BTreeSet<String>,
+    /// The length and modification time of each image's copy.
+    images: BTreeMap<String, (u64, SystemTime)>,
+}
+
+impl Copies {
+    /// Copies an image, which may have 64 MiB, without holding it in memory. An image is named by its digest,
+    /// so a copy is read only once per run, in case a power cut has torn it, and again if it is modified.
+    fn copy_image(&mut self, state: &Path, open: &Path, image: String) -> Result<(), StoreError> {
+        let (original, copy) = (image_path(state, &image), image_path(open, &image));
+        let stamp = || fs::metadata(&copy).and_then(|about| Ok((about.len(), about.modified()?)));
+        if stamp().is_ok_and(|stamp| self.images.get(&image) == Some(&stamp)) || !original.exists()
+        {
+            return Ok(());
+        }
+        if !is_copy(&copy, &original) {
+            replace_with(&copy, FILE_MODE, |new| fs::copy(&original, new).map(drop))?;
+        }
+        self.images.insert(image, stamp().map_err(StoreError::io("inspect", &copy))?);
+        Ok(())
     }
 }
 
@@ -198,10 +225,22 @@ fn mirror(path: &Path, bytes: Option<&[u8]>) -> Result<bool, StoreError> {
 
 /// Puts a whole file in the place of another: a cache, for which nobody waits for the disk.
 fn replace(path: &Path, bytes: &[u8], mode: u32) -> Result<(), StoreError> {
+    replace_with(path, mode, |new| fs::write(new, bytes))
+}
+
+fn replace_with(
+    path: &Path,
+    mode: u32,
+    write: impl FnOnce(&Path) -> std::io::Result<()>,
+) -> Result<(), StoreError> {
     let new = path.with_extension("new");
-    let written = fs::write(&new, bytes)
+    let written = write(&new)
         .and_then(|()| fs::set_permissions(&new, Permissions::from_mode(mode)))
         .and_then(|()| fs::rename(&new, path));
+    if written.is_err() {
+        // A part must not keep the disk full. The first error is the one to report.
+        let _ = fs::remove_file(&new);
+    }
     written.map_err(StoreError::io("write", path))
 }
 
@@ -214,4 +253,33 @@ fn drop_others(dir: &Path, images: &BTreeSet<String>) -> Result<(), StoreError> 
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::MetadataExt as _;
+
+    use super::*;
+
+    #[test]
+    fn an_image_is_copied_once_and_a_torn_copy_is_replaced() {
+        let (state, open) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let [original, copy] = [&state, &open].map(|dir| {
+            prepare(dir.path()).unwrap();
+            image_path(dir.path(), "a.img")
+        });
+        let run = |copies: &mut Copies| {
+            copies.copy_image(state.path(), open.path(), "a.img".to_owned()).unwrap();
+            (fs::read(&copy).unwrap(), copy.metadata().unwrap().ino())
+        };
+        let (image, mut copies) = (vec![7; 200_000], Copies::default());
+        fs::write(&original, &image).unwrap();
+        fs::write(&copy, [&image[1..], &[0]].concat()).unwrap();
+        let first = run(&mut copies);
+        assert!(first.0 == image && run(&mut Copies::default()) == first);
+        fs::write(&original, "not read again").unwrap();
+        assert!(run(&mut copies) == first);
+        fs::remove_file(&copy).unwrap();
+        assert_eq!(run(&mut copies).0, b"not read again");
+    }
 }

@@ -13,6 +13,7 @@
 //! | `consumers`, `publishers`, `retention` | sessions, waiting publishes, and the event log's health |
 //! | `uploads`, `proposals` | bundles and directives whose callers wait |
 //! | `activation`, `prestaging`, `retry` | staged versions, and retries after local faults |
+//! | `files`, `compare` | plain files on disk, and the commands that check and reload them |
 //! | `kill_switch` | the kill switches that local games read |
 //! | `keys` | the key list and `controller.key` |
 //! | `coordination`, `watcher`, `last_peers` | the watch of the coordinator, write-backs, and whom to dial |
@@ -28,6 +29,7 @@ mod aside;
 mod bundle_intake;
 mod cache;
 mod clock_skew;
+mod compare;
 mod completion;
 mod config;
 mod consumers;
@@ -40,6 +42,7 @@ mod election;
 mod error;
 mod event;
 mod event_loop;
+mod files;
 mod fleet_file;
 mod fx;
 mod games;
@@ -78,6 +81,7 @@ pub use error::{
     AddBundleError, ConsumeError, Ended, KillError, NoCoordinator, ProposeError, PublishError,
     RenewKeysError, StartError, Stopped,
 };
+pub use files::FilesConfig;
 pub use handle::AgentHandle;
 pub use intake::Intake;
 pub use request::{

@@ -6,7 +6,7 @@
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use cairn_types::status::{ChannelStatus, Progress};
+use cairn_types::status::{ChannelStatus, Progress, is_of_reload};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
@@ -73,9 +73,14 @@ impl Collector for State {
         )?;
         family(
             &mut encoder,
-            ("version_rejected", "1 while this node rejects the channel's desired version."),
+            (
+                "version_rejected",
+                "1 while this node rejects the channel's desired version, or failed to reload it.",
+            ),
             state.served.iter().map(|one| {
-                ([("channel", one.channel.as_str())], (one.progress == Progress::Rejected).into())
+                let has_failed = one.progress == Progress::Rejected
+                    || one.rejected.as_ref().is_some_and(|fault| is_of_reload(&fault.code));
+                ([("channel", one.channel.as_str())], has_failed.into())
             }),
         )
     }

@@ -7,7 +7,7 @@ use cairn_types::channels::Channel;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::status::{
-    FETCH_CODE, MemberChannel, MemberStatus, Rejection, Status, Trial, is_passing,
+    FETCH_CODE, MemberChannel, MemberStatus, Rejection, Status, Trial, is_of_reload, is_passing,
 };
 use cairn_types::text::words;
 
@@ -35,7 +35,7 @@ pub enum State {
     Waiting(String),
     /// It serves the version.
     Active,
-    /// It rejected the version.
+    /// It rejected the version, or failed to reload its files.
     Rejected(Rejection),
 }
 
@@ -176,6 +176,13 @@ impl Goal {
         self.check_record(now)?;
         let tally = self.tally(status);
         let Some((name, Rejection { code, reason })) = tally.rejected() else { return Ok(tally) };
+        if is_of_reload(code) {
+            let message =
+                format!("{name} failed to reload {}: {} ({code})", self.version, words(reason));
+            return Err(Failure::new(Exit::Rollout, message).hint(
+                "the files stay current there; fix the cause and restart that agent, or roll back",
+            ));
+        }
         Err(Failure::new(Exit::Rollout, format!("{name} rejected {}: {} ({code})", self.version, words(reason)))
             .hint("its last good version stays live; `cairn rollback --reason TEXT` rolls back everywhere"))
     }
@@ -230,7 +237,8 @@ impl Goal {
     fn state(&self, served: &MemberChannel) -> State {
         let at = served.active_generation;
         if at >= self.generation && served.active_digest == Some(self.digest) {
-            return State::Active;
+            let failed = served.rejected.clone().filter(|fault| is_of_reload(&fault.code));
+            return failed.map_or(State::Active, State::Rejected);
         }
         // A fault at an earlier generation says nothing about this one.
         match served.rejected.as_ref().filter(|_| served.generation >= self.generation) {
@@ -300,6 +308,16 @@ mod tests {
         assert!(is_done(served(3, 3, NEW)) && is_done(served(9, 9, NEW)));
         assert!(!is_done(served(3, 2, NEW)), "it has yet to follow this generation");
         assert!(!is_done(served(9, 9, Digest([1; 32]))), "a higher generation is no success");
+    }
+
+    #[test]
+    fn a_failed_reload_is_no_success_but_the_rejection_of_a_later_version_is() {
+        let state = |code: &str| {
+            let rejected = Some(Rejection { code: code.to_owned(), reason: "r".to_owned() });
+            goal(false).state(&MemberChannel { rejected, ..served(4, 3, NEW) })
+        };
+        assert!(matches!(state("reload.timeout"), State::Rejected(_)));
+        assert_eq!(state("stage.check"), State::Active);
     }
 
     #[test]

@@ -12,7 +12,7 @@ use cairn_types::status::{CoordinatorStatus, NO_ANSWER_YET};
 pub use self::watchers::WATCHERS;
 use self::watchers::Watchers;
 use crate::fleet::Fleet;
-use crate::report::{LEVEL, Sight};
+use crate::report::{LEVEL_ARCHIVE, Sight};
 
 /// How long a starting node waits for the members that its seeds or the registry name, before it assumes
 /// that it is alone.
@@ -137,7 +137,7 @@ impl Election {
                 .collect()
         };
         // Older watchers do not maintain the archive, so they take nobody's place.
-        let (others, upgraded) = (sights(0), sights(LEVEL));
+        let (others, upgraded) = (sights(0), sights(LEVEL_ARCHIVE));
         self.other_archivist = upgraded.iter().any(|(_, sight)| sight.leads);
         self.lacks_controller = !self.is_controller && others.is_empty();
         self.watchers.set_keyless(!has_key);

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use cairn_gossip::{Replica, Time};
 use cairn_types::duration::show;
-use cairn_types::status::{MemberChannel, MemberState, MemberStatus, Status, is_passing};
+use cairn_types::status::{
+    MemberChannel, MemberState, MemberStatus, Status, is_of_reload, is_passing,
+};
 
 use super::{Fleet, Lag, Member};
 use crate::archive::identity;
@@ -109,8 +111,9 @@ pub(crate) fn problems(status: &Status, disk_low: bool, lag: &Lag, now: Time) ->
     }
     all.extend(disk_low.then(|| format!("this node {}: {REFUSES}", MemberState::DiskFull.word())));
     all.extend(status.channels.iter().filter_map(|own| {
-        let (state, detail) = judge_channel(&own.into(), lag.due(&own.channel, now))?;
-        Some(format!("this node {}: {detail}", state.word()))
+        let own = MemberChannel::from(own);
+        let (state, detail) = judge_channel(&own, lag.due(&own.channel, now))?;
+        Some(format!("this node {}: {detail}", word(state, &[own])))
     }));
     let is_unwell = |member: &&MemberStatus| member.state > MemberState::Stopped;
     let members = status.members.iter().filter(is_unwell);
@@ -121,10 +124,17 @@ pub(crate) fn problems(status: &Status, disk_low: bool, lag: &Lag, now: Time) ->
         let name = called(member.name.as_deref(), &member.node, &member.addr, is_shared);
         let detail = member.detail.as_deref().unwrap_or_default();
         let between = if member.state == MemberState::Down { " " } else { ": " };
-        format!("{name} {}{between}{detail}", member.state.word())
+        format!("{name} {}{between}{detail}", word(member.state, &member.channels))
     }));
     all.extend(status.log.problem.clone());
     all
+}
+
+/// A node's state for people. A failed reload has the state of a rejection, although the version is live.
+fn word(state: MemberState, channels: &[MemberChannel]) -> &'static str {
+    let mut faults = channels.iter().filter_map(|one| one.rejected.as_ref());
+    let is_reload = faults.all(|fault| is_passing(&fault.code) || is_of_reload(&fault.code));
+    if state == MemberState::Rejecting && is_reload { "FAILED TO RELOAD" } else { state.word() }
 }
 
 /// What nodes that live are called, and where they are.

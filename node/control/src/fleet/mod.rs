@@ -11,7 +11,7 @@ use cairn_gossip::{Address, Input, NodeId, NodeStatus, Peer, Replica};
 use cairn_merkle::Digest;
 
 pub(crate) use self::lag::Lag;
-use crate::report::{LEVEL_EXTENDED, Report};
+use crate::report::{LEVEL_CONTENT, LEVEL_EXTENDED, Report};
 
 /// How far above a valid record a member's generation still raises the floor. Reports are not signed, so
 /// one member must not be able to use up a channel's generations.
@@ -111,6 +111,13 @@ impl Fleet {
     pub(crate) fn outdated(&self) -> impl Iterator<Item = &Member> {
         self.staying().filter(|member| {
             member.report.as_ref().is_some_and(|report| report.level < LEVEL_EXTENDED)
+        })
+    }
+
+    /// The members that serve a channel, or may, and run a release before 0.4.
+    pub(crate) fn without_content(&self, channel: &str) -> impl Iterator<Item = &Member> {
+        self.serving(channel).filter(|member| {
+            member.report.as_ref().is_some_and(|report| report.level < LEVEL_CONTENT)
         })
     }
 

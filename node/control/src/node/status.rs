@@ -148,6 +148,7 @@ impl Control {
                     .chain(self.fleet.serving(channel).map(Member::name))
                     .collect(),
                 outdated: self.fleet.outdated().map(Member::name).collect(),
+                without_content: self.fleet.without_content(channel).map(Member::name).collect(),
                 supplied: held
                     .iter()
                     .copied()

@@ -12,7 +12,7 @@ use crate::archive::content::{self, Retained};
 use crate::durability::{self, Position};
 use crate::fleet::members;
 use crate::host::{Facts, Host};
-use crate::report::LEVEL;
+use crate::report::LEVEL_ARCHIVE;
 use crate::supply::Step;
 
 /// How long an upgraded embedded controller waits for a peer that has the fleet's id already.
@@ -138,7 +138,7 @@ impl Control {
         let mut before = self.fleet.staying().filter(|member| member.node < self.profile.node);
         let is_first = !before.any(|member| {
             member.is_controller()
-                && member.report.as_ref().is_some_and(|report| report.level >= LEVEL)
+                && member.report.as_ref().is_some_and(|report| report.level >= LEVEL_ARCHIVE)
         });
         is_first.then_some(Effect::FoundFleet)
     }

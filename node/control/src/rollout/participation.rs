@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use cairn_core::Agent;
+use cairn_core::{Agent, StageFault};
 use cairn_types::status::Rejection;
 
 use super::{Identity, identity};
@@ -38,7 +38,9 @@ impl Gatekeeper {
                 .is_some_and(|serving| serving.digest == directive.target.digest);
         let failed = match earlier {
             Some((of, failure)) if of == identity => Some(failure),
-            _ if is_canary => host.failed_gate(channel, &rollout.gates),
+            _ if is_canary => {
+                failed_reload(host, channel).or_else(|| host.failed_gate(channel, &rollout.gates))
+            }
             _ => None,
         };
         self.failures
@@ -52,4 +54,10 @@ impl Gatekeeper {
             step: Some(rollout.step),
         })
     }
+}
+
+/// A failed reload counts like a failed gate, even if it succeeds at a later step.
+fn failed_reload(host: &dyn Host, channel: &str) -> Option<Rejection> {
+    let StageFault { code, detail } = host.files(channel)?.failure()?.clone();
+    Some(Rejection { code, reason: detail })
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use cairn_core::StageFault;
 use cairn_merkle::Digest;
 use cairn_store::StoreError;
-use cairn_types::status::is_of_host;
+use cairn_types::status::{CHECK_CODE, is_of_host};
 use cairn_types::text::with_sources;
 use thiserror::Error;
 
@@ -118,6 +118,18 @@ pub enum StageError {
         /// How.
         reason: String,
     },
+    /// The agent's check command rejected the version's files.
+    #[error("{reason}")]
+    Check {
+        /// How it ended, with the end of its output.
+        reason: String,
+    },
+    /// The version's files cannot be written to the agent's directory for them, or checked there.
+    #[error("{reason}")]
+    Files {
+        /// Why.
+        reason: String,
+    },
     /// The disk failed.
     #[error("disk")]
     Store(#[from] StoreError),
@@ -139,6 +151,8 @@ impl StageError {
             StageError::Image { .. } => "stage.image",
             StageError::Compile { .. } => "stage.compile",
             StageError::Smoke { .. } => "stage.smoke",
+            StageError::Check { .. } => CHECK_CODE,
+            StageError::Files { .. } => "host.files",
             StageError::NoEnvelope { .. } | StageError::Lost { .. } => "host.content",
             StageError::ImageFile { .. } => "host.image",
             StageError::CompileStart { .. }

@@ -14,6 +14,7 @@
 mod compile;
 mod error;
 mod loaded;
+mod recent;
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -21,7 +22,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use cairn_bundle::content::chunk;
+use cairn_bundle::content::{Content, chunk};
 use cairn_bundle::image::{self, ImageError};
 use cairn_bundle::limits::DIALECT;
 use cairn_bundle::manifest::{FragmentKind, Manifest};
@@ -34,6 +35,7 @@ use cairn_types::text::with_sources;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use loaded::code_path;
+use recent::Recent;
 
 pub use compile::{COMPILE_VERB, Compile, compile_main};
 pub use error::StageError;
@@ -50,6 +52,21 @@ impl Staged {
     /// and take longer.
     pub fn is_whole(&self) -> bool {
         self.loaded.is_whole()
+    }
+
+    /// Its semantic version.
+    pub fn version(&self) -> &str {
+        &self.loaded.version().version
+    }
+
+    /// Its files, data tables, and text and list parameters.
+    pub fn content(&self) -> Content<'_> {
+        self.loaded.version().content()
+    }
+
+    /// Whether it has content, and so is too large to keep in memory while it is not needed.
+    pub fn has_content(&self) -> bool {
+        !self.content().is_empty()
     }
 
     /// Whether the version has a rule in a fragment.
@@ -90,9 +107,7 @@ pub struct Stager {
     scope: Scope,
     /// Fragments of the version that was loaded last: their machine code loads.
     checked: Mutex<BTreeSet<Digest>>,
-    /// What this very program staged last. What is restored at a start was proved and tried by an earlier
-    /// one, which may have been of another release.
-    last: Mutex<Option<Staged>>,
+    recent: Mutex<Recent>,
     /// One at a time: staging is bounded by the processor, and two would only share it.
     turn: Arc<Semaphore>,
 }
@@ -134,7 +149,7 @@ impl Stager {
             compile_timeout,
             scope,
             checked: Mutex::default(),
-            last: Mutex::default(),
+            recent: Mutex::default(),
             turn: Arc::new(Semaphore::new(1)),
         }))
     }
@@ -161,6 +176,13 @@ impl Stager {
         {
             return Ok(Begun::Staged(last));
         }
+        let is_ready = self.recent().is_ready(digest);
+        // An image that no longer loads is built again, which reports any lasting fault.
+        if is_ready && let Ok(staged) = self.load(digest, Lacking::Refused) {
+            staged.loaded.rest();
+            self.recent().opened(&staged);
+            return Ok(Begun::Staged(staged));
+        }
         let missing = self.build(digest)?;
         match missing.is_empty() {
             true => self.end(digest).map(Begun::Staged),
@@ -173,12 +195,16 @@ impl Stager {
         let staged = self.load(digest, Lacking::Refused)?;
         staged.loaded.smoke(self.last().as_ref().map(|last| &*last.loaded))?;
         staged.loaded.rest();
-        *self.last.lock().unwrap_or_else(PoisonError::into_inner) = Some(staged.clone());
+        self.recent().validated(&staged);
         Ok(staged)
     }
 
     fn last(&self) -> Option<Staged> {
-        self.last.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.recent().last()
+    }
+
+    fn recent(&self) -> MutexGuard<'_, Recent> {
+        self.recent.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns once no thread works for this stager any more: a task that was aborted leaves its
@@ -199,6 +225,7 @@ impl Stager {
             self.load(digest, Lacking::Interpreted)
         })?;
         restored.loaded.rest();
+        self.recent().opened(&restored);
         Ok(restored)
     }
 

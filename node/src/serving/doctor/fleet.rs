@@ -5,7 +5,7 @@ use cairn_types::blocker::BlockerKind;
 use cairn_types::durability::{Decisions, Durability};
 use cairn_types::status::{
     ChannelStatus, CoordinatorStatus, FETCH_CODE, LogStatus, MemberState, MemberStatus,
-    NO_ANSWER_YET, Rejection, Status, is_passing,
+    NO_ANSWER_YET, Rejection, Status, is_of_reload, is_passing,
 };
 
 use super::Check;
@@ -46,6 +46,11 @@ fn channel(channel: &ChannelStatus) -> Check {
                 "{active} stays live; fix the cause on this machine, and the agent retries \
                  automatically"
             ),
+        ),
+        Some(Rejection { code, reason }) if is_of_reload(code) => Check::finding(
+            CHECK,
+            format!("{name}: the files of {active} are current, but {reason} ({code})"),
+            "fix the cause and restart the agent, which runs the command again, or `cairn rollback`",
         ),
         Some(Rejection { code, reason }) => Check::finding(
             CHECK,

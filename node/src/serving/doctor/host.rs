@@ -8,7 +8,7 @@ use cairn_ruleset::trust::Role;
 use cairn_trust::directory;
 use cairn_types::text::with_sources;
 
-use super::Check;
+use super::{Check, files};
 use crate::operating::keys;
 use crate::serving::agent::{self, Args};
 use crate::serving::config;
@@ -27,6 +27,10 @@ pub(super) fn look(args: &Args, settings: &Settings) -> Vec<Check> {
     match args.state.as_deref().filter(|dir| dir.exists()) {
         Some(dir) => checks.extend([state(dir), disk(dir)]),
         None => checks.push(Check::skipped("state", "no agent was started with these settings")),
+    }
+    // Invalid settings have been reported.
+    if let Ok(Some(config)) = args.files.config() {
+        checks.extend(files::look(&config, &args.channel));
     }
     checks
 }

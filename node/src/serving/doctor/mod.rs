@@ -2,6 +2,7 @@
 //!
 //! It contacts only the agent and the configured coordinator, and changes nothing.
 
+mod files;
 mod fleet;
 mod host;
 

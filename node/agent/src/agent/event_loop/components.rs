@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use cairn_control::{Facts, Host};
+use cairn_core::files::Reloader;
 use cairn_core::{ActivationRecord, StageFault};
 use cairn_gossip::{Gates, Notice};
 use cairn_runtime::live::LiveTable;
@@ -53,6 +54,10 @@ impl Host for Components {
 
     fn fault(&self, channel: &str, generation: u64) -> Option<StageFault> {
         self.activator.fault(channel, generation).cloned()
+    }
+
+    fn files(&self, channel: &str) -> Option<&Reloader> {
+        self.activator.files.reloader(channel)
     }
 
     fn failed_gate(&self, channel: &str, gates: &Gates) -> Option<Rejection> {

@@ -176,6 +176,7 @@ impl EventLoop {
             Completion::Prestaged { ruleset, digest, result } => {
                 io.activator.prestaged(ruleset, digest, result, core, fx)
             }
+            Completion::Files { channel, done } => io.activator.files.done(&channel, done, fx),
             Completion::EnvelopeOpened { digest, result } => {
                 fx.input(Input::EnvelopeOpened { digest, result })
             }

@@ -65,7 +65,7 @@ impl EventLoop {
             Output::Deliver { session, delivery } => io.consumers.deliver(session, &delivery, fx),
             Output::Acked { request, result } => io.consumers.acked(request, result),
             Output::Stage { channel, generation, digest } => {
-                io.activator.stage(channel, generation, digest, fx)
+                io.activator.stage((channel, generation, digest), core, fx)
             }
             Output::Activate { channel, record } => {
                 io.activator.activate(channel, record, core, control.kills(), fx)

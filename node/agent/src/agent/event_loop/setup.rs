@@ -32,6 +32,7 @@ use crate::agent::coordination::Coordination;
 use crate::agent::deadlines::{Clock, Timers};
 use crate::agent::disk::Disk;
 use crate::agent::error::StartError;
+use crate::agent::files::Files;
 use crate::agent::fx::Fx;
 use crate::agent::games::{self, Games};
 use crate::agent::handle::{AgentHandle, Shared};
@@ -62,6 +63,8 @@ pub(in crate::agent) fn launch(
 ) -> Result<AgentHandle, StartError> {
     let dir = Arc::new(StateDir::open(&config.state_dir)?);
     config.games.as_deref().map(games::prepare).transpose()?;
+    let files = config.files.as_ref().map(|files| Files::open(files, &config.channels));
+    let files = files.transpose()?.unwrap_or_default();
     let verifier = Arc::new(Verifier::new(config.trust.clone()));
     let Opened { identity, store, recovered } = recovery::open(&dir, &verifier, &config.channels)?;
     let (node, boot, notices) =
@@ -144,7 +147,14 @@ pub(in crate::agent) fn launch(
         retention,
         uploads: Uploads::default(),
         proposals: Proposals::default(),
-        activator: Activator::new(&config, store.clone(), stager, live.clone(), metrics.clone()),
+        activator: Activator::new(
+            &config,
+            store.clone(),
+            stager,
+            live.clone(),
+            metrics.clone(),
+            files,
+        ),
         kill_switches: KillSwitches::new(
             live.clone(),
             store.clone(),

@@ -59,6 +59,13 @@ impl EventLoop {
                     None => "no version has been activated on this node".to_owned(),
                 },
             });
+            // Readiness does not wait for the reload: the program may start only once this node is ready.
+            checks.extend(self.io.activator.files.reloader(channel).map(|files| Check {
+                name: format!("files {channel}"),
+                ok: files.has_swapped(),
+                required: true,
+                detail: if files.has_swapped() { "written" } else { "not written yet" }.to_owned(),
+            }));
         }
         let coordinator = self.control.election().status();
         checks.push(Check {

@@ -1,0 +1,181 @@
+//! Runs `--check-files` and `--on-activate`.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::{ExitStatus, Stdio};
+use std::time::Duration;
+
+use cairn_types::duration;
+use rustix::process::{Pid, Signal, kill_process_group};
+use tokio::io::AsyncReadExt as _;
+use tokio::net::unix::pipe::Receiver;
+use tokio::process::{Child, Command};
+
+const SHELL: &str = "/bin/sh";
+/// Characters that a shell interprets.
+const SHELL_SYNTAX: &str = "|&;<>()$`\\\"'*?[#~\n";
+/// The only variables that a command inherits. Any other may hold a secret.
+const INHERITED: [&str; 6] = ["PATH", "HOME", "LANG", "LC_ALL", "TZ", "TMPDIR"];
+/// The end of a command's output that is logged.
+const LOGGED_BYTES_MAX: usize = 4 << 10;
+/// The end of a command's output that is part of a reason, which is gossiped.
+const REASON_BYTES_MAX: usize = 320;
+/// The capacity of a pipe, unless a process changes it.
+const PIPE_BYTES: usize = 64 << 10;
+
+/// The files that a command runs on.
+#[derive(Clone, Debug)]
+pub(super) struct Subject {
+    pub(super) folder: PathBuf,
+    pub(super) channel: String,
+    pub(super) version: String,
+}
+
+/// A command did not succeed. The texts continue a sentence that begins with its flag.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum CommandError {
+    #[error("cannot be run: {0}")]
+    Start(io::Error),
+    #[error("failed ({status}){output}")]
+    Failed { status: ExitStatus, output: String },
+    #[error("timed out after {}{output}", duration::exact(*timeout))]
+    Timeout { timeout: Duration, output: String },
+}
+
+/// Whether a command line uses shell syntax on a host without a shell.
+pub(super) fn lacks_shell(line: &str) -> bool {
+    line.contains(|c| SHELL_SYNTAX.contains(c)) && !Path::new(SHELL).exists()
+}
+
+/// Runs a command line in the subject's folder. The timeout, and dropping the future, kill its process group.
+/// Processes that it leaves behind when it exits are neither killed nor awaited.
+pub(super) async fn run(
+    line: &str,
+    subject: &Subject,
+    timeout: Duration,
+) -> Result<(), CommandError> {
+    let words = words(line, Path::new(SHELL).exists());
+    let (mut group, mut pipe) = spawn(&words, subject).map_err(CommandError::Start)?;
+    let (mut output, mut buffer) = (Vec::new(), vec![0; PIPE_BYTES]);
+    let exited = tokio::time::timeout(timeout, async {
+        loop {
+            tokio::select! {
+                status = group.0.wait() => return status,
+                Ok(count @ 1..) = pipe.read(&mut buffer) => append(&mut output, &buffer[..count]),
+            }
+        }
+    });
+    let exited = exited.await;
+    drop(group);
+    // This does not block, and fails if the pipe is empty.
+    let count = rustix::io::read(&pipe, &mut buffer[..]).unwrap_or(0);
+    append(&mut output, &buffer[..count]);
+    let status = exited.ok().transpose().map_err(CommandError::Start)?;
+    if status.is_some_and(|status| status.success()) {
+        return Ok(());
+    }
+    let (Subject { folder, channel, version }, text) = (subject, String::from_utf8_lossy(&output));
+    tracing::warn!(channel, version, output = ?text, "output of a failed command");
+    let output = ending(&text, folder);
+    Err(match status {
+        Some(status) => CommandError::Failed { status, output },
+        None => CommandError::Timeout { timeout, output },
+    })
+}
+
+/// The program and its arguments. Container images may have no shell.
+fn words(line: &str, has_shell: bool) -> Vec<&str> {
+    if has_shell { vec![SHELL, "-c", line] } else { line.split_whitespace().collect() }
+}
+
+fn spawn(words: &[&str], subject: &Subject) -> io::Result<(Group, Receiver)> {
+    let (program, arguments) = words.split_first().ok_or(io::ErrorKind::InvalidInput)?;
+    let (reader, writer) = io::pipe()?;
+    let pipe = Receiver::from_owned_fd(reader.into())?;
+    let child = Command::new(program)
+        .args(arguments)
+        .current_dir(&subject.folder)
+        .env_clear()
+        .envs(INHERITED.iter().filter_map(|name| Some((name, std::env::var_os(name)?))))
+        .env("CAIRN_FOLDER", &subject.folder)
+        .env("CAIRN_CHANNEL", &subject.channel)
+        .env("CAIRN_VERSION", &subject.version)
+        .stdin(Stdio::null())
+        .stdout(writer.try_clone()?)
+        .stderr(writer)
+        .process_group(0)
+        .spawn()?;
+    Ok((Group(child), pipe))
+}
+
+/// A child that leads its own process group. Dropping it kills the group, unless the child has exited.
+struct Group(Child);
+
+impl Drop for Group {
+    fn drop(&mut self) {
+        // The child has an id until it is reaped, so the id cannot have been reused.
+        if let Some(leader) = self.0.id().and_then(|id| Pid::from_raw(id.try_into().ok()?))
+            && let Err(error) = kill_process_group(leader, Signal::KILL)
+        {
+            tracing::warn!(%error, "cannot kill a command's process group");
+        }
+    }
+}
+
+fn append(output: &mut Vec<u8>, bytes: &[u8]) {
+    output.extend(bytes);
+    output.drain(..output.len().saturating_sub(LOGGED_BYTES_MAX));
+}
+
+/// The end of the output as one line after a colon, with paths relative to the folder.
+fn ending(output: &str, folder: &Path) -> String {
+    let output = output.replace(&format!("{}/", folder.display()), "");
+    let lines = output.split(['\n', '\r']).map(str::trim).filter(|line| !line.is_empty());
+    let line = lines.collect::<Vec<_>>().join("; ").replace(char::is_control, " ");
+    match line.ceil_char_boundary(line.len().saturating_sub(REASON_BYTES_MAX)) {
+        0 if line.is_empty() => line,
+        0 => format!(": {line}"),
+        start => format!(": …{}", &line[start..]),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    async fn reason(line: &str) -> String {
+        let folder = tempfile::tempdir().unwrap();
+        let subject = Subject {
+            folder: folder.path().to_owned(),
+            channel: "hunt/prod".to_owned(),
+            version: "$(exit 9)".to_owned(),
+        };
+        run(line, &subject, Duration::from_secs(60)).await.unwrap_err().to_string()
+    }
+
+    #[tokio::test]
+    async fn a_command_gets_its_subject_and_no_other_variable_of_the_agent() {
+        assert!(std::env::var_os("CARGO_MANIFEST_DIR").is_some());
+        let line = r#"echo "$CAIRN_CHANNEL $CAIRN_VERSION [$CARGO_MANIFEST_DIR]"
+            echo "$CAIRN_FOLDER/a.conf:3" >&2; test . -ef "$CAIRN_FOLDER" && exit 3"#;
+        assert_eq!(reason(line).await, "failed (exit status: 3): hunt/prod $(exit 9) []; a.conf:3");
+    }
+
+    #[tokio::test]
+    async fn the_reason_has_the_end_of_a_long_output() {
+        let reason = reason("yes 界 | head -c 3000000; echo the end; false").await;
+        assert!(reason.starts_with("failed (exit status: 1): …"), "{reason}");
+        assert!(reason.ends_with("界; the end") && reason.len() < 360, "{reason}");
+    }
+
+    #[tokio::test]
+    async fn a_background_process_that_holds_the_output_open_is_not_awaited() {
+        let line = r#"(while test -d "$CAIRN_FOLDER"; do sleep 0.1; done) & false"#;
+        assert_eq!(reason(line).await, "failed (exit status: 1)");
+    }
+
+    #[test]
+    fn without_a_shell_the_line_is_split_at_whitespace() {
+        assert_eq!(words("/bin/reload  --all now", false), ["/bin/reload", "--all", "now"]);
+    }
+}

@@ -1,0 +1,134 @@
+use std::os::unix::fs::{MetadataExt as _, symlink};
+
+use tempfile::TempDir;
+
+use super::*;
+
+const HOUR_MS: u64 = 3_600_000;
+
+fn tree(motd: &str) -> Tree<'_> {
+    let files = [("config/motd", motd.as_bytes()), ("config/maps/crypt.xml", b"<map/>")];
+    Tree::new(files.into_iter())
+}
+
+fn open(home: &TempDir) -> Directory {
+    Directory::open(&home.path().join("srv/files"), "hunt/prod", 0).unwrap()
+}
+
+fn motd(directory: &Directory) -> String {
+    fs::read_to_string(directory.path.join("current/config/motd")).unwrap()
+}
+
+fn sets_count(directory: &Directory) -> usize {
+    names(&directory.path.join(VERSIONS)).unwrap().len()
+}
+
+#[test]
+fn a_swap_leaves_the_resolved_folder_whole_and_shares_unchanged_files() {
+    let home = TempDir::new().unwrap();
+    let mut directory = open(&home);
+    let old = directory.swap(&tree("one"), 0).unwrap().folder;
+    let staged = directory.stage(&tree("two"), 0).unwrap().unwrap();
+    assert_eq!(motd(&directory), "one");
+    assert_eq!(directory.swap(&tree("two"), 0).unwrap().folder, staged);
+    assert_eq!(motd(&directory), "two");
+    assert!(tree("one").damage(&old).unwrap().is_none());
+
+    let link = fs::read_link(directory.path.join(CURRENT)).unwrap();
+    assert_eq!(link, Path::new("versions").join(tree("two").name()));
+    let map = staged.join("config/maps/crypt.xml").metadata().unwrap();
+    assert_eq!((map.nlink(), map.mode() & 0o777), (2, 0o444));
+}
+
+#[test]
+fn a_reload_is_due_from_a_change_until_it_is_recorded_also_across_restarts() {
+    let home = TempDir::new().unwrap();
+    let is_reloaded = |motd| open(&home).swap(&tree(motd), 0).unwrap().is_reloaded;
+    assert!(!is_reloaded("one") && !is_reloaded("one"));
+    open(&home).reloaded().unwrap();
+    assert!(is_reloaded("one"));
+    // The program may have read "two" before the crash.
+    assert!(!is_reloaded("two") && !is_reloaded("one"));
+}
+
+#[test]
+fn every_kind_of_edit_is_repaired_without_writing_outside() {
+    let edits: [fn(&Path, &Path) -> std::io::Result<()>; 9] = [
+        |set, _| fs::remove_file(set.join("config/motd")),
+        |set, _| fs::remove_dir_all(set),
+        |set, _| fs::write(set.join("config/extra"), ""),
+        |set, _| fs::write(set.join("new"), "eno").and(fs::rename(set.join("new"), motd_in(set))),
+        |set, _| fs::remove_file(motd_in(set)).and(fs::create_dir(motd_in(set))),
+        |set, outside| fs::remove_file(motd_in(set)).and(symlink(outside.join("x"), motd_in(set))),
+        |set, outside| {
+            fs::remove_dir_all(set.join("config")).and(symlink(outside, set.join("config")))
+        },
+        |set, outside| fs::remove_dir_all(set).and(symlink(outside, set)),
+        |set, _| fs::remove_dir_all(set.ancestors().nth(4).unwrap()),
+    ];
+    fn motd_in(set: &Path) -> PathBuf {
+        set.join("config/motd")
+    }
+    for (index, edit) in edits.iter().enumerate() {
+        let (home, outside) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+        let mut directory = open(&home);
+        let folder = directory.swap(&tree("one"), 0).unwrap().folder;
+        directory.reloaded().unwrap();
+        edit(&folder, outside.path()).unwrap();
+        assert!(!directory.swap(&tree("one"), 0).unwrap().is_reloaded, "edit {index}");
+        assert!(tree("one").damage(&folder).unwrap().is_none(), "edit {index}");
+        assert_eq!(motd(&directory), "one");
+        assert!(names(outside.path()).unwrap().is_empty(), "edit {index}");
+    }
+}
+
+#[test]
+fn the_leftovers_of_a_crash_and_a_replaced_link_are_cleared() {
+    let home = TempDir::new().unwrap();
+    let mut directory = open(&home);
+    for leftover in [".tmp/config", "current/config", "versions/unknown"] {
+        fs::create_dir_all(directory.path.join(leftover)).unwrap();
+    }
+    directory.swap(&tree("one"), 0).unwrap();
+    assert_eq!((motd(&directory), sets_count(&directory)), ("one".to_owned(), 1));
+    assert!(!directory.path.join(TEMPORARY).exists());
+}
+
+#[test]
+fn old_and_rejected_sets_are_deleted_but_those_that_were_live_need_no_check() {
+    let home = TempDir::new().unwrap();
+    let mut directory = open(&home);
+    for index in 0..6 {
+        directory.stage(&tree(&format!("rejected {index}")), index * HOUR_MS).unwrap();
+        directory.stage(&tree(&index.to_string()), index * HOUR_MS).unwrap();
+        directory.swap(&tree(&index.to_string()), index * HOUR_MS).unwrap();
+    }
+    assert_eq!(sets_count(&directory), 4);
+    drop(directory);
+    assert_eq!(open(&home).stage(&tree("0"), 0).unwrap(), None);
+    assert!(open(&home).stage(&tree("rejected 0"), 0).unwrap().is_some());
+}
+
+#[test]
+fn a_version_without_files_matters_only_after_one_with_files() {
+    let (home, empty) = (TempDir::new().unwrap(), Tree::new(std::iter::empty()));
+    let mut directory = open(&home);
+    assert_eq!(directory.stage(&empty, 0).unwrap(), None);
+    assert!(directory.swap(&empty, 0).unwrap().is_reloaded);
+    assert!(!directory.path.join(CURRENT).exists());
+    directory.swap(&tree("one"), 0).unwrap();
+    assert_eq!(directory.stage(&empty, 0).unwrap(), None, "this is a rollback");
+    assert!(!directory.swap(&empty, 0).unwrap().is_reloaded);
+    assert!(names(&directory.path.join(CURRENT)).unwrap().is_empty());
+}
+
+#[test]
+fn a_second_agent_and_a_linked_channel_directory_are_refused() {
+    let (home, outside) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+    let first = open(&home);
+    let refusal = |channel| with_sources(&Directory::open(&first.root, channel, 0).err().unwrap());
+    assert!(refusal("hunt/prod").contains("another agent"));
+    symlink(outside.path(), first.root.join("linked")).unwrap();
+    assert!(refusal("linked/prod").contains("create the directory"));
+    assert!(names(outside.path()).unwrap().is_empty());
+}

@@ -1,0 +1,221 @@
+//! Plain files for programs that know nothing about Cairn: `--files`, `--check-files` and `--on-activate`.
+//!
+//! A candidate's files are written and checked as the last step of [`staging`]. Once it is live, a
+//! [`Reloader`] decides when to swap `current` and when to run the reload command; this module performs those
+//! steps outside the event loop. [`directory`] describes the layout on disk.
+
+mod command;
+mod config;
+mod directory;
+mod disk;
+mod staging;
+mod tree;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use cairn_core::files::{Action, Reloader};
+use cairn_core::{ActivationRecord, Agent, StageFault};
+use cairn_gossip::Time;
+use cairn_merkle::Digest;
+use cairn_runtime::stage::Staged;
+use cairn_store::StoreError;
+use cairn_types::clock::wall_ms;
+use cairn_types::status::{RELOAD_FAILED_CODE, RELOAD_TIMEOUT_CODE};
+use tokio::sync::oneshot;
+
+use self::command::{CommandError, Subject};
+pub use self::config::FilesConfig;
+use self::directory::Directory;
+use self::disk::{Disk, tree};
+pub(super) use self::staging::FileStaging;
+use super::completion::{Completion, FilesDone};
+use super::error::StartError;
+use super::fx::Fx;
+
+/// The files of all channels; none without `--files`.
+#[derive(Default)]
+pub(super) struct Files(BTreeMap<String, Channel>);
+
+struct Channel {
+    name: String,
+    config: Arc<FilesConfig>,
+    disk: Disk,
+    reloader: Reloader,
+    live: Option<Staged>,
+    /// The folder of the last swap, if the program has yet to reload it.
+    due: Option<PathBuf>,
+    /// The candidate, if it has been live here before.
+    rollback: Option<Digest>,
+    /// Dropping these kills the running check and the running reload.
+    checking: Option<oneshot::Sender<()>>,
+    reloading: Option<oneshot::Sender<()>>,
+}
+
+impl Files {
+    /// Creates and locks the channels' directories.
+    pub(super) fn open(config: &FilesConfig, channels: &[String]) -> Result<Files, StartError> {
+        config.validate(channels)?;
+        let root = std::path::absolute(&config.dir).map_err(StoreError::io("find", &config.dir))?;
+        let (config, mut files) = (Arc::new(config.clone()), Files::default());
+        for name in channels {
+            if files.0.contains_key(name) {
+                continue;
+            }
+            let channel = Channel {
+                name: name.clone(),
+                config: config.clone(),
+                disk: Disk::new(Directory::open(&root, name, wall_ms())?),
+                reloader: Reloader::default(),
+                live: None,
+                due: None,
+                rollback: None,
+                checking: None,
+                reloading: None,
+            };
+            files.0.insert(name.clone(), channel);
+        }
+        Ok(files)
+    }
+
+    pub(super) fn reloader(&self, channel: &str) -> Option<&Reloader> {
+        self.0.get(channel).map(|channel| &channel.reloader)
+    }
+
+    /// Supersedes a channel's previous candidate. Returns the work for the new one, unless it is live already.
+    pub(super) fn staging(
+        &mut self,
+        channel: &str,
+        digest: Digest,
+        core: &Agent,
+    ) -> Option<FileStaging> {
+        let files = self.0.get_mut(channel)?;
+        let (checking, superseded) = oneshot::channel();
+        files.checking = Some(checking);
+        let known = core.channels().into_iter().find(|known| known.channel == channel)?;
+        let is_rollback = known.kept.iter().any(|kept| kept.digest == digest);
+        files.rollback = is_rollback.then_some(digest);
+        known.live.is_none_or(|live| live.digest != digest).then(|| FileStaging {
+            config: files.config.clone(),
+            disk: files.disk.clone(),
+            channel: channel.to_owned(),
+            is_rollback,
+            superseded,
+        })
+    }
+
+    /// A generation has gone live.
+    pub(super) fn activated(
+        &mut self,
+        channel: &str,
+        record: &ActivationRecord,
+        staged: &Staged,
+        fx: &mut Fx,
+    ) {
+        let Some(files) = self.0.get_mut(channel) else { return };
+        files.live = Some(staged.clone());
+        let action = files.reloader.activated(record, files.rollback == Some(record.digest));
+        files.perform(action, fx);
+    }
+
+    /// A swap or a reload has ended.
+    pub(super) fn done(&mut self, channel: &str, done: FilesDone, fx: &mut Fx) {
+        let Some(files) = self.0.get_mut(channel) else { return };
+        let action = match done {
+            FilesDone::Swapped(result) => {
+                if let Err(fault) = &result
+                    && files.reloader.report(0).1 != Some(fault)
+                {
+                    tracing::warn!(channel, %fault, "cannot make the files current; retrying");
+                }
+                files.due = result.clone().ok().flatten();
+                files.reloader.swapped(result.map(|due| due.is_some()), fx.now())
+            }
+            FilesDone::Reloaded(result) => files.reloader.reloaded(result),
+        };
+        files.perform(action, fx);
+        fx.report();
+    }
+
+    /// The time at which [`Files::poll`] is due.
+    pub(super) fn next_poll(&self) -> Option<Time> {
+        self.0.values().filter_map(|files| files.reloader.next_poll()).min()
+    }
+
+    /// Repeats the failed swaps that are due.
+    pub(super) fn poll(&mut self, fx: &mut Fx) {
+        for files in self.0.values_mut() {
+            let action = files.reloader.poll(fx.now());
+            files.perform(action, fx);
+        }
+    }
+
+    /// Waits for the threads that are still writing.
+    pub(super) async fn finish(&self) {
+        for files in self.0.values() {
+            files.disk.finish().await;
+        }
+    }
+}
+
+impl Channel {
+    fn perform(&mut self, action: Option<Action>, fx: &mut Fx) {
+        match action {
+            Some(Action::Swap) => self.swap(fx),
+            Some(Action::Reload) => self.reload(fx),
+            Some(Action::Interrupt) => self.reloading = None,
+            None => {}
+        }
+    }
+
+    fn swap(&self, fx: &mut Fx) {
+        let Some(staged) = self.live.clone() else { return };
+        let (channel, disk) = (self.name.clone(), self.disk.clone());
+        let has_command = self.config.on_activate.is_some();
+        fx.spawn(async move {
+            let swapped = disk.run(move |dir| dir.swap(&tree(&staged), wall_ms())).await;
+            let due = swapped.map(|done| (has_command && !done.is_reloaded).then_some(done.folder));
+            let done = FilesDone::Swapped(due.map_err(|error| error.fault()));
+            Some(Completion::Files { channel, done })
+        });
+    }
+
+    fn reload(&mut self, fx: &mut Fx) {
+        let (Some(folder), Some(live)) = (self.due.take(), &self.live) else { return };
+        let (config, disk) = (self.config.clone(), self.disk.clone());
+        let subject =
+            Subject { folder, channel: self.name.clone(), version: live.version().to_owned() };
+        let (reloading, interrupted) = oneshot::channel();
+        self.reloading = Some(reloading);
+        fx.spawn(async move {
+            let result = tokio::select! {
+                result = reload(&config, &subject, &disk) => result,
+                // The reloader ignores the result of an interrupted reload.
+                _ = interrupted => Ok(()),
+            };
+            Some(Completion::Files { channel: subject.channel, done: FilesDone::Reloaded(result) })
+        });
+    }
+}
+
+/// Runs `--on-activate`, and records its success.
+async fn reload(config: &FilesConfig, subject: &Subject, disk: &Disk) -> Result<(), StageFault> {
+    let (Subject { channel, version, .. }, Some(line)) = (subject, &config.on_activate) else {
+        return Ok(());
+    };
+    if let Err(error) = command::run(line, subject, config.timeout).await {
+        let code = match error {
+            CommandError::Timeout { .. } => RELOAD_TIMEOUT_CODE,
+            _ => RELOAD_FAILED_CODE,
+        };
+        let detail = format!("--on-activate {error}");
+        tracing::error!(channel, version, code, detail, "reload failed; the files stay current");
+        return Err(StageFault { code: code.to_owned(), detail });
+    }
+    tracing::info!(channel, version, "reloaded");
+    if let Err(error) = disk.run(|dir| dir.reloaded()).await {
+        tracing::warn!(channel, %error, "cannot record the reload, so it will be repeated");
+    }
+    Ok(())
+}

@@ -1,0 +1,100 @@
+//! The sets of files that have been live on one channel of this host.
+//!
+//! It is stored beside the files, so that it outlives the state directory. Each line has the name of a set
+//! and the time at which it became live, in milliseconds since the Unix epoch. The newest comes first.
+
+use std::fmt;
+
+/// Most sets that are remembered. An older one is checked again before it goes live.
+const ENTRIES_MAX: usize = 1_024;
+/// The newest sets stay on disk whatever their age, so that a rollback needs no free space.
+const RETAINED_MIN: usize = 3;
+/// Most sets on disk, however quickly they follow each other.
+const RETAINED_MAX: usize = 10;
+/// How long a set stays after it was replaced, for readers that have resolved its path.
+const GRACE_MS: u64 = 10 * 60 * 1_000;
+
+/// The sets of files that have been live, newest first, each once.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct History(Vec<(String, u64)>);
+
+impl History {
+    /// Reads the stored form. Damaged lines are skipped, and further words in a line are ignored.
+    #[must_use]
+    pub fn parse(text: &str) -> History {
+        let entry = |line: &str| {
+            let mut words = line.split(' ');
+            Some((words.next()?.to_owned(), words.next()?.parse().ok()?))
+        };
+        History(text.lines().filter_map(entry).take(ENTRIES_MAX).collect())
+    }
+
+    /// Whether a set has been live. It is not checked again then: a check that has become unreliable must
+    /// not prevent a rollback.
+    #[must_use]
+    pub fn contains(&self, name: &str) -> bool {
+        self.0.iter().any(|(known, _)| known == name)
+    }
+
+    /// Records that a set is live. Returns whether another one was live before.
+    pub fn record(&mut self, name: &str, time_ms: u64) -> bool {
+        if self.0.first().is_some_and(|(live, _)| live == name) {
+            return false;
+        }
+        self.0.retain(|(known, _)| known != name);
+        self.0.insert(0, (name.to_owned(), time_ms));
+        self.0.truncate(ENTRIES_MAX);
+        true
+    }
+
+    /// Whether a set must stay on disk.
+    #[must_use]
+    pub fn retains(&self, name: &str, time_ms: u64) -> bool {
+        match self.0.iter().take(RETAINED_MAX).position(|(known, _)| known == name) {
+            None => false,
+            Some(0..RETAINED_MIN) => true,
+            // Its successor's time is never earlier than the time at which it was replaced.
+            Some(index) => time_ms.saturating_sub(self.0[index - 1].1) < GRACE_MS,
+        }
+    }
+}
+
+impl fmt::Display for History {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.iter().try_for_each(|(name, time_ms)| writeln!(f, "{name} {time_ms}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_form_is_stable_and_survives_damage() {
+        let mut history = History::default();
+        let changed =
+            [("a", 1), ("b", 2), ("b", 3), ("a", 4)].map(|(name, ms)| history.record(name, ms));
+        assert_eq!(changed, [true, true, false, true]);
+        assert_eq!(history.to_string(), "a 4\nb 2\n");
+        assert_eq!(History::parse("a 4 later\n\0\0\nb 2\nc"), history);
+    }
+
+    #[test]
+    fn retention_is_bounded_by_count_and_by_the_time_since_the_replacement() {
+        let mut history = History::default();
+        let retained = |history: &History, time_ms| {
+            (0..2_000).filter(|name| history.retains(&name.to_string(), time_ms)).count()
+        };
+        history.record("0", 0);
+        for name in 1..5 {
+            history.record(&name.to_string(), 5 * GRACE_MS);
+        }
+        assert_eq!(retained(&history, 6 * GRACE_MS - 1), 5, "0 is old, but was just replaced");
+        assert_eq!(retained(&history, 6 * GRACE_MS), RETAINED_MIN);
+        for name in 5..2_000 {
+            history.record(&name.to_string(), 7 * GRACE_MS);
+        }
+        assert_eq!(retained(&history, 0), RETAINED_MAX, "the clock has jumped back");
+        assert!(history.contains("1000") && !history.contains("0"));
+    }
+}

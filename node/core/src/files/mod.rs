@@ -1,0 +1,8 @@
+//! Decisions about a channel's plain files on this host: when to swap them, when to reload the program that
+//! reads them, and which old ones to keep.
+
+mod history;
+mod reload;
+
+pub use history::History;
+pub use reload::{Action, Reloader};
