@@ -144,6 +144,44 @@ pub fn json<T: Serialize>(value: &T) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Writes a document of any size to stdout in pieces, escaped as by [`line`]. Each write must be whole
+/// characters and colour sequences. Writes fail once nobody reads, which ends the producer early.
+#[derive(Default)]
+pub struct Stream(Vec<u8>);
+
+impl Stream {
+    const PIECE_BYTES: usize = 64 << 10;
+
+    /// Writes the rest. `written` is the producer's result.
+    ///
+    /// # Errors
+    /// If the producer failed for another reason than the state of stdout, which [`raw`] handles.
+    pub fn finish(mut self, written: io::Result<()>) -> Result<(), Failure> {
+        match written.and_then(|()| self.flush()) {
+            Err(error) if is_read() => {
+                Err(Failure::internal(format!("cannot encode the output: {error}")))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+impl io::Write for Stream {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.extend_from_slice(bytes);
+        if self.0.len() >= Stream::PIECE_BYTES {
+            self.flush()?;
+        }
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        raw(&text::lines(&String::from_utf8_lossy(&self.0)));
+        self.0.clear();
+        if is_read() { Ok(()) } else { Err(io::ErrorKind::BrokenPipe.into()) }
+    }
+}
+
 /// Prints the error of a verb: JSON on stdout with `-o json`, else text on stderr.
 pub fn failure(format: Format, failure: &Failure) {
     match format {

@@ -32,6 +32,32 @@ pub enum Kind {
     Outcome,
 }
 
+/// The kind of any item of a version, including its content.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum AnyKind {
+    /// A data table.
+    DataTable,
+    /// A plain file, by its path.
+    File,
+    /// Any other item, including a text or list parameter.
+    #[serde(untagged)]
+    Rules(Kind),
+}
+
+impl AnyKind {
+    /// Its name in the language.
+    #[must_use]
+    pub fn word(self) -> &'static str {
+        match self {
+            AnyKind::DataTable => "data_table",
+            AnyKind::File => "file",
+            AnyKind::Rules(kind) => kind.word(),
+        }
+    }
+}
+
 impl Kind {
     /// What rules may declare and refer to by name.
     pub(crate) const DECLARED: [Kind; 7] = [

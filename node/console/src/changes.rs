@@ -1,51 +1,97 @@
 //! Renders the differences between two versions in the terms of the rule source. No I/O.
 
-use cairn_ruleset::plan::{Action, Change, Decision, Plan};
+use cairn_ruleset::plan::{Action, Change, Comparison, ContentChange, Decision, Detail, Extent};
+use cairn_types::text::words;
 use maud::{Markup, html};
 
-/// Most changes, and details of one, that a page shows; `cairn plan --full` shows all.
+/// Most changes to rules, most changed tables and files, and most details of one change that a page
+/// shows; `cairn plan --full` shows all.
 const CHANGES_MAX: usize = 100;
 const DETAILS_MAX: usize = 30;
 
 /// Every change with its values before and after.
 #[must_use]
-pub fn changes(plan: &Plan) -> Markup {
+pub fn changes(comparison: &Comparison<'_>) -> Markup {
+    let (rules, files) = (&comparison.plan().changes, comparison.content(Extent::Brief));
+    let more = rules.len().saturating_sub(CHANGES_MAX) + files.len().saturating_sub(CHANGES_MAX);
     html! {
-        @if plan.changes.is_empty() { p { "No semantic changes." } }
-        ul class="changes" { @for change in plan.changes.iter().take(CHANGES_MAX) { (one(change)) } }
-        @if plan.changes.len() > CHANGES_MAX {
-            p { "and " (plan.changes.len() - CHANGES_MAX) " more, which `cairn plan --full` shows" }
+        @if comparison.is_empty() { p { "No semantic changes." } }
+        ul class="changes" {
+            @for change in rules.iter().take(CHANGES_MAX) { (one(change)) }
+            @for change in files.take(CHANGES_MAX) { (content(change)) }
         }
+        @if more > 0 { p { "and " (more) " more, which `cairn plan --full` shows" } }
     }
 }
 
 fn one(change: &Change) -> Markup {
-    let (sign, word) = match change.action {
-        Action::Added => ("+", "added"),
-        Action::Changed => ("~", "changed"),
-        Action::Removed => ("−", "removed"),
-    };
     html! {
         li {
-            p {
-                span aria-hidden="true" { (sign) " " }
-                strong { (change.name) } " " span class="soft" { (change.kind.word()) ", " (word) }
-            }
-            @for detail in change.details.iter().take(DETAILS_MAX) {
-                p {
-                    @if !detail.what.is_empty() { (detail.what) ": " }
-                    @if let Some(old) = &detail.old { del { (old) } }
-                    @if detail.old.is_some() && detail.new.is_some() { " → " }
-                    @if let Some(new) = &detail.new { ins { (new) } }
-                }
-            }
+            (head(change.action, change.kind.word(), &change.name))
+            @for one in change.details.iter().take(DETAILS_MAX) { (detail(&Extent::Brief.detail(one))) }
             @if change.details.len() > DETAILS_MAX {
                 p class="soft" { "and " (change.details.len() - DETAILS_MAX) " more details" }
             }
-            @for breaks in &change.breaks { p { strong { "breaking: " } (breaks) } }
+            (breaks(&change.breaks))
             @if let Some(Decision::Differs(witness)) = &change.decision {
                 p class="soft" { "decides differently " (witness.line()) }
             }
         }
     }
+}
+
+fn content(change: ContentChange<'_>) -> Markup {
+    let (diff, omitted) = (change.diff().collect::<Vec<_>>(), change.omitted());
+    html! {
+        li {
+            (head(change.action, change.kind.word(), change.name))
+            p class="soft" { (change.totals) }
+            @for one in change.details() { (detail(&one)) }
+            @if !diff.is_empty() { pre { @for line in &diff { (diff_line(line)) "\n" } } }
+            @if omitted > 0 {
+                p class="soft" { "and " (omitted) " more, which `cairn plan --full` shows" }
+            }
+            (breaks(change.breaks))
+        }
+    }
+}
+
+fn head(action: Action, kind: &str, name: &str) -> Markup {
+    let (sign, word) = match action {
+        Action::Added => ("+", "added"),
+        Action::Changed => ("~", "changed"),
+        Action::Removed => ("−", "removed"),
+    };
+    html! {
+        p {
+            span aria-hidden="true" { (sign) " " }
+            strong { (words(name)) } " " span class="soft" { (kind) ", " (word) }
+        }
+    }
+}
+
+fn detail(detail: &Detail) -> Markup {
+    html! {
+        p {
+            @if !detail.what.is_empty() { (words(&detail.what)) ": " }
+            @if let Some(old) = &detail.old { del { (words(old)) } }
+            @if detail.old.is_some() && detail.new.is_some() { " → " }
+            @if let Some(new) = &detail.new { ins { (words(new)) } }
+        }
+    }
+}
+
+fn diff_line(line: &str) -> Markup {
+    let text = line.split('\t').map(words).collect::<Vec<_>>().join("\t");
+    html! {
+        @match line.as_bytes().first() {
+            Some(b'+') => ins { (text) },
+            Some(b'-') => del { (text) },
+            _ => (text),
+        }
+    }
+}
+
+fn breaks(breaks: &[String]) -> Markup {
+    html! { @for what in breaks { p { strong { "breaking: " } (words(what)) } } }
 }

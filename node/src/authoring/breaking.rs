@@ -2,14 +2,17 @@
 
 use std::path::PathBuf;
 
-use cairn_ruleset::breaking::{Finding, compare};
+use cairn_ruleset::breaking::{self, compare_all};
+use cairn_ruleset::plan::AnyKind;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-use cairn_types::text::plural;
+use cairn_types::text::{plural, words};
 use serde::Serialize;
 
 use super::version::Version;
 use crate::output::{self, Format};
+
+type Finding = breaking::Finding<AnyKind>;
 
 const EXAMPLES: &str = "Examples:
   cairn breaking hunt-1.4.1.bundle rules/  # check a change before a release
@@ -53,7 +56,8 @@ struct Report<'a> {
 /// Exit code 3 for rules that do not hold, 2 when there is nothing to read.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let (old, new) = (Version::at(&args.old)?, Version::at(&args.new)?);
-    let findings = compare(&old.contents, &new.contents);
+    let findings = compare_all(&old.contents, &new.contents)
+        .map_err(|error| Failure::internal(format!("cannot compare the versions: {error}")))?;
     let count = findings.len();
     match (format, args.style) {
         (Format::Json, _) => {
@@ -83,7 +87,7 @@ fn plain(finding: &Finding) -> String {
         finding.rule,
         finding.kind.word(),
         finding.name,
-        finding.what,
+        words(&finding.what),
         finding.why,
         finding.instead
     )
@@ -97,7 +101,7 @@ fn github(finding: &Finding) -> String {
         "{} {}: {}; {}. Instead: {}",
         finding.kind.word(),
         finding.name,
-        finding.what,
+        words(&finding.what),
         finding.why,
         finding.instead
     );

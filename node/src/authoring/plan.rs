@@ -1,14 +1,18 @@
 //! `cairn plan`: shows the semantic difference between two versions.
 
-use std::fmt::Write as _;
+mod text;
+
+use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use cairn_ruleset::plan::{self, Action, Change, Decision, Kind, Plan};
+use cairn_ruleset::plan::{Action, Comparison, Extent, Kind};
 use cairn_ruleset::sim::ROLLS_PER_PLAYER;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-use serde::Serialize;
+use maud::Markup;
+use serde::ser::SerializeSeq as _;
+use serde::{Serialize, Serializer};
 
 use super::version::Version;
 use crate::authoring::diagnostics;
@@ -21,13 +25,7 @@ const EXAMPLES: &str = "Examples:
   cairn plan old/ new/ --at 2026-12-01T00:00:00Z  # compare timers from this time on
   cairn plan rules/ -o json                       # for CI; exits with 3 on any difference";
 
-/// Most changes, and details of one change, that are shown without --full.
-const CHANGE_COUNT_SHOWN: usize = 50;
-const DETAIL_COUNT_SHOWN: usize = 12;
-/// Most characters of one value that are shown without --full.
-const VALUE_CHARS_SHOWN: usize = 160;
-
-/// Show the effect of a change on values, odds, dates and rule decisions
+/// Show the effect of a change on values, odds, dates, rule decisions, tables and files
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES, after_help = "Exit codes: 0 no semantic difference, 3 the versions differ")]
 pub struct Args {
@@ -38,7 +36,7 @@ pub struct Args {
     /// Compare timers from this time on: RFC 3339, a date or Unix milliseconds [default: now]
     #[arg(long, value_name = "TIME")]
     at: Option<String>,
-    /// Show all changes, details and values without truncation
+    /// Show all changes, rows, lines and values without truncation
     #[arg(long)]
     full: bool,
     #[command(flatten)]
@@ -57,8 +55,20 @@ struct Report<'a> {
     removed: usize,
     decide_differently: usize,
     breaking: usize,
-    changes: &'a [Change],
+    changes: Changes<'a>,
     summary: String,
+}
+
+/// The changes to rules and to content, as one list.
+struct Changes<'a>(&'a Comparison<'a>, Extent);
+
+impl Serialize for Changes<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut list = serializer.serialize_seq(None)?;
+        self.0.plan().changes.iter().try_for_each(|change| list.serialize_element(change))?;
+        self.0.content(self.1).try_for_each(|change| list.serialize_element(&change))?;
+        list.end()
+    }
 }
 
 /// Compares and prints.
@@ -89,40 +99,52 @@ pub fn between(
     full: bool,
     format: Format,
 ) -> Result<Exit, Failure> {
-    let plan = compare(old, new, at_ms);
-    match format {
-        Format::Json => output::json(&Report {
-            old: &old.label,
-            new: &new.label,
-            at_ms,
-            changed: plan.count(Action::Changed),
-            added: plan.count(Action::Added),
-            removed: plan.count(Action::Removed),
-            decide_differently: plan.differing(),
-            breaking: plan.breaking(),
-            changes: &plan.changes,
-            summary: plan.summary(),
-        })?,
+    let comparison = compare(old, new, at_ms)?;
+    let extent = if full { Extent::Full } else { Extent::Brief };
+    let mut out = output::Stream::default();
+    let written = match format {
+        Format::Json => {
+            let report = Report {
+                old: &old.label,
+                new: &new.label,
+                at_ms,
+                changed: comparison.count(Action::Changed),
+                added: comparison.count(Action::Added),
+                removed: comparison.count(Action::Removed),
+                decide_differently: comparison.plan().differing(),
+                breaking: comparison.breaking(),
+                changes: Changes(&comparison, extent),
+                summary: comparison.summary(),
+            };
+            let written = serde_json::to_writer(&mut out, &report).map_err(io::Error::from);
+            written.and_then(|()| writeln!(out))
+        }
         Format::Table => {
             output::note(&format!("{} → {}", old.label, new.label));
-            output::line(&show(&plan, full, diagnostics::colour_on_stdout()));
-            if plan.changes.iter().any(|change| change.kind == Kind::LootTable) {
-                output::note(&odds_note());
-            }
+            let colour = diagnostics::colour_on_stdout();
+            text::Text { out: &mut out, extent, colour }.comparison(&comparison)
         }
+    };
+    out.finish(written)?;
+    let has_odds = comparison.plan().changes.iter().any(|change| change.kind == Kind::LootTable);
+    if has_odds && format == Format::Table {
+        output::note(&odds_note());
     }
-    Ok(if plan.changes.is_empty() { Exit::Ok } else { Exit::Findings })
+    Ok(if comparison.is_empty() { Exit::Ok } else { Exit::Findings })
 }
 
-/// What `new` changes of `old`, with timers told from `at_ms` on.
-#[must_use]
-pub fn compare(old: &Version, new: &Version, at_ms: i64) -> Plan {
+/// The same comparison as [`between`], for a web page.
+///
+/// # Errors
+/// Exit code 1 if a version's image is invalid.
+pub fn markup(old: &Version, new: &Version) -> Result<Markup, Failure> {
+    Ok(cairn_console::changes::changes(&compare(old, new, instant(None)?)?))
+}
+
+fn compare<'a>(old: &'a Version, new: &'a Version, at_ms: i64) -> Result<Comparison<'a>, Failure> {
     let (mut before, mut after) = (old.machine(), new.machine());
-    plan::plan(
-        plan::Version { contents: &old.contents, machine: &mut *before },
-        plan::Version { contents: &new.contents, machine: &mut *after },
-        at_ms,
-    )
+    Comparison::new((&old.contents, &mut *before), (&new.contents, &mut *after), at_ms)
+        .map_err(|error| Failure::internal(format!("cannot compare the versions: {error}")))
 }
 
 /// What the shares of loot tables are shares of.
@@ -147,74 +169,4 @@ pub fn instant(text: Option<&str>) -> Result<i64, Failure> {
         Failure::usage(reason).hint("use a time such as 2026-12-01T00:00:00Z, from 1970 to 9999")
     };
     super::eval::instant(text).map_err(wrong)
-}
-
-fn show(plan: &Plan, full: bool, colour: bool) -> String {
-    let mut text = String::new();
-    let shown = if full { plan.changes.len() } else { CHANGE_COUNT_SHOWN };
-    for change in plan.changes.iter().take(shown) {
-        paint(&mut text, change, full, colour);
-    }
-    if let Some(more) = plan.changes.len().checked_sub(shown).filter(|more| *more > 0) {
-        let _ = writeln!(text, "… and {more} more (--full shows them)");
-    }
-    if !text.is_empty() {
-        text.push('\n');
-    }
-    text.push_str(&plan.summary());
-    text
-}
-
-fn paint(text: &mut String, change: &Change, full: bool, colour: bool) {
-    let (sign, paint) = match change.action {
-        Action::Added => ('+', "\u{1b}[32m"),
-        Action::Changed => ('~', "\u{1b}[33m"),
-        Action::Removed => ('-', "\u{1b}[31m"),
-    };
-    let sign = if colour { format!("{paint}{sign}\u{1b}[0m") } else { sign.to_string() };
-    let _ = write!(text, "{sign} {} {}", change.kind.word(), change.name);
-    let cut = |value: &String| match value.char_indices().nth(VALUE_CHARS_SHOWN) {
-        Some((at, _)) if !full => format!("{}…", value.get(..at).unwrap_or("")),
-        _ => value.clone(),
-    };
-    let shown = if full { change.details.len() } else { DETAIL_COUNT_SHOWN };
-    for detail in change.details.iter().take(shown) {
-        // What the name of the change says already stands on its line.
-        let what = if detail.what.is_empty() {
-            String::new()
-        } else {
-            text.push_str("\n    ");
-            cut(&detail.what)
-        };
-        text.push_str(&what);
-        let values = match (&detail.old, &detail.new) {
-            (Some(old), Some(new)) => format!(" {} → {}", cut(old), cut(new)),
-            (None, Some(new)) if change.action == Action::Added => format!(" {}", cut(new)),
-            (None, Some(new)) => format!(" added: {}", cut(new)),
-            (Some(old), None) if change.action == Action::Removed => format!(" {}", cut(old)),
-            (Some(old), None) => format!(" removed: {}", cut(old)),
-            (None, None) => String::new(),
-        };
-        text.push_str(&values);
-    }
-    if let Some(more) = change.details.len().checked_sub(shown).filter(|more| *more > 0) {
-        let _ = write!(text, "\n    … and {more} more (--full shows them)");
-    }
-    for breaks in &change.breaks {
-        let _ = write!(text, "\n    ! breaking: {breaks} (see `cairn breaking`)");
-    }
-    match &change.decision {
-        Some(Decision::Differs(witness)) => {
-            let _ = write!(text, "\n    decides differently {}", witness.line());
-        }
-        Some(Decision::NoDifferenceFound { inputs }) => {
-            let both = if change.partial { "in what could be compared, " } else { "" };
-            let _ = write!(text, "\n    {both}no difference found in {inputs} inputs");
-        }
-        Some(Decision::NotCompared { reason }) => {
-            let _ = write!(text, "\n    not compared: {reason}");
-        }
-        None => {}
-    }
-    text.push('\n');
 }

@@ -34,7 +34,7 @@ pub struct Args {
     /// Number of generations to show
     #[arg(long, value_name = "COUNT", default_value_t = 20)]
     limit: usize,
-    /// Show all differences, details and values without truncation
+    /// Show all differences, rows, lines and values without truncation
     #[arg(long)]
     full: bool,
     #[command(flatten)]

@@ -4,11 +4,12 @@
 //! the *context* (what games supply: triggers, fields, enums, counters, timers, each with its dense
 //! index, so order counts, too), *outcomes* (what games and consumers receive, by label and by item),
 //! *parameters* (what the SDK and the API read by name) and *players* (the pity counters that hosts
-//! store).
+//! store). A fifth, the *content*, is what games read from data tables and files.
 //!
 //! The comparison is one-way: [`compare`] reports what users of the first version lose in the
 //! second.
 
+mod content;
 mod context;
 mod item;
 mod outcome;
@@ -20,16 +21,18 @@ mod tests;
 
 use serde::Serialize;
 
+use crate::content::Content;
 use crate::contents::Contents;
-use crate::kind::Kind;
+use crate::image::{Image, ImageError};
+use crate::kind::{AnyKind, Kind};
 
 /// One thing that breaks somebody.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Finding {
+pub struct Finding<K = Kind> {
     /// The rule that was broken, a stable word: `field-removed`.
     pub rule: &'static str,
     /// What kind of thing changed.
-    pub kind: Kind,
+    pub kind: K,
     /// Its name.
     pub name: String,
     /// What changed.
@@ -40,7 +43,14 @@ pub struct Finding {
     pub instead: String,
 }
 
-/// Every rule with what it guards, in alphabetic order: for help and for tests.
+impl<K> Finding<K> {
+    pub(crate) fn with_kind<L>(self, kind: L) -> Finding<L> {
+        let Finding { rule, name, what, why, instead, .. } = self;
+        Finding { rule, kind, name, what, why, instead }
+    }
+}
+
+/// Every rule of [`compare`] with what it guards, in alphabetic order: for help and for tests.
 pub const RULES: [(&str, &str); 32] = [
     ("context-lowered", "the version of the context does not fall"),
     ("context-renamed", "games go on supplying the same context"),
@@ -76,7 +86,41 @@ pub const RULES: [(&str, &str); 32] = [
     ("trigger-removed", "a trigger stays"),
 ];
 
-/// What users of `old` lose in `new`, by kind, name and rule. Linear in what both hold.
+/// The rules that [`compare_all`] adds to [`RULES`], in alphabetic order.
+pub const CONTENT_RULES: &[(&str, &str)] = &[
+    ("column-optional", "a required column stays required"),
+    ("column-removed", "a column stays"),
+    ("column-type-changed", "a column keeps its type"),
+    ("data-table-removed", "a data table stays"),
+    ("file-removed", "a file stays"),
+    ("key-changed", "a data table keeps its key column"),
+    ("row-removed", "a key that had a row has a row"),
+];
+
+/// As [`compare`], including data tables, files, and text and list parameters.
+///
+/// # Errors
+/// If a [`Contents::image`] is invalid, which its constructors rule out.
+pub fn compare_all(old: &Contents, new: &Contents) -> Result<Vec<Finding<AnyKind>>, ImageError> {
+    let (was, is) = (Image::open(&old.image[..])?, Image::open(&new.image[..])?);
+    Ok(with_content((old, was.content()), (new, is.content())))
+}
+
+pub(crate) fn with_content(
+    old: (&Contents, Content<'_>),
+    new: (&Contents, Content<'_>),
+) -> Vec<Finding<AnyKind>> {
+    let widened = compare(old.0, new.0).into_iter().map(|finding| {
+        let kind = AnyKind::Rules(finding.kind);
+        finding.with_kind(kind)
+    });
+    let mut found = widened.collect();
+    content::compare(old, new, &mut found);
+    sorted(found)
+}
+
+/// What users of `old` lose in `new`, by kind, name and rule. Linear in what both hold. It ignores the
+/// versions' content; see [`compare_all`].
 #[must_use]
 pub fn compare(old: &Contents, new: &Contents) -> Vec<Finding> {
     let mut found = Vec::new();
@@ -86,6 +130,10 @@ pub fn compare(old: &Contents, new: &Contents) -> Vec<Finding> {
     item::compare(old, new, &mut found);
     pity::compare(old, new, &mut found);
     table::compare(old, new, &mut found);
+    sorted(found)
+}
+
+fn sorted<K: Copy + Ord>(mut found: Vec<Finding<K>>) -> Vec<Finding<K>> {
     found.sort_by(|a, b| {
         (a.kind, &a.name, a.rule, &a.what).cmp(&(b.kind, &b.name, b.rule, &b.what))
     });
@@ -93,13 +141,13 @@ pub fn compare(old: &Contents, new: &Contents) -> Vec<Finding> {
 }
 
 /// Names one subject and collects what is found about it.
-struct Subject<'f> {
-    kind: Kind,
+struct Subject<'f, K = Kind> {
+    kind: K,
     name: String,
-    found: &'f mut Vec<Finding>,
+    found: &'f mut Vec<Finding<K>>,
 }
 
-impl Subject<'_> {
+impl<K: Copy> Subject<'_, K> {
     fn breaks(&mut self, rule: &'static str, what: String, why: &str, instead: &str) {
         self.found.push(Finding {
             rule,

@@ -128,7 +128,7 @@ pub(super) fn conditions(
     }
     let all = changed.keys().copied().chain(found.iter().map(|change| &change.name));
     let all: BTreeSet<String> = all.cloned().collect();
-    let all: BTreeSet<&String> = all.iter().collect();
+    let all: BTreeSet<&String> = all.iter().chain(&work.lookups.columns).collect();
     for (name, (was, is, decision)) in changed {
         let details = vec![reworded("when", (&was.text, &is.text), &all)];
         let mut change = Change::new(Kind::Condition, name, Action::Changed, details);
@@ -139,16 +139,16 @@ pub(super) fn conditions(
 }
 
 /// How a `when` or a value changed: its own words, or what stands behind them. `changed` are the
-/// conditions that changed.
+/// conditions and the columns (`data.TABLE.COLUMN`) that changed.
 pub(super) fn reworded(what: &str, (was, is): (&str, &str), changed: &BTreeSet<&String>) -> Detail {
     if was != is {
         return Detail::changed(what, was, is);
     }
-    let through: Vec<String> = words(is)
-        .filter_map(|word| word.strip_prefix("condition."))
-        .filter(|name| changed.iter().any(|known| known == name))
-        .map(|name| format!("condition.{name}"))
-        .collect();
+    let is_changed = |word: &&str| {
+        let name = word.strip_prefix("condition.").or(word.starts_with("data.").then_some(word));
+        changed.iter().any(|known| Some(known.as_str()) == name)
+    };
+    let through: Vec<&str> = words(is).filter(is_changed).collect();
     let why = if through.is_empty() {
         "the same words, other types or ranges of what it reads".to_owned()
     } else {
@@ -163,7 +163,7 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Conditions that entries of loot tables have in both versions, seen in the fragments that roll
-/// them. `changed` are the conditions that changed.
+/// them. `changed` are the conditions and columns that changed.
 pub(super) fn entries(
     old: (&Contents, &Written),
     new: (&Contents, &Written),
@@ -231,7 +231,8 @@ fn clauses(old: &Clause<'_>, new: &Clause<'_>, work: &mut Work) -> Decision {
     };
     let (frame_old, frame_new) = (frame(old.contents, on_old), frame(new.contents, on_new));
     let constants = constants(&[&old.expr, &new.expr], old.contents, new.contents);
-    let space = Space::new((old.contents, on_old), (new.contents, on_new), &constants, work.at_ms);
+    let space = Space::new((old.contents, on_old), (new.contents, on_new), &constants, work.at_ms)
+        .with_lookups(&work.lookups);
     let subject = |clause: &'_ Clause<'_>| clause.contents.params.values.clone();
     let (params_old, params_new) = (subject(old), subject(new));
     let search = |tries| {

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use wasmparser::{Operator, Parser, Payload};
 
 use super::guided::TRIES_MAX;
+use super::lookups::Lookups;
 use super::seed;
 use super::space::{Role, Side, Space};
 use super::witness::{Decision, Witness};
@@ -28,7 +29,12 @@ const NEAR_COUNT_MAX: usize = 4;
 /// Numbers taken from a module.
 const CONSTANTS_MAX: usize = 256;
 
-pub(super) fn changes<'v>(old: &mut Version<'v>, new: &mut Version<'v>, at_ms: i64) -> Vec<Change> {
+pub(super) fn changes<'v>(
+    old: &mut Version<'v>,
+    new: &mut Version<'v>,
+    at_ms: i64,
+    lookups: &Lookups,
+) -> Vec<Change> {
     let (before, after) = (old.contents, new.contents);
     let (rules_old, rules_new) = (before.rules(), after.rules());
     let mut found = Vec::new();
@@ -67,7 +73,7 @@ pub(super) fn changes<'v>(old: &mut Version<'v>, new: &mut Version<'v>, at_ms: i
         if a.digest == b.digest && named_alike(before, after, &a.meta) {
             continue;
         }
-        let inputs = compare((old, was, a), (new, is, b), &mut pending, at_ms, &mut left);
+        let inputs = compare((old, was, a), (new, is, b), &mut pending, at_ms, lookups, &mut left);
         report(&mut found, &b.meta.name, pending, inputs);
     }
     found
@@ -279,6 +285,7 @@ fn compare<'v>(
     new: (&mut Version<'v>, usize, &Code),
     pending: &mut [Pending<'_>],
     at_ms: i64,
+    lookups: &Lookups,
     left: &mut u64,
 ) -> Result<u64, String> {
     let (before, after) = (old.0.contents, new.0.contents);
@@ -292,7 +299,8 @@ fn compare<'v>(
         constants.extend(contents.params.values.iter().take(CONSTANTS_MAX));
     }
     let space =
-        Space::new((before, Some(old.2.meta.on)), (after, Some(new.2.meta.on)), &constants, at_ms);
+        Space::new((before, Some(old.2.meta.on)), (after, Some(new.2.meta.on)), &constants, at_ms)
+            .with_lookups(lookups);
     if let Some(input) = space.closed() {
         return Err(format!("no value of {input} suits both versions"));
     }
@@ -394,7 +402,7 @@ impl Bench<'_, '_> {
         for index in 0..point.len() {
             let Some(input) = self.space.inputs.get(index) else { continue };
             let here = point[index];
-            let mut values = input.candidates.clone();
+            let mut values = [&input.candidates[..], &input.sweep].concat();
             match input.role {
                 Role::Seed => values.extend(seeds.iter().take(4_096)),
                 Role::Player => values.extend((8..256).map(|n| rng::mix(n) as i64)),

@@ -43,8 +43,8 @@ pub(super) enum Goal<'a> {
 
 /// What came of a search.
 pub(super) enum Found {
-    /// A point that does it, made as plain as it stays.
-    Point(Vec<i64>),
+    /// A point that does it, made as plain as it stays, and the tries that it took.
+    Point(Vec<i64>, u64),
     /// None within so many tries.
     Nothing(u64),
 }
@@ -108,7 +108,7 @@ impl<'a> Search<'a> {
                     }
                 }
                 if best == 0 {
-                    return self.plainer(point).map(Found::Point);
+                    return Ok(Found::Point(self.plainer(point)?, self.tries));
                 }
                 if best >= before || self.tries >= self.tries_max {
                     break;
@@ -214,6 +214,7 @@ impl<'a> Search<'a> {
         }
         moves.retain(|value| *value != here && input.accepts(*value));
         moves.truncate(512);
+        moves.extend(&input.sweep);
         Ok(moves)
     }
 

@@ -6,14 +6,23 @@
 //! running both. Where both sources are at hand the search is led by the expressions (`guided`);
 //! else by what the compiled fragments do (`compiled`).
 //!
+//! A [`Comparison`] adds the versions' content: data tables, files, and text and list parameters.
+//!
 //! Pure: no clock, no files. Equal inputs give equal plans.
 
 mod clauses;
+mod comparison;
 mod compiled;
+mod content;
+mod data_table;
+mod file;
 mod guided;
+mod line_diff;
+mod lookups;
 mod loot;
 mod meaning;
 mod odds;
+mod params;
 mod renames;
 mod rules;
 mod schema;
@@ -27,9 +36,12 @@ mod work;
 
 use serde::Serialize;
 
-use crate::breaking;
+use crate::breaking::{self, Finding};
 use crate::contents::Contents;
-pub use crate::kind::Kind;
+pub use crate::kind::{AnyKind, Kind};
+pub use comparison::Comparison;
+pub use content::{ContentChange, Extent, Totals};
+use lookups::Lookups;
 pub use rules::Interpreted;
 pub use witness::{Decision, Witness};
 
@@ -167,43 +179,58 @@ impl Plan {
     /// The last line: what it comes to.
     #[must_use]
     pub fn summary(&self) -> String {
-        if self.changes.is_empty() {
-            return "Plan: no change in meaning".to_owned();
-        }
-        let differing = match self.differing() {
-            0 => String::new(),
-            1 => "; 1 rule or condition decides differently".to_owned(),
-            n => format!("; {n} rules or conditions decide differently"),
-        };
-        let breaking = match self.breaking() {
-            0 => String::new(),
-            n => format!("; {n} breaking"),
-        };
-        format!(
-            "Plan: {} changed, {} added, {} removed{differing}{breaking}",
-            self.count(Action::Changed),
-            self.count(Action::Added),
-            self.count(Action::Removed)
-        )
+        summary(|action| self.count(action), self.differing(), self.breaking())
     }
 }
 
+fn summary(count: impl Fn(Action) -> usize, differing: usize, breaking: usize) -> String {
+    let [changed, added, removed] = [Action::Changed, Action::Added, Action::Removed].map(count);
+    if changed + added + removed == 0 {
+        return "Plan: no change in meaning".to_owned();
+    }
+    let differing = match differing {
+        0 => String::new(),
+        1 => "; 1 rule or condition decides differently".to_owned(),
+        n => format!("; {n} rules or conditions decide differently"),
+    };
+    let breaking = match breaking {
+        0 => String::new(),
+        n => format!("; {n} breaking"),
+    };
+    format!("Plan: {changed} changed, {added} added, {removed} removed{differing}{breaking}")
+}
+
 /// Compares two versions; `at_ms` is the time that timers are told from and witnesses are set in.
+/// It ignores the versions' content; see [`Comparison`].
 ///
 /// Cost is linear in what both hold, and for each changed rule or condition at most a fixed number
 /// of evaluations; together these are bounded, too, and what was left out says so.
-pub fn plan<'v>(mut old: Version<'v>, mut new: Version<'v>, at_ms: i64) -> Plan {
-    let mut changes = schema::changes(old.contents, new.contents);
+pub fn plan<'v>(old: Version<'v>, new: Version<'v>, at_ms: i64) -> Plan {
+    let params = params::changes(&params::of(old.contents, None), &params::of(new.contents, None));
+    let findings = breaking::compare(old.contents, new.contents);
+    assemble(old, new, at_ms, params, findings, &Lookups::default())
+}
+
+/// Completes a plan, given the parts that depend on content: the `changes` to parameters and the `findings`.
+fn assemble<'v>(
+    mut old: Version<'v>,
+    mut new: Version<'v>,
+    at_ms: i64,
+    mut changes: Vec<Change>,
+    findings: Vec<Finding>,
+    lookups: &Lookups,
+) -> Plan {
+    changes.extend(schema::changes(old.contents, new.contents));
     changes.extend(timers::changes(old.contents, new.contents, at_ms));
     changes.extend(loot::changes(old.contents, new.contents));
-    changes.extend(rules::changes(&mut old, &mut new, at_ms));
+    changes.extend(rules::changes(&mut old, &mut new, at_ms, lookups));
     for order in rules::orders(old.contents, new.contents) {
         match changes.iter_mut().find(|c| (c.kind, &c.name) == (order.kind, &order.name)) {
             Some(change) => change.details.extend(order.details),
             None => changes.push(order),
         }
     }
-    for finding in breaking::compare(old.contents, new.contents) {
+    for finding in findings {
         let known = changes.iter_mut().find(|c| (c.kind, &c.name) == (finding.kind, &finding.name));
         match known {
             Some(change) => change.breaks.push(finding.what),

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::guided::{self, Goal, Search, Subject};
+use super::lookups::Lookups;
 use super::meaning::{Meaning, draws};
 use super::space::{Side, Space, frame};
 use super::witness::{Decision, Witness};
@@ -33,15 +34,20 @@ impl Machine for Interpreted<'_> {
     }
 }
 
-pub(super) fn changes<'v>(old: &mut Version<'v>, new: &mut Version<'v>, at_ms: i64) -> Vec<Change> {
+pub(super) fn changes<'v>(
+    old: &mut Version<'v>,
+    new: &mut Version<'v>,
+    at_ms: i64,
+    lookups: &Lookups,
+) -> Vec<Change> {
     let (before, after) = (old.contents, new.contents);
     let (Some(was), Some(is)) = (&before.source, &after.source) else {
-        return compiled::changes(old, new, at_ms);
+        return compiled::changes(old, new, at_ms, lookups);
     };
-    let mut work = Work::new(at_ms);
+    let mut work = Work::new(at_ms, lookups.clone());
     let mut found = clauses::conditions((before, was), (after, is), &mut work);
     let names: Vec<String> = found.iter().map(|change| change.name.clone()).collect();
-    let changed = names.iter().collect();
+    let changed = names.iter().chain(&lookups.columns).collect();
     found.extend(clauses::entries((before, was), (after, is), &changed, &mut work));
     found.extend(rules(old, was, new, is, &changed, &mut work));
     found
@@ -155,7 +161,7 @@ struct Given {
 
 impl Given {
     /// How it changed, if it did; `relinked` is whether draws of it are shared with other values than
-    /// before. `changed` are the conditions that changed.
+    /// before. `changed` are the conditions and columns that changed.
     fn against(
         &self,
         is: &Given,
@@ -426,7 +432,8 @@ fn decision(
     let mut exprs = vec![&was.rule.when, &is.rule.when];
     exprs.extend(pairs.iter().flat_map(|pair| [pair.old, pair.new]));
     let constants = constants(&exprs, old, new);
-    let space = Space::new((old, Some(was.on)), (new, Some(is.on)), &constants, work.at_ms);
+    let space = Space::new((old, Some(was.on)), (new, Some(is.on)), &constants, work.at_ms)
+        .with_lookups(&work.lookups);
     let shown = |pair: &Pair<'_>, old_raw: i64, new_raw: i64| {
         let a = Value::from_raw(pair.ty_old, old_raw, old).to_string();
         (a, Value::from_raw(pair.ty_new, new_raw, new).to_string())

@@ -1,17 +1,12 @@
-//! Parameters, enums, triggers, counters and the rule set itself.
-
-use std::collections::{BTreeMap, BTreeSet};
+//! Enums, triggers, counters and the rule set itself.
 
 use super::{Action, Change, Detail, Kind, paired};
 use crate::contents::Contents;
 use crate::ir::{CounterDef, FieldDef};
-use crate::meta::ParamMeta;
-use crate::scope::Scope;
-use crate::value::{Value, duration_text};
+use crate::value::duration_text;
 
 pub(super) fn changes(old: &Contents, new: &Contents) -> Vec<Change> {
     let mut found = ruleset(old, new);
-    found.extend(params(old, new));
     found.extend(enums(old, new));
     found.extend(triggers(old, new));
     found.extend(counters(old, new));
@@ -32,102 +27,6 @@ fn ruleset(old: &Contents, new: &Contents) -> Vec<Change> {
         return Vec::new();
     }
     vec![Change::new(Kind::Ruleset, &new.schema.ruleset, Action::Changed, details)]
-}
-
-/// A value with its unit.
-fn with_unit(value: &Value, unit: Option<&String>) -> String {
-    unit.map_or_else(|| value.to_string(), |unit| format!("{value} {unit}"))
-}
-
-fn params(old: &Contents, new: &Contents) -> Vec<Change> {
-    let (before, after) = (&old.schema.params, &new.schema.params);
-    let mut found = Vec::new();
-    let value = |contents: &Contents, name: &str| {
-        let at = contents.schema.params.iter().position(|param| param.name == name);
-        at.and_then(|at| contents.param_value(at)).unwrap_or(Value::Int(0))
-    };
-    for (name, was, is) in paired(before, after, |param| &param.name) {
-        let change = match (was, is) {
-            (None, Some(is)) => {
-                let now = with_unit(&value(new, &name), is.unit.as_ref());
-                let mut details =
-                    vec![Detail::added("", now), Detail::added("type", new.slot_text(&is.slot))];
-                details.extend(overrides((old, None), (new, Some(is))));
-                Change::new(Kind::Parameter, &name, Action::Added, details)
-            }
-            (Some(was), None) => {
-                let before = with_unit(&value(old, &name), was.unit.as_ref());
-                let mut details = vec![Detail::removed("", before)];
-                details.extend(overrides((old, Some(was)), (new, None)));
-                Change::new(Kind::Parameter, &name, Action::Removed, details)
-            }
-            (Some(was), Some(is)) => {
-                let mut details = Vec::new();
-                let (a, b) = (value(old, &name), value(new, &name));
-                if a != b {
-                    details.push(Detail::changed("", a, with_unit(&b, is.unit.as_ref())));
-                }
-                details.extend(overrides((old, Some(was)), (new, Some(is))));
-                let (a, b) = (old.slot_text(&was.slot), new.slot_text(&is.slot));
-                if a != b {
-                    details.push(Detail::changed("type", a, b));
-                }
-                if was.unit != is.unit {
-                    let shown = |unit: &Option<String>| unit.clone().unwrap_or("none".to_owned());
-                    details.push(Detail::changed("unit", shown(&was.unit), shown(&is.unit)));
-                }
-                if was.doc != is.doc {
-                    details.push(Detail::changed("doc", quoted(&was.doc), quoted(&is.doc)));
-                }
-                Change::new(Kind::Parameter, &name, Action::Changed, details)
-            }
-            (None, None) => continue,
-        };
-        if change.action != Action::Changed || !change.details.is_empty() {
-            found.push(change);
-        }
-    }
-    found
-}
-
-/// A parameter of a version; `None` when that version has none of the name.
-type Side<'a> = (&'a Contents, Option<&'a ParamMeta>);
-
-/// What differs where the games of some zone or shard run.
-fn overrides(old: Side<'_>, new: Side<'_>) -> Vec<Detail> {
-    let values = |(contents, param): Side<'_>| -> BTreeMap<Scope, Value> {
-        let Some(param) = param else { return BTreeMap::new() };
-        let at = contents.schema.params.iter().position(|known| known.name == param.name);
-        let params = &contents.params;
-        let own = params.overrides.iter().filter(|known| Some(usize::from(known.param)) == at);
-        let shown = own.filter_map(|known| {
-            let scope = params.scopes.get(usize::from(known.scope))?;
-            let value = Value::from_raw(param.slot.ty, known.value, contents);
-            Some((scope.clone(), value))
-        });
-        shown.collect()
-    };
-    let (was, is) = (values(old), values(new));
-    let unit = |(_, param): Side<'_>, value: &Value| {
-        with_unit(value, param.and_then(|param| param.unit.as_ref()))
-    };
-    let mut details = Vec::new();
-    for scope in was.keys().chain(is.keys()).collect::<BTreeSet<_>>() {
-        let what = format!("in {scope}");
-        match (was.get(scope), is.get(scope)) {
-            (Some(a), Some(b)) if a != b => {
-                details.push(Detail::changed(what, a, unit(new, b)));
-            }
-            (Some(a), None) => details.push(Detail::removed(what, unit(old, a))),
-            (None, Some(b)) => details.push(Detail::added(what, unit(new, b))),
-            _ => {}
-        }
-    }
-    details
-}
-
-fn quoted(text: &str) -> String {
-    format!("\"{text}\"")
 }
 
 fn enums(old: &Contents, new: &Contents) -> Vec<Change> {

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 
+use super::lookups::Lookups;
 use crate::contents::Contents;
 use crate::context::{self, ContextView};
 use crate::ir::{Expr, INSTANT_MAX, On, Slot, Type};
@@ -15,6 +16,10 @@ use crate::value::{Names as _, Value};
 
 /// Most values of one input that a sweep tries, before those that depend on where it stands.
 const CANDIDATE_COUNT_MAX: usize = 64;
+/// Most changed keys that become candidates of one input.
+const KEY_COUNT_MAX: usize = 32;
+/// Widest range of an input whose values are all tried when table cells changed.
+const SWEEP_COUNT_MAX: u64 = 1_024;
 
 /// What an input is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,6 +45,8 @@ pub(super) struct Input {
     /// For an enum, the old index of each new one; `None` where only the new version has it.
     old_index: Option<Vec<Option<i64>>>,
     pub(super) candidates: Vec<i64>,
+    /// Further values that are tried in turn; see [`Space::with_lookups`].
+    pub(super) sweep: Vec<i64>,
 }
 
 /// Which of the two versions.
@@ -103,6 +110,7 @@ impl Space {
                 slots,
                 old_index: None,
                 candidates: Vec::new(),
+                sweep: Vec::new(),
             };
             if let (Type::Enum(before), Type::Enum(after)) = (was.ty, is.ty) {
                 let values =
@@ -172,6 +180,25 @@ impl Space {
             triggers: (trigger(on_old), trigger(on_new)),
             counts: (before.slots(), after.slots()),
         }
+    }
+
+    /// Adds the values that may select a changed table cell: the changed keys, and every value of a narrow
+    /// range, because a lookup's key can be an enum or be computed from the input.
+    pub(super) fn with_lookups(mut self, lookups: &Lookups) -> Space {
+        for input in self.inputs.iter_mut().filter(|_| !lookups.is_empty()) {
+            if !matches!(input.role, Role::Field | Role::Counter) || input.candidates.is_empty() {
+                continue;
+            }
+            let is_new = |value: &i64| input.accepts(*value) && !input.candidates.contains(value);
+            let keys = lookups.keys.iter().copied().filter(is_new).take(KEY_COUNT_MAX);
+            let keys: Vec<i64> = keys.collect();
+            if input.max.abs_diff(input.min) < SWEEP_COUNT_MAX {
+                input.sweep = (input.min..=input.max).filter(is_new).collect();
+            }
+            // The first candidate stays the plain value.
+            input.candidates.splice(1..1, keys);
+        }
+        self
     }
 
     /// The first input for which no value suits both versions.

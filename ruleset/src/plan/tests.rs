@@ -1,5 +1,6 @@
 //! Plans of small edits to one rule set, with each witness run again on both versions.
 
+mod content;
 mod loot;
 mod renames;
 mod sameness;

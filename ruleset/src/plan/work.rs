@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::guided::{self, Found, TRIES_MAX};
+use super::lookups::Lookups;
 use super::space::Space;
 use super::witness::Decision;
 use crate::contents::Contents;
@@ -15,13 +16,14 @@ const WORK_MAX: u64 = 100_000_000;
 /// What the searches of one plan have left.
 pub(super) struct Work {
     pub(super) at_ms: i64,
+    pub(super) lookups: Lookups,
     left: u64,
 }
 
 impl Work {
     /// All of it.
-    pub(super) fn new(at_ms: i64) -> Work {
-        Work { at_ms, left: WORK_MAX }
+    pub(super) fn new(at_ms: i64, lookups: Lookups) -> Work {
+        Work { at_ms, lookups, left: WORK_MAX }
     }
 
     /// Runs a search within what is left, and pays for it.
@@ -45,7 +47,13 @@ impl Work {
             return Err(Decision::NotCompared { reason });
         }
         match run(tries) {
-            Ok(Found::Point(point)) => Ok(point),
+            Ok(Found::Point(point, inputs)) => {
+                // One changed cell can change every rule, and lookups make each of them large.
+                if !self.lookups.is_empty() {
+                    self.left = self.left.saturating_sub(inputs.saturating_mul(size));
+                }
+                Ok(point)
+            }
             Ok(Found::Nothing(inputs)) => {
                 self.left = self.left.saturating_sub(inputs.saturating_mul(size));
                 Err(Decision::NoDifferenceFound { inputs })

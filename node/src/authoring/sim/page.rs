@@ -2,11 +2,9 @@
 
 use std::path::Path;
 
-use cairn_console::changes::changes;
 use cairn_console::page::sentence;
 use cairn_console::parts::{self, bar};
 use cairn_console::view::grouped;
-use cairn_ruleset::plan::Plan;
 use cairn_ruleset::sim::plot::percent;
 use maud::{Markup, html};
 
@@ -21,7 +19,7 @@ pub(super) fn write(
     path: &Path,
     answer: &Answer,
     absences: &[String],
-    compared: Option<&Result<Plan, String>>,
+    compared: Option<&Result<Markup, String>>,
 ) -> Result<(), Failure> {
     let title = format!("Odds of {}", answer.table);
     parts::write(path, &title, &markup(&title, answer, absences, compared))
@@ -31,7 +29,7 @@ fn markup(
     title: &str,
     answer: &Answer,
     absences: &[String],
-    compared: Option<&Result<Plan, String>>,
+    compared: Option<&Result<Markup, String>>,
 ) -> Markup {
     let outside = answer.entries.iter().filter(|line| line.inside == Some(false)).count();
     html! {
@@ -61,7 +59,7 @@ fn markup(
         @if let Some(compared) = compared {
             h2 { "Changes from the live version" }
             @match compared {
-                Ok(plan) => (changes(plan)),
+                Ok(changes) => (changes),
                 Err(reason) => p { "Not compared: " (reason) },
             }
         }

@@ -12,7 +12,6 @@ use axum::response::{Html, IntoResponse as _, Response};
 use axum::routing::get;
 use cairn_client::{Client, channel, escape};
 use cairn_console::actions::Act;
-use cairn_console::changes::changes;
 use cairn_console::page::beside;
 use cairn_console::poller::{Lookout, Seen};
 use cairn_console::site::{self, Site, guarded, refused};
@@ -31,10 +30,19 @@ use super::words::{Fields, words};
 use crate::authoring::plan;
 use crate::authoring::version::Version;
 
-/// How long a form waits to be able to show what it changes. Who is in a hurry is not kept.
-const COMPARE_TIMEOUT: Duration = Duration::from_secs(3);
-/// The same where somebody asked for nothing else.
-const ASKED_TIMEOUT: Duration = Duration::from_secs(60);
+/// The effort for a comparison.
+#[derive(Clone, Copy)]
+struct Effort {
+    timeout: Duration,
+    /// Versions with a larger envelope are not downloaded. An envelope has 42 bytes for each fragment, and
+    /// is the only size that the history records.
+    envelope_bytes_max: u32,
+}
+
+/// A form's preview, which must not delay a rollback. 8 KiB list about 16 MiB of content.
+const PREVIEW: Effort = Effort { timeout: Duration::from_secs(3), envelope_bytes_max: 8 << 10 };
+/// A comparison that the user asked for.
+const REQUESTED: Effort = Effort { timeout: Duration::from_secs(60), envelope_bytes_max: u32::MAX };
 /// Largest form.
 const FORM_BYTES_MAX: usize = 64 * 1_024;
 
@@ -164,7 +172,7 @@ impl Console {
                 let live = view.version.as_ref().zip(wanted).filter(|(live, new)| live != new);
                 let changes = match live {
                     Some((live, new)) => {
-                        Some(self.compared(&view.channel, live, new, COMPARE_TIMEOUT).await)
+                        Some(self.compared(&view.channel, live, new, PREVIEW).await)
                     }
                     None => None,
                 };
@@ -186,33 +194,44 @@ impl Console {
     }
 
     /// What `new` changes of `old`, or why that is not shown.
-    async fn compared(&self, channel: &str, old: &str, new: &str, within: Duration) -> Markup {
-        match tokio::time::timeout(within, self.changes(channel, old, new)).await {
-            Ok(Ok(changes)) => changes,
-            Ok(Err(failure)) => html! { p { "Not shown: " (failure.message) } },
-            Err(_) => html! {
-                p {
-                    "The comparison timed out: "
-                    a href=(format!("/changes?channel={}&old={}&new={}", escape(channel), escape(old), escape(new))) {
-                        "changes in " (new) " from " (old)
-                    }
+    async fn compared(&self, channel: &str, old: &str, new: &str, effort: Effort) -> Markup {
+        let changes = self.changes(channel, old, new, effort.envelope_bytes_max);
+        let reason = match tokio::time::timeout(effort.timeout, changes).await {
+            Ok(Ok(Some(changes))) => return changes,
+            Ok(Err(failure)) => return html! { p { "Not shown: " (failure.message) } },
+            Ok(Ok(None)) => "The versions are too large for a preview: ",
+            Err(_) => "The comparison timed out: ",
+        };
+        html! {
+            p {
+                (reason)
+                a href=(format!("/changes?channel={}&old={}&new={}", escape(channel), escape(old), escape(new))) {
+                    "changes in " (new) " from " (old)
                 }
-            },
+            }
         }
     }
 
-    async fn changes(&self, channel: &str, old: &str, new: &str) -> Result<Markup, Failure> {
+    /// Downloads and compares two versions; `None` if one is too large.
+    async fn changes(
+        &self,
+        channel: &str,
+        old: &str,
+        new: &str,
+        envelope_bytes_max: u32,
+    ) -> Result<Option<Markup>, Failure> {
         let known: History = self.client.read(&format!("/v1/channels/{channel}/history")).await?;
         let (old, new) = (
             history::find(&self.client, &known, old).await?,
             history::find(&self.client, &known, new).await?,
         );
+        if old.envelope_bytes.max(new.envelope_bytes) > envelope_bytes_max {
+            return Ok(None);
+        }
         let old = Version::held(&self.client, &old).await?;
         let new = Version::held(&self.client, &new).await?;
-        let at_ms = plan::instant(None)?;
-        let compared =
-            tokio::task::spawn_blocking(move || changes(&plan::compare(&old, &new, at_ms)));
-        compared.await.map_err(|error| Failure::internal(error.to_string()))
+        let compared = tokio::task::spawn_blocking(move || plan::markup(&old, &new));
+        compared.await.map_err(|error| Failure::internal(error.to_string()))?.map(Some)
     }
 }
 
@@ -226,7 +245,7 @@ struct Two {
 /// What two versions differ in.
 async fn compare(State(console): State<Arc<Console>>, Query(two): Query<Two>) -> Response {
     let Two { channel, old, new } = &two;
-    let changes = console.compared(channel, old, new, ASKED_TIMEOUT).await;
+    let changes = console.compared(channel, old, new, REQUESTED).await;
     let body = html! {
         p { a class="button" autofocus href=(format!("/?channel={}#history", escape(channel))) { "Back" } }
         h1 { "Changes in " (new) " from " (old) }

@@ -37,7 +37,7 @@ loot_table "hostile_chest" {
 "#;
 
 /// A process that ends with the test, also one that is stopped at that moment.
-struct Server(Child);
+pub(super) struct Server(Child);
 
 impl Drop for Server {
     fn drop(&mut self) {
@@ -48,7 +48,7 @@ impl Drop for Server {
     }
 }
 
-fn cairn() -> Command {
+pub(super) fn cairn() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_cairn"));
     for (name, _) in std::env::vars_os() {
         if name.to_string_lossy().starts_with("CAIRN_") {
@@ -60,7 +60,7 @@ fn cairn() -> Command {
 }
 
 /// A server, and its first line that begins so.
-fn serve(command: &mut Command, begins: &str) -> (Server, String) {
+pub(super) fn serve(command: &mut Command, begins: &str) -> (Server, String) {
     let mut server = Server(command.stdout(Stdio::piped()).spawn().unwrap());
     let mut lines = BufReader::new(server.0.stdout.take().unwrap()).lines().map(Result::unwrap);
     let line = lines.find(|line| line.starts_with(begins)).expect("it ended");

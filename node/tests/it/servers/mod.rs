@@ -2,6 +2,7 @@
 
 mod agent;
 mod api;
+mod changes;
 mod console;
 mod dev;
 mod doctor;

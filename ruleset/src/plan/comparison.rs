@@ -1,0 +1,164 @@
+//! The comparison of two whole versions: their rules, parameters, data tables and files.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::content::{ContentChange, Extent, Totals};
+use super::data_table::Tables;
+use super::file::{self, Unified};
+use super::line_diff::Edit;
+use super::lookups::Lookups;
+use super::{Action, AnyKind, Machine, Plan, Version, params};
+use crate::breaking;
+use crate::content::Content;
+use crate::contents::Contents;
+use crate::image::{Image, ImageError};
+
+/// Every difference between two versions.
+///
+/// It stores totals and the positions of changed lines. Rows, cells and lines are read from the versions
+/// when a view asks for them, so even the largest change can be written out as a stream.
+pub struct Comparison<'a> {
+    plan: Plan,
+    old: Image<&'a [u8]>,
+    new: Image<&'a [u8]>,
+    entries: Vec<Entry>,
+}
+
+/// A changed table or file.
+struct Entry {
+    kind: AnyKind,
+    name: String,
+    action: Action,
+    totals: Totals,
+    breaks: Vec<String>,
+    detail_count: usize,
+    edits: Vec<Edit>,
+}
+
+impl<'a> Comparison<'a> {
+    /// Compares two versions, each given with the means to run it. `at_ms` is as in [`super::plan`].
+    ///
+    /// # Errors
+    /// If a [`Contents::image`] is invalid, which its constructors rule out.
+    pub fn new(
+        old: (&'a Contents, &mut dyn Machine),
+        new: (&'a Contents, &mut dyn Machine),
+        at_ms: i64,
+    ) -> Result<Comparison<'a>, ImageError> {
+        let images = (Image::open(&old.0.image[..])?, Image::open(&new.0.image[..])?);
+        let (was, is) = (images.0.content(), images.1.content());
+        let mut lookups = Lookups::default();
+        let mut entries = tables(was, is, &mut lookups);
+        entries.extend(files(was, is));
+
+        let (mut findings, mut breaks) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
+        for finding in breaking::with_content((old.0, was), (new.0, is)) {
+            match finding.kind {
+                AnyKind::Rules(kind) => findings.push(finding.with_kind(kind)),
+                kind => breaks.entry((kind, finding.name)).or_default().push(finding.what),
+            }
+        }
+        for entry in &mut entries {
+            entry.breaks = breaks.remove(&(entry.kind, entry.name.clone())).unwrap_or_default();
+        }
+
+        let params = params::changes(&params::of(old.0, Some(was)), &params::of(new.0, Some(is)));
+        let before = Version { contents: old.0, machine: &mut *old.1 };
+        let after = Version { contents: new.0, machine: &mut *new.1 };
+        let plan = super::assemble(before, after, at_ms, params, findings, &lookups);
+        Ok(Comparison { plan, old: images.0, new: images.1, entries })
+    }
+
+    /// The changes to everything but data tables and files, including text and list parameters.
+    #[must_use]
+    pub fn plan(&self) -> &Plan {
+        &self.plan
+    }
+
+    /// The changed data tables by name, and then the changed files by path.
+    pub fn content(&self, extent: Extent) -> impl ExactSizeIterator<Item = ContentChange<'_>> {
+        let (was, is) = (self.old.content(), self.new.content());
+        self.entries.iter().map(move |entry| {
+            let (name, edits) = (entry.name.as_str(), entry.edits.as_slice());
+            let (mut tables, mut unified) = (Tables::default(), Unified::default());
+            if entry.kind == AnyKind::DataTable {
+                tables = Tables { old: was.table(name), new: is.table(name) };
+            } else if let Some((old, new)) = file::texts(bytes(was, name), bytes(is, name)) {
+                unified = Unified { old, new, edits };
+            }
+            let Entry { kind, action, totals, detail_count, ref breaks, .. } = *entry;
+            ContentChange {
+                kind,
+                name,
+                action,
+                totals,
+                breaks,
+                extent,
+                tables,
+                detail_count,
+                unified,
+            }
+        })
+    }
+
+    /// Whether the versions have the same meaning.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.plan.changes.is_empty() && self.entries.is_empty()
+    }
+
+    /// As [`Plan::count`], where each table and each file counts once.
+    #[must_use]
+    pub fn count(&self, action: Action) -> usize {
+        self.plan.count(action) + self.entries.iter().filter(|one| one.action == action).count()
+    }
+
+    /// The number of findings of [`breaking::compare_all`].
+    #[must_use]
+    pub fn breaking(&self) -> usize {
+        self.plan.breaking() + self.entries.iter().map(|entry| entry.breaks.len()).sum::<usize>()
+    }
+
+    /// As [`Plan::summary`], for all changes.
+    #[must_use]
+    pub fn summary(&self) -> String {
+        super::summary(|action| self.count(action), self.plan.differing(), self.breaking())
+    }
+}
+
+impl Entry {
+    fn new<T>(kind: AnyKind, name: &str, sides: (Option<T>, Option<T>), totals: Totals) -> Entry {
+        let action = match sides {
+            (None, _) => Action::Added,
+            (_, None) => Action::Removed,
+            _ => Action::Changed,
+        };
+        let name = name.to_owned();
+        Entry { kind, name, action, totals, breaks: Vec::new(), detail_count: 0, edits: Vec::new() }
+    }
+}
+
+fn tables(was: Content<'_>, is: Content<'_>, lookups: &mut Lookups) -> Vec<Entry> {
+    let names: BTreeSet<&str> = was.tables().chain(is.tables()).map(|t| &*t.def().name).collect();
+    let entries = names.into_iter().filter_map(|name| {
+        let (old, new) = (was.table(name), is.table(name));
+        let (totals, count) = Tables { old, new }.compare(lookups)?;
+        let detail_count = if new.is_some() { count } else { 0 };
+        Some(Entry { detail_count, ..Entry::new(AnyKind::DataTable, name, (old, new), totals) })
+    });
+    entries.collect()
+}
+
+fn files(was: Content<'_>, is: Content<'_>) -> Vec<Entry> {
+    let paths: BTreeSet<&str> = was.files().chain(is.files()).map(|file| file.path).collect();
+    let entries = paths.into_iter().filter_map(|path| {
+        let (old, new) = (bytes(was, path), bytes(is, path));
+        let (totals, edits) = (old != new).then(|| file::compare(old, new))?;
+        Some(Entry { edits, ..Entry::new(AnyKind::File, path, (old, new), totals) })
+    });
+    entries.collect()
+}
+
+fn bytes<'a>(content: Content<'a>, path: &str) -> Option<&'a [u8]> {
+    content.file(path).map(|file| file.bytes)
+}

@@ -1,0 +1,198 @@
+//! The comparison of one data table: rows are matched by key, and columns by name.
+
+use std::cmp::Ordering;
+use std::collections::BTreeSet;
+
+use super::content::Totals;
+use super::lookups::Lookups;
+use super::params::{cell_type, same};
+use super::{Detail, paired};
+use crate::content::{Cell, Column, Key, Reference, Row, Table};
+
+/// Keys of one table that the witness search receives.
+const KEYS_MAX: usize = 8;
+
+/// The two versions of a table; at most one is missing.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Tables<'a> {
+    pub(super) old: Option<Table<'a>>,
+    pub(super) new: Option<Table<'a>>,
+}
+
+impl<'a> Tables<'a> {
+    /// The totals and the number of [`Tables::details`]; `None` if nothing differs. Adds the changed
+    /// columns and keys to `lookups`. Linear in the cells.
+    pub(super) fn compare(self, lookups: &mut Lookups) -> Option<(Totals, usize)> {
+        if let (Some(old), Some(new)) = (self.old, self.new)
+            && (old.def(), old.bytes()) == (new.def(), new.bytes())
+        {
+            return None;
+        }
+        let (shared, added) = self.columns();
+        let (mut rows_added, mut rows_removed, mut rows_changed) = (0, 0, 0);
+        let (mut cells_changed, mut cells_added) = (0, 0);
+        let (mut changed_columns, mut keys) = (BTreeSet::new(), Vec::new());
+        for (was, is) in self.rows() {
+            match (was, is) {
+                (Some(was), Some(is)) => {
+                    let before = (cells_changed, cells_added);
+                    for (column, ..) in changed_cells(&shared, was, is) {
+                        cells_changed += 1;
+                        changed_columns.insert(column);
+                    }
+                    cells_added += filled_cells(&added, is).count();
+                    rows_changed += usize::from(before != (cells_changed, cells_added));
+                    if before.0 == cells_changed {
+                        continue;
+                    }
+                }
+                (Some(_), None) => rows_removed += 1,
+                _ => rows_added += 1,
+            }
+            if keys.len() < KEYS_MAX
+                && let Some(Key::Int(key)) = is.or(was).map(Row::key)
+            {
+                keys.push(key);
+            }
+        }
+        if rows_added + rows_removed > 0 {
+            changed_columns.extend(shared.iter().map(|(column, ..)| *column));
+        }
+        if !changed_columns.is_empty() {
+            lookups.add(self.name(), changed_columns, keys);
+        }
+        let count =
+            self.declaration().len() + rows_added + rows_removed + cells_changed + cells_added;
+        let totals =
+            Totals::Table { rows_added, rows_removed, rows_changed, cells_changed, cells_added };
+        (count > 0).then_some((totals, count))
+    }
+
+    /// Every difference, produced on demand. The cells of new columns come last, so that they do not hide
+    /// the edits.
+    pub(super) fn details(self) -> impl Iterator<Item = Detail> {
+        let (name, (shared, added)) = (self.name(), self.columns());
+        let row_name = move |row: Row<'_>| format!("{name}[{}]", row.key());
+        let edits = self.rows().flat_map(move |pair| match pair {
+            (Some(was), Some(is)) => changed_cells(&shared, was, is)
+                .map(|(column, a, b)| Detail::changed(format!("{}.{column}", row_name(is)), a, b))
+                .collect(),
+            (Some(was), None) => vec![Detail::removed(row_name(was), row_text(was))],
+            (None, Some(is)) => vec![Detail::added(row_name(is), row_text(is))],
+            (None, None) => Vec::new(),
+        });
+        let kept = self.rows().filter_map(|(was, is)| was.and(is));
+        let filled = kept.flat_map(move |row| {
+            filled_cells(&added, row)
+                .map(|(column, cell)| Detail::added(format!("{}.{column}", row_name(row)), cell))
+                .collect::<Vec<_>>()
+        });
+        self.declaration().into_iter().chain(edits).chain(filled)
+    }
+
+    fn name(self) -> &'a str {
+        self.new.or(self.old).map_or("", |table| &table.def().name)
+    }
+
+    /// The columns that both versions have, and those that only the new version has.
+    fn columns(self) -> (Vec<Shared<'a>>, Vec<(&'a str, usize)>) {
+        let (mut shared, mut added) = (Vec::new(), Vec::new());
+        for (at, column) in columns(self.new).iter().enumerate() {
+            match self.old.and_then(|old| old.column(&column.name)) {
+                Some(before) => shared.push((column.name.as_str(), before, at)),
+                None => added.push((column.name.as_str(), at)),
+            }
+        }
+        (shared, added)
+    }
+
+    /// The rows of both versions, paired in ascending order of their keys.
+    fn rows(self) -> impl Iterator<Item = (Option<Row<'a>>, Option<Row<'a>>)> {
+        let mut old = self.old.into_iter().flat_map(Table::rows).peekable();
+        let mut new = self.new.into_iter().flat_map(Table::rows).peekable();
+        std::iter::from_fn(move || {
+            let order = match (old.peek(), new.peek()) {
+                (Some(was), Some(is)) => was.key().cmp(&is.key()),
+                (Some(_), None) => Ordering::Less,
+                (None, Some(_)) => Ordering::Greater,
+                (None, None) => return None,
+            };
+            Some((old.next_if(|_| order.is_le()), new.next_if(|_| order.is_ge())))
+        })
+    }
+
+    /// The changes to the key, the columns and the descriptions.
+    fn declaration(self) -> Vec<Detail> {
+        let mut details = Vec::new();
+        let mut compare = |what: String, old: Option<String>, new: Option<String>| {
+            if old != new {
+                details.push(Detail { what, old, new });
+            }
+        };
+        let key = |table: Table<'_>| table.key_column().name.clone();
+        compare("key".to_owned(), self.old.map(key), self.new.map(key));
+        let (before, after) = (columns(self.old), columns(self.new));
+        let doc = |doc: &str| Some(format!("{doc:?}"));
+        for (name, was, is) in paired(before, after, |column| &column.name) {
+            compare(format!("column {name}"), was.map(column_text), is.map(column_text));
+            if let (Some(was), Some(is)) = (was, is) {
+                compare(format!("doc of column {name}"), doc(&was.doc), doc(&is.doc));
+            }
+        }
+        if let (Some(old), Some(new)) = (self.old, self.new) {
+            let order = |own: &[Column], other: Table<'_>| {
+                let names = own.iter().map(|column| column.name.as_str());
+                Some(
+                    names
+                        .filter(|name| other.column(name).is_some())
+                        .collect::<Vec<_>>()
+                        .join(", "),
+                )
+            };
+            compare("order of columns".to_owned(), order(before, new), order(after, old));
+            compare("doc".to_owned(), doc(&old.def().doc), doc(&new.def().doc));
+        }
+        details
+    }
+}
+
+/// A column's name, and its index in the old and in the new table.
+type Shared<'a> = (&'a str, usize, usize);
+
+fn columns(table: Option<Table<'_>>) -> &[Column] {
+    table.map_or(&[], |table| &table.def().columns)
+}
+
+fn changed_cells<'a>(
+    shared: &[Shared<'a>],
+    was: Row<'a>,
+    is: Row<'a>,
+) -> impl Iterator<Item = (&'a str, Cell<'a>, Cell<'a>)> {
+    shared.iter().filter_map(move |(column, before, after)| {
+        let (a, b) = (was.cell(*before)?, is.cell(*after)?);
+        (!same(a, b)).then_some((*column, a, b))
+    })
+}
+
+fn filled_cells<'a>(
+    columns: &[(&'a str, usize)],
+    row: Row<'a>,
+) -> impl Iterator<Item = (&'a str, Cell<'a>)> {
+    let cells = columns.iter().filter_map(move |(column, at)| Some((*column, row.cell(*at)?)));
+    cells.filter(|(_, cell)| *cell != Cell::Empty)
+}
+
+fn row_text(row: Row<'_>) -> String {
+    let filled = row.cells().filter(|(_, cell)| *cell != Cell::Empty);
+    filled.map(|(column, cell)| format!("{} = {cell}", column.name)).collect::<Vec<_>>().join(", ")
+}
+
+fn column_text(column: &Column) -> String {
+    let optional = if column.is_optional { ", optional" } else { "" };
+    let references = match &column.references {
+        Some(Reference::Table(table)) => format!(", references data.{table}"),
+        Some(_) => ", references loot".to_owned(),
+        None => String::new(),
+    };
+    format!("{}{optional}{references}", cell_type(&column.ty))
+}

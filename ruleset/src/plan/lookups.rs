@@ -1,0 +1,29 @@
+//! The changed table cells, as far as they explain changes to the rules that look them up.
+//!
+//! A lookup compiles to a tree of comparisons, in which one changed cell affects one key among hundreds.
+//! The witness search has no gradient towards that key, so it is given the changed keys to try.
+
+use std::collections::BTreeSet;
+
+/// Most keys of all tables together; further keys are dropped.
+const KEYS_MAX: usize = 256;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Lookups {
+    /// Columns with changed cells, as rules name them: `data.levels.coins`.
+    pub(super) columns: BTreeSet<String>,
+    /// Some of the int keys whose rows changed.
+    pub(super) keys: Vec<i64>,
+}
+
+impl Lookups {
+    pub(super) fn add(&mut self, table: &str, columns: BTreeSet<&str>, keys: Vec<i64>) {
+        self.columns.extend(columns.iter().map(|column| format!("data.{table}.{column}")));
+        self.keys.extend(keys);
+        self.keys.truncate(KEYS_MAX);
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.columns.is_empty()
+    }
+}

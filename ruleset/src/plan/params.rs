@@ -1,0 +1,160 @@
+//! Parameters of every type, with their overrides.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use super::{Action, Change, Detail, Kind, paired};
+use crate::content::{self, Cell, CellType, Content};
+use crate::contents::Contents;
+use crate::scope::Scope;
+use crate::value::Value;
+
+/// A parameter from the schema or from the content. A new type can move it from one to the other.
+pub(super) struct Param<'a> {
+    name: &'a str,
+    ty: String,
+    unit: Option<&'a str>,
+    doc: &'a str,
+    default: Setting<'a>,
+    overrides: BTreeMap<&'a Scope, Setting<'a>>,
+}
+
+enum Setting<'a> {
+    Scalar(Value),
+    Cell(Cell<'a>),
+}
+
+impl PartialEq for Setting<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Setting::Scalar(a), Setting::Scalar(b)) => a == b,
+            (Setting::Cell(a), Setting::Cell(b)) => same(*a, *b),
+            _ => false,
+        }
+    }
+}
+
+impl fmt::Display for Setting<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Setting::Scalar(value) => value.fmt(f),
+            Setting::Cell(cell) => cell.fmt(f),
+        }
+    }
+}
+
+/// Whether two cells have the same value. An enum's value counts by its name, not by its index.
+pub(super) fn same(a: Cell<'_>, b: Cell<'_>) -> bool {
+    match (a, b) {
+        (Cell::List(a), Cell::List(mut b)) => {
+            a.into_iter().all(|a| b.next().is_some_and(|b| same(a, b))) && b.next().is_none()
+        }
+        (Cell::Enum(..), _) | (_, Cell::Enum(..)) => a.text() == b.text(),
+        _ => a == b,
+    }
+}
+
+/// A type with its range, if it has one: `list(int(0, 500))`.
+pub(super) fn cell_type(ty: &CellType) -> String {
+    let bound: fn(i64) -> Value = match ty.kind {
+        content::Kind::Decimal => Value::Decimal,
+        content::Kind::Duration => Value::Duration,
+        content::Kind::Instant => Value::Instant,
+        _ => Value::Int,
+    };
+    let (name, widest) = (ty.kind.name(), CellType::new(ty.kind.clone()));
+    let item = match (ty.min, ty.max) == (widest.min, widest.max) {
+        true => name.to_owned(),
+        false => format!("{name}({}, {})", bound(ty.min), bound(ty.max)),
+    };
+    if ty.is_list { format!("list({item})") } else { item }
+}
+
+/// The parameters of a version.
+pub(super) fn of<'a>(contents: &'a Contents, content: Option<Content<'a>>) -> Vec<Param<'a>> {
+    let metas = &contents.schema.params;
+    let scalars = metas.iter().enumerate().map(|(at, meta)| Param {
+        name: &meta.name,
+        ty: contents.slot_text(&meta.slot),
+        unit: meta.unit.as_deref(),
+        doc: &meta.doc,
+        default: Setting::Scalar(contents.param_value(at).unwrap_or(Value::Int(0))),
+        overrides: BTreeMap::new(),
+    });
+    let mut params: Vec<Param<'a>> = scalars.collect();
+    for one in &contents.params.overrides {
+        let at = usize::from(one.param);
+        let scope = contents.params.scopes.get(usize::from(one.scope));
+        if let (Some(meta), Some(scope)) = (metas.get(at), scope) {
+            let value = Value::from_raw(meta.slot.ty, one.value, contents);
+            params[at].overrides.insert(scope, Setting::Scalar(value));
+        }
+    }
+    params.extend(content.into_iter().flat_map(Content::params).map(|param| Param {
+        name: &param.def().name,
+        ty: cell_type(&param.def().ty),
+        unit: param.def().unit.as_deref(),
+        doc: &param.def().doc,
+        default: Setting::Cell(param.default()),
+        overrides: param.overrides().map(|(scope, cell)| (scope, Setting::Cell(cell))).collect(),
+    }));
+    params
+}
+
+pub(super) fn changes<'a>(old: &[Param<'a>], new: &[Param<'a>]) -> Vec<Change> {
+    let mut found = Vec::new();
+    for (name, was, is) in paired(old, new, |param| param.name) {
+        let mut details = values(was, is);
+        let action = match (was, is) {
+            (None, Some(is)) => {
+                details.insert(1, Detail::added("type", &is.ty));
+                Action::Added
+            }
+            (Some(was), Some(is)) => {
+                let mut compare = |what: &str, old: &str, new: &str| {
+                    details.extend((old != new).then(|| Detail::changed(what, old, new)));
+                };
+                compare("type", &was.ty, &is.ty);
+                compare("unit", was.unit.unwrap_or("none"), is.unit.unwrap_or("none"));
+                compare("doc", &format!("\"{}\"", was.doc), &format!("\"{}\"", is.doc));
+                Action::Changed
+            }
+            _ => Action::Removed,
+        };
+        if !details.is_empty() {
+            found.push(Change::new(Kind::Parameter, &name, action, details));
+        }
+    }
+    found
+}
+
+/// The changes to the default, and then to the overrides.
+fn values<'a>(was: Option<&Param<'a>>, is: Option<&Param<'a>>) -> Vec<Detail> {
+    let scopes = was.into_iter().chain(is).flat_map(|param| param.overrides.keys().copied());
+    let scopes: BTreeSet<Option<&Scope>> = scopes.map(Some).chain([None]).collect();
+    let mut details = Vec::new();
+    for scope in scopes {
+        let what = scope.map_or_else(String::new, |scope| format!("in {scope}"));
+        let (old, new) = (was.and_then(|p| p.setting(scope)), is.and_then(|p| p.setting(scope)));
+        let with_unit = |value: &Setting<'_>, param: Option<&Param<'_>>| {
+            let unit = param.and_then(|param| param.unit);
+            unit.map_or_else(|| value.to_string(), |unit| format!("{value} {unit}"))
+        };
+        match (old, new) {
+            (Some(a), Some(b)) if a != b => {
+                details.push(Detail::changed(what, a, with_unit(b, is)))
+            }
+            (Some(a), None) => details.push(Detail::removed(what, with_unit(a, was))),
+            (None, Some(b)) => details.push(Detail::added(what, with_unit(b, is))),
+            _ => {}
+        }
+    }
+    details
+}
+
+impl<'a> Param<'a> {
+    /// The override of exactly this scope, or without a scope the default.
+    fn setting(&self, scope: Option<&'a Scope>) -> Option<&Setting<'a>> {
+        scope.map_or(Some(&self.default), |scope| self.overrides.get(scope))
+    }
+}
