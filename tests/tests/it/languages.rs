@@ -120,14 +120,27 @@ impl Project {
         Ok(std::fs::write(self.path().join(file), text)?)
     }
 
-    fn generate(&self, language: &str, file: &str) -> Result<()> {
-        let rules = cases().join("rules");
-        let rules = rules.to_str().context("a path in UTF-8")?;
-        self.cairn(&["codegen", rules, "--lang", language, "--out", file])
+    /// Generates one file from the shared rule set, and one from its earlier version.
+    fn generate(&self, language: &str, files: [&str; 2]) -> Result<()> {
+        for (rules, file) in ["rules", "earlier"].into_iter().zip(files) {
+            let rules = cases().join(rules);
+            let rules = rules.to_str().context("a path in UTF-8")?;
+            self.cairn(&["codegen", rules, "--lang", language, "--out", file])?;
+        }
+        Ok(())
     }
 
     /// Asks all cases of a driver, which gets the state directory and the channel.
     fn answers(&self, driver: &dyn Fn() -> Result<Command>) -> Result<()> {
+        self.answers_if(|_| true, driver)
+    }
+
+    /// The same for the asks that `applies` accepts.
+    fn answers_if(
+        &self,
+        applies: fn(&str) -> bool,
+        driver: &dyn Fn() -> Result<Command>,
+    ) -> Result<()> {
         let text = std::fs::read_to_string(cases().join("cases.json"))?;
         let cases: Value = serde_json::from_str(&text)?;
         let mut count = 0;
@@ -137,8 +150,9 @@ impl Project {
             for name in &off {
                 self.cairn(&["kill", name, "--reason", "a case"])?;
             }
-            let cases = group["cases"].as_array().context("cases")?;
-            self.converse(driver()?, cases)?;
+            let mut cases = group["cases"].as_array().context("cases")?.clone();
+            cases.retain(|case| case["ask"].as_str().is_some_and(applies));
+            self.converse(driver()?, &cases)?;
             count += cases.len();
             for name in &off {
                 self.cairn(&["unkill", name, "--reason", "over"])?;
@@ -294,7 +308,8 @@ fn cpp_answers_the_shared_cases() -> Result<()> {
     let project = Project::start(shared)?;
     project.package("c")?;
     let package = project.unpack("cairn-c-")?;
-    project.generate("cpp", "cases.hpp")?;
+    project.generate("cpp", ["cases.hpp", "earlier.hpp"])?;
+    project.write("content.hpp", include_str!("languages/content.hpp"))?;
     project.write("driver.cpp", include_str!("languages/driver.cpp"))?;
     let compiler = std::env::var_os("CXX").unwrap_or_else(|| "c++".into());
     let mut compile = project.command(compiler)?;
@@ -320,11 +335,13 @@ fn csharp_answers_the_shared_cases() -> Result<()> {
     let project = Project::start(shared)?;
     project.package("csharp")?;
     let package = project.unpack("cairn-csharp-")?;
-    project.generate("csharp", "Cases.cs")?;
+    project.generate("csharp", ["Cases.cs", "Earlier.cs"])?;
+    project.write("ContentDriver.cs", include_str!("languages/ContentDriver.cs"))?;
     project.write("Driver.cs", include_str!("languages/Driver.cs"))?;
     let mut compile = project.command(program("CAIRN_MCS", "mcs", "mono")?)?;
     compile.args(["-langversion:7.2", "-warn:4", "-warnaserror", "-out:driver.exe"]);
-    run(compile.args(["Driver.cs", "Cases.cs"]).arg(package.join("Cairn.cs")))?;
+    compile.args(["Driver.cs", "ContentDriver.cs", "Cases.cs", "Earlier.cs"]);
+    run(compile.arg(package.join("Cairn.cs")))?;
     let mono = program("CAIRN_MONO", "mono", "mono")?;
     // It looks beside the program.
     std::fs::copy(package.join("libcairn.so"), project.path().join("libcairn.so"))?;
@@ -346,6 +363,7 @@ fn python_answers_the_shared_cases() -> Result<()> {
     install.args(["-m", "pip", "install", "--quiet", "--no-index", "--target"]).arg(&site);
     run(install.arg(wheel))?;
     project.write("driver.py", include_str!("languages/driver.py"))?;
+    project.write("content.py", include_str!("languages/content.py"))?;
     // Its types are those that the driver relies on, and the sources are as their linter wants them.
     let tool = |arguments: &[&str]| -> Result<()> {
         let mut check = project.command("python3")?;
@@ -358,10 +376,12 @@ fn python_answers_the_shared_cases() -> Result<()> {
     let (sources, config) = (sources.to_string_lossy(), config.to_string_lossy());
     tool(&["mypy", "--strict", "--cache-dir=/dev/null", "driver.py"])?;
     for verb in [&["check"][..], &["format", "--check"]] {
-        let ruff = [&["ruff"], verb, &["--no-cache", "--config", &config, "driver.py", &sources]];
+        let files = ["driver.py", "content.py", &sources];
+        let ruff = [&["ruff"], verb, &["--no-cache", "--config", &config], &files];
         tool(&ruff.concat())?;
     }
-    project.answers(&|| {
+    // Python has no generated code.
+    project.answers_if(|ask| !ask.starts_with("typed "), &|| {
         let mut driver = project.command("python3")?;
         driver.env("PYTHONPATH", &site).arg("driver.py");
         Ok(driver)
@@ -390,7 +410,9 @@ fn go_answers_the_shared_cases() -> Result<()> {
     let module = project.unpack("cairn-go-")?;
     let replaced = format!("cairn.example/cairn={}", module.display());
     std::fs::create_dir(project.path().join("cases"))?;
-    project.generate("go", "cases/cases.go")?;
+    std::fs::create_dir(project.path().join("earlier"))?;
+    project.generate("go", ["cases/cases.go", "earlier/earlier.go"])?;
+    project.write("content.go", include_str!("languages/content.go"))?;
     project.write("main.go", include_str!("languages/driver.go"))?;
     go(&project, &["mod", "init", "cairn.test/driver"])?;
     go(
@@ -404,7 +426,7 @@ fn go_answers_the_shared_cases() -> Result<()> {
             &replaced,
         ],
     )?;
-    go(&project, &["vet", ".", "cairn.example/cairn"])?;
+    go(&project, &["vet", ".", "./cases", "./earlier", "cairn.example/cairn"])?;
     go(&project, &["build", "-o", "driver", "."])?;
     project.answers(&|| project.command(project.path().join("driver")))
 }
@@ -418,7 +440,8 @@ fn typescript_answers_the_shared_cases() -> Result<()> {
     let mut install = project.command("npm")?;
     install.args(["install", "--offline", "--no-audit", "--no-fund", "--loglevel=error"]);
     run(install.arg(project.file("cairn-", ".tgz")?))?;
-    project.generate("ts", "cases.ts")?;
+    project.generate("ts", ["cases.ts", "earlier.ts"])?;
+    project.write("content.ts", include_str!("languages/content.ts"))?;
     project.write("driver.ts", include_str!("languages/driver.ts"))?;
     let compiler = tools("node-package").join("node_modules");
     let mut compile = project.command(node())?;

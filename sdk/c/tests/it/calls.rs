@@ -25,7 +25,7 @@ use crate::cases::image;
 const CHANNEL: &CStr = c"cases/dev";
 
 thread_local! {
-    static ALLOCATIONS: Cell<usize> = const { Cell::new(0) };
+    pub(crate) static ALLOCATIONS: Cell<usize> = const { Cell::new(0) };
 }
 
 /// Counts what each thread asks for.
@@ -75,10 +75,10 @@ fn activated() -> tempfile::TempDir {
 }
 
 /// An open handle, closed at the end.
-struct Rules(*mut cairn_rules, tempfile::TempDir);
+pub(crate) struct Rules(pub(crate) *mut cairn_rules, tempfile::TempDir);
 
 impl Rules {
-    fn open() -> Rules {
+    pub(crate) fn open() -> Rules {
         let state = activated();
         let path = CString::new(state.path().to_str().unwrap()).unwrap();
         let mut rules = null_mut();
@@ -98,12 +98,12 @@ impl Drop for Rules {
     }
 }
 
-fn said() -> String {
+pub(crate) fn said() -> String {
     // SAFETY: A text that ends with a zero, until the next failure.
     unsafe { CStr::from_ptr(cairn_error()) }.to_str().unwrap().to_owned()
 }
 
-fn text(text: cairn_text) -> String {
+pub(crate) fn text(text: cairn_text) -> String {
     // SAFETY: The library gave it, and nothing was called since.
     let bytes = unsafe { std::slice::from_raw_parts(text.data.cast::<u8>(), text.length) };
     std::str::from_utf8(bytes).unwrap().to_owned()

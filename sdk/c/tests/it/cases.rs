@@ -6,22 +6,35 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use cairn_ruleset::content::chunk;
 use cairn_ruleset::ir::{Audience, INSTANT_MAX};
 use cairn_ruleset::manifest::Provenance;
 use cairn_ruleset::value::Value;
 use cairn_ruleset::{emit, image, lang, rng};
 use cairn_sdk::{Context, Drop, Evaluator, Kills, Outcome, Pity, Scope, Version};
 
+use crate::content_cases;
+
 fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../cases")
 }
 
+/// The bundle of a rule set in that folder.
+pub(crate) fn built(name: &str) -> emit::Built {
+    let rules = folder().join(name);
+    let sources = cairn_sources::read(&rules).unwrap();
+    let inputs = cairn_sources::Folder::new(&rules);
+    let compiled = lang::compile(&sources, &inputs, lang::Options::default());
+    let checked = compiled.tested.checked;
+    let program = checked.program.unwrap_or_else(|| panic!("{:#?}", checked.diagnostics));
+    let mut built = emit::bundle(&program, "1.0.0", Provenance::default()).unwrap();
+    chunk::attach(&compiled.content, &mut built.manifest, &mut built.blobs).unwrap();
+    built
+}
+
 /// The rules, as games map them.
 pub(crate) fn image() -> Vec<u8> {
-    let sources = cairn_sources::read(&folder().join("rules")).unwrap();
-    let checked = lang::check(&sources);
-    let program = checked.program.unwrap_or_else(|| panic!("{:#?}", checked.diagnostics));
-    let built = emit::bundle(&program, "1.0.0", Provenance::default()).unwrap();
+    let built = built("rules");
     image::build(&built.manifest, &|digest| built.blobs.get(digest).cloned()).unwrap()
 }
 
@@ -90,7 +103,9 @@ impl Host {
                 evaluator.eval(&context, &mut outcome)?;
                 Ok(decided(&version, &outcome, &mut pity)?)
             }
-            _ => Err(Refused),
+            kind => {
+                content_cases::answer(&version, kind, ask.what, ask.words.first()).ok_or(Refused)
+            }
         }
     }
 }
@@ -199,7 +214,7 @@ impl<'a> Ask<'a> {
     }
 }
 
-const PLACES: [&str; 5] =
+pub(crate) const PLACES: [&str; 5] =
     ["", " at=eu-west/", " at=eu-west/newcomers", " at=/newcomers", " at=sa-east/7"];
 
 /// A number in a range, the same at every run.
@@ -335,7 +350,7 @@ fn wrong() -> Vec<String> {
 }
 
 fn made() -> String {
-    let all = [params(), bosses(66, 1), timers(), rolls(), wrong()].concat();
+    let all = [params(), bosses(66, 1), timers(), rolls(), wrong(), content_cases::asks()].concat();
     let logins: Vec<_> = timers().into_iter().take(6).collect();
     let groups: [(&[&str], Vec<String>); 3] = [
         (&[], all),
@@ -375,4 +390,6 @@ fn the_sdk_answers_the_shared_cases() {
 #[ignore = "writes the cases"]
 fn write_the_cases() {
     std::fs::write(folder().join("cases.json"), made()).unwrap();
+    let (path, text) = content_cases::generated();
+    std::fs::write(path, text).unwrap();
 }

@@ -2,4 +2,6 @@
 
 mod calls;
 mod cases;
+mod content;
+mod content_cases;
 mod header;

@@ -86,6 +86,10 @@ public static class Driver
                 : rules.Roll(what, count, ulong.Parse(words["seed"]), misses);
             return "loot=" + Fallen(rolled.Drops) + Missed(misses);
         }
+        if (kind != "eval")
+        {
+            using (Content content = rules.Pin()) return ContentDriver.Answer(content, kind, what, words);
+        }
         if (what == BossKillContext.TriggerName) return Boss(rules, words, misses);
         Begin(rules, what, words);
         return Decided(rules.Decide(misses), misses);
@@ -93,6 +97,7 @@ public static class Driver
 
     public static int Main(string[] arguments)
     {
+        ContentDriver.CheckBorrowing(arguments[0], arguments[1]);
         var places = new Dictionary<string, Rules>();
         for (string line = Console.ReadLine(); line != null; line = Console.ReadLine())
         {

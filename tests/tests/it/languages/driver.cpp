@@ -8,6 +8,7 @@
 
 #include "cairn.hpp"
 #include "cases.hpp"
+#include "content.hpp"
 
 using Words = std::map<std::string, std::string>;
 
@@ -116,6 +117,7 @@ static std::string answer(cairn::Rules& rules, const std::string& kind, const st
                                    : rules.roll(what.c_str(), count, id(words, "seed"), &misses);
         return rolled ? "loot=" + fallen(rolled.drops()) + missed(misses) : "refused";
     }
+    if (kind != "eval") return content::answer(rules.pin(), kind, what, words);
     if (what == cairn::cases::BossKillContext::name) return boss_kill(rules, words, misses);
     if (what == cairn::cases::LoginContext::name) return login(rules, words, misses);
     return begin(rules, what, words) ? decided(rules.decide(&misses), misses) : "refused";
@@ -123,6 +125,7 @@ static std::string answer(cairn::Rules& rules, const std::string& kind, const st
 
 int main(int count, char** arguments) {
     if (count != 3) return 2;
+    if (!content::borrows(arguments[1], arguments[2])) return 5;
     std::map<std::string, cairn::Rules> places;
     for (std::string line; std::getline(std::cin, line);) {
         std::istringstream in(line);

@@ -165,6 +165,9 @@ func answer(rules *cairn.Rules, kind, what string, words words, misses cairn.Mis
 		}
 		return "loot=" + fallen(rolled.Drops) + missed(rolled.Misses)
 	}
+	if kind != "eval" {
+		return content(rules.Version(), kind, what, words)
+	}
 	var asked cairn.Context = question(what, words, misses)
 	plainBoss := what == "boss_kill"
 	for name := range words {

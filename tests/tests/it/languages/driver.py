@@ -8,6 +8,8 @@ from decimal import Decimal
 
 from cairn_game import Answer, Drop, Kind, Misses, Plain, Rules, RulesError, Value
 
+from content import check_borrowing, read
+
 ZONES = ("meadow", "crypt", "reef")
 
 
@@ -60,6 +62,8 @@ def answer(rules: Rules, kind: str, what: str, words: dict[str, str], misses: Mi
             return plain(rules.param(what))
         except RulesError:
             return "none"
+    if kind not in ("eval", "roll"):
+        return read(rules.pin(), kind, what, words)
     common = {"now", "seed", "player", "count", "on"}
     fields = {
         name: meant(name, int(raw))
@@ -98,6 +102,7 @@ def answer(rules: Rules, kind: str, what: str, words: dict[str, str], misses: Mi
 def main() -> None:
     """Read asks and print answers."""
     state, channel = sys.argv[1:]
+    check_borrowing(state, channel)
     places: dict[str, Rules] = {}
     for line in sys.stdin:
         kind, what, *rest = line.split()

@@ -13,6 +13,7 @@ import {
 } from "cairn";
 
 import { BossKillContext, CreditOutcomeLabel, decodeCreditOutcome, PARAMS, Params, Zone } from "./cases.js";
+import { content } from "./content.js";
 
 const plain = (value: Value): string =>
   ["bool", "enum", "symbol"].includes(value.kind) ? String(value.value) : String(value.raw);
@@ -109,6 +110,9 @@ async function answer(
     const [count, seed] = [Number(number(words, "count")), number(words, "seed")];
     const rolled = await rules.roll({ table: what, count, seed, misses, ...context });
     return `loot=${fallen(rolled.drops)}${missed(rolled.misses)}`;
+  }
+  if (kind !== "eval") {
+    return content(rules.version, kind, what, words);
   }
   const isGenerated = what === "boss_kill" && ![...words.keys()].some((name) => name.includes("."));
   const asked = isGenerated ? { context: boss(words), misses } : question(what, words, misses);

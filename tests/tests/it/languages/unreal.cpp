@@ -18,5 +18,6 @@
 
 #include "cairn.hpp"
 #include "cases.hpp"
+#include "earlier.hpp"
 
 bool login(cairn::Rules& rules) { return bool(rules.eval(cairn::cases::LoginContext())); }

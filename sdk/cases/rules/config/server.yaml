@@ -1,0 +1,2 @@
+name: Café
+slots: 16
