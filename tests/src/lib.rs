@@ -11,6 +11,7 @@
 )]
 
 pub mod agent;
+pub mod catalog;
 pub mod chaos;
 pub mod consumer;
 pub mod etcd;

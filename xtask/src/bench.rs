@@ -16,13 +16,15 @@ const RIVALS_SECTIONS: [&str; 3] = ["decide", "compile", SIM];
 const SPREAD: &str = "spread";
 
 /// Bench target and package.
-const BENCHES: [(&str, &str); 6] = [
+const BENCHES: [(&str, &str); 8] = [
     ("trie", "cairn-merkle"),
     ("eval", "cairn-sdk"),
     ("follow", "cairn-sdk"),
+    ("lookup", "cairn-sdk"),
     ("api", "cairn-tests"),
     ("fleet", "cairn-tests"),
     ("catching_up", "cairn-tests"),
+    ("large", "cairn-tests"),
 ];
 
 /// Name and xtask command of the runs that take minutes or more, and so run only by name.

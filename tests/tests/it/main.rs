@@ -1,6 +1,7 @@
 //! The integration tests: one binary, because every further one is linked with all it depends on.
 
 mod chaos;
+mod content_api;
 mod control;
 mod coordinator_etcd;
 mod dropped;
@@ -8,6 +9,7 @@ mod durability;
 mod etcd_cluster;
 mod etcd_down;
 mod exactly_once;
+mod files;
 mod helm;
 mod hosts;
 mod kills;
@@ -16,5 +18,6 @@ mod monitoring;
 mod released;
 mod released_control;
 mod releases;
+mod transfer;
 mod upgrade;
 mod watchers;

@@ -8,23 +8,27 @@ use bytes::Bytes;
 use cairn::agent::{AgentConfig, Compile};
 use cairn::api::ApiConfig;
 use cairn::coordinator::embedded::Embedded;
-use cairn::identity::{Package, seal_head};
+use cairn::identity::{Offer, Package, blobs_of, seal_head};
 use cairn::node::Node;
 use cairn::{compile, trust};
 use cairn_harness::deadline;
 use cairn_ruleset::envelope::Envelope;
 use cairn_ruleset::trust::Role;
 use cairn_ruleset::upload::Upload;
+use cairn_types::deflate;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 /// The status and the whole answer.
 async fn put(api: &str, body: &[u8]) -> (u16, String) {
+    put_announcing(api, body.len(), body).await
+}
+
+async fn put_announcing(api: &str, length: usize, body: &[u8]) -> (u16, String) {
     let host = api.strip_prefix("http://").unwrap();
     let mut stream = TcpStream::connect(host).await.unwrap();
     let head = format!(
-        "PUT /v1/bundles HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\ncontent-length: {}\r\n\r\n",
-        body.len()
+        "PUT /v1/bundles HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n"
     );
     stream.write_all(head.as_bytes()).await.unwrap();
     stream.write_all(body).await.unwrap();
@@ -45,6 +49,17 @@ async fn a_bundle_that_is_cut_or_changed_anywhere_is_refused() {
     let built = compile::bundle(&program, "1.0.0", "").unwrap();
     let envelope = Envelope::seal(&built.manifest, &[&publisher]).unwrap();
     let head = seal_head(&envelope, &built.manifest, 1, &publisher);
+    let (refs, encoded) = (blobs_of(&built.manifest), Bytes::from(envelope.encode()));
+    let offer =
+        |included| Offer { head: head.clone(), envelope: encoded.clone(), included }.encode();
+    let (manifest_only, beyond) = (offer(Vec::new()), offer(vec![9_999]));
+    let mut streamed = offer((0..).take(refs.len()).collect());
+    let first_fragment = streamed.len();
+    for blob in &refs {
+        let bytes = &built.blobs[&blob.digest];
+        let bytes = deflate::compress(bytes).unwrap_or_else(|| bytes.clone());
+        streamed.extend([&(bytes.len() as u32).to_le_bytes(), &bytes[..]].concat());
+    }
     let upload = Bytes::from(Upload::new(envelope, built.blobs).unwrap().encode());
     let package = Package { head, upload }.encode();
 
@@ -68,16 +83,32 @@ async fn a_bundle_that_is_cut_or_changed_anywhere_is_refused() {
         assert!(answer.contains("\"detail\":\""), "{what}: {answer}");
     };
     // A prime stride meets every part of the package, and each of the eight bits.
-    for at in (0..package.len() * 8).step_by(241) {
-        let mut changed = package.clone();
-        changed[at / 8] ^= 1 << (at % 8);
-        refused(format!("bit {at}"), &changed).await;
+    for (format, body) in [("whole", &package), ("streamed", &streamed)] {
+        for at in (0..body.len() * 8).step_by(241) {
+            let mut changed = body.clone();
+            changed[at / 8] ^= 1 << (at % 8);
+            refused(format!("{format}, bit {at}"), &changed).await;
+        }
+        for length in (0..body.len()).step_by(67) {
+            refused(format!("{format}, {length} bytes"), &body[..length]).await;
+        }
+        refused(format!("{format}, one more byte"), &[body, &[0][..]].concat()).await;
     }
-    for length in (0..package.len()).step_by(67) {
-        refused(format!("{length} bytes"), &package[..length]).await;
-    }
+    refused("a fragment that does not exist".to_owned(), &beyond).await;
+    let endless = [&streamed[..first_fragment], &[0xff; 4]].concat();
+    refused("a fragment of 4 GiB".to_owned(), &endless).await;
     // Nothing of all that was kept or registered.
-    assert_eq!(put(&api, &package).await.0, 201);
+    let (status, answer) = put(&api, &manifest_only).await;
+    let all = format!("{{\"missing\":{:?}}}", Vec::from_iter(0..refs.len())).replace(' ', "");
+    assert!(status == 202 && answer.ends_with(&all), "{answer}");
+    assert_eq!(put(&api, &streamed).await.0, 201);
     assert_eq!(put(&api, &package).await.0, 200);
+    assert_eq!(put(&api, &manifest_only).await.0, 200);
+
+    let (status, answer) = put_announcing(&api, 100 << 20, &[]).await;
+    assert!(
+        status == 413 && answer.contains("limit 69206016") && answer.contains("64 MiB"),
+        "{answer}"
+    );
     node.stop().await;
 }

@@ -5,6 +5,7 @@
 mod cluster;
 mod disks;
 mod load;
+mod transfer;
 
 use anyhow::{Context, Result, ensure};
 use cairn_harness::deadline;

@@ -1,0 +1,210 @@
+//! Benchmarks the traffic and the memory that a large version costs a fleet of 20 processes.
+//!
+//! `cargo xtask bench large`. One embedded controller publishes a version, and then versions with one changed
+//! cell each; 19 agents fetch them. Traffic is the bytes of all gossip frames, without TLS and TCP overhead.
+//! The run fails if a ratio is over its budget.
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use cairn_chaos::proxy::Proxy;
+use cairn_tests::agent::{Agent, Spec};
+use cairn_tests::catalog::{BYTES_PER_ROW, Catalog};
+use cairn_tests::http;
+use cairn_tests::launch::unless_stopped;
+use cairn_tests::operator::Operator;
+use flate2::Compression;
+use flate2::read::DeflateEncoder;
+
+const BINARY: &str = env!("CARGO_BIN_EXE_cairn-under-test");
+const CHANNEL: &str = "game/prod";
+const AGENTS: usize = 20;
+/// The rows of the version that the budgets apply to, and of the one that is compared with it.
+const ROWS: usize = 100_000;
+const FEW_ROWS: usize = 10_000;
+const EDITS: usize = 3;
+const SAMPLE_PERIOD: Duration = Duration::from_millis(20);
+/// The most that a changed cell may cost, in percent of the full transfer.
+const EDIT_PERCENT_MAX: f64 = 1.0;
+/// The most that the publishing node may send, in multiples of the compressed size.
+const COPIES_MAX: f64 = 6.0;
+
+/// The bytes that one release cost.
+struct Traffic {
+    /// Between the command line and the controller.
+    uploaded: f64,
+    /// Sent by the controller.
+    served: f64,
+    /// Sent by all nodes, for each agent that fetched.
+    per_agent: f64,
+}
+
+struct Fleet {
+    /// The controller is the first.
+    agents: Vec<Agent>,
+    /// Counts the bytes of uploads.
+    api: Proxy,
+    operator: Operator,
+    directory: tempfile::TempDir,
+}
+
+#[tokio::main(worker_threads = 2)]
+async fn main() -> Result<()> {
+    unless_stopped(async {
+        measure(FEW_ROWS).await?;
+        measure(ROWS).await
+    })
+    .await
+}
+
+async fn measure(rows: usize) -> Result<()> {
+    let name = format!("{} MB on {AGENTS} agents", rows * BYTES_PER_ROW / 1_000_000);
+    let (fleet, mut catalog) = (Fleet::start().await?, Catalog::generate(rows));
+    let content = catalog.write("game", "1.0.0", &fleet.bundle())?;
+    let mut encoder = DeflateEncoder::new(&content[..], Compression::default());
+    let compressed = std::io::copy(&mut encoder, &mut std::io::sink())? as f64;
+
+    let mut anonymous = [0.0; AGENTS];
+    let idle = fleet.memory("RssAnon:")?;
+    let full = tokio::select! {
+        full = fleet.release("1.0.0") => full?,
+        failed = fleet.sample(&mut anonymous) => return failed,
+    };
+    let total = fleet.memory("VmHWM:")?;
+    let of_agents = |all: &[f64]| all[1..].iter().copied().fold(0.0, f64::max);
+    println!(
+        "figure: {name}: peak memory, the highest of the agents | {:.0} MB anonymous ({:.0} MB before), {:.0} MB total",
+        of_agents(&anonymous),
+        of_agents(&idle),
+        of_agents(&total)
+    );
+    println!(
+        "figure: {name}: peak memory of the publishing node | {:.0} MB anonymous ({:.0} MB before), {:.0} MB total",
+        anonymous[0], idle[0], total[0]
+    );
+    if rows != ROWS {
+        return Ok(());
+    }
+
+    let copies = full.served / compressed;
+    println!(
+        "figure: {name}: size | {:.1} MB; {:.1} MB compressed as one stream, {:.1} MB uploaded, {:.1} MB for each agent",
+        content.len() as f64 / 1e6,
+        compressed / 1e6,
+        full.uploaded / 1e6,
+        full.per_agent / 1e6
+    );
+    println!(
+        "figure: {name}: sent by the publishing node | {copies:.1}× the compressed size | {COPIES_MAX}×"
+    );
+    let (mut fetched, mut uploaded) = (0.0_f64, 0.0_f64);
+    for edit in 1..=EDITS {
+        let version = format!("1.0.{edit}");
+        catalog.edit(edit * 27_183 % rows);
+        catalog.write("game", &version, &fleet.bundle())?;
+        let traffic = fleet.release(&version).await?;
+        (fetched, uploaded) = (fetched.max(traffic.per_agent), uploaded.max(traffic.uploaded));
+    }
+    let percent = 100.0 * fetched / full.per_agent;
+    println!(
+        "figure: {name}: one changed cell of {rows} rows, for each agent, worst of {EDITS} | {:.0} KB, {percent:.2} % of the full transfer | {EDIT_PERCENT_MAX} %",
+        fetched / 1e3
+    );
+    println!(
+        "figure: {name}: the same, uploaded | {:.0} KB, {:.2} % of the full upload",
+        uploaded / 1e3,
+        100.0 * uploaded / full.uploaded
+    );
+    ensure!(copies <= COPIES_MAX && percent < EDIT_PERCENT_MAX, "a figure is over its budget");
+    Ok(())
+}
+
+impl Fleet {
+    async fn start() -> Result<Fleet> {
+        let memory_disk = Path::new("/dev/shm");
+        let on = if memory_disk.is_dir() { memory_disk.to_owned() } else { std::env::temp_dir() };
+        let directory = tempfile::Builder::new().prefix("cairn-bench").tempdir_in(on)?;
+        let (api, keys) = (Proxy::start(None, 0).await?, directory.path().join("keys"));
+        let operator = Operator { binary: BINARY.into(), keys, agent: api.address().into() };
+        operator.run(&["keys", "new", operator.keys.to_str().context("a path in UTF-8")?]).await?;
+        let mut agents = Vec::<Agent>::new();
+        for number in 0..AGENTS {
+            let name = format!("node-{number}");
+            let spec = Spec {
+                binary: BINARY.into(),
+                state: directory.path().join(&name),
+                name,
+                trust: operator.keys.clone(),
+                seeds: agents.iter().take(3).map(Agent::gossip).collect(),
+                coordinator: Vec::from_iter((number == 0).then(|| "--embedded".to_owned())),
+                channels: vec![CHANNEL.to_owned()],
+                environment: Vec::new(),
+            };
+            let mut agent = Agent::prepare(spec, number as u64).await?;
+            agent.start().await?;
+            agents.push(agent);
+        }
+        api.retarget(agents[0].api()?);
+        for agent in &agents {
+            while agent.status().await?["members"].as_array().map_or(0, Vec::len) < AGENTS - 1 {
+                tokio::time::sleep(SAMPLE_PERIOD).await;
+            }
+        }
+        Ok(Fleet { agents, api, operator, directory })
+    }
+
+    fn bundle(&self) -> std::path::PathBuf {
+        self.directory.path().join("game.bundle")
+    }
+
+    /// Publishes the bundle file, and waits until every node serves it.
+    async fn release(&self, version: &str) -> Result<Traffic> {
+        let (before, forwarded) = (self.sent().await?, self.api.forwarded_bytes());
+        self.operator.run(&["publish", self.bundle().to_str().context("a path in UTF-8")?]).await?;
+        let uploaded = (self.api.forwarded_bytes() - forwarded) as f64;
+        let options = ["--channel", CHANNEL, "--reason", "bench", "--timeout", "5m"];
+        self.operator.run(&[&["rollout", version], &options[..]].concat()).await?;
+        for agent in &self.agents {
+            let live = http::send(agent.api()?, "GET", "/v1/ruleset", &[], "").await?.ok()?;
+            ensure!(live["version"] == version, "{} serves {}", agent.name(), live["version"]);
+        }
+        let after = self.sent().await?;
+        let all = after.iter().sum::<f64>() - before.iter().sum::<f64>();
+        Ok(Traffic { uploaded, served: after[0] - before[0], per_agent: all / (AGENTS - 1) as f64 })
+    }
+
+    /// The bytes that each node has sent to its peers.
+    async fn sent(&self) -> Result<Vec<f64>> {
+        let mut sent = Vec::new();
+        for agent in &self.agents {
+            let metrics = http::send(agent.api()?, "GET", "/metrics", &[], "").await?.body;
+            let samples = std::str::from_utf8(&metrics)?.lines();
+            let samples = samples.filter(|line| line.starts_with("cairn_gossip_sent_bytes_total"));
+            let values = samples.filter_map(|line| line.rsplit(' ').next()).map(str::parse::<f64>);
+            sent.push(values.sum::<Result<f64, _>>()?);
+        }
+        Ok(sent)
+    }
+
+    /// A field of each node's `/proc/PID/status`, in megabytes.
+    fn memory(&self, field: &str) -> Result<Vec<f64>> {
+        let read = |agent: &Agent| {
+            let id = agent.process().context("an agent has ended")?;
+            let status = std::fs::read_to_string(format!("/proc/{id}/status"))?;
+            let kib = status.lines().find_map(|line| line.strip_prefix(field)?.strip_suffix("kB"));
+            Ok(kib.with_context(|| format!("no {field}"))?.trim().parse::<f64>()? * 1024.0 / 1e6)
+        };
+        self.agents.iter().map(read).collect()
+    }
+
+    /// Records the peaks of anonymous memory, for which the kernel keeps none. Ends only with an error.
+    async fn sample(&self, peaks: &mut [f64]) -> Result<()> {
+        loop {
+            for (peak, now) in peaks.iter_mut().zip(self.memory("RssAnon:")?) {
+                *peak = peak.max(now);
+            }
+            tokio::time::sleep(SAMPLE_PERIOD).await;
+        }
+    }
+}
