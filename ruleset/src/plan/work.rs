@@ -12,6 +12,9 @@ use crate::ir::Expr;
 
 /// Expression nodes that all searches of one plan may evaluate together: about a second.
 const WORK_MAX: u64 = 100_000_000;
+/// The part of it that one search may use when table cells changed. A rule whose decision the cells do not
+/// affect would otherwise use all of it on its large lookup.
+const LOOKUP_WORK_MAX: u64 = WORK_MAX / 10;
 
 /// What the searches of one plan have left.
 pub(super) struct Work {
@@ -41,7 +44,8 @@ impl Work {
         for expr in exprs {
             guided::walk(expr, &mut |_| size += 1);
         }
-        let tries = TRIES_MAX.min(self.left / size);
+        let share = if self.lookups.is_empty() { WORK_MAX } else { LOOKUP_WORK_MAX };
+        let tries = TRIES_MAX.min(self.left.min(share) / size);
         if tries == 0 {
             let reason = "the plan has spent its searches on the changes above".to_owned();
             return Err(Decision::NotCompared { reason });

@@ -206,9 +206,7 @@ fn a_brief_view_has_true_totals_and_keeps_the_difference_of_long_lines() {
     assert_eq!(shown(&folder(1), &folder(2), Extent::Full).len(), brief.len() - 2 + 970 + 1_961);
 }
 
-#[test]
-fn a_changed_cell_explains_the_rule_that_looks_it_up() {
-    const LEVELS: &str = r#"
+const LEVELS: &str = r#"
 trigger "level_up" { fields = { party = int(1, 5), level = int(1, 512) } }
 data_table "levels" {
   from = "levels.csv"
@@ -222,11 +220,31 @@ rule "reward" {
   emit "reward" { coins = lookup(data.levels.coins, KEY) }
 }
 "#;
+
+/// A rule set that looks up 512 rows, and the same with one changed cell.
+fn levels(rules: &str) -> (Folder, Folder) {
     let rows: String = (1..=512).map(|n| format!("{n},{}\n", n * 100)).collect();
+    let old = Folder::new().with("rules", RULES.to_owned() + rules);
+    let old = old.with("levels.csv", format!("level,coins\n{rows}"));
+    (old.clone(), old.edit("levels.csv", "437,43700", "437,5"))
+}
+
+#[test]
+fn an_unaffected_lookup_leaves_work_for_the_next_rule() {
+    let unaffected = r#"rule "any" {
+  on   = level_up
+  when = lookup(data.levels.coins, KEY) > 3
+  emit "any" {}
+}"#;
+    let (old, new) = levels(&(LEVELS.to_owned() + unaffected).replace("KEY", "trigger.level"));
+    let plan = compared(&old, &new, true, |comparison| comparison.plan().clone());
+    assert_eq!((plan.changes.len(), plan.differing()), (2, 1), "{plan:#?}");
+}
+
+#[test]
+fn a_changed_cell_explains_the_rule_that_looks_it_up() {
     for (key, level) in [("trigger.level", 437), ("513 - trigger.level", 76)] {
-        let old = Folder::new().with("rules", RULES.to_owned() + &LEVELS.replace("KEY", key));
-        let old = old.with("levels.csv", format!("level,coins\n{rows}"));
-        let new = old.clone().edit("levels.csv", "437,43700", "437,5");
+        let (old, new) = levels(&LEVELS.replace("KEY", key));
         for has_sources in [true, false] {
             let plan = compared(&old, &new, has_sources, |comparison| comparison.plan().clone());
             let [change] = &plan.changes[..] else { panic!("{plan:#?}") };
