@@ -53,6 +53,8 @@ fn texts(root: &Path) -> Vec<(String, String)> {
     let guide = fs::read_to_string(root.join("docs/language.md")).expect("the guide");
     let good = blocks(&guide).filter(|(mark, _)| mark.is_empty());
     texts.push(("language".into(), good.map(|(_, text)| text).collect()));
+    let data = fs::read_to_string(root.join("docs/data.md")).expect("the page on data");
+    texts.push(("data".into(), blocks(&data).map(|(_, text)| text).collect()));
     let read = |path: &str| fs::read_to_string(root.join(path)).expect(path);
     texts.push(("game".into(), read("ruleset/src/lang/tests/game.rules.hcl")));
     let fixture =

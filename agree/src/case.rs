@@ -72,6 +72,12 @@ impl Case {
         Case::build(seed, draft, &program, input_count, plant)
     }
 
+    /// A program that was compiled elsewhere, on the inputs of a seed. It has no source and does not shrink.
+    #[must_use]
+    pub fn of_program(seed: u64, program: &Program, input_count: usize) -> Case {
+        Case::build(seed, Draft::default(), program, input_count, &|_| {})
+    }
+
     pub(crate) fn build(
         seed: u64,
         draft: Draft,

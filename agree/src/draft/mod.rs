@@ -14,7 +14,7 @@ use node::Node;
 use rule::Rule;
 
 /// Declarations that every expression may refer to. Their values and rules differ by seed.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Draft {
     /// Blocks before the rules: enum, trigger, parameters, counter, timers, tables, in order.
     blocks: Vec<String>,

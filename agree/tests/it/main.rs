@@ -2,4 +2,5 @@
 
 mod acceptance;
 mod agree;
+mod lookups;
 mod planted;

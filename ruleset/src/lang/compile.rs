@@ -1,5 +1,6 @@
 //! The entry point for rule sets that may have files, data tables, or text and list parameters.
 
+use super::content::Access;
 use super::{Diagnostic, Record, Source, Span, Tested, cases, trace};
 use crate::data::{Inputs, Problem};
 
@@ -57,15 +58,14 @@ impl Problems {
 
 /// Compiles a rule set with its content. `inputs` supplies the files that its blocks name.
 pub fn compile(sources: &[Source], inputs: &dyn Inputs, options: Options) -> Compiled {
-    run(sources, Some(inputs), options)
+    run(sources, Access::Read(inputs), options)
 }
 
-/// Without `inputs`, blocks that name files are errors.
-pub(super) fn run(sources: &[Source], inputs: Option<&dyn Inputs>, options: Options) -> Compiled {
+pub(super) fn run(sources: &[Source], access: Access<'_>, options: Options) -> Compiled {
     let (mut cases, mut content, mut trace) = (Vec::new(), Vec::new(), None);
     let record = Record { index: false, trace: options.trace };
     let (checked, session, scope) =
-        super::run(&super::sorted(sources), inputs, record, |session, scope, program, sound| {
+        super::run(&super::sorted(sources), access, record, |session, scope, program, sound| {
             if sound && options.cases {
                 cases = cases::read(session, scope, program);
             }

@@ -13,6 +13,17 @@ use crate::content::{ContentError, Datum, Draft, FILES_MAX};
 use crate::data::{FileSet, Inputs, Problem, TableSpec, read_tables};
 use crate::limits::BUNDLE_BYTES_MAX;
 
+/// Says how a run treats the files that `data_table` and `files` blocks name.
+#[derive(Clone, Copy)]
+pub(super) enum Access<'a> {
+    /// Reads them.
+    Read(&'a dyn Inputs),
+    /// Reports each block as an error.
+    Refuse,
+    /// Checks only the blocks.
+    Skip,
+}
+
 /// The declared content.
 #[derive(Default)]
 pub(super) struct Content {
@@ -35,24 +46,28 @@ pub(super) fn declare(
     session: &mut Session<'_>,
     scope: &mut Scope,
     (tables, files): (&[At], &[At]),
-    inputs: Option<&dyn Inputs>,
+    access: Access<'_>,
 ) {
     data_tables::declare(session, tables, scope);
     let sets = file_sets::declare(session, files, scope);
-    let Some(inputs) = inputs else {
-        for &at in tables.iter().chain(files) {
-            session.error(
-                Code::ImportMissing,
-                at,
-                "this block needs files that were not given to the compiler",
-                "`lang::check` and its variants see only the rule sources",
-                "compile with `lang::compile` and an `Inputs`, such as `cairn_sources::Folder`",
-            );
+    match access {
+        Access::Read(inputs) => {
+            load_tables(session, scope, inputs);
+            load_files(session, &mut scope.content.draft, &sets, inputs);
         }
-        return;
-    };
-    load_tables(session, scope, inputs);
-    load_files(session, &mut scope.content.draft, &sets, inputs);
+        Access::Refuse => {
+            for &at in tables.iter().chain(files) {
+                session.error(
+                    Code::ImportMissing,
+                    at,
+                    "this block needs files that were not given to the compiler",
+                    "`lang::check` and its variants see only the rule sources",
+                    "compile with `lang::compile` and an `Inputs`, such as `cairn_sources::Folder`",
+                );
+            }
+        }
+        Access::Skip => {}
+    }
 }
 
 /// A string that names a file, a folder or a glob. [`Inputs`] decides whether it may be read.
@@ -171,7 +186,7 @@ impl Content {
 
     fn stream(&mut self) -> Result<Vec<u8>, ContentError> {
         let mut draft = std::mem::take(&mut self.draft);
-        // Without errors, no part of a parameter or a table is absent.
+        // Without errors, only a skipped table has an absent part.
         for param in &self.params {
             if let (Some(def), Some(default)) = (&param.def, &param.default) {
                 draft.add_param(def.clone(), default, &param.overrides)?;

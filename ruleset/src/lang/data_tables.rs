@@ -82,11 +82,12 @@ pub(super) fn declare(session: &mut Session<'_>, found: &[At], scope: &mut Scope
         columns(session, scope, index, table);
         table.key = key(session, index, table);
     }
-    for table in 0..tables.len() {
-        for column in 0..tables[table].columns.len() {
-            let ty = referencing_type(session, scope, &tables, &tables[table].columns[column]);
-            tables[table].columns[column].ty = ty;
-        }
+    // All types are resolved before any is replaced, so that the order of the tables does not matter.
+    let columns = tables.iter().flat_map(|table| &table.columns);
+    let types: Vec<_> =
+        columns.map(|column| referencing_type(session, scope, &tables, column)).collect();
+    for (column, ty) in tables.iter_mut().flat_map(|table| &mut table.columns).zip(types) {
+        column.ty = ty;
     }
     for index in 0..tables.len() {
         tables[index].key = tables[index].key.filter(|key| is_key(session, &tables[index], *key));

@@ -1,6 +1,7 @@
 //! Blocks to declarations: names first, so that order never matters, then what they hold.
 
 use super::constant::{self, shorten};
+use super::content::Access;
 use super::index::Symbol;
 use super::limits::*;
 use super::names::{self, Names, Taken};
@@ -12,7 +13,6 @@ use super::{
     Code, Diagnostic, Span, content, flaws, imports, loot, params, ruleset_block, timers, triggers,
     uses,
 };
-use crate::data::Inputs;
 use crate::ir::{CounterDef, EnumDef};
 
 pub(super) const fn schema(
@@ -30,7 +30,7 @@ pub(super) const COUNTER: Schema =
 pub(super) const CONDITION: Schema = schema("condition", &["when"], &["deprecated"], &[]);
 
 /// Reads every declaration of every file.
-pub(super) fn declare(session: &mut Session<'_>, inputs: Option<&dyn Inputs>) -> Scope {
+pub(super) fn declare(session: &mut Session<'_>, access: Access<'_>) -> Scope {
     let mut scope = Scope::default();
     let mut found: Vec<Vec<At>> = vec![Vec::new(); super::parser::TOP_BLOCKS.len()];
     for file in 0..session.files.len() as u32 {
@@ -87,7 +87,7 @@ pub(super) fn declare(session: &mut Session<'_>, inputs: Option<&dyn Inputs>) ->
         }
     }
     loot::tables(session, tables, &mut scope);
-    content::declare(session, &mut scope, (data_tables, files), inputs);
+    content::declare(session, &mut scope, (data_tables, files), access);
     for &at in rules {
         // The block's inside is read when its fragment is lowered.
         let name = session.child(at, 1).filter(|label| session.kind(*label) == NodeKind::Text);

@@ -70,18 +70,18 @@ impl<'c> Checker<'c, '_> {
         let declared = Interval::new(source.slot.min, source.slot.max);
         let range = default.as_ref().map_or(declared, |default| declared.hull(default.range));
         let Some(rows) = &source.table.rows else {
-            // The source has a reported error. The rest of the rule can still be checked.
+            // The source was skipped or has a reported error. The rest of the rule can still be checked.
             return Some(self.known(at, source.slot.ty, range, Expr::Const(range.min), 1));
         };
         let (mut runs, key_value) = match &key {
             Key::Text(text) => (vec![source.text_run(rows, text)], None),
             Key::Raw(_, value) => (self.runs(source, rows, value)?, Some(value)),
         };
+        self.shared.charge(runs.len() as u32);
         if let (Some(missing), None) = (runs.iter().find(|run| run.cell.is_none()), &default) {
             self.missing(source, key_at, &key, missing.start);
             return None;
         }
-        let visits = runs.len() as u32;
         if let Some(Val { ir: Expr::Const(value), .. }) = default {
             runs.iter_mut().for_each(|run| run.cell = run.cell.or(Some(value)));
         }
@@ -97,7 +97,7 @@ impl<'c> Checker<'c, '_> {
             );
             return None;
         }
-        self.shared.charge(size.max(visits));
+        self.shared.charge(size);
         let placeholder = Expr::Const(0);
         let key = key_value.map_or(&placeholder, |key| &key.ir);
         let default = default.as_ref().map_or(&placeholder, |default| &default.ir);

@@ -8,7 +8,8 @@
 //! (`damage`).
 //!
 //! Nothing here reads a clock, a file or a random source, and the order of the sources does not
-//! matter. Table sources and plain files come from the caller's [`Inputs`] (`content`). No input panics; every cap is in [`limits`].
+//! matter. Table sources and plain files come from the caller's [`crate::data::Inputs`] (`content`).
+//! No input panics; every cap is in [`limits`].
 
 mod blocks;
 mod brackets;
@@ -92,8 +93,8 @@ pub(crate) use written::{Written, written};
 
 pub use crate::value::is_id;
 
-use crate::data::Inputs;
 use crate::ir::Program;
+use content::Access;
 use index::Index;
 use limits::{
     ERROR_COUNT_MAX, FILE_COUNT_MAX, NAME_BYTES_MAX, RULESET_BYTES_MAX, SOURCE_BYTES_MAX,
@@ -154,19 +155,26 @@ pub const TEST_SUFFIX: &str = ".test.hcl";
 /// This function and its variants return no content: `files` and `data_table` blocks are errors, and
 /// text and list parameters are only checked. Use [`compile`] to build a version.
 pub fn check(sources: &[Source]) -> Checked {
-    compile::run(sources, None, Options::default()).tested.checked
+    compile::run(sources, Access::Refuse, Options::default()).tested.checked
+}
+
+/// As [`check`], but accepts `files` and `data_table` blocks without reading the files that they name.
+///
+/// Every `lookup` in the program is a placeholder, so the program must not be built or evaluated.
+pub fn check_declarations(sources: &[Source]) -> Checked {
+    compile::run(sources, Access::Skip, Options::default()).tested.checked
 }
 
 /// As [`check`], and reads the tests, too. They are judged once the rules are sound, because they
 /// are about what the rules say.
 pub fn check_with_cases(sources: &[Source]) -> Tested {
-    compile::run(sources, None, Options::CASES).tested
+    compile::run(sources, Access::Refuse, Options::CASES).tested
 }
 
 /// As [`check_with_cases`], with a table that says where every part of every expression was
 /// written. Costs some times the memory of the program, bounded by [`TRACE_SIZE_MAX`].
 pub fn check_with_trace(sources: &[Source]) -> Tested {
-    compile::run(sources, None, Options::TRACE).tested
+    compile::run(sources, Access::Refuse, Options::TRACE).tested
 }
 
 /// What a run keeps beside the program.
@@ -188,7 +196,7 @@ fn sorted(sources: &[Source]) -> Vec<&Source> {
 /// what is about the rules, and is told whether these are sound.
 fn run<'a>(
     sorted: &[&'a Source],
-    inputs: Option<&dyn Inputs>,
+    access: Access<'_>,
     record: Record,
     then: impl FnOnce(&mut Session<'_>, &mut Scope, &Program, bool),
 ) -> (Checked, Session<'a>, Scope) {
@@ -198,7 +206,7 @@ fn run<'a>(
     let mut session = Session::new(parsed, found);
     session.index = record.index.then(Index::default);
     session.recorder = record.trace.then(trace::Recorder::new);
-    let mut scope = declare::declare(&mut session, inputs);
+    let mut scope = declare::declare(&mut session, access);
     let program = lower::lower(&mut session, &mut scope);
     let sound = session.is_sound();
     // Before anything is read that only adds to the rules: a mistake there says nothing against

@@ -67,6 +67,8 @@ fn every_block_attribute_and_function_has_an_example() {
         env!("CARGO_MANIFEST_DIR"),
         "/../examples"
     ))));
+    let data = doc::blocks("docs/data.md", include_str!("../../../docs/data.md"));
+    texts.extend(data.into_iter().map(|block| block.text));
     let texts = texts.concat();
     let used: BTreeSet<&str> =
         texts.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').collect();

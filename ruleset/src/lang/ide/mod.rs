@@ -26,6 +26,7 @@ pub use outline::{Fold, Outline};
 pub use rename::RenameError;
 pub use words::{Vocabulary, vocabulary};
 
+use super::content::Access;
 use super::index::Index;
 use super::scope::Scope;
 use super::tree::Tree;
@@ -52,23 +53,23 @@ impl Analysis {
     /// Checks a rule set. Costs what [`super::check`] costs, and a record per name and expression.
     /// `files` and `data_table` blocks are errors; see [`Analysis::with_inputs`].
     pub fn new(sources: Vec<Source>) -> Analysis {
-        Analysis::of(sources, None)
+        Analysis::of(sources, Access::Refuse)
     }
 
     /// As [`Analysis::new`], and checks the table sources and plain files that the rule set names.
     pub fn with_inputs(sources: Vec<Source>, inputs: &dyn Inputs) -> Analysis {
         let recorder = Recorder { inputs, recorded: Default::default() };
-        let analysis = Analysis::of(sources, Some(&recorder));
+        let analysis = Analysis::of(sources, Access::Read(&recorder));
         Analysis { recorded: Some(recorder.recorded.into_inner()), ..analysis }
     }
 
-    fn of(mut sources: Vec<Source>, inputs: Option<&dyn Inputs>) -> Analysis {
+    fn of(mut sources: Vec<Source>, access: Access<'_>) -> Analysis {
         sources.sort();
         let sorted: Vec<&Source> = sources.iter().collect();
         let mut cases = Vec::new();
         let (checked, mut session, scope) = super::run(
             &sorted,
-            inputs,
+            access,
             super::Record { index: true, trace: false },
             |session, scope, program, sound| {
                 // Names in tests count while the rules are broken, too; what is wrong with the tests

@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Analysis;
-use crate::data::Inputs;
 use crate::drawn::drawn_by;
+use crate::lang::content::Access;
 use crate::lang::index::Symbol;
 use crate::lang::limits::NAME_BYTES_MAX;
 use crate::lang::{
@@ -119,8 +119,8 @@ impl Analysis {
 
     /// Checks the edited sources against the unchanged table sources, whose cells may use the old name.
     fn check_edited(&self, edits: &[Edit], options: Options) -> Checked {
-        let inputs = self.recorded.as_ref().map(|recorded| recorded as &dyn Inputs);
-        compile::run(&self.edited(edits), inputs, options).tested.checked
+        let access = self.recorded.as_ref().map_or(Access::Refuse, |tables| Access::Read(tables));
+        compile::run(&self.edited(edits), access, options).tested.checked
     }
 
     /// The sources with edits made, which must be in order and apart.

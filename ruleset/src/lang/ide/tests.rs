@@ -139,7 +139,7 @@ fn completion_knows_what_belongs() {
         ("rule \"r\" {\n  on = kill\n  emit \"x\" {\n    table = $0\n  }\n}", "gold"),
         ("param \"p\" {\n  type = zone\n  default = $0\n}", "\"meadow\" \"crypt\""),
         ("param \"p\" {\n  type = bool\n  default = $0\n}", "true false"),
-        ("param \"p\" {\n  type = $0\n}", "bool int decimal duration instant zone"),
+        ("param \"p\" {\n  type = $0\n}", "bool int decimal duration instant text list zone"),
         ("trigger \"t\" {\n  fields = { a = $0 }\n}", "bool int decimal duration instant zone"),
         ("counter \"c\" {\n  per = $0\n}", "player"),
         ("test \"t\" {\n  on = kill\n  trigger = { $0 }\n}", "level zone"),

@@ -3,12 +3,15 @@
 mod case_limits;
 mod cases;
 mod constant_conditions;
+mod content;
+mod content_ide;
 mod errors;
 mod format;
 mod habits;
 mod hcl;
 mod help;
 mod limits;
+mod lookups;
 mod lowering;
 mod overrides;
 mod repairs;

@@ -161,7 +161,11 @@ fn tokens(text: &str) -> Option<Vec<(String, String)>> {
             let inner = rest[1..].split('\n').next()?;
             let escaped = |at: &usize| !inner[..*at].ends_with('\\');
             length = 2 + inner.match_indices('"').map(|(at, _)| at).find(escaped)?;
-            name = "STRING";
+            // The keys of `schemas` are strings, which the reference says in words.
+            let is_key = rest[length..].trim_start_matches(' ').starts_with("= ");
+            let attribute = tokens.iter().rposition(|(name, _)| name == "{").filter(|at| *at >= 2);
+            let is_glob = is_key && attribute.is_some_and(|at| tokens[at - 2].1 == "schemas");
+            name = if is_glob { "NAME" } else { "STRING" };
         } else {
             let sign = SIGNS.iter().find(|sign| rest.starts_with(**sign))?;
             length = sign.len();
