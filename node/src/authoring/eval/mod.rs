@@ -13,6 +13,7 @@ use serde_json::{Map, Value};
 
 mod batch;
 mod explained;
+mod param;
 mod why;
 
 use cairn_client::escape;
@@ -40,6 +41,8 @@ const EXAMPLES: &str = "Examples:
   cairn eval crypt_drop --explain --rules rules/ --context fight.json
   # apply the overrides of a zone
   cairn eval crypt_drop --context fight.json --zone eu-west
+  # print a parameter's value in a zone
+  cairn eval param.welcome_coins --zone sa-east
   # evaluate one request per line
   cairn eval --batch fights.jsonl";
 
@@ -50,7 +53,7 @@ const CONTEXT_BYTES_MAX: u64 = 1 << 20;
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
-    /// Rule to evaluate [default: all rules of --trigger]
+    /// Rule to evaluate, or `param.NAME` for a parameter's value [default: all rules of --trigger]
     #[arg(required_unless_present_any = ["trigger", "batch"])]
     rule: Option<String>,
     /// Trigger to evaluate; required if no rule is named. With --explain, the trigger for which a condition
@@ -126,6 +129,9 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             Some(dir) => why::run(args, dir, format),
             None => Err(why::needs_sources(args)),
         };
+    }
+    if let Some(name) = args.rule.as_deref().and_then(|rule| rule.strip_prefix("param.")) {
+        return param::run(args, name, format).await;
     }
     let request = request_for(args, args.rule.as_deref(), args.trigger.as_deref())?;
     // As it was written: numbers keep their digits.

@@ -1,5 +1,8 @@
 //! `cairn export`: writes rules in formats that other tools read.
 
+mod params;
+
+use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
 
 use cairn_ruleset::contents::Contents;
@@ -7,7 +10,7 @@ use cairn_ruleset::ir::{EntryDef, Loot, TableDef};
 use cairn_ruleset::lang::Source;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-use cairn_types::suggest;
+use cairn_types::{suggest, text};
 use serde::Serialize;
 
 use super::csv;
@@ -19,9 +22,10 @@ use crate::output::{self, Format};
 const EXAMPLES: &str = "Examples:
   cairn export table --rules rules/ --out loot.csv  # export all loot tables for a spreadsheet
   cairn export table crypt_rare                     # export one table of the agent's live version
-  cairn import table loot.csv --out rules/          # import the edited sheet into the rules";
+  cairn import table loot.csv --out rules/          # import the edited sheet into the rules
+  cairn export params --out params.csv              # export every parameter with its overrides";
 
-/// Export loot tables to a spreadsheet that `cairn import table` can read
+/// Export loot tables or parameters to a spreadsheet
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
@@ -34,6 +38,9 @@ enum What {
     /// Export loot tables as CSV: items, weights and counts
     #[command(before_help = EXAMPLES)]
     Table(TableArgs),
+    /// Export parameters as CSV: defaults and overrides
+    #[command(before_help = EXAMPLES)]
+    Params(SheetArgs),
 }
 
 #[derive(Debug, clap::Args)]
@@ -41,6 +48,12 @@ struct TableArgs {
     /// Loot tables, by name or by the game's ID [default: all]
     #[arg(value_name = "TABLE")]
     tables: Vec<String>,
+    #[command(flatten)]
+    sheet: SheetArgs,
+}
+
+#[derive(Debug, clap::Args)]
+struct SheetArgs {
     /// Read this directory, rule file or bundle instead of the agent's live version
     #[arg(long, value_name = "PATH")]
     rules: Option<PathBuf>,
@@ -55,6 +68,9 @@ struct TableArgs {
     #[command(flatten)]
     node: NodeArgs,
 }
+
+/// The headings of a sheet of loot tables.
+const HEAD: [&str; 7] = ["Table", "Entry", "Item", "Rolls on", "Weight", "Min", "Max"];
 
 /// One entry.
 #[derive(Serialize)]
@@ -79,42 +95,72 @@ struct Document<'a> {
     entries: Vec<Line<'a>>,
 }
 
+#[derive(Serialize)]
+struct Params<'a> {
+    ruleset: &'a str,
+    params: Vec<params::Line>,
+}
+
 /// Writes the sheet to the file or to stdout.
 ///
 /// # Errors
 /// Exit code 2 for a table that is not there, 7 for a file that exists.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
-    let What::Table(args) = &args.what;
-    let opened = match &args.rules {
-        Some(path) => Version::at(path)?,
-        None => Version::live(&args.node, &args.channel).await.map_err(or_rules)?,
-    };
-    let contents = &opened.contents;
-    let lines: Vec<Line<'_>> = (chosen(contents, &args.tables)?.into_iter())
-        .flat_map(|table| table.entries.iter().map(|entry| line(contents, table, entry)))
-        .collect();
-    let separator = match args.out.as_ref().and_then(|path| path.extension()) {
-        Some(end) if end.eq_ignore_ascii_case("tsv") => b'\t',
-        _ => b',',
-    };
-    let text = sheet(&lines, separator)?;
-    if let Some(out) = &args.out {
-        let folder = out.parent().filter(|folder| !folder.as_os_str().is_empty());
-        let name = out.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        write::files(
-            folder.unwrap_or(Path::new(".")),
-            &[Source { name, text: text.clone() }],
-            args.force,
-        )?;
-    }
-    match (format, &args.out) {
-        (Format::Json, _) => {
-            output::json(&Document { ruleset: &contents.ruleset, entries: lines })?
+    match &args.what {
+        What::Table(TableArgs { tables, sheet }) => {
+            let contents = &sheet.open().await?.contents;
+            let entries: Vec<Line<'_>> = (chosen(contents, tables)?.into_iter())
+                .flat_map(|table| table.entries.iter().map(|entry| line(contents, table, entry)))
+                .collect();
+            let rows = entries.iter().map(row).collect();
+            sheet.write(&HEAD, rows, &Document { ruleset: &contents.ruleset, entries }, format)
         }
-        (Format::Table, None) => output::raw(&text),
-        (Format::Table, Some(out)) => output::line(&out.display().to_string()),
+        What::Params(sheet) => {
+            let live = sheet.open().await?.evaluator(false)?;
+            let params = params::lines(&live);
+            let rows = params.iter().flat_map(params::Line::rows).collect();
+            sheet.write(&params::HEAD, rows, &Params { ruleset: live.ruleset(), params }, format)
+        }
     }
-    Ok(Exit::Ok)
+}
+
+impl SheetArgs {
+    async fn open(&self) -> Result<Version, Failure> {
+        match &self.rules {
+            Some(path) => Version::at(path),
+            None => Version::live(&self.node, &self.channel).await.map_err(or_rules),
+        }
+    }
+
+    fn write(
+        &self,
+        head: &[&str],
+        mut rows: Vec<Vec<String>>,
+        document: &impl Serialize,
+        format: Format,
+    ) -> Result<Exit, Failure> {
+        let separator = match self.out.as_ref().and_then(|path| path.extension()) {
+            Some(end) if end.eq_ignore_ascii_case("tsv") => b'\t',
+            _ => b',',
+        };
+        // A file or a pipe gets the text unchanged, but a terminal would obey its control characters.
+        if self.out.is_none() && std::io::stdout().is_terminal() {
+            rows.iter_mut().flatten().for_each(|cell| *cell = text::words(cell).into_owned());
+        }
+        let text = csv::text(head, &rows, separator)?;
+        if let Some(out) = &self.out {
+            let folder = out.parent().filter(|folder| !folder.as_os_str().is_empty());
+            let name = out.file_name().unwrap_or_default().to_string_lossy().into_owned();
+            let file = Source { name, text: text.clone() };
+            write::files(folder.unwrap_or(Path::new(".")), &[file], self.force)?;
+        }
+        match (format, &self.out) {
+            (Format::Json, _) => output::json(document)?,
+            (Format::Table, None) => output::raw(&text),
+            (Format::Table, Some(out)) => output::line(&out.display().to_string()),
+        }
+        Ok(Exit::Ok)
+    }
 }
 
 fn chosen<'a>(contents: &'a Contents, names: &[String]) -> Result<Vec<&'a TableDef>, Failure> {
@@ -145,15 +191,9 @@ fn line<'a>(contents: &'a Contents, table: &'a TableDef, entry: &'a EntryDef) ->
     Line { table: &table.name, entry: &entry.name, item, rolls_on, weight, min, max }
 }
 
-fn sheet(lines: &[Line<'_>], separator: u8) -> Result<String, Failure> {
-    let rows: Vec<Vec<String>> = (lines.iter())
-        .map(|line| {
-            let weight =
-                line.weight.map_or_else(|| "guaranteed".to_owned(), |weight| weight.to_string());
-            let (item, rolls_on) = (line.item.unwrap_or(""), line.rolls_on.unwrap_or(""));
-            let texts = [line.table, line.entry, item, rolls_on].map(str::to_owned);
-            texts.into_iter().chain([weight, line.min.to_string(), line.max.to_string()]).collect()
-        })
-        .collect();
-    csv::text(&["Table", "Entry", "Item", "Rolls on", "Weight", "Min", "Max"], &rows, separator)
+fn row(line: &Line<'_>) -> Vec<String> {
+    let weight = line.weight.map_or_else(|| "guaranteed".to_owned(), |weight| weight.to_string());
+    let (item, rolls_on) = (line.item.unwrap_or(""), line.rolls_on.unwrap_or(""));
+    let texts = [line.table, line.entry, item, rolls_on].map(str::to_owned);
+    texts.into_iter().chain([weight, line.min.to_string(), line.max.to_string()]).collect()
 }
