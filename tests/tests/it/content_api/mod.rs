@@ -1,0 +1,99 @@
+//! Files, data tables, and text and list parameters through an agent's network interfaces.
+#![allow(clippy::disallowed_methods, reason = "real processes run on the real clock")]
+
+mod clients;
+mod files;
+mod params;
+mod socket;
+mod tables;
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result};
+use cairn_tests::fleet::{Fleet, NoEtcd};
+use cairn_tests::http::{self, Answer};
+use serde_json::{Value, json};
+
+/// The keys of the table `levels`. With [`STORY_BYTES`] it takes more than one page and one piece.
+const LEVELS: std::ops::Range<i64> = -100..2_400;
+const STORY_BYTES: usize = 500;
+const PAGE: &str = "<script>fetch('/v1/status')</script>";
+
+/// One agent that serves the rule set of these tests as 1.0.0.
+struct Served {
+    fleet: Fleet<NoEtcd>,
+}
+
+impl Served {
+    async fn start() -> Result<Served> {
+        let binary = Path::new(env!("CARGO_BIN_EXE_cairn-under-test"));
+        let served = Served { fleet: Fleet::start_embedded(binary, 1, 1, &[]).await? };
+        std::fs::create_dir_all(served.rules().join("config/web"))?;
+        served.write("content.rules.hcl", include_str!("content.rules.hcl"))?;
+        served.write("config/server.txt", "first")?;
+        served.write("config/empty", "")?;
+        served.write("config/web/a page.html", PAGE)?;
+        served.write("config/map.bin", map())?;
+        served.write("tiers.csv", "rarity,cooldown,tradable\nrare,90s,false\ncommon,1s,true\n")?;
+        let story = "x".repeat(STORY_BYTES);
+        let levels: String = LEVELS.map(|level| format!("{level},{story}\n")).collect();
+        served.write("levels.csv", format!("level,story\n{levels}"))?;
+        served.write_weapons(7)?;
+        served.release("1.0.0").await?;
+        Ok(served)
+    }
+
+    fn rules(&self) -> PathBuf {
+        self.fleet.directory().join("rules")
+    }
+
+    fn write(&self, file: &str, bytes: impl AsRef<[u8]>) -> Result<()> {
+        Ok(std::fs::write(self.rules().join(file), bytes)?)
+    }
+
+    /// The last two keys have one order in UTF-8 and the other in UTF-16.
+    fn write_weapons(&self, damage: i64) -> Result<()> {
+        let plain = |id| json!({"id": id, "damage": -5, "price": 2, "tags": ["old"], "steps": [0]});
+        let axe = json!({
+            "note": "two hands", "id": "axe/great", "damage": damage, "price": -0.25,
+            "tags": ["sharp", "épée"], "steps": [1, 70_000], "rarity": "common"
+        });
+        self.write("weapons.json", json!([plain("🗡"), axe, plain("ﬁst")]).to_string())
+    }
+
+    async fn release(&self, version: &str) -> Result<()> {
+        self.fleet.release(&self.rules(), version).await
+    }
+
+    async fn get(&self, path: &str, headers: &[(&str, &str)]) -> Result<Answer> {
+        http::send(self.fleet.agents[0].api()?, "GET", path, headers, "").await
+    }
+
+    /// A successful response, which must match this schema of the OpenAPI document.
+    async fn read(&self, path: &str, schema: &str) -> Result<Value> {
+        let body = self.get(path, &[]).await?.ok()?;
+        let components = &self.get("/openapi.json", &[]).await?.ok()?["components"];
+        let schema =
+            json!({"$ref": format!("#/components/schemas/{schema}"), "components": components});
+        if let Err(error) = jsonschema::validate(&schema, &body) {
+            anyhow::bail!("{path} at {}: {error:.300}", error.instance_path());
+        }
+        Ok(body)
+    }
+
+    /// The status, code and hint of an error response.
+    async fn refusal(&self, path: &str) -> Result<String> {
+        let problem = self.get(path, &[]).await?.json()?;
+        let text = |field: &str| problem[field].as_str().unwrap_or_default();
+        Ok(format!("{} {}: {}", problem["status"], text("code"), text("hint")))
+    }
+}
+
+/// A file that is not UTF-8 and takes several pieces.
+fn map() -> Vec<u8> {
+    (0..200_000_u32).map(|at| (at % 251) as u8).collect()
+}
+
+fn header<'a>(answer: &'a Answer, name: &str) -> Result<&'a str> {
+    Ok(answer.headers.get(name).with_context(|| format!("no header {name}"))?.to_str()?)
+}
