@@ -2,7 +2,7 @@
 
 use cairn_ruleset::plan::{Action, Change, Comparison, ContentChange, Decision, Detail, Extent};
 use cairn_types::text::words;
-use maud::{Markup, html};
+use maud::{Markup, PreEscaped, html};
 
 /// Most changes to rules, most changed tables and files, and most details of one change that a page
 /// shows; `cairn plan --full` shows all.
@@ -47,7 +47,7 @@ fn content(change: ContentChange<'_>) -> Markup {
             (head(change.action, change.kind.word(), change.name))
             p class="soft" { (change.totals) }
             @for one in change.details() { (detail(&one)) }
-            @if !diff.is_empty() { pre { @for line in &diff { (diff_line(line)) "\n" } } }
+            @if !diff.is_empty() { pre { @for line in &diff { (diff_line(line)) br; } } }
             @if omitted > 0 {
                 p class="soft" { "and " (omitted) " more, which `cairn plan --full` shows" }
             }
@@ -82,7 +82,13 @@ fn detail(detail: &Detail) -> Markup {
 }
 
 fn diff_line(line: &str) -> Markup {
-    let text = line.split('\t').map(words).collect::<Vec<_>>().join("\t");
+    // A finished page has its control characters escaped, so tabs and line breaks must be markup.
+    let text = html! {
+        @for (at, part) in line.split('\t').enumerate() {
+            @if at > 0 { (PreEscaped("&#9;")) }
+            (words(part))
+        }
+    };
     html! {
         @match line.as_bytes().first() {
             Some(b'+') => ins { (text) },
