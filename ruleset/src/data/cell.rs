@@ -6,6 +6,7 @@ use super::list;
 use super::suggestion::{did_you_mean, folded, listed};
 use crate::content::{CellType, Datum, Kind};
 use crate::ir::EnumDef;
+use crate::scope::is_hidden;
 use crate::value::{self, Value};
 
 /// The values that spreadsheets show for a failed formula.
@@ -177,6 +178,9 @@ impl<'a> CellParser<'a> {
             return Err(Mismatch::new(text, "is not a symbol")
                 .help("a symbol has 1 to 128 bytes of visible text; otherwise use `type = text`"));
         }
+        if self.ty.kind == Kind::Symbol {
+            check_identifier(text)?;
+        }
         Ok(Datum::Text(text.to_owned()))
     }
 
@@ -234,6 +238,23 @@ impl<'a> CellParser<'a> {
             }
         }
     }
+}
+
+/// Rejects a key or a symbol that looks like other text, since games look it up by its bytes.
+pub(crate) fn check_identifier(text: &str) -> Result<(), Mismatch> {
+    let is_invisible = |c: char| is_hidden(c) || (c.is_whitespace() && c != ' ');
+    let is_decomposed = |(letter, mark): (char, char)| {
+        matches!((letter, mark), ('A'..='z', '\u{300}'..='\u{36f}') | (_, '\u{3099}' | '\u{309a}'))
+    };
+    let predicate = if text.trim() != text || text.contains(is_invisible) {
+        "has an invisible character, or a space at one end"
+    } else if !text.is_ascii() && text.chars().zip(text.chars().skip(1)).any(is_decomposed) {
+        "has an accent as a separate character, as in file names of macOS"
+    } else {
+        return Ok(());
+    };
+    Err(Mismatch::new(text, predicate)
+        .help("type it again; games would not find it under the name that it shows"))
 }
 
 fn boolean(text: &str) -> Result<i64, Mismatch> {

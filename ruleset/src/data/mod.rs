@@ -39,6 +39,7 @@
 //!   digits.
 //! - A spreadsheet's date or time in any column, an error such as `#N/A`, or a formula without a saved result.
 //! - In a text column, a workbook's fraction or boolean, and any unquoted number or boolean of JSON and YAML.
+//! - A key or a symbol with an invisible character, a no-break space or a decomposed accent. Other text keeps them.
 //! - `010` in YAML, which is octal in YAML 1.1.
 //! - Text outside ASCII in a file that is neither UTF-8 nor UTF-16.
 

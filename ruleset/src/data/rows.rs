@@ -1,12 +1,11 @@
 //! Converts the rows of one source to typed values.
 
 use super::TableSpec;
-use super::cell::{CellParser, Mismatch};
+use super::cell::{CellParser, Mismatch, check_identifier};
 use super::grid::{CELLS_MAX, Grid, GridCell, GridRow, Layout, MAP_KEY, quoted};
 use super::headings::{Headings, is_total};
 use super::report::Report;
 use crate::content::{Column, Datum, ROWS_MAX};
-use crate::scope::is_hidden;
 
 /// The values of the rows below the headings. A cell with an error becomes [`Datum::Empty`]. The result is
 /// incomplete if the report is full, and `None` if the table is over a limit.
@@ -147,13 +146,10 @@ impl<'a> RowReader<'a> {
             return Err(Mismatch::new(own.text, predicate)
                 .help("remove the field, or give the key column a name that no field has"));
         }
-        match &key {
-            Datum::Text(text) if text.trim() != text || text.contains(is_hidden) => {
-                Err(Mismatch::new(text, "has an invisible character, or a space at one end")
-                    .help("games could not look up this key; remove the character"))
-            }
-            _ => Ok(key),
+        if let Datum::Text(text) = &key {
+            check_identifier(text)?;
         }
+        Ok(key)
     }
 
     /// Warns of data above the headings, of a row of totals, and of a table without rows.

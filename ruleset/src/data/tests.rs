@@ -139,7 +139,15 @@ fn other_types_have_their_spellings() {
         &CellType::new(Kind::Enum(EnumDef { name: "rarity".to_owned(), values })),
         &[("Very Rare", "(1)"), ("rare+", "not a value of the enum `rarity`")],
     );
-    check(&CellType::new(Kind::Symbol), &[("a\u{200b}", r"`a\u{200b}` is not a symbol")]);
+    check(
+        &CellType::new(Kind::Symbol),
+        &[
+            ("a\u{200b}", r"`a\u{200b}` is not a symbol"),
+            ("a\u{a0}b", "invisible"),
+            ("e\u{301}", "separate character"),
+            ("é b", r#"("é b")"#),
+        ],
+    );
     check(&CellType::new(Kind::Text), &[("a\r\nb", r#"("a\nb")"#), ("a\0", "NUL")]);
 }
 
@@ -336,7 +344,7 @@ fn records_may_be_a_list_or_a_map() {
         ("- {id: 1, stats_hp: 1, tags: [~]}", "1: record 1, field `tags`: an item is null"),
         ("- {id: 1, stats_hp: 1}\n- {}", "2: record 2, field `id`: the value is missing"),
         ("- {id: 1, id: 2}", "1:15: record 1 has the field `id` twice"),
-        ("weapons:\n- id: 1", "2:1: the value of `weapons` is not a record"),
+        ("weapons:\n- id: 1", "2:3: the value of `weapons` is not a record"),
         ("5", "1:1: the document is neither a list nor a map"),
     ] {
         let errors = |table: TableRows| table.problems.into_iter().find(|one| !one.is_warning);

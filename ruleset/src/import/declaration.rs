@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::naming::{Naming, word};
 use crate::content::{COLUMNS_MAX, CellType, Datum, Kind};
-use crate::data::cell::{CellParser, Mismatch};
+use crate::data::cell::{CellParser, Mismatch, check_identifier};
 use crate::data::grid::{HEADING_ROWS_MAX, MAP_KEY, quoted};
 use crate::data::{CellKind, Grid, GridCell, Layout, Problem};
 use crate::scope::is_hidden;
@@ -151,7 +151,7 @@ fn infer(grid: &Grid, cells: &[GridCell<'_>]) -> Result<(CellType, bool, Option<
         match cells.iter().map(parse).collect::<Result<BTreeSet<Datum>, _>>() {
             Ok(distinct) => {
                 let is_key = |value: &Datum| match value {
-                    Datum::Text(text) => text.trim() == text && !text.contains(is_hidden),
+                    Datum::Text(text) => check_identifier(text).is_ok(),
                     Datum::Raw(_) => ty.kind == Kind::Int,
                     _ => false,
                 };
