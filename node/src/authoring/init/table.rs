@@ -1,0 +1,128 @@
+//! `cairn init --table`: writes the declaration of a data table for an existing source.
+
+use std::fs;
+use std::path::Path;
+
+use cairn_ruleset::data::{Inputs as _, Problem};
+use cairn_ruleset::import;
+use cairn_ruleset::lang::{Options, SUFFIX, Source};
+use cairn_sources::{Folder, SourcesError};
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use serde::Serialize;
+
+use crate::authoring::import::write;
+use crate::authoring::{compile, local};
+use crate::output::{self, Format};
+
+#[derive(Serialize)]
+struct Document<'a> {
+    ruleset: &'a str,
+    folder: String,
+    files: [&'a str; 1],
+    table: &'a str,
+    notes: &'a [String],
+}
+
+/// Adds one rule file to `folder`. It includes a `ruleset` block if the folder has no rule set yet.
+///
+/// # Errors
+/// Exit code 2 for a path that is missing or out of the rule set's reach, 3 for a source that gives no table,
+/// and 7 if the rule file exists. Nothing is written then.
+pub(super) fn run(
+    folder: &Path,
+    file: &Path,
+    sheet: Option<&str>,
+    format: Format,
+) -> Result<Exit, Failure> {
+    let is_new = !folder.exists();
+    fs::create_dir_all(folder).map_err(|error| {
+        Failure::internal(format!("cannot create {}: {error}", folder.display()))
+    })?;
+    let outcome = add(folder, file, sheet, format);
+    if outcome.is_err() && is_new {
+        // The first error matters more than an empty folder that remains.
+        let _ = fs::remove_dir(folder);
+    }
+    outcome
+}
+
+fn add(folder: &Path, file: &Path, sheet: Option<&str>, format: Format) -> Result<Exit, Failure> {
+    let resolve = |path: &Path| {
+        fs::canonicalize(path).map_err(|error| {
+            Failure::usage(format!("cannot read {}: {error}", path.display()))
+                .hint("check the path")
+        })
+    };
+    let base = resolve(folder)?;
+    let from = relative(&base, &resolve(file)?).ok_or_else(|| {
+        Failure::usage(format!(
+            "a rule set in {} cannot reach {}",
+            folder.display(),
+            file.display()
+        ))
+        .hint("move the file into that folder or beside it, or name the file's own folder")
+    })?;
+    let existing = match cairn_sources::read(folder) {
+        Err(SourcesError::Empty { .. } | SourcesError::TestsOnly { .. }) => None,
+        sources => import::ruleset(&sources.map_err(|error| local::unreadable(folder, &error))?),
+    };
+
+    let refused = |problem: Problem| {
+        let problem = Problem::error(file.display().to_string(), problem.message)
+            .at(problem.line, problem.column)
+            .help(problem.help.unwrap_or_else(|| "nothing was written".to_owned()));
+        let hint =
+            problem.help.as_deref().unwrap_or_default().replace("`sheet = \"…\"`", "--sheet");
+        Failure::new(Exit::Findings, problem.to_string()).hint(hint)
+    };
+    let grid = Folder::new(folder).table(&from, sheet).map_err(refused)?;
+    let stem = file.file_stem().unwrap_or_default().to_string_lossy();
+    let table = import::word(sheet.unwrap_or(&stem));
+    let declaration = import::declaration(&table, &from, &grid).map_err(refused)?;
+
+    let own_name = || import::word(&base.file_name().unwrap_or_default().to_string_lossy());
+    let ruleset = existing.as_ref().map_or_else(own_name, |(name, _)| name.clone());
+    let head =
+        format!("ruleset \"{ruleset}\" {{\n  dialect = 1\n  context = \"{ruleset}@1\"\n}}\n\n");
+    let mut source = Source { name: format!("{table}{SUFFIX}"), text: head + &declaration.text };
+    // No declaration fits a source with malformed rows. The other rule files' errors do not matter here.
+    let judged = compile::judge_at(folder, vec![source.clone()], Options::default());
+    if judged.program.is_none() {
+        return Err(local::wrong(file, &judged));
+    }
+    if existing.is_some() {
+        source.text = declaration.text;
+    }
+    write::files(folder, std::slice::from_ref(&source), false).map_err(
+        |failure| match failure.exit {
+            Exit::Conflict => failure.hint("nothing was written; rename or remove that file"),
+            _ => failure,
+        },
+    )?;
+
+    match format {
+        Format::Json => output::json(&Document {
+            ruleset: &ruleset,
+            folder: folder.display().to_string(),
+            files: [&source.name],
+            table: &table,
+            notes: &declaration.notes,
+        })?,
+        Format::Table => {
+            output::line(&format!("{}:\n\n{}", folder.join(&source.name).display(), source.text));
+            output::line(
+                "next: review the types, add ranges and references, and run `cairn check`",
+            );
+        }
+    }
+    Ok(Exit::Ok)
+}
+
+/// The path of `file` from `folder`, if it is below that folder or its parent.
+fn relative(folder: &Path, file: &Path) -> Option<String> {
+    match file.strip_prefix(folder) {
+        Ok(below) => below.to_str().map(str::to_owned),
+        Err(_) => Some(format!("../{}", file.strip_prefix(folder.parent()?).ok()?.to_str()?)),
+    }
+}
