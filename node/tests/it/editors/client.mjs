@@ -135,7 +135,7 @@ const { capabilities } = await connection.sendRequest(protocol.InitializeRequest
 });
 assert.equal(capabilities.positionEncoding, "utf-16");
 await connection.sendNotification(protocol.InitializedNotification.type, {});
-await until(() => watched.length >= 2 && watched.every(({ globPattern }) => globPattern.endsWith(".hcl")));
+await until(() => watched.filter(({ globPattern }) => globPattern.endsWith(".hcl")).length === 2);
 
 at("open: a sound rule set has no diagnostics");
 const schema = "treasure_hunt.rules.hcl";
