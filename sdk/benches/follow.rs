@@ -29,7 +29,7 @@ const FRAME: Duration = Duration::from_micros(16_667);
 /// Of a frame that brings a new version.
 const BUDGET: Duration = Duration::from_millis(1);
 
-/// The example of the README.
+/// The example of the README, without its content, which the rules do not read.
 fn example() -> Program {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/treasure-hunt");
     let mut found = Vec::new();
@@ -39,7 +39,9 @@ fn example() -> Program {
             let path = entry.path();
             if path.is_dir() {
                 folders.push(path);
-            } else if path.to_string_lossy().ends_with(lang::SUFFIX) {
+            } else if path.to_string_lossy().ends_with(lang::SUFFIX)
+                && !path.ends_with("content.rules.hcl")
+            {
                 let text = std::fs::read_to_string(&path).expect("readable text");
                 let name = path.strip_prefix(&root).expect("a part of it").display().to_string();
                 found.push(Source { name, text });

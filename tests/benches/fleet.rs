@@ -33,7 +33,9 @@ const ROUNDS: usize = 15;
 const ACTIVE_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn main() -> Result<()> {
-    let sources = cairn::sources::read(&example())?;
+    let mut sources = cairn::sources::read(&example())?;
+    // These figures are for rules alone; `large.rs` measures content.
+    sources.retain(|source| source.name != "content.rules.hcl");
     sizes(&sources)?;
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;

@@ -33,6 +33,8 @@ pub fn run() {
     let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/treasure-hunt");
     let mut sources = Vec::new();
     read(&example, &example, &mut sources);
+    // The rules do not read the content.
+    sources.retain(|source| source.name != "content.rules.hcl");
     sources.sort_by(|a, b| a.name.cmp(&b.name));
     let program = lang::check(&sources).program.expect("the example has no errors");
     let largest = program.tables.iter().max_by_key(|table| table.entries.len()).expect("a table");

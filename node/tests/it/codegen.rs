@@ -4,8 +4,13 @@
 use std::path::Path;
 use std::process::{Command, Output};
 
+const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/treasure-hunt");
+
 fn cairn(arguments: &[&str]) -> Output {
-    let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/treasure-hunt");
+    codegen(Path::new(EXAMPLE), arguments)
+}
+
+fn codegen(rules: &Path, arguments: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_cairn"));
     command.arg("codegen").arg(rules).args(arguments).output().unwrap()
 }
@@ -14,7 +19,11 @@ fn cairn(arguments: &[&str]) -> Output {
 fn generated_rust_compiles_without_a_warning() {
     let home = tempfile::tempdir().unwrap();
     let file = home.path().join("hunt.rs");
-    let written = cairn(&["--lang", "rust", "--out", file.to_str().unwrap()]);
+    // The code for rules alone needs no crate; row types need the SDK.
+    let rules = home.path().join("rules");
+    assert!(Command::new("cp").arg("-r").arg(EXAMPLE).arg(&rules).status().unwrap().success());
+    std::fs::remove_file(rules.join("content.rules.hcl")).unwrap();
+    let written = codegen(&rules, &["--lang", "rust", "--out", file.to_str().unwrap()]);
     assert_eq!(written.status.code(), Some(0), "{written:?}");
     let rustc = std::env::var("RUSTC").unwrap_or_else(|_| "rustc".to_owned());
     let compiled = Command::new(rustc)

@@ -38,8 +38,11 @@ fn read(folder: &Path) -> Vec<Source> {
     sources
 }
 
+/// The rules. They do not read the content, whose sources only `cairn-sources` can load.
 fn example() -> Vec<Source> {
-    read(&examples().join("treasure-hunt"))
+    let mut sources = read(&examples().join("treasure-hunt"));
+    sources.retain(|source| source.name != "content.rules.hcl");
+    sources
 }
 
 fn program(sources: &[Source]) -> Program {

@@ -9,7 +9,7 @@ use cairn_sdk::{Context, Evaluator, Outcome, Pity, Scope, Version};
 
 use crate::support::{Fixture, build, compare, image_of};
 
-/// Every `*.rules.hcl` below a folder, with its path relative to it.
+/// The example's rule files with their relative paths, without the content, which the rules do not read.
 fn sources(root: &Path) -> Vec<Source> {
     let mut found = Vec::new();
     let mut folders = vec![PathBuf::new()];
@@ -19,7 +19,9 @@ fn sources(root: &Path) -> Vec<Source> {
             let path = folder.join(entry.file_name());
             if entry.file_type().expect("a type").is_dir() {
                 folders.push(path);
-            } else if path.to_string_lossy().ends_with(lang::SUFFIX) {
+            } else if path.to_string_lossy().ends_with(lang::SUFFIX)
+                && !path.ends_with("content.rules.hcl")
+            {
                 let text = std::fs::read_to_string(entry.path()).expect("readable text");
                 found.push(Source { name: path.to_string_lossy().into_owned(), text });
             }

@@ -140,6 +140,11 @@ impl World {
         now_ms: i64,
     ) -> cairn_sdk::Result<String> {
         let version = Arc::clone(&self.version);
+        if what == "help" {
+            return Ok(String::from_utf8_lossy(version.file("config/help.txt")?)
+                .trim()
+                .replace('\n', " "));
+        }
         let on = version.trigger(what)?;
         let seed = id << 32 | player.acts;
         player.acts += 1;
@@ -164,7 +169,8 @@ impl World {
                 version.roll_request(loot, &mut pity, &mut drops)?;
             }
             for drop in drops {
-                let _ = write!(line, "{}*{} ", drop.item, drop.count);
+                let name = item_name(&version, drop.item).unwrap_or(drop.item);
+                let _ = write!(line, "{name} *{} ", drop.count);
             }
             for (name, value) in emitted.payload() {
                 if let ("credit", "coins", Value::Int(coins)) = (emitted.name, name, value) {
@@ -199,6 +205,11 @@ impl World {
         );
         (self.decisions, self.untold, self.longest) = (0, 0, Duration::ZERO);
     }
+}
+
+/// The name that players see, from the data table `items`.
+fn item_name<'a>(version: &'a Version, item: &str) -> Option<&'a str> {
+    version.data_table("items").ok()?.row(item)?.get("name")?.text()
 }
 
 fn now_ms() -> i64 {
