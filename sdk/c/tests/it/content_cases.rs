@@ -1,4 +1,5 @@
 //! The shared cases about content, as the Rust SDK and its generated row types answer them.
+#![allow(unreachable_pub, reason = "generated types are public")]
 
 use std::path::Path;
 use std::sync::Arc;
