@@ -187,7 +187,7 @@ impl Report {
     /// those with a failure or a rollout go last. The regular limit fits all 64 channels that a node may have.
     pub(crate) fn encode(mut self, is_legacy: bool) -> Vec<u8> {
         let bytes_max = if is_legacy { LEGACY_STATUS_BYTES_MAX } else { STATUS_BYTES_MAX };
-        self.shorten_reasons(1);
+        self.shorten_reasons(REASON_CHARS_MAX, OUTPUT_CHARS_MAX);
         let whole = self.bytes();
         if whole.len() <= bytes_max {
             return whole;
@@ -196,7 +196,7 @@ impl Report {
         if let Some(stored) = &mut self.stored {
             (stored.skipped, stored.error) = (Vec::new(), None);
         }
-        self.shorten_reasons(8);
+        self.shorten_reasons(REASON_CHARS_MAX / 8, REASON_CHARS_MAX / 8);
         let rollouts = &self.rollouts;
         self.channels.sort_by_key(|served| {
             let rollout = rollouts.iter().find(|rollout| rollout.channel == served.channel);
@@ -217,18 +217,18 @@ impl Report {
         }
     }
 
-    /// Cuts every reason to its limit, divided by `divisor`.
-    fn shorten_reasons(&mut self, divisor: usize) {
+    /// Cuts every reason to `chars_max`, or to `output_chars_max` if it has a command's output.
+    fn shorten_reasons(&mut self, chars_max: usize, output_chars_max: usize) {
         let rejected = self.channels.iter_mut().filter_map(|served| served.rejected.as_mut());
         let failed = self.rollouts.iter_mut().filter_map(|rollout| rollout.failed.as_mut());
         let others =
             self.witnessed.iter_mut().map(|one| &mut one.reason).chain(&mut self.read_only);
         let coded = rejected.chain(failed).map(|Rejection { code, reason }| {
             let has_output = code == CHECK_CODE || is_of_reload(code);
-            (reason, if has_output { OUTPUT_CHARS_MAX } else { REASON_CHARS_MAX })
+            (reason, if has_output { output_chars_max } else { chars_max })
         });
-        for (reason, chars_max) in coded.chain(others.map(|reason| (reason, REASON_CHARS_MAX))) {
-            if let Some((end, _)) = reason.char_indices().nth(chars_max / divisor) {
+        for (reason, chars_max) in coded.chain(others.map(|reason| (reason, chars_max))) {
+            if let Some((end, _)) = reason.char_indices().nth(chars_max) {
                 reason.truncate(end);
             }
         }
