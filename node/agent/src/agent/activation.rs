@@ -174,8 +174,9 @@ impl Activator {
     }
 
     /// The core has rejected a version for good.
-    pub(super) fn rejected(&mut self, channel: String, generation: u64, fx: &mut Fx) {
+    pub(super) fn rejected(&mut self, channel: String, generation: u64, core: &Agent, fx: &mut Fx) {
         self.staging_since.remove(&(channel, generation));
+        self.forget_staged(core);
         self.live.rejected();
         fx.report();
     }

@@ -75,7 +75,7 @@ impl EventLoop {
                     channel, generation, %digest, code = fault.code, detail = fault.detail,
                     "version rejected; the live version keeps serving"
                 );
-                io.activator.rejected(channel, generation, fx);
+                io.activator.rejected(channel, generation, core, fx);
             }
         }
     }
