@@ -1,4 +1,7 @@
-//! `cairn init`: creates a starter rule set.
+//! `cairn init`: creates a starter rule set, or one for existing files.
+
+mod files;
+mod table;
 
 use std::fs;
 use std::io::ErrorKind;
@@ -14,8 +17,10 @@ use super::import::write;
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
-  cairn init my-game  # create a directory with a spawn rate, a loot table, a timer and tests
-  cairn init          # use the current directory, which must be empty";
+  cairn init my-game                      # create a spawn rate, a loot table, a timer and tests
+  cairn init                              # use the current directory, which must be empty
+  cairn init lobby --files config         # distribute an existing folder, which stays unchanged
+  cairn init my-game --table weapons.csv  # declare a data table for an existing sheet";
 
 const FILES: [(&str, &str); 4] = [
     ("game.rules.hcl", include_str!("init/game.rules.hcl")),
@@ -26,20 +31,29 @@ const FILES: [(&str, &str); 4] = [
 /// What the rule set is called in [`FILES`].
 const NAME: &str = "my_game";
 
-/// Create a starter rule set
+/// Create a starter rule set, or one for an existing folder or table
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
-    /// New or empty directory; the rule set is named after it
+    /// Directory of the rule set, which is named after it; new or empty, except with --files or --table
     #[arg(default_value = ".")]
     folder: PathBuf,
+    /// Carry this folder byte for byte, instead of writing starter rules
+    #[arg(long, value_name = "DIR", conflicts_with = "table")]
+    files: Option<PathBuf>,
+    /// Propose a data table for this CSV, TSV, XLSX, ODS, JSON or YAML file
+    #[arg(long, value_name = "FILE")]
+    table: Option<PathBuf>,
+    /// Sheet of the workbook given to --table
+    #[arg(long, value_name = "NAME", requires = "table")]
+    sheet: Option<String>,
 }
 
 #[derive(Serialize)]
 struct Document<'a> {
     ruleset: &'a str,
     folder: String,
-    files: [&'a str; FILES.len()],
+    files: Vec<&'a str>,
 }
 
 /// Writes all files or none, and never over others.
@@ -48,27 +62,42 @@ struct Document<'a> {
 /// Exit code 7 when the folder holds something, 2 when it cannot be read, 1 when the disk refuses.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let folder = &args.folder;
-    check_empty(folder)?;
+    if let Some(file) = &args.table {
+        return table::run(folder, file, args.sheet.as_deref(), format);
+    }
     // `.` has a name, too.
     let whole = fs::canonicalize(folder).unwrap_or_else(|_| folder.clone());
     let name = import::word(&whole.file_name().unwrap_or_default().to_string_lossy());
-    let sources =
-        FILES.map(|(file, text)| Source { name: file.to_owned(), text: text.replace(NAME, &name) });
+    let shown = quoted(folder);
+    let (sources, next) = match &args.files {
+        Some(carried) => (vec![files::source(folder, &name, carried)?], files::next(&name, &shown)),
+        None => {
+            check_empty(folder)?;
+            let source = |(file, text): (&str, &str)| Source {
+                name: file.to_owned(),
+                text: text.replace(NAME, &name),
+            };
+            (FILES.map(source).into(), format!("cairn test {shown}\n  cairn dev {shown}"))
+        }
+    };
     write::files(folder, &sources, false)?;
 
-    let files = FILES.map(|(file, _)| file);
-    let mut shown = folder.display().to_string();
+    let files: Vec<&str> = sources.iter().map(|source| source.name.as_str()).collect();
+    let folder = folder.display().to_string();
     match format {
-        Format::Json => output::json(&Document { ruleset: &name, folder: shown, files })?,
+        Format::Json => output::json(&Document { ruleset: &name, folder, files })?,
         Format::Table => {
-            output::line(&format!("rule set `{name}` in {shown}: {}", files.join(", ")));
-            if shown.contains(' ') {
-                shown = format!("{shown:?}");
-            }
-            output::line(&format!("next:\n  cairn test {shown}\n  cairn dev {shown}"));
+            output::line(&format!("rule set `{name}` in {folder}: {}", files.join(", ")));
+            output::line(&format!("next:\n  {next}"));
         }
     }
     Ok(Exit::Ok)
+}
+
+/// A path as an argument of a printed command.
+fn quoted(path: &Path) -> String {
+    let shown = path.display().to_string();
+    if shown.contains(' ') { format!("{shown:?}") } else { shown }
 }
 
 /// Hidden files are no hindrance: a new repository has some.

@@ -15,13 +15,20 @@
 //! ```
 //!
 //! That gives one module, named like the rule set; see [`cairn_ruleset::emit::rust`].
+//!
+//! The module has the table cells that rules look up, but no plain files, table rows, or text and list
+//! parameters; the SDK reads those from a version. Table sources and plain files are checked as by `cairn check`,
+//! except for JSON Schemas, and an edit to them runs the build script again.
+
+mod data;
 
 use std::path::{Path, PathBuf};
 
 use cairn_ruleset::emit::rust;
 use cairn_ruleset::ir::Program;
-use cairn_ruleset::lang::{self, Diagnostic, Severity, Source, line_col};
-use cairn_sources::{Found, SourcesError, Which};
+use cairn_ruleset::lang::{self, Diagnostic, Options, Severity, Source, line_col};
+use cairn_sources::{Folder, Found, SourcesError, Which};
+pub use data::data;
 
 /// No Rust was written; whatever an earlier build wrote is still there.
 #[derive(Debug, thiserror::Error)]
@@ -60,11 +67,17 @@ pub fn rules(folder: impl AsRef<Path>) -> Result<PathBuf, BuildError> {
     for beside in found.iter().filter(|found| found.source.name.starts_with("../")) {
         println!("cargo::rerun-if-changed={}", beside.path.display());
     }
+    let inputs = Folder::new(folder);
+    let program = compiled(&found, &inputs);
+    let inputs = inputs.into_snapshot();
+    for input in inputs.paths() {
+        println!("cargo::rerun-if-changed={}", input.display());
+    }
     let sources: Vec<Source> = found.iter().map(|found| found.source.clone()).collect();
-    for one in cairn_sources::overlooked(folder, &sources) {
+    for one in inputs.overlooked(folder, &sources) {
         println!("cargo::warning={}: {one}; {}", folder.display(), one.hint());
     }
-    let text = rust::module(&compiled(&found)?);
+    let text = rust::module(&program?);
     std::fs::write(&path, text)
         .map_err(|source| BuildError::Write { path: path.clone(), source })?;
     Ok(path)
@@ -75,12 +88,12 @@ pub fn rules(folder: impl AsRef<Path>) -> Result<PathBuf, BuildError> {
 /// # Errors
 /// See [`BuildError`].
 pub fn program(folder: &Path) -> Result<Program, BuildError> {
-    compiled(&cairn_sources::find(folder, Which::Rules)?)
+    compiled(&cairn_sources::find(folder, Which::Rules)?, &Folder::new(folder))
 }
 
-fn compiled(found: &[Found]) -> Result<Program, BuildError> {
+fn compiled(found: &[Found], inputs: &Folder) -> Result<Program, BuildError> {
     let sources: Vec<Source> = found.iter().map(|found| found.source.clone()).collect();
-    let checked = lang::check(&sources);
+    let checked = lang::compile(&sources, inputs, Options::default()).tested.checked;
     let Some(program) = checked.program else {
         let mistakes = checked.diagnostics.iter().filter(|one| one.severity == Severity::Error);
         let lines: Vec<_> = mistakes.map(|one| line(&checked.files, found, one)).collect();
@@ -142,6 +155,19 @@ mod tests {
         assert_eq!(found.triggers.len(), 1);
         std::fs::remove_file(dir.path().join("shared/u.rules.hcl")).unwrap();
         refused(&dir, "C1003");
+    }
+
+    #[test]
+    fn table_sources_and_plain_files_are_read() {
+        let main = format!(
+            "{MAIN}files \"c\" {{ from = \"../c\" }}\ndata_table \"t\" {{\n  from = \"t.csv\"\n  \
+             key = \"id\"\n  column \"id\" {{ type = int }}\n}}\n"
+        );
+        let with =
+            |json, csv| folder(&[("a.rules.hcl", &main), ("../c/a.json", json), ("t.csv", csv)]);
+        judged(&with("{}", "id\n1\n")).unwrap();
+        refused(&with("{\n]", "id\n1\n"), "../c/a.json:2:1: invalid JSON");
+        refused(&with("{}", "id\n1\nx\n"), "t.csv:3");
     }
 
     #[test]

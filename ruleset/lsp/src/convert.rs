@@ -117,6 +117,21 @@ impl<'a> Convert<'a> {
         }
     }
 
+    /// A diagnostic about a line of a table source or a plain file, for that file.
+    pub(super) fn problem(
+        &self,
+        found: &Diagnostic,
+        pages: &mut Pages,
+    ) -> Option<(Uri, lsp_types::Diagnostic)> {
+        let problem = self.analysis.problems().of(found)?;
+        let line = problem.line.checked_sub(1)?;
+        let found = Diagnostic { message: problem.message.clone(), ..found.clone() };
+        // The whole line, because a column may be a sheet's.
+        let range = Range::new(Position::new(line, 0), Position::new(line + 1, 0));
+        let diagnostic = lsp_types::Diagnostic { range, ..self.diagnostic(&found, pages) };
+        Some((self.root.uri(&problem.file)?, diagnostic))
+    }
+
     /// How the editor may show what a finding is about: faded when nothing uses it, struck through
     /// when it is on its way out.
     fn tag(&self, code: Code) -> Option<DiagnosticTag> {

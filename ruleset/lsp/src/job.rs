@@ -90,9 +90,9 @@ impl Job {
     }
 }
 
-/// Whether two rule sets are the same, text by text.
+/// Whether two rule sets are the same, text by text and in the table cells that rules look up.
 pub(super) fn same(one: &Analysis, other: &Analysis) -> bool {
-    std::ptr::eq(one, other) || one.sources() == other.sources()
+    std::ptr::eq(one, other) || (one.sources(), one.program()) == (other.sources(), other.program())
 }
 
 fn differences(

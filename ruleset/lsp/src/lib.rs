@@ -36,6 +36,7 @@ mod convert;
 mod documents;
 mod failures;
 mod frame;
+mod inputs;
 mod job;
 mod pages;
 mod root;

@@ -208,7 +208,10 @@ impl Rulesets {
             }
             Root::Folder(folder) | Root::Flat(folder) => set.sources(root, folder, documents),
         };
-        let analysis = Arc::new(Analysis::new(sources));
+        let analysis = Arc::new(match root.folder() {
+            Some(folder) => set.inputs.analyse(folder, sources),
+            None => Analysis::new(sources),
+        });
         set.analysis = Some(analysis.clone());
         self.claim(root, analysis.sources());
         analysis

@@ -10,6 +10,7 @@ use cairn_ruleset::lang::{self, Source};
 use cairn_sources::{SourcesError, Which};
 
 use crate::documents::Documents;
+use crate::inputs::Cache;
 use crate::root::{Root, is_ours, relative};
 use crate::uri;
 
@@ -24,6 +25,8 @@ pub(super) struct Set {
     disk: Option<(Option<Instant>, Vec<Source>)>,
     /// Files that an unsaved import asks for; `None` for those that cannot be had. As old as `disk`.
     asked: BTreeMap<String, Option<String>>,
+    /// The table sources and plain files.
+    pub(super) inputs: Cache,
     /// What was found in the files, until one of them changes.
     pub(super) analysis: Option<Arc<Analysis>>,
     /// Why the folder cannot be read.

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use crate::{frame, uri};
 
+mod content;
 mod editor;
 mod live;
 mod runs;

@@ -258,6 +258,31 @@ fn warnings_of_an_edit_that_goes_live_are_shown() {
 }
 
 #[test]
+fn an_edit_of_a_carried_file_or_a_table_source_goes_live_unless_it_is_broken() {
+    let _serial = deadline::lock();
+    let mut dev = Dev::start(&[]);
+    dev.until(&["ready"]);
+    let api = apis(&dev.ready()).pop().unwrap();
+    std::fs::create_dir(dev.rules("../config")).unwrap();
+    let (yaml, csv) = (dev.rules("../config/a.yaml"), dev.rules("../t.csv"));
+    std::fs::write(&yaml, "a: 1\n").unwrap();
+    std::fs::write(&csv, "id\n1\n").unwrap();
+    let blocks = "files \"config\" { from = \"../config\" }\ndata_table \"t\" {\n  \
+                  from = \"../t.csv\"\n  key = \"id\"\n  column \"id\" { type = int }\n}\n";
+    std::fs::write(dev.rules("content.rules.hcl"), blocks).unwrap();
+    dev.until(&["activated", "0.0.2", "5/5"]);
+    std::fs::write(&yaml, "a: 1\na: 2\n").unwrap();
+    dev.until(&["broken", "0.0.2 stays live"]);
+    std::fs::write(&yaml, "a: 3\n").unwrap();
+    dev.until(&["activated", "0.0.3", "5/5"]);
+    assert_eq!(http(&api, "GET /v1/files/config/a.yaml", "").2, "a: 3\n");
+    std::fs::write(&csv, "id\n1\n2\n").unwrap();
+    dev.until(&["activated", "0.0.4", "5/5"]);
+    assert_eq!(http(&api, "GET /v1/tables/t/2", "").0, 200);
+    dev.stop(Signal::INT);
+}
+
+#[test]
 fn verbs_and_api_answer_like_their_contract() {
     let _serial = deadline::lock();
     let mut dev = Dev::start(&[]);

@@ -309,7 +309,9 @@ impl Server {
             let checked = analysis.diagnostics().iter().filter_map(|found| {
                 Some((convert.key(found.span.file)?, convert.diagnostic(found, pages)))
             });
-            let checked: Vec<(Uri, lsp_types::Diagnostic)> = checked.collect();
+            let mut checked: Vec<(Uri, lsp_types::Diagnostic)> = checked.collect();
+            let all = analysis.diagnostics().iter();
+            checked.extend(all.filter_map(|found| convert.problem(found, pages)));
             for (key, found) in checked.into_iter().chain(self.failures.diagnostics(root, &convert))
             {
                 let all = files.entry(key).or_default();
@@ -366,7 +368,7 @@ fn diagnostics(uri: Uri, version: Option<i32>, diagnostics: Vec<lsp_types::Diagn
     tell::<told::PublishDiagnostics>(PublishDiagnosticsParams { uri, diagnostics, version })
 }
 
-/// Asks the editor to tell of rule files that change on disk.
+/// Asks the editor to report rule files, table sources and checked plain files that change on disk.
 fn watch_files(client: Client) -> Option<Message> {
     if !client.watches_files {
         return None;
@@ -376,7 +378,11 @@ fn watch_files(client: Client) -> Option<Message> {
         kind: None,
     };
     let options = DidChangeWatchedFilesRegistrationOptions {
-        watchers: vec![watch("**/*.rules.hcl"), watch("**/*.test.hcl")],
+        watchers: vec![
+            watch("**/*.rules.hcl"),
+            watch("**/*.test.hcl"),
+            watch("**/*.{csv,tsv,xlsx,ods,json,yaml,yml,toml,xml}"),
+        ],
     };
     let registration = Registration {
         id: "rules".to_owned(),

@@ -83,8 +83,7 @@ pub(crate) fn read(folder: &Folder, set: &FileSet, listing: Listing, found: &mut
 
 /// Splits `schemas` into the patterns of unchecked files, and the pairs of a pattern and a schema.
 fn patterns(set: &FileSet) -> (Vec<String>, Vec<&(String, String)>) {
-    let (unchecked, schemas): (Vec<_>, _) =
-        set.schemas.iter().partition(|(_, to)| to == UNCHECKED);
+    let (unchecked, schemas): (Vec<_>, _) = set.schemas.iter().partition(|(_, to)| to == UNCHECKED);
     (unchecked.into_iter().map(|(pattern, _)| pattern.clone()).collect(), schemas)
 }
 

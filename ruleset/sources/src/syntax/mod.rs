@@ -12,6 +12,7 @@ mod tests;
 mod toml;
 mod xml;
 mod yaml;
+mod yaml_indentation;
 
 use std::borrow::Cow;
 use std::rc::Rc;
@@ -25,7 +26,7 @@ use node::{At, Node};
 const DEPTH_MAX: usize = 128;
 /// Most values of a file that is validated against a schema, and most that YAML aliases may add to any file.
 const VALUES_MAX: usize = 1_000_000;
-/// Largest YAML or TOML file that is checked. Their parsers need up to a hundred times as much memory.
+/// Largest YAML or TOML file that is checked. Their parsers need many times as much memory.
 const PARSED_BYTES_MAX: usize = 16 << 20;
 
 const UNCHECKED: &str = "or map it to \"unchecked\" in `schemas` to carry it as it is";
@@ -79,6 +80,13 @@ impl<'a> Text<'a> {
             );
             return Err(Problem::error(name, message).help(format!("split the file, {UNCHECKED}")));
         }
+        // The parsers buffer every token of an inline list, at about 300 bytes per item.
+        let separators = || memchr::memchr3_iter(b',', b'[', b'{', bytes).count();
+        if matches!(format, Format::Yaml | Format::Toml) && separators() > VALUES_MAX {
+            let message =
+                format!("more than {VALUES_MAX} commas and brackets are too many to check");
+            return Err(Problem::error(name, message).help(format!("split the file, {UNCHECKED}")));
+        }
         let (encoding, skipped) = match Encoding::for_bom(bytes) {
             Some(marked) => marked,
             None if format == Format::Xml => (xml::encoding(&file, bytes)?, 0),
@@ -109,7 +117,7 @@ impl<'a> Text<'a> {
         }
         match self.format {
             Format::Json => json::check(self, warnings).map(drop),
-            Format::Yaml => yaml::parse(self, false).map(drop),
+            Format::Yaml => yaml::parse(self, false, warnings).map(drop),
             Format::Toml => toml::check(self),
             Format::Xml => xml::check(self, warnings),
         }
@@ -119,7 +127,7 @@ impl<'a> Text<'a> {
     pub(crate) fn documents(&self) -> Result<Vec<Rc<Node>>, Problem> {
         match self.format {
             Format::Json => json::parse(self).map(|root| vec![root]),
-            Format::Yaml => yaml::parse(self, true),
+            Format::Yaml => yaml::parse(self, true, &mut Vec::new()),
             Format::Toml => toml::parse(self).map(|root| vec![root]),
             Format::Xml => Ok(Vec::new()),
         }

@@ -22,6 +22,7 @@ fn files_as_people_save_them_pass() {
         ("a.JSON", "\u{feff}{\r\n\t\"é\": [1, 2.5, null]\r\n}\r\n".as_bytes()),
         ("a.yml", "\u{feff}a: 1\r\nb:\r\n  - \"x\ty\"\r\n".as_bytes()),
         ("a.yaml", b""),
+        ("a.yaml", b"{\n\t\"a\": 1\n}"),
         ("a.yaml", b"# nothing\n"),
         ("a.yaml", b"---\na: &x 1\n---\na: &x 2\nb: *x\n...\n---\n"),
         ("a.yaml", b"a: !Ref x\nb: !type:Foo {c: 1}\nd: !!python/tuple [1]\n? [1, 2]\n: e\n"),
@@ -63,6 +64,14 @@ fn mistakes_are_reported_with_their_position() {
         ("a.yaml", b"a:\n\t- b\n", "invalid YAML: a tab in the indentation"),
         ("a.yaml", b"a:\n  \tb: 1\n", "invalid YAML: a tab in the indentation"),
         ("a.yaml", b"a:\n  b: 1\n c: 2\n", "3:2: invalid YAML"),
+        ("a.yaml", b"a:\n  b: [\n  1,\n]\nc: 'x''\ny'\n", "warning 3:3: a bracket or a quote"),
+        (
+            "a.yaml",
+            b"a: \"x\\\"\ny\"\nb: {c: 1,\nc: 2}",
+            "indentation\n4:1: invalid YAML: the key `c`",
+        ),
+        ("a.yaml", b"a: [1,\nb: 2\n", "2:1: invalid YAML: invalid indentation"),
+        ("a.yaml", b"a: 'x\nb: 'y'\n", "1:4: invalid YAML: invalid indentation"),
         ("a.yaml", b"a: *b\n", "1:4: invalid YAML"),
         ("a.yaml", b"a: &a [*a]\n", "1:8: invalid YAML: the alias refers to its own parent"),
         ("a.yaml", b"a: &a 1\n---\nb: *a\n", "3:4: invalid YAML"),
@@ -110,6 +119,7 @@ fn depth_and_alias_expansion_are_bounded() {
         let found = problems(name, text.as_bytes());
         assert!(found.contains("nested") || found.contains("recurs"), "{name}: {found}");
     }
+    assert!(problems("a.yaml", &b"[0,".repeat(VALUES_MAX)).ends_with("too many to check"));
     let chain = |levels: usize, width: usize, leaf: &str| {
         let level = |at| format!("a{}: &a{0} [{}]\n", at + 1, format!("*a{at},").repeat(width));
         let text = format!("a0: &a0 {leaf}\n{}", (0..levels).map(level).collect::<String>());

@@ -1,5 +1,6 @@
 //! YAML 1.2 with the core schema, merge keys, several documents and any tags.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
@@ -8,39 +9,84 @@ use saphyr_parser::{Event, Marker, Parser, ScalarStyle, Tag};
 use serde_json::Value;
 
 use super::node::{self, At, Kind, Node};
+use super::yaml_indentation::{Padded, tabbed_lines};
 use super::{DEPTH_MAX, Text, VALUES_MAX};
 
 /// A scalar counts as one more value for so many bytes, so that aliases cannot multiply long texts.
 const BYTES_PER_VALUE: usize = 64;
 
 /// Checks a file, and returns its documents if `keeps`. Aliases are measured, never expanded.
-pub(super) fn parse(file: &Text, keeps: bool) -> Result<Vec<Rc<Node>>, Problem> {
+pub(super) fn parse(
+    file: &Text,
+    keeps: bool,
+    warnings: &mut Vec<Problem>,
+) -> Result<Vec<Rc<Node>>, Problem> {
     file.check_characters()?;
-    let mut reader = Reader {
-        file,
-        keeps,
-        open: Vec::new(),
-        anchors: BTreeMap::new(),
-        documents: Vec::new(),
-        written: 0,
-        aliased: 0,
+    let tabbed = tabbed_lines(&file.text);
+    let tab = |line: usize| {
+        file.invalid_with(
+            At::Line(line as u32, 1),
+            "a tab in the indentation",
+            "indent with spaces",
+        )
     };
-    for event in Parser::new_from_str(&file.text) {
-        let (event, span) = event.map_err(|error| {
-            let at = position(*error.marker());
-            let line = file.text.lines().nth(error.marker().line().saturating_sub(1));
-            match line.is_some_and(|line| line.trim_start_matches(' ').starts_with('\t')) {
-                true => file.invalid_with(at, "a tab in the indentation", "indent with spaces"),
-                false => file.invalid(at, error.info()),
+    let (mut text, mut padded) = (Cow::from(&*file.text), None::<Padded>);
+    loop {
+        let position = |marker: Marker| {
+            let added = padded.as_ref().map_or(0, |padded| padded.width(marker.line()));
+            At::Line(marker.line() as u32, marker.col().saturating_sub(added) as u32 + 1)
+        };
+        let mut reader = Reader {
+            file,
+            keeps,
+            open: Vec::new(),
+            anchors: BTreeMap::new(),
+            documents: Vec::new(),
+            written: 0,
+            aliased: 0,
+        };
+        let mut events = Parser::new_from_str(padded.as_ref().map_or(&*text, |one| &one.text));
+        let error = loop {
+            let (event, span) = match events.next() {
+                Some(Ok(next)) => next,
+                Some(Err(error)) => break error,
+                None => return Ok(reader.documents),
+            };
+            if let Event::Scalar(text, style, ..) = &event
+                && !matches!(style, ScalarStyle::Literal | ScalarStyle::Folded)
+                && !text.is_empty()
+                && tabbed.contains(&span.start.line())
+            {
+                return Err(tab(span.start.line()));
             }
-        })?;
-        reader.event(event, position(span.start))?;
+            reader.event(event, position(span.start))?;
+        };
+        drop(events);
+        // A tab after `:` is valid, but the parser rejects it.
+        if error.info().starts_with("':' must be followed") && text.contains(":\t") {
+            text = text.replace(":\t", ": ").into();
+            continue;
+        }
+        let (at, line) = (position(*error.marker()), error.marker().line());
+        // The parser reports some tabs at the scalar before them.
+        let is_cause = |next: &&usize| **next == line || error.info().contains("found a tab");
+        if let Some(line) = tabbed.range(line..).next().filter(is_cause) {
+            return Err(tab(*line));
+        }
+        let Some(repaired) = Padded::of(&text, &error).filter(|_| padded.is_none()) else {
+            let too_deep = format!("nested more than {DEPTH_MAX} levels deep");
+            return Err(
+                file.invalid(at, error.info().replace("recursion limit exceeded", &too_deep))
+            );
+        };
+        let mut warning =
+            file.error(at, "a bracket or a quote continues with too little indentation");
+        warning.is_warning = true;
+        warnings.push(
+            warning.help("indent its lines deeper than its key; strict parsers reject the file"),
+        );
+        padded = Some(repaired);
     }
-    Ok(reader.documents)
-}
-
-fn position(marker: Marker) -> At {
-    At::Line(marker.line() as u32, marker.col() as u32 + 1)
 }
 
 /// A value, measured with its aliases expanded.

@@ -1,0 +1,99 @@
+//! `cairn init --files`: declares an existing folder as a rule set's plain files.
+
+use std::fs;
+use std::path::{Component, Path, PathBuf};
+
+use cairn_ruleset::import;
+use cairn_ruleset::lang::{SUFFIX, Source};
+use cairn_sources::SourcesError;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+
+use crate::authoring::local;
+
+/// The only source of a new rule set `name` in `folder`, which need not exist yet.
+///
+/// # Errors
+/// Exit code 2 if `carried` is not a folder, contains `folder`, or is out of its reach; 7 if `folder` has rules.
+pub(super) fn source(folder: &Path, name: &str, carried: &Path) -> Result<Source, Failure> {
+    let block = block(folder, carried)?;
+    match cairn_sources::read(folder) {
+        Err(SourcesError::Missing { .. } | SourcesError::Empty { .. }) => {}
+        Err(error) => return Err(local::unreadable(folder, &error)),
+        Ok(_) => {
+            let message = format!("{} already contains rules", folder.display());
+            return Err(Failure::new(Exit::Conflict, message).hint(format!(
+                "nothing was written; name a new folder, or add this to a rule file:\n\n{block}"
+            )));
+        }
+    }
+    let head = format!("ruleset \"{name}\" {{\n  dialect = 1\n  context = \"{name}@1\"\n}}\n");
+    Ok(Source { name: format!("files{SUFFIX}"), text: format!("{head}\n{block}") })
+}
+
+/// The commands that lead to a published version of the rule set `name` in `folder`.
+pub(super) fn next(name: &str, folder: &str) -> String {
+    format!(
+        "cairn check {folder}\n  cairn dev {folder}\n\
+         on a fleet, with CAIRN_ADDR and CAIRN_KEYS set:\n  \
+         cairn publish {folder} --version 1.0.0\n  cairn rollout 1.0.0 --channel {name}/prod --reason \"first version\""
+    )
+}
+
+fn block(folder: &Path, carried: &Path) -> Result<String, Failure> {
+    let shown = carried.display();
+    let real = fs::canonicalize(carried)
+        .and_then(|real| fs::read_dir(&real).map(|_| real))
+        .map_err(|error| {
+            Failure::usage(format!("cannot read the folder {shown}: {error}"))
+                .hint("pass --files the folder that holds your configuration")
+        })?;
+    let base = resolve(folder)
+        .map_err(|error| Failure::usage(format!("cannot read {}: {error}", folder.display())))?;
+    let beside = || {
+        let parent = cairn_sources::shown(real.parent().unwrap_or(&real)).join("my-config");
+        let (parent, carried) = (super::quoted(&parent), super::quoted(carried));
+        format!("put the rule set beside it: `cairn init {parent} --files {carried}`")
+    };
+    if base.starts_with(&real) {
+        let message = format!("the rule set would be written into {shown}, which stays unchanged");
+        return Err(Failure::usage(message).hint(beside()));
+    }
+    let within = real.strip_prefix(&base).map(Path::to_owned).ok();
+    let from =
+        within.or_else(|| Some(Path::new("..").join(real.strip_prefix(base.parent()?).ok()?)));
+    let from = from.ok_or_else(|| {
+        Failure::usage(format!("{shown} is not below {} or its parent", folder.display()))
+            .hint(beside())
+    })?;
+    let is_plain = |from: &&str| {
+        !from.contains(|c: char| c.is_control() || "\"\\:".contains(c))
+            && !from.contains("${")
+            && !from.contains("%{")
+    };
+    let from = from.to_str().filter(is_plain).ok_or_else(|| {
+        Failure::usage(format!("the path {shown} cannot be written in a rule file"))
+            .hint("rename the folder: use UTF-8, and none of \" \\ : ${ %{")
+    })?;
+    let name = import::word(&real.file_name().unwrap_or_default().to_string_lossy());
+    Ok(format!(
+        "# Every version carries this folder byte for byte, as {name}/PATH. Versions are signed, not secret:\n\
+         # leave out keys and passwords, for example with `exclude = [\"*.pem\", \".env\"]`.\n\
+         files \"{name}\" {{\n  from = \"{from}\"\n}}\n"
+    ))
+}
+
+/// The real path of a folder whose last components may not exist.
+fn resolve(folder: &Path) -> std::io::Result<PathBuf> {
+    let mut real = PathBuf::new();
+    for component in std::path::absolute(folder)?.components() {
+        match component {
+            Component::ParentDir => drop(real.pop()),
+            other => real.push(other),
+        }
+        if real.exists() {
+            real = fs::canonicalize(real)?;
+        }
+    }
+    Ok(real)
+}
