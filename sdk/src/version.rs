@@ -239,6 +239,7 @@ impl Version {
     ///
     /// # Errors
     /// `Unknown`.
+    #[inline]
     pub fn data_table(&self, name: &str) -> Result<Table<'_>> {
         self.content().table(name).ok_or_else(|| self.unknown("data table", name))
     }

@@ -6,8 +6,9 @@ use super::catalog::{Catalog, ParamEntry, TableEntry};
 use super::cell::Key;
 use super::row::Layout;
 use super::{ContentError, FORMAT, invalid};
+use crate::limits::BUNDLE_BYTES_MAX;
 
-/// The positions of everything in one content stream. It takes about 20 bytes per table row.
+/// The positions of everything in one content stream. It takes 12 bytes per table row.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Index {
     pub(super) catalog: Catalog,
@@ -37,45 +38,59 @@ impl Rows {
     }
 }
 
-/// A hash table with linear probing. A slot has the upper half of a key's hash and its row's offset; the
-/// offset 0, where no row can start, marks a free slot.
+/// A hash table with linear probing, half full. A slot has its row's offset in the lower [`START_BITS`] and a
+/// part of the key's hash above them; 0, where no row can start, marks a free slot. Slots are this small so
+/// that they stay in the processor's cache, and a lookup waits for memory only for the row.
 #[derive(Clone, Debug)]
-pub(super) struct Slots(Vec<(u32, u32)>);
+pub(super) struct Slots(Vec<u32>);
+
+/// Enough for every offset in the largest bundle.
+const START_BITS: u32 = BUNDLE_BYTES_MAX.next_power_of_two().ilog2();
+const START_MASK: u32 = (1 << START_BITS) - 1;
 
 impl Slots {
     /// `None` unless the keys ascend, which proves them unique.
     fn of(rows: &Rows, key: usize, stream: &[u8]) -> Option<Slots> {
-        let mut slots = vec![(0, 0); (rows.starts.len() * 3 / 2 + 1).next_power_of_two()];
-        let mask = slots.len() - 1;
+        let mut slots = Slots(vec![0; rows.starts.len() * 2 + 1]);
         let mut previous = None;
         for start in &rows.starts {
             let key = rows.layout.key(stream.get(*start as usize..)?, key)?;
-            if previous.replace(key) >= Some(key) {
+            if previous.replace(key) >= Some(key) || *start > START_MASK {
                 return None;
             }
-            let hash = hash(key);
-            let mut at = hash as usize & mask;
-            while slots[at].1 != 0 {
-                at = (at + 1) & mask;
+            let (mut at, tag) = slots.home(key);
+            while slots.0[at] != 0 {
+                at = slots.after(at);
             }
-            slots[at] = ((hash >> 32) as u32, *start);
+            slots.0[at] = tag | start;
         }
-        Some(Slots(slots))
+        Some(slots)
+    }
+
+    /// The first slot to try for a key, and the upper bits of its slot.
+    #[inline]
+    fn home(&self, key: Key<'_>) -> (usize, u32) {
+        let hash = hash(key);
+        ((((hash >> 32) * self.0.len() as u64) >> 32) as usize, hash as u32 & !START_MASK)
+    }
+
+    #[inline]
+    fn after(&self, at: usize) -> usize {
+        if at + 1 < self.0.len() { at + 1 } else { 0 }
     }
 
     /// The first row that `row_at` accepts, among those whose key may be `key`.
     #[inline]
     pub(super) fn find<T>(&self, key: Key<'_>, row_at: impl Fn(usize) -> Option<T>) -> Option<T> {
-        let (hash, mask) = (hash(key), self.0.len() - 1);
-        let mut at = hash as usize & mask;
+        let (mut at, tag) = self.home(key);
         loop {
-            let (tag, start) = *self.0.get(at).filter(|(_, start)| *start != 0)?;
-            if tag == (hash >> 32) as u32
-                && let Some(row) = row_at(start as usize)
+            let slot = *self.0.get(at).filter(|slot| **slot != 0)?;
+            if slot & !START_MASK == tag
+                && let Some(row) = row_at((slot & START_MASK) as usize)
             {
                 return Some(row);
             }
-            at = (at + 1) & mask;
+            at = self.after(at);
         }
     }
 }

@@ -101,6 +101,10 @@ impl Layout {
             (Some(field), Key::Text(text)) if !matches!(field.ty.kind, Kind::Enum(_)) => {
                 field.is_variable && self.variable(row, field) == Some(text.as_bytes())
             }
+            (Some(field), Key::Int(key)) => {
+                let is_key = |bytes| read_raw(&field.ty, bytes) == key;
+                matches!(field.ty.kind, Kind::Int) && row.get(field.at.clone()).is_some_and(is_key)
+            }
             _ => self.key(row, column) == Some(key),
         }
     }

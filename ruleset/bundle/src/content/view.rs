@@ -60,6 +60,7 @@ impl<'a> Content<'a> {
 
     /// The data table with this name. O(log tables).
     #[must_use]
+    #[inline]
     pub fn table(self, name: &str) -> Option<Table<'a>> {
         let tables = &self.index.catalog.tables;
         let at = tables.binary_search_by(|table| table.def.name.as_str().cmp(name)).ok()?;
