@@ -1,5 +1,7 @@
 //! Compression of content in transit, as raw DEFLATE (RFC 1951). Stored content is never compressed.
 
+use std::cell::RefCell;
+
 use flate2::{Compress, Compression, Decompress, FlushCompress, FlushDecompress, Status};
 
 /// Shorter input is sent as it is: it takes a few packets either way.
@@ -10,6 +12,13 @@ const LEVEL: u32 = 3;
 
 /// Bytes that are sampled to recognize input that is compressed already.
 const SAMPLE_BYTES: usize = 1_024;
+
+thread_local! {
+    // These are large, aligned allocations. One for each piece of a large version fragments glibc's heap by
+    // more than the version's size.
+    static COMPRESSOR: RefCell<Compress> = RefCell::new(Compress::new(Compression::new(LEVEL), false));
+    static DECOMPRESSOR: RefCell<Decompress> = RefCell::new(Decompress::new(false));
+}
 
 /// Input that is not one complete DEFLATE stream within the limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -26,8 +35,10 @@ pub fn compress(bytes: &[u8]) -> Option<Vec<u8>> {
         return None;
     }
     let mut compressed = Vec::with_capacity(bytes.len() - bytes.len() / 16);
-    let mut stream = Compress::new(Compression::new(LEVEL), false);
-    let status = stream.compress_vec(bytes, &mut compressed, FlushCompress::Finish);
+    let status = COMPRESSOR.with_borrow_mut(|stream| {
+        stream.reset();
+        stream.compress_vec(bytes, &mut compressed, FlushCompress::Finish)
+    });
     matches!(status, Ok(Status::StreamEnd)).then_some(compressed)
 }
 
@@ -36,10 +47,12 @@ pub fn compress(bytes: &[u8]) -> Option<Vec<u8>> {
 /// # Errors
 /// See [`ExpandError`].
 pub fn expand(compressed: &[u8], bytes_max: usize) -> Result<Vec<u8>, ExpandError> {
-    let (mut bytes, mut stream) = (Vec::with_capacity(bytes_max + 1), Decompress::new(false));
-    let status = stream.decompress_vec(compressed, &mut bytes, FlushDecompress::Finish);
-    let is_whole =
-        matches!(status, Ok(Status::StreamEnd)) && stream.total_in() == compressed.len() as u64;
+    let mut bytes = Vec::with_capacity(bytes_max + 1);
+    let is_whole = DECOMPRESSOR.with_borrow_mut(|stream| {
+        stream.reset(false);
+        let status = stream.decompress_vec(compressed, &mut bytes, FlushDecompress::Finish);
+        matches!(status, Ok(Status::StreamEnd)) && stream.total_in() == compressed.len() as u64
+    });
     (is_whole && bytes.len() <= bytes_max).then_some(bytes).ok_or(ExpandError { bytes_max })
 }
 
@@ -81,6 +94,7 @@ mod tests {
         let mostly_random = [&[0; 1_500][..], &random].concat();
         assert!(!looks_random(&mostly_random));
         assert_eq!(compress(&mostly_random), None);
+        assert_eq!(compress(&text()), Some(compressed), "the abandoned stream left a trace");
     }
 
     #[test]
@@ -98,6 +112,7 @@ mod tests {
         ];
         for (input, bytes_max) in cases {
             assert_eq!(expand(input, bytes_max), Err(ExpandError { bytes_max }));
+            assert_eq!(expand(&compressed, length), Ok(text()), "the error left a trace");
         }
     }
 }

@@ -6,7 +6,7 @@ use cairn_harness::deadline;
 use super::cluster::{Cluster, Release, Via};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd and a build of the previous release"]
+#[ignore = "long: needs etcd and a build of the previous release"]
 async fn large_versions_travel_between_releases_in_both_directions() -> Result<()> {
     let _serial = deadline::lock();
     let mut cluster = Cluster::start().await?;
@@ -16,18 +16,17 @@ async fn large_versions_travel_between_releases_in_both_directions() -> Result<(
 
 async fn exchange(cluster: &mut Cluster) -> Result<()> {
     cluster.restart(1, Release::Current).await?;
-    for (minor, (cli, host)) in
-        [(Release::Current, 0), (Release::Current, 1), (Release::Previous, 1)]
-            .into_iter()
-            .enumerate()
-    {
+    let ways = [(Release::Current, 0), (Release::Current, 1), (Release::Previous, 1)];
+    for (number, (cli, host)) in (2..).zip(ways) {
         // Rules of over 1 MiB, because the previous release rejects files and tables.
-        let (version, directory) = (format!("2.{minor}.0"), cluster.fleet.directory());
+        let (version, directory) = (format!("1.0.{number}"), cluster.fleet.directory());
         let folder = directory.join(&version);
         std::fs::create_dir(&folder)?;
-        std::fs::copy(directory.join("1.0.1/game.rules.hcl"), folder.join("game.rules.hcl"))?;
+        let rules = std::fs::read_to_string(directory.join("1.0.1/game.rules.hcl"))?;
+        let rules = rules.replace("{ amount = 1 }", &format!("{{ amount = {number} }}"));
+        std::fs::write(folder.join("game.rules.hcl"), rules)?;
         for file in 0..3 {
-            let values = (0..3_000).map(|value| format!("\"{value:v>119}{minor}\",\n"));
+            let values = (0..3_000).map(|value| format!("\"{value:v>119}{number}\",\n"));
             let text = format!("enum \"e{file}\" {{ values = [{}] }}\n", String::from_iter(values));
             std::fs::write(folder.join(format!("e{file}.rules.hcl")), text)?;
         }
