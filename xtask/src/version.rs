@@ -9,7 +9,7 @@ use crate::step::{cargo, root, run};
 pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Each file that holds the number, with the text around it. `{}` stands for the number.
-const COPIES: [(&str, &[&str]); 11] = [
+const COPIES: [(&str, &[&str]); 12] = [
     ("Cargo.toml", &["\nversion = \"{}\"", "{ version = \"{}\", path"]),
     ("helm/cairn/Chart.yaml", &["\nversion: {}\n", "appVersion: {}\n"]),
     ("helm/game/Chart.yaml", &["\nversion: {}\n", "    version: {}\n"]),
@@ -23,6 +23,7 @@ const COPIES: [(&str, &[&str]); 11] = [
     ),
     ("sdk/python/src/cairn_game/__init__.py", &["__version__ = \"{}\""]),
     ("docs/games.md", &["-{}", "@v{}"]),
+    ("docs/files-on-servers.md", &["/cairn:{}"]),
     ("docs/install.md", &["localhost/cairn:{}"]),
 ];
 

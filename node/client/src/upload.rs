@@ -103,7 +103,7 @@ fn package(head: BundleHead, bundle: &Upload) -> Bytes {
     Package { head, upload: bundle.encode().into() }.encode().into()
 }
 
-/// Whether a controller before 0.4 has refused an offer for its format.
+/// Whether a controller before 0.5 has refused an offer for its format.
 fn is_before_offers(answer: &Answer) -> bool {
     serde_json::from_slice::<Problem>(&answer.body).is_ok_and(|one| one.code == "bad-bundle")
 }

@@ -30,7 +30,7 @@ pub struct Known {
     pub served_by: Vec<String>,
     /// The live nodes that run a release before 0.2.
     pub outdated: Vec<String>,
-    /// The live nodes that serve the channel, or may, and run a release before 0.4.
+    /// The live nodes that serve the channel, or may, and run a release before 0.5.
     pub without_content: Vec<String>,
     /// The versions that this node holds, or that a live node serves on the channel.
     pub supplied: BTreeSet<Digest>,
@@ -221,7 +221,7 @@ impl Known {
         }
         Err(Refusal::Outdated {
             feature: "a version with files, data tables, or text and list parameters",
-            release: "0.4",
+            release: "0.5",
             nodes: self.without_content.clone(),
         })
     }
@@ -318,7 +318,7 @@ mod tests {
         };
         for (version, writer) in [(3, ROLLOUT), (3, BRIDGE), (1, ROLLOUT)] {
             let refusal = check(&known, version, writer).unwrap_err().to_string();
-            assert!(refusal.ends_with("0.4 on every agent; not upgraded yet: old-1"), "{refusal}");
+            assert!(refusal.ends_with("0.5 on every agent; not upgraded yet: old-1"), "{refusal}");
             assert_eq!(check(&Known::default(), version, writer), Ok(()));
         }
         for (version, writer) in [(1, ROLLBACK), (3, ROLLBACK), (1, BRIDGE), (2, "cli freeze")] {

@@ -21,7 +21,7 @@ const FORMAT: u8 = 1;
 pub(crate) const LEVEL_EXTENDED: u8 = 1;
 /// The feature level of release 0.3: the archive, and fleet identity.
 pub(crate) const LEVEL_ARCHIVE: u8 = 2;
-/// The feature level of release 0.4: versions with files, data tables, or text and list parameters.
+/// The feature level of release 0.5: versions with files, data tables, or text and list parameters.
 pub(crate) const LEVEL_CONTENT: u8 = 3;
 /// The feature level of this release.
 pub(crate) const LEVEL: u8 = LEVEL_CONTENT;

@@ -32,7 +32,7 @@ impl Folder {
     }
 
     /// Reads a single file of at most `bytes_max` bytes.
-    pub(crate) fn read(&self, from: &str, bytes_max: u64) -> Result<Vec<u8>, Problem> {
+    fn read(&self, from: &str, bytes_max: u64) -> Result<Vec<u8>, Problem> {
         let mut seen = self.seen.borrow_mut();
         let path = input::locate(&seen.rules, from);
         seen.files.insert(from.to_owned(), path.as_deref().ok().and_then(Stamp::at));
@@ -55,7 +55,7 @@ impl Inputs for Folder {
         let mut found = Files::default();
         match over {
             Some(problem) => found.problems.push(problem),
-            None => files::read(self, set, listing, &mut found),
+            None => files::read(&|from, most| self.read(from, most), set, listing, &mut found),
         }
         found
     }

@@ -28,6 +28,8 @@ pub struct FileSet {
     pub include: Vec<String>,
     /// Globs of the files to leave out.
     pub exclude: Vec<String>,
+    /// Globs of the files to carry without any check.
+    pub unchecked: Vec<String>,
     /// Pairs of a glob relative to `from` and the path of a JSON Schema.
     pub schemas: Vec<(String, String)>,
 }

@@ -89,7 +89,7 @@ impl<'s> Beside<'s> {
     /// Compiles new files together with them.
     pub(super) fn check(&self, made: &[Source]) -> Checked {
         let all: Vec<Source> = made.iter().chain(self.sources.iter().copied()).cloned().collect();
-        lang::check(&all)
+        lang::check_declarations(&all)
     }
 
     /// The first mistake that is theirs.

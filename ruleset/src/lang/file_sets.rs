@@ -13,7 +13,7 @@ use super::{Code, Diagnostic};
 use crate::data::FileSet;
 
 pub(super) const FILES: Schema =
-    schema("files", &["from"], &["include", "exclude", "schemas"], &[]);
+    schema("files", &["from"], &["include", "exclude", "unchecked", "schemas"], &[]);
 
 /// Reads all `files` blocks. Returns those without errors, each with its `from`.
 pub(super) fn declare(
@@ -27,13 +27,14 @@ pub(super) fn declare(
         let block = shape::read(session, at, &FILES);
         let name = label(session, &block, "files", &mut names, index, FILE_SET_COUNT_MAX);
         let from = block.value("from").and_then(|at| Some((path(session, at, "`from`")?, at)));
-        let mut globs = |name| block.value(name).map(|at| globs(session, at, name));
-        let (include, exclude) = (globs("include"), globs("exclude"));
+        let globs = |name| block.value(name).map(|at| globs(session, at, name));
+        let [include, exclude, unchecked] = ["include", "exclude", "unchecked"].map(globs);
         let schemas = block.value("schemas").map(|at| schemas(session, at));
         let (Some(name), Some((from, from_at))) = (name, from) else { continue };
         let mut set = FileSet::new(name, from);
         set.include = include.unwrap_or_default();
         set.exclude = exclude.unwrap_or_default();
+        set.unchecked = unchecked.unwrap_or_default();
         set.schemas = schemas.unwrap_or_default();
         scope.content.first.get_or_insert(at);
         if session.error_count() == errors && !block.damaged {

@@ -31,7 +31,7 @@ export interface About {
   readonly digest: string;
   readonly schema: string;
   readonly off: readonly string[];
-  /** Absent if the agent is older than 0.4. @internal */
+  /** Absent if the agent is older than 0.5. @internal */
   readonly content?: Catalog;
   readonly params: readonly (Slot & { readonly raw: string })[];
   readonly enums: readonly { readonly values: readonly string[] }[];

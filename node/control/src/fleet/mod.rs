@@ -114,7 +114,7 @@ impl Fleet {
         })
     }
 
-    /// The members that serve a channel, or may, and run a release before 0.4.
+    /// The members that serve a channel, or may, and run a release before 0.5.
     pub(crate) fn without_content(&self, channel: &str) -> impl Iterator<Item = &Member> {
         self.serving(channel).filter(|member| {
             member.report.as_ref().is_some_and(|report| report.level < LEVEL_CONTENT)

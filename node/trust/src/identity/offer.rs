@@ -7,7 +7,7 @@
 //! | that many | the [`Offer`], in postcard |
 //! | the rest | for each included fragment, a length as above and that many bytes |
 //!
-//! A fragment is raw DEFLATE if it is shorter than its manifest says. Controllers before 0.4 read only a
+//! A fragment is raw DEFLATE if it is shorter than its manifest says. Controllers before 0.5 read only a
 //! [`super::Package`].
 
 use bytes::Bytes;

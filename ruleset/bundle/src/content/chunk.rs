@@ -12,7 +12,7 @@ use crate::bundle_error::BundleError;
 use crate::inclusion;
 use crate::manifest::{FragmentEntry, FragmentKind, Manifest};
 
-/// Added to [`Manifest::language`] in a bundle with content, which releases before 0.4 then reject as too new.
+/// Added to [`Manifest::language`] in a bundle with content, which releases before 0.5 then reject as too new.
 pub const LANGUAGE_OFFSET: u32 = 1_000;
 
 /// Begins a chunk's name, which continues with its position. No other fragment's name has this character.

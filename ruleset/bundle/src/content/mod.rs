@@ -1,7 +1,7 @@
 //! A version's content: plain files, data tables, and parameters of type text or list.
 //!
 //! Content is one byte stream. A bundle carries it as [chunks](chunk), and an image has it after its
-//! last section, where readers use it in place and SDKs before 0.4 ignore it.
+//! last section, where readers use it in place and SDKs before 0.5 ignore it.
 //!
 //! | bytes | content |
 //! |---|---|

@@ -83,7 +83,7 @@ fn content_reads_as_it_was_written() {
     assert_eq!(files, [("config/a/empty", &[][..]), ("config/b.bin", &[0, 255])]);
 }
 
-/// The golden file was written by release 0.4.0. Its bytes are part of versions' digests.
+/// The golden file was written by release 0.5.0. Its bytes are part of versions' digests.
 #[test]
 fn the_format_is_frozen() {
     assert_eq!(sample().encode().unwrap(), include_bytes!("format-1.bin"));

@@ -12,16 +12,16 @@ use cairn_ruleset::content::FILES_MAX;
 use cairn_ruleset::data::{FileSet, Files, Problem};
 use cairn_ruleset::limits::BUNDLE_BYTES_MAX;
 
+use crate::input;
 use crate::syntax::{Format, Text};
-use crate::{Folder, input};
 use globs::Globs;
 pub(crate) use listing::Listing;
 
 /// Most problems that one block reports. Errors come first, and the rest are counted.
 const PROBLEMS_MAX: usize = 100;
 
-/// Stands in `schemas` in place of a schema's path, for files that are carried without any check.
-const UNCHECKED: &str = "unchecked";
+/// Reads a file of at most so many bytes, by its path relative to the rule set's folder.
+type ReadFile<'a> = &'a dyn Fn(&str, u64) -> Result<Vec<u8>, Problem>;
 
 /// An error for `set` if all blocks together are over a limit of a version.
 pub(crate) fn over_limit<'a>(
@@ -49,7 +49,7 @@ pub(crate) fn over_limit<'a>(
 }
 
 /// Reads the listed files into `found`, and checks them.
-pub(crate) fn read(folder: &Folder, set: &FileSet, listing: Listing, found: &mut Files) {
+pub(crate) fn read(read_file: ReadFile<'_>, set: &FileSet, listing: Listing, found: &mut Files) {
     let Files { files, problems, .. } = found;
     problems.clone_from(&listing.problems);
     for (path, stamp) in &listing.files {
@@ -63,11 +63,10 @@ pub(crate) fn read(folder: &Folder, set: &FileSet, listing: Listing, found: &mut
             Err(problem) => problems.push(problem),
         }
     }
-    let (unchecked, _) = patterns(set);
-    match Globs::new(&set.from, &unchecked) {
+    match Globs::new(&set.from, &set.unchecked) {
         Ok(unchecked) => {
             let checked = files.iter().filter(|(path, _)| !unchecked.matches(path));
-            check(folder, set, &listing, checked, problems);
+            check(read_file, set, &listing, checked, problems);
         }
         Err(problem) => problems.push(problem),
     }
@@ -81,14 +80,8 @@ pub(crate) fn read(folder: &Folder, set: &FileSet, listing: Listing, found: &mut
     }
 }
 
-/// Splits `schemas` into the patterns of unchecked files, and the pairs of a pattern and a schema.
-fn patterns(set: &FileSet) -> (Vec<String>, Vec<&(String, String)>) {
-    let (unchecked, schemas): (Vec<_>, _) = set.schemas.iter().partition(|(_, to)| to == UNCHECKED);
-    (unchecked.into_iter().map(|(pattern, _)| pattern.clone()).collect(), schemas)
-}
-
 fn check<'a>(
-    folder: &Folder,
+    read_file: ReadFile<'_>,
     set: &FileSet,
     listing: &Listing,
     files: impl Iterator<Item = &'a (String, Vec<u8>)>,
@@ -105,10 +98,10 @@ fn check<'a>(
         }
     }
     #[cfg(feature = "schemas")]
-    schemas::validate(folder, set, listing, &sound, problems);
+    schemas::validate(read_file, set, listing, &sound, problems);
     #[cfg(not(feature = "schemas"))]
-    for (_, schema) in patterns(set).1 {
-        let _ = (folder, &sound);
+    for (_, schema) in &set.schemas {
+        let _ = (read_file, &sound);
         let help = "enable the feature `schemas` of cairn-sources, or run `cairn check`";
         problems.push(Problem::warning(schema, "the schema was not applied").help(help));
     }

@@ -25,6 +25,6 @@ pub(super) fn warning(name: &str, bytes: &[u8]) -> Option<Problem> {
     };
     Some(Problem::warning(name, message).at(line, 0).help(
         "versions are signed, not secret, and every agent and game can read them: add the file to \
-         `exclude`, or map it to \"unchecked\" in `schemas` if it is not a secret",
+         `exclude`, or to `unchecked` if it is not a secret",
     ))
 }

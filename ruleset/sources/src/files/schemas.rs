@@ -9,9 +9,9 @@ use jsonschema::{Retrieve, Uri, ValidationError, Validator};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde_json::Value;
 
-use super::{Globs, Listing};
+use super::{Globs, Listing, ReadFile};
+use crate::input;
 use crate::syntax::{Format, Text};
-use crate::{Folder, input};
 
 /// Largest schema file.
 const SCHEMA_BYTES_MAX: u64 = 4 << 20;
@@ -24,15 +24,16 @@ const BASE: &str = "cairn:///above/parent/rules/";
 
 /// Validates each of the parsed `files` against every schema whose pattern matches it.
 pub(super) fn validate(
-    folder: &Folder,
+    read_file: ReadFile<'_>,
     set: &FileSet,
     listing: &Listing,
     files: &[(&str, Format, &[u8])],
     problems: &mut Vec<Problem>,
 ) {
-    for (pattern, schema) in super::patterns(set).1 {
+    for (pattern, schema) in &set.schemas {
         let globs = Globs::new(&set.from, std::slice::from_ref(pattern));
-        let (globs, validator) = match globs.and_then(|globs| Ok((globs, load(folder, schema)?))) {
+        let (globs, validator) = match globs.and_then(|globs| Ok((globs, load(read_file, schema)?)))
+        {
             Ok(loaded) => loaded,
             Err(problem) => {
                 problems.push(problem);
@@ -96,8 +97,8 @@ fn describe(error: &ValidationError) -> String {
 }
 
 /// Compiles a schema with the files that it refers to.
-fn load(folder: &Folder, schema: &str) -> Result<Validator, Problem> {
-    let root = read(folder, schema)?;
+fn load(read_file: ReadFile<'_>, schema: &str) -> Result<Validator, Problem> {
+    let root = read(read_file, schema)?;
     let name = input::normalize(schema)?;
     let encoded = name.split('/').map(|part| match part {
         ".." => part.to_owned(),
@@ -105,7 +106,7 @@ fn load(folder: &Folder, schema: &str) -> Result<Validator, Problem> {
     });
     let uri = format!("{BASE}{}", encoded.collect::<Vec<_>>().join("/"));
     let parts = Parts::default();
-    // The library keeps its retriever, which therefore cannot borrow the folder: a missing part fails the
+    // The library keeps its retriever, which therefore cannot borrow `read_file`: a missing part fails the
     // build, is read here, and is available to the next attempt.
     loop {
         let options = jsonschema::options().with_base_uri(&uri).with_retriever(parts.clone());
@@ -130,7 +131,7 @@ fn load(folder: &Folder, schema: &str) -> Result<Validator, Problem> {
             let message = format!("the schema refers to more than {PARTS_MAX} files");
             return Err(Problem::error(schema, message).help("merge small schemas"));
         }
-        parts.known.insert(uri, read(folder, &name)?);
+        parts.known.insert(uri, read(read_file, &name)?);
     }
 }
 
@@ -144,8 +145,8 @@ fn local_name(uri: &str) -> Option<String> {
     })
 }
 
-fn read(folder: &Folder, name: &str) -> Result<Value, Problem> {
-    let bytes = folder.read(name, SCHEMA_BYTES_MAX)?;
+fn read(read_file: ReadFile<'_>, name: &str) -> Result<Value, Problem> {
+    let bytes = read_file(name, SCHEMA_BYTES_MAX)?;
     let format = Format::of(name).filter(|format| is_data(*format)).unwrap_or(Format::Json);
     let documents = Text::decode(name, format, &bytes).and_then(|text| text.documents());
     match &documents.map_err(|problem| problem.help("correct the schema"))?[..] {

@@ -51,6 +51,7 @@ fn config() -> FileSet {
     FileSet::new("config", "c")
 }
 
+#[cfg(feature = "schemas")]
 fn with_schema(pattern: &str, schema: &str) -> FileSet {
     let mut set = config();
     set.schemas.push((pattern.to_owned(), schema.to_owned()));
@@ -145,7 +146,9 @@ fn errors_are_never_crowded_out_and_unchecked_files_pass() {
         "c/b.p12: the file's name",
     ];
     disk.assert_problems(&config(), &expected);
-    assert_eq!(disk.paths(&with_schema("{a,b.*,z.json}", "unchecked")).len(), 3);
+    let mut unchecked = config();
+    unchecked.unchecked.push("{a,b.*,z.json}".to_owned());
+    assert_eq!(disk.paths(&unchecked).len(), 3);
     (0..PROBLEMS_MAX).for_each(|number| disk.put(&format!("c/{number}.key"), ""));
     let problems = disk.folder().files(&config()).problems;
     assert!(!problems[0].is_warning);

@@ -29,7 +29,7 @@ const VALUES_MAX: usize = 1_000_000;
 /// Largest YAML or TOML file that is checked. Their parsers need many times as much memory.
 const PARSED_BYTES_MAX: usize = 16 << 20;
 
-const UNCHECKED: &str = "or map it to \"unchecked\" in `schemas` to carry it as it is";
+const UNCHECKED: &str = "or list it in `unchecked` to carry it as it is";
 
 /// A format that is recognized by a file's extension.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -361,6 +361,7 @@ const ATTRIBUTES: &[(&str, &str, &str, &str)] = &[
         "The files to carry, relative to `from`; without it, all.",
     ),
     ("files", "exclude", "[\"glob\", …]", "The files to leave out."),
+    ("files", "unchecked", "[\"glob\", …]", "The files to carry without any check."),
     (
         "files",
         "schemas",

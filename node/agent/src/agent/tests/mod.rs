@@ -22,7 +22,10 @@ use fleet::{Bundle, CHANNEL, Fleet, active, config, consumer, event, next};
 
 fn bonus(agent: &AgentHandle) -> String {
     let live = agent.live(CHANNEL).unwrap();
-    live.param("bonus", live.home()).unwrap().value.to_string()
+    match live.param("bonus", live.home()).unwrap().value {
+        cairn_types::value::ParamValue::One(value) => value.to_string(),
+        list => panic!("not a single value: {list}"),
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
