@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use cairn_ruleset::data::Inputs as _;
 
 use super::*;
+use crate::Folder;
 
 /// A temporary directory with the rule set's folder `repo/rules`.
 struct Disk(tempfile::TempDir);
