@@ -36,17 +36,19 @@ fn status(
     let replica = core.replica();
     let directive = directive(replica, name);
     let desired = directive.map_or(0, |directive| directive.generation);
-    let (serving, files_fault) = match host.files(name).map(|files| files.report(desired)) {
-        Some((serving, fault)) => (serving.cloned(), fault.cloned()),
-        None => (host.serving(name), None),
-    };
-    let active_generation = serving.as_ref().map_or(0, |serving| serving.generation);
     let fault = activation
         .and_then(|activation| activation.rejected.as_ref())
         .filter(|rejected| rejected.generation >= desired)
         .map(|rejected| rejected.fault.clone());
     // A local fault is retried, and rejects nothing.
     let rejected = fault.clone().filter(|fault| !is_of_host(&fault.code));
+    // Beside a rejection, a version whose reload failed cannot be mistaken for a success.
+    let since = if rejected.is_some() { 0 } else { desired };
+    let (serving, files_fault) = match host.files(name).map(|files| files.report(since)) {
+        Some((serving, fault)) => (serving.cloned(), fault.cloned()),
+        None => (host.serving(name), None),
+    };
+    let active_generation = serving.as_ref().map_or(0, |serving| serving.generation);
     // During a rollout this is the baseline, until the node's step has come.
     let wanted = directive.map(|directive| core.wanted(directive));
     let progress = match activation.map(|activation| activation.pointers) {

@@ -105,7 +105,7 @@ pub struct Args {
     games: Option<PathBuf>,
     #[command(flatten)]
     pub(super) files: files::Args,
-    /// Declare that no game reads from this agent, which excludes it from canaries
+    /// Declare that no game reads from this agent, which excludes it from canaries; ignored with --files
     #[arg(long, env = "CAIRN_NO_GAMES", value_parser = clap::builder::BoolishValueParser::new())]
     no_games: bool,
     /// Listen address for /metrics, /livez and /readyz only, without TLS or authentication, such as
@@ -473,7 +473,7 @@ fn agent_config(args: Args, settings: &Settings, defects: Defects) -> Result<Age
         api: None,
         coordinator,
         channels,
-        has_games: !args.no_games,
+        has_games: !args.no_games || files.is_some(),
         games: args.games,
         files,
         code_cache: None,

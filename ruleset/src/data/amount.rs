@@ -58,8 +58,11 @@ pub(crate) fn parse(text: &str, mark: Mark) -> Option<Amount> {
         Some((whole, decimals)) => (whole, decimals),
         None => (number, ""),
     };
-    let between =
-        |c: char| c.is_whitespace() || matches!(c, '\'' | '’') || c == mark.other().sign();
+    let between = |c: char| {
+        (c.is_whitespace() && !c.is_control())
+            || matches!(c, '\'' | '’')
+            || c == mark.other().sign()
+    };
     let groups: Vec<&str> = whole.split(between).collect();
     let (first, rest) = groups.split_first()?;
     let led = first.trim_start_matches(['+', '-']);

@@ -30,8 +30,7 @@ pub(super) fn split<'a>(text: &'a str, kind: &Kind) -> Result<(Vec<&'a str>, boo
                 .help(r#"use one kind, or quote the items: ["a, b", "c"]"#));
         }
         None if is_numeric && separator == ',' && has_ambiguous_comma(text, kind) => {
-            return Err(Mismatch::new(text, "is ambiguous: a comma may be part of a number")
-                .help("put a space after each comma between items, and none inside a number"));
+            return Err(ambiguous(text));
         }
         None => text.split(separator).map(str::trim).collect(),
     };
@@ -41,18 +40,34 @@ pub(super) fn split<'a>(text: &'a str, kind: &Kind) -> Result<(Vec<&'a str>, boo
     if inner.is_none() && items.iter().any(|item| item.starts_with('"')) {
         return Err(Mismatch::new(text, "has a quoted item").help("put the list in brackets"));
     }
-    if is_numeric && items.iter().any(|item| item.trim_end_matches(['%', ' ']).contains(' ')) {
+    if is_numeric
+        && items.iter().any(|item| item.trim_end_matches(['%', ' ']).contains(char::is_whitespace))
+    {
         return Err(Mismatch::new(text, "has a space inside an item")
             .help("separate the items with `, ` and write each without spaces"));
+    }
+    // `[100,200]` is a list, but `1,000,2,000` and `[1,500, 2,500]` have thousands separators.
+    let is_padded = |item: &&str| matches!(item.as_bytes(), [b'0', b'0'..=b'9', ..]);
+    let is_grouped = items.iter().skip(1).any(is_padded) || (is_tight(text) && text.contains(", "));
+    if is_numeric && separator == ',' && is_grouped {
+        return Err(ambiguous(text));
     }
     Ok((items, separator == ','))
 }
 
+fn ambiguous(text: &str) -> Mismatch {
+    Mismatch::new(text, "is ambiguous: a comma may be part of a number")
+        .help("put a space after each comma between items, and none inside a number")
+}
+
+/// Whether a comma stands directly before a digit.
+fn is_tight(text: &str) -> bool {
+    text.split(',').skip(1).any(|item| item.starts_with(|c: char| c.is_ascii_digit()))
+}
+
 /// Whether a comma directly before a digit may be a decimal mark or a thousands separator.
 fn has_ambiguous_comma(text: &str, kind: &Kind) -> bool {
-    let is_tight =
-        text.split(',').skip(1).any(|item| item.starts_with(|c: char| c.is_ascii_digit()));
-    is_tight
+    is_tight(text)
         && (text.contains(", ")
             || (*kind == Kind::Decimal && !text.contains('.'))
             || [Mark::Point, Mark::Comma].into_iter().any(|mark| {
@@ -80,4 +95,18 @@ fn bracketed(inner: &str) -> Option<Vec<&str>> {
         };
     }
     Some(items)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn separators_inside_numbers_are_never_taken_for_items() {
+        for text in ["[1,000, 2,500]", "[1,500, 2,500]", "1,000,2,000", "1\t200"] {
+            assert!(split(text, &Kind::Int).is_err(), "{text}");
+        }
+        assert_eq!(split("[100,200,0]", &Kind::Int).ok(), Some((vec!["100", "200", "0"], true)));
+        assert_eq!(amount::parse("10\n200", Mark::Point), None);
+    }
 }

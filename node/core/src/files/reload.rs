@@ -54,7 +54,7 @@ pub struct Reloader {
 }
 
 impl Reloader {
-    /// A generation has gone live. `is_rollback` is true if its version was live here before.
+    /// A generation has gone live. `is_rollback` is true if its version was live before.
     pub fn activated(&mut self, record: &ActivationRecord, is_rollback: bool) -> Option<Action> {
         if self.live.replace(record.clone()).as_ref() == Some(record) {
             return None;

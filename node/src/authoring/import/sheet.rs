@@ -54,7 +54,7 @@ pub(super) fn read(
                 .hint("omit --encoding, or save the file as UTF-8")
         })?;
         let known_columns = |grid: &Grid| score(&sheet(grid, &name), reading);
-        vec![table::delimited(&name, &text, &known_columns).map_err(refused)?]
+        vec![table::delimited(&name, &text, &known_columns, true).map_err(refused)?]
     };
     check_size(path, &grids)?;
     let titled = |grid: &Grid| match grid.layout() {
@@ -157,7 +157,7 @@ mod tests {
         let failure = read(&path, None, &Reading::default()).unwrap_err();
         assert_eq!(
             failure.message,
-            format!("{}: row 2: a quotation mark is not closed", path.display())
+            format!("{}: row 2: a quotation mark is unclosed or misplaced", path.display())
         );
     }
 }

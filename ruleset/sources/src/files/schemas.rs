@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::{Globs, Listing, ReadFile};
 use crate::input;
-use crate::syntax::{Format, Text};
+use crate::syntax::{At, Format, Text};
 
 /// Largest schema file.
 const SCHEMA_BYTES_MAX: u64 = 4 << 20;
@@ -63,7 +63,13 @@ fn is_data(format: Format) -> bool {
 
 fn violations(text: &Text, validator: &Validator, schema: &str) -> Result<Vec<Problem>, Problem> {
     let mut found = Vec::new();
-    for document in text.documents()? {
+    let documents = text.documents()?;
+    if documents.is_empty() && !validator.is_valid(&Value::Null) {
+        let problem =
+            text.error(At::Line(1, 1), format!("the file is empty, which {schema} forbids"));
+        found.push(problem.help("restore its content"));
+    }
+    for document in documents {
         let value = document.to_json();
         for error in validator.iter_errors(&value).take(VIOLATIONS_MAX - found.len()) {
             let mut pointer = error.instance_path().to_string();

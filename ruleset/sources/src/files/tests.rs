@@ -137,6 +137,19 @@ fn the_limits_hold_for_all_blocks_together() {
     disk.assert_problems(&FileSet::new("more", "more"), &[expected]);
 }
 
+#[cfg(feature = "schemas")]
+#[test]
+fn yaml_that_lost_its_content_is_reported() {
+    let disk = Disk::with(&[
+        ("c/a.yaml", "# truncated\n"),
+        ("c/b.yaml", "port: \u{7f}\n"),
+        ("c/c.yaml", "motd: &cHello there\nport: &p 1\nsame: *p\n"),
+        ("s.json", r#"{"type": "object"}"#),
+    ]);
+    let expected = ["c/b.yaml:1:7: invalid YAML", "c/a.yaml:1:1: the file is empty", "c/c.yaml:1:"];
+    disk.assert_problems(&with_schema("*.yaml", "s.json"), &expected);
+}
+
 #[test]
 fn errors_are_never_crowded_out_and_unchecked_files_pass() {
     let key = format!("a\n-----BEGIN OPENSSH PRIVATE {}-----\n", "KEY");

@@ -20,7 +20,8 @@ use std::rc::Rc;
 use cairn_ruleset::data::Problem;
 use encoding_rs::{DecoderResult, Encoding, UTF_8};
 
-use node::{At, Node};
+pub(crate) use node::At;
+use node::Node;
 
 /// Deepest nesting of values. It equals serde_json's limit.
 const DEPTH_MAX: usize = 128;
@@ -154,10 +155,13 @@ impl<'a> Text<'a> {
 
     /// Refuses the control characters that YAML and XML forbid, which their parsers let pass.
     fn check_characters(&self) -> Result<(), Problem> {
-        let is_forbidden = |byte: &u8| *byte < b' ' && !b"\t\n\r".contains(byte);
-        match self.text.bytes().enumerate().find(|(_, byte)| is_forbidden(byte)) {
-            Some((at, byte)) => {
-                Err(self.invalid(At::Byte(at), format!("control character U+{byte:04X}")))
+        let is_forbidden = |c: char| match c {
+            '\t' | '\n' | '\r' | '\u{85}' => false,
+            c => c < ' ' || (c.is_control() && self.format == Format::Yaml),
+        };
+        match self.text.char_indices().find(|(_, c)| is_forbidden(*c)) {
+            Some((at, c)) => {
+                Err(self.invalid(At::Byte(at), format!("control character U+{:04X}", u32::from(c))))
             }
             None => Ok(()),
         }

@@ -41,6 +41,7 @@ pub(super) fn parse(
             keeps,
             open: Vec::new(),
             anchors: BTreeMap::new(),
+            unused: BTreeMap::new(),
             documents: Vec::new(),
             written: 0,
             aliased: 0,
@@ -50,7 +51,10 @@ pub(super) fn parse(
             let (event, span) = match events.next() {
                 Some(Ok(next)) => next,
                 Some(Err(error)) => break error,
-                None => return Ok(reader.documents),
+                None => {
+                    warnings.extend(reader.unused.values().map(|at| unused_anchor(file, *at)));
+                    return Ok(reader.documents);
+                }
             };
             if let Event::Scalar(text, style, ..) = &event
                 && !matches!(style, ScalarStyle::Literal | ScalarStyle::Folded)
@@ -89,6 +93,13 @@ pub(super) fn parse(
     }
 }
 
+/// Unquoted text that begins with `&`, such as a Minecraft colour code, loses its first word to an anchor.
+fn unused_anchor(file: &Text, at: At) -> Problem {
+    let mut warning = file.error(at, "`&` starts an anchor that nothing refers to");
+    warning.is_warning = true;
+    warning.help("if it is part of the text, put the text in quotes")
+}
+
 /// A value, measured with its aliases expanded.
 #[derive(Clone)]
 struct Parsed {
@@ -120,6 +131,8 @@ struct Reader<'a> {
     keeps: bool,
     open: Vec<Open>,
     anchors: BTreeMap<usize, Parsed>,
+    /// The anchors of scalars that no alias has referred to.
+    unused: BTreeMap<usize, At>,
     documents: Vec<Rc<Node>>,
     written: usize,
     aliased: usize,
@@ -139,6 +152,7 @@ impl Reader<'_> {
             }
             Event::Scalar(text, style, anchor, tag) => {
                 let value = scalar(&text, style, tag.as_deref());
+                self.unused.extend((anchor > 0).then_some((anchor, at)));
                 // A document that is only a separator or comments has nothing to validate.
                 if self.open.is_empty() && text.is_empty() && value.is_null() {
                     return Ok(());
@@ -149,6 +163,7 @@ impl Reader<'_> {
                 self.add(Parsed { node, size, height: 0, can_merge: false, spelling }, anchor, at)?;
             }
             Event::Alias(anchor) => {
+                self.unused.remove(&anchor);
                 let Some(target) = self.anchors.get(&anchor).cloned() else {
                     let reason = "the alias refers to its own parent or to another document";
                     return Err(self.file.invalid(at, reason));

@@ -19,12 +19,15 @@ const SAMPLE_ROWS: usize = 200;
 /// The cells of delimited text. A first line such as `sep=;` names the separator. Otherwise it is the one with
 /// the highest `score` for the first rows, and among equals the one that splits them most evenly.
 ///
+/// With `is_lenient`, a field on one line may have text after its closing quotation mark.
+///
 /// # Errors
 /// If a quotation mark is misplaced, or the table exceeds a limit.
 pub fn delimited(
     file: &str,
     decoded: &Decoded<'_>,
     score: &dyn Fn(&Grid) -> usize,
+    is_lenient: bool,
 ) -> Result<Grid, Problem> {
     let text: Cow<'_, str> = match decoded.text.contains('\r') {
         true => decoded.text.replace("\r\n", "\n").replace('\r', "\n").into(),
@@ -36,7 +39,7 @@ pub fn delimited(
     let is_tsv = file.to_ascii_lowercase().ends_with(".tsv");
     let rank = |(index, separator): &(usize, char)| {
         // An error is reported below, if this separator is chosen.
-        let (sample, _) = split(file, &text, *separator, 1, SAMPLE_ROWS);
+        let (sample, _) = split(file, &text, (*separator, is_lenient), 1, SAMPLE_ROWS);
         let shape = shape(&sample);
         (score(&sample), is_tsv && *separator == '\t' && shape.0 > 0, shape, Reverse(*index))
     };
@@ -48,7 +51,7 @@ pub fn delimited(
             1,
         ),
     };
-    let (mut grid, outcome) = split(file, body, separator, line, usize::MAX);
+    let (mut grid, outcome) = split(file, body, (separator, is_lenient), line, usize::MAX);
     if let Some(encoding) = decoded.guessed {
         grid.set_guessed_encoding(encoding);
     }
@@ -68,7 +71,7 @@ fn shape(grid: &Grid) -> (usize, Option<(usize, usize)>) {
 fn split(
     file: &str,
     mut rest: &str,
-    separator: char,
+    (separator, is_lenient): (char, bool),
     mut line: u32,
     rows_max: usize,
 ) -> (Grid, Result<(), Problem>) {
@@ -78,11 +81,14 @@ fn split(
         number += 1;
         grid.start_row(number, line);
         for column in 0.. {
-            let Some((text, after)) = field(rest, separator) else {
-                let problem =
-                    Problem::error(file, format!("row {number}: a quotation mark is not closed"))
-                        .at(line, column as u32 + 1)
-                        .help("close or remove it; inside quotes, write a quotation mark twice");
+            let lenient = || lenient_field(rest, separator).filter(|_| is_lenient);
+            let Some((text, after)) = field(rest, separator).or_else(lenient) else {
+                let problem = Problem::error(
+                    file,
+                    format!("row {number}: a quotation mark is unclosed or misplaced"),
+                )
+                .at(line, column as u32 + 1)
+                .help("close or remove it; inside quotes, write a quotation mark twice");
                 return (grid, Err(problem));
             };
             if let Err(problem) = grid.push(column, CellKind::Text, &text) {
@@ -106,11 +112,12 @@ fn field(text: &str, separator: char) -> Option<(Cow<'_, str>, &str)> {
     let Some(inner) = text.trim_start_matches(' ').strip_prefix('"') else {
         return Some((plain.into(), after_plain));
     };
-    let mut close = inner.find('"')?;
-    while inner[close + 1..].starts_with('"') {
-        close += 2 + inner[close + 2..].find('"')?;
-    }
+    let close = closing(inner)?;
     let (quoted, after) = (&inner[..close], inner[close + 1..].trim_start_matches(' '));
+    // Two stray quotation marks in different rows. With commas, that cannot be told from a cell of several lines.
+    if separator == '\t' && quoted.split_once('\n').is_some_and(|(_, next)| next.contains('\t')) {
+        return None;
+    }
     if after.is_empty() || after.starts_with([separator, '\n']) {
         let text =
             if quoted.contains('"') { quoted.replace("\"\"", "\"").into() } else { quoted.into() };
@@ -120,4 +127,24 @@ fn field(text: &str, separator: char) -> Option<(Cow<'_, str>, &str)> {
     let is_unquoted = after.len() > after_plain.len()
         && (separator == '\t' || !(plain.trim_end().ends_with('"') || quoted.ends_with('\\')));
     is_unquoted.then_some((plain.into(), after_plain))
+}
+
+/// As [`field`], for malformed quotes on one line: the text after the closing mark belongs to the field.
+fn lenient_field(text: &str, separator: char) -> Option<(Cow<'_, str>, &str)> {
+    let line = text.split('\n').next()?;
+    let (quoted, rest) = match line.strip_prefix('"') {
+        Some(inner) => closing(inner).map(|close| (&inner[..close], &text[close + 2..]))?,
+        None => ("", text),
+    };
+    let (tail, after) = rest.split_at(rest.find([separator, '\n']).unwrap_or(rest.len()));
+    Some(((quoted.replace("\"\"", "\"") + tail).into(), after))
+}
+
+/// The position of the first quotation mark that is not doubled.
+fn closing(inner: &str) -> Option<usize> {
+    let mut close = inner.find('"')?;
+    while inner[close + 1..].starts_with('"') {
+        close += 2 + inner[close + 2..].find('"')?;
+    }
+    Some(close)
 }

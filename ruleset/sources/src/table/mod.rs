@@ -50,7 +50,7 @@ pub fn parse(file: &str, bytes: &[u8], sheet: Option<&str>) -> Result<Grid, Prob
             .help("remove `sheet`"));
     }
     match decode(bytes, None) {
-        Some(text) if !is_records => delimited(file, &text, &|_| 0),
+        Some(text) if !is_records => delimited(file, &text, &|_| 0, false),
         Some(text) if text.guessed.is_none() => import::records(file, &text.text),
         _ => {
             Err(Problem::error(file, "the file is not valid UTF-8 or UTF-16")

@@ -72,12 +72,27 @@ fn delimited_text_keeps_every_character_or_is_refused() {
         ("sep=;\r\na,b;c", "1: 0=a,b 1=c"),
         ("a, \"b, \"\"c\"\"\" ,,d\n\n \n,e", "1: 0=a 1=b, \"c\" 3=d / 4: 1=e"),
         ("a,b\n\"Big\" sword,5\" nail", "1: 0=a 1=b / 2: 0=\"Big\" sword 1=5\" nail"),
-        ("a,b\n\"x\ny\",1\n\"z,2\n", "t.csv:4:1: row 3: a quotation mark is not closed"),
-        ("a,b\n\"x,1\n\"y,2\n", "t.csv:2:1: row 2: a quotation mark is not closed"),
-        ("a,b\n1,\"say \\\"hi\\\"\"", "t.csv:2:2: row 2: a quotation mark is not closed"),
+        ("a,b\n\"x\ny\",1\n\"z,2\n", "t.csv:4:1: row 3: a quotation mark is unclosed or misplaced"),
+        ("a,b\n\"x,1\n\"y,2\n", "t.csv:2:1: row 2: a quotation mark is unclosed or misplaced"),
+        (
+            "a,b\n1,\"say \\\"hi\\\"\"",
+            "t.csv:2:2: row 2: a quotation mark is unclosed or misplaced",
+        ),
     ] {
         assert_eq!(shown("t.csv", text, None), expected, "{text}");
     }
+}
+
+#[test]
+fn imports_accept_stray_quotes_within_a_line_and_nothing_accepts_them_across_rows() {
+    let read =
+        |text: &str| delimited("t.csv", &decode(text.as_bytes(), None).unwrap(), &|_| 0, true);
+    for note in [r#""the "big" one""#, r#""12\" blade""#, r#""a, b" c"#, r#" "open"#] {
+        let grid = read(&format!("id,note,n\na,{note},1\nb,x,2\n")).unwrap();
+        assert_eq!(grid.rows().map(|row| row.width).collect::<Vec<_>>(), [3, 3, 3], "{note}");
+    }
+    assert!(read("id,note\na,\"Big\nb,x\n").is_err());
+    assert!(read("id\tnote\na\t\"Big\nb\t12\"\nc\tx\nd\ty\n").is_err());
 }
 
 #[test]

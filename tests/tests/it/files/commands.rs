@@ -92,6 +92,28 @@ async fn a_rollback_waits_neither_for_a_reload_nor_for_a_broken_check() -> Resul
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rollback_to_files_that_a_host_never_had_obeys_only_a_working_check() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = Cluster::of(1).await?;
+    cluster.publish_motds(&["one", "two", "three"]).await?;
+    for version in ["1.0.0", "2.0.0", "3.0.0"] {
+        cluster.release(PROD, version).await?;
+    }
+    cluster.add_scripted(1, "1m").await?;
+    cluster.release(PROD, "3.0.0").await?;
+    cluster.await_live(PROD, "3.0.0").await?;
+    cluster.assert_calls(1, "check three, reload three")?;
+    let cli = cluster.cli(0)?;
+
+    cluster.script(1, "check", "grep -q three config/motd")?;
+    cli.exits(exit::ROLLED_BACK, "rollback --to 2.0.0 --reason test").await?;
+    cluster.assert_calls(1, "check two, check three")?;
+    cluster.script(1, "check", "false")?;
+    cli.ok("rollback --to 1.0.0 --reason test").await?;
+    cluster.assert_calls(1, "check one, check three, reload one")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn versions_that_follow_quickly_are_reloaded_once_and_equal_files_not_at_all() -> Result<()> {
     let _serial = deadline::lock();
     let mut cluster = cluster(&["one", "two", "three", "four", "four"], "10m").await?;

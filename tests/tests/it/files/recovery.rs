@@ -22,13 +22,12 @@ async fn a_start_repairs_the_files_and_reloads_only_if_that_is_due() -> Result<(
 
     let (state, motd) = (cluster.state(1).to_owned(), cluster.current(1).join("config/motd"));
     let files = cluster.host_path(1, "files");
-    let faults: [(&dyn Fn() -> std::io::Result<()>, &str); 5] = [
+    let faults: [(&dyn Fn() -> std::io::Result<()>, &str); 4] = [
         // The first crash is between the swap and the end of the reload.
         (&|| Ok(()), "reload one"),
         (&|| Ok(()), ""),
         (&|| fs::remove_file(&motd).and(fs::write(&motd, "own")), "reload one"),
         (&|| fs::remove_dir_all(&state), ""),
-        (&|| fs::remove_dir_all(&files), "reload one"),
     ];
     for (fault, calls) in faults {
         cluster.agent(1).kill().await?;
@@ -38,6 +37,16 @@ async fn a_start_repairs_the_files_and_reloads_only_if_that_is_due() -> Result<(
         cluster.assert_calls(1, calls)?;
         ensure!(cluster.motd(1)? == "one");
     }
+
+    // Without its directory, as when `--files` is new, the host has never checked the live files.
+    cluster.agent(1).kill().await?;
+    fs::remove_dir_all(&files)?;
+    cluster.launch(1).await?;
+    await_channel(&cluster, "/rejected/code", "stage.check").await?;
+    ensure!(!cluster.current(1).exists());
+    cluster.script(1, "check", "true")?;
+    await_channel(&cluster, "/progress", "active").await?;
+    ensure!(cluster.motd(1)? == "one");
     Ok(())
 }
 

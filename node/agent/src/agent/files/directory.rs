@@ -39,6 +39,8 @@ pub(super) struct Directory {
     history: History,
     /// The set that was staged last. It is retained although it has not been live.
     candidate: Option<String>,
+    /// The set that was made current last since the start.
+    swapped: Option<String>,
 }
 
 /// The result of [`Directory::swap`].
@@ -55,7 +57,7 @@ impl Directory {
         make_dirs(root, &path)?;
         let (root, lock) = (root.to_owned(), lock(&path)?);
         let history = read_history(&path.join(HISTORY))?;
-        let mut directory = Directory { root, path, lock, history, candidate: None };
+        let mut directory = Directory { root, path, lock, history, candidate: None, swapped: None };
         if let Some(current) = directory.current().filter(|name| !directory.history.contains(name))
         {
             directory.history.record(&current, time_ms);
@@ -78,22 +80,26 @@ impl Directory {
         Ok((!self.history.contains(&name)).then(|| self.folder(&name)))
     }
 
-    /// Makes these files current, and repairs them if they are missing or were edited.
+    /// Makes these files current, and repairs them if they are missing or were edited. Files that this run has
+    /// made current already are not repaired: that would reload every node at once, outside a rollout's gates.
     pub(super) fn swap(&mut self, tree: &Tree<'_>, time_ms: u64) -> Result<Swapped, StoreError> {
         let (name, temporary) = (tree.name(), self.path.join(TEMPORARY));
         let folder = self.folder(&name);
         if self.is_unused(tree) {
-            self.record(&name, time_ms);
             return Ok(Swapped { folder, is_reloaded: true });
         }
-        self.prepare(tree, &name, time_ms)?;
+        if self.swapped.as_ref() != Some(&name) || self.current_folder().as_ref() != Some(&folder) {
+            self.prepare(tree, &name, time_ms)?;
+        }
         self.record(&name, time_ms);
         if self.current().as_ref() != Some(&name) {
             self.require_reload()?;
             let current = self.path.join(CURRENT);
             // A rename cannot replace a directory, which somebody may have copied over the link.
             if current.symlink_metadata().is_ok_and(|found| found.is_dir()) {
-                remove(&current)?;
+                let aside = self.path.join(format!("{CURRENT}.replaced-{time_ms}"));
+                rename(&current, &aside)?;
+                tracing::warn!(to = %aside.display(), "`current` was a directory; moved it aside");
             }
             std::os::unix::fs::symlink(Path::new(VERSIONS).join(&name), &temporary)
                 .map_err(StoreError::io("create the link", &temporary))?;
@@ -101,7 +107,13 @@ impl Directory {
         }
         // Also without a change: an earlier attempt may have ended between the rename and this.
         sync_dir(&self.path)?;
+        self.swapped = Some(name);
         Ok(Swapped { folder, is_reloaded: self.path.join(RELOADED).exists() })
+    }
+
+    /// The folder that `current` names, if it exists.
+    pub(super) fn current_folder(&self) -> Option<PathBuf> {
+        self.current().map(|name| self.folder(&name)).filter(|folder| folder.is_dir())
     }
 
     /// Records that the program has reloaded the current files.
@@ -112,7 +124,7 @@ impl Directory {
 
     /// Whether no version of the channel has had files. No command runs on such a channel.
     fn is_unused(&self, tree: &Tree<'_>) -> bool {
-        tree.is_empty() && self.path.join(CURRENT).symlink_metadata().is_err()
+        tree.is_empty() && self.current().is_none()
     }
 
     /// Makes room, and makes a set's folder equal to its tree.
@@ -179,7 +191,10 @@ impl Directory {
         let in_use = [Some(wanted), current.as_deref(), self.candidate.as_deref()];
         for entry in names(&versions)? {
             let name = entry.to_string_lossy();
-            if !in_use.contains(&Some(&name)) && !self.history.retains(&name, time_ms) {
+            if Tree::is_name(&name)
+                && !in_use.contains(&Some(&name))
+                && !self.history.retains(&name, time_ms)
+            {
                 rename(&versions.join(&entry), &temporary)?;
                 remove(&temporary)?;
             }

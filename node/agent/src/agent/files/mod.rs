@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use cairn_core::files::{Action, Reloader};
+use cairn_core::files::{Action, Arrival, Reloader};
 use cairn_core::{ActivationRecord, Agent, StageFault};
 use cairn_gossip::Time;
 use cairn_merkle::Digest;
@@ -29,6 +29,7 @@ use self::command::{CommandError, Subject};
 pub use self::config::FilesConfig;
 use self::directory::Directory;
 use self::disk::{Disk, tree};
+use self::staging::Check;
 pub(super) use self::staging::FileStaging;
 use super::completion::{Completion, FilesDone};
 use super::error::StartError;
@@ -44,10 +45,12 @@ struct Channel {
     disk: Disk,
     reloader: Reloader,
     live: Option<Staged>,
+    /// Whether the live version is the candidate. It is not if it was live before this agent started.
+    was_staged: bool,
     /// The folder of the last swap, if the program has yet to reload it.
     due: Option<PathBuf>,
-    /// The candidate, if it has been live here before.
-    rollback: Option<Digest>,
+    /// The last version whose files went through staging.
+    candidate: Option<(Digest, Arrival)>,
     /// Dropping these kills the running check and the running reload.
     checking: Option<oneshot::Sender<()>>,
     reloading: Option<oneshot::Sender<()>>,
@@ -69,8 +72,9 @@ impl Files {
                 disk: Disk::new(Directory::open(&root, name, wall_ms())?),
                 reloader: Reloader::default(),
                 live: None,
+                was_staged: false,
                 due: None,
-                rollback: None,
+                candidate: None,
                 checking: None,
                 reloading: None,
             };
@@ -94,15 +98,12 @@ impl Files {
         let (checking, superseded) = oneshot::channel();
         files.checking = Some(checking);
         let known = core.channels().into_iter().find(|known| known.channel == channel)?;
-        let is_rollback = known.kept.iter().any(|kept| kept.digest == digest);
-        files.rollback = is_rollback.then_some(digest);
-        known.live.is_none_or(|live| live.digest != digest).then(|| FileStaging {
-            config: files.config.clone(),
-            disk: files.disk.clone(),
-            channel: channel.to_owned(),
-            is_rollback,
-            superseded,
-        })
+        if known.live.is_some_and(|live| live.digest == digest) {
+            return None;
+        }
+        let arrival = Arrival::of(digest, core.replica().channel(channel), &known.kept);
+        files.candidate = Some((digest, arrival));
+        Some(FileStaging { check: files.check(arrival), superseded })
     }
 
     /// A generation has gone live.
@@ -114,8 +115,10 @@ impl Files {
         fx: &mut Fx,
     ) {
         let Some(files) = self.0.get_mut(channel) else { return };
-        files.live = Some(staged.clone());
-        let action = files.reloader.activated(record, files.rollback == Some(record.digest));
+        let arrival = files.candidate.filter(|(digest, _)| *digest == record.digest);
+        (files.live, files.was_staged) = (Some(staged.clone()), arrival.is_some());
+        let is_rollback = arrival.is_some_and(|(_, arrival)| arrival != Arrival::Release);
+        let action = files.reloader.activated(record, is_rollback);
         files.perform(action, fx);
     }
 
@@ -160,6 +163,11 @@ impl Files {
 }
 
 impl Channel {
+    fn check(&self, arrival: Arrival) -> Check {
+        let (config, disk, channel) = (self.config.clone(), self.disk.clone(), self.name.clone());
+        Check { config, disk, channel, arrival }
+    }
+
     fn perform(&mut self, action: Option<Action>, fx: &mut Fx) {
         match action {
             Some(Action::Swap) => self.swap(fx),
@@ -173,8 +181,18 @@ impl Channel {
         let Some(staged) = self.live.clone() else { return };
         let (channel, disk) = (self.name.clone(), self.disk.clone());
         let has_command = self.config.on_activate.is_some();
+        // `--files` may be new on this host, and then nothing has checked the live version's files.
+        let is_unchecked = !self.was_staged && !self.reloader.has_swapped();
+        let check =
+            (is_unchecked && self.config.check.is_some()).then(|| self.check(Arrival::Release));
         fx.spawn(async move {
-            let swapped = disk.run(move |dir| dir.swap(&tree(&staged), wall_ms())).await;
+            let swapped = async {
+                if let Some(check) = check {
+                    check.run(&staged).await?;
+                }
+                disk.run(move |dir| dir.swap(&tree(&staged), wall_ms())).await
+            };
+            let swapped = swapped.await;
             let due = swapped.map(|done| (has_command && !done.is_reloaded).then_some(done.folder));
             let done = FilesDone::Swapped(due.map_err(|error| error.fault()));
             Some(Completion::Files { channel, done })

@@ -3,7 +3,9 @@
 //! Only a version that a directive wants on this node gets here. Prestaging writes no file and runs no command.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
+use cairn_core::files::Arrival;
 use cairn_runtime::stage::{StageError, Staged};
 use cairn_types::clock::wall_ms;
 use tokio::sync::oneshot;
@@ -14,40 +16,70 @@ use super::disk::{Disk, tree};
 
 /// The staging of one candidate's files.
 pub(in crate::agent) struct FileStaging {
-    pub(super) config: Arc<FilesConfig>,
-    pub(super) disk: Disk,
-    pub(super) channel: String,
-    /// The version has been live here, so it is not checked.
-    pub(super) is_rollback: bool,
+    pub(super) check: Check,
     /// Completes when the channel has another candidate.
     pub(super) superseded: oneshot::Receiver<()>,
 }
 
 impl FileStaging {
-    /// Writes and checks the files. `None` if another candidate came first, which kills the check.
+    /// Writes and checks the files. `None` if another candidate came first, which stops both.
     pub(in crate::agent) async fn run(self, staged: Staged) -> Option<Result<Staged, StageError>> {
-        let FileStaging { config, disk, channel, is_rollback, superseded } = self;
-        let stage = async {
-            let files = staged.clone();
-            let folder = disk.run(move |dir| dir.stage(&tree(&files), wall_ms())).await?;
-            let Some((folder, check)) = folder.zip(config.check.as_ref()).filter(|_| !is_rollback)
-            else {
-                return Ok(staged);
-            };
-            let subject = Subject { folder, channel, version: staged.version().to_owned() };
-            let checked = command::run(check, &subject, config.timeout).await;
-            checked.map(|()| staged).map_err(|error| {
-                let reason = format!("--check-files {error}");
-                match error {
-                    CommandError::Start(_) => StageError::Files { reason },
-                    _ => StageError::Check { reason },
-                }
-            })
-        };
         tokio::select! {
             biased;
-            _ = superseded => None,
-            result = stage => Some(result),
+            _ = self.superseded => None,
+            result = self.check.run(&staged) => Some(result.map(|()| staged.clone())),
         }
+    }
+}
+
+/// Writes one version's files, and checks them unless they have been live on this host.
+pub(super) struct Check {
+    pub(super) config: Arc<FilesConfig>,
+    pub(super) disk: Disk,
+    pub(super) channel: String,
+    pub(super) arrival: Arrival,
+}
+
+/// Sets its flag when it is dropped.
+#[derive(Default)]
+struct CancelOnDrop(Arc<AtomicBool>);
+
+impl Drop for CancelOnDrop {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+impl Check {
+    pub(super) async fn run(&self, staged: &Staged) -> Result<(), StageError> {
+        let guard = CancelOnDrop::default();
+        let (files, cancelled) = (staged.clone(), guard.0.clone());
+        let written = self.disk.run(move |dir| {
+            Ok((dir.stage(&tree(&files).unless(&cancelled), wall_ms())?, dir.current_folder()))
+        });
+        let (folder, current) = written.await?;
+        let due = folder.zip(self.config.check.as_ref());
+        let Some((folder, line)) = due.filter(|_| self.arrival != Arrival::Return) else {
+            return Ok(());
+        };
+        let check = async |folder| {
+            let (channel, version) = (self.channel.clone(), staged.version().to_owned());
+            command::run(line, &Subject { folder, channel, version }, self.config.timeout).await
+        };
+        let Err(error) = check(folder).await else { return Ok(()) };
+        if let (Arrival::Rollback, Some(current)) = (self.arrival, current) {
+            // A check that gives no verdict, or that rejects the live files too, says nothing about the target.
+            let has_verdict =
+                !matches!(error, CommandError::Start(_) | CommandError::Timeout { .. });
+            if !has_verdict || check(current).await.is_err() {
+                tracing::warn!(self.channel, %error, "--check-files is broken; rolling back anyway");
+                return Ok(());
+            }
+        }
+        let reason = format!("--check-files {error}");
+        Err(match error {
+            CommandError::Start(_) => StageError::Files { reason },
+            _ => StageError::Check { reason },
+        })
     }
 }

@@ -8,6 +8,7 @@ use std::fs::{self, File, Permissions};
 use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use cairn_merkle::Digest;
 use cairn_store::StoreError;
@@ -24,6 +25,8 @@ pub(super) struct Tree<'a> {
     files: BTreeMap<&'a Path, &'a [u8]>,
     /// Every directory, starting with the root; parents come before their children.
     dirs: BTreeSet<&'a Path>,
+    /// Stops [`Tree::write`] once it is set.
+    cancelled: Option<&'a AtomicBool>,
 }
 
 /// The differences between a directory and a [`Tree`].
@@ -39,7 +42,24 @@ impl<'a> Tree<'a> {
     pub(super) fn new(files: impl Iterator<Item = (&'a str, &'a [u8])>) -> Tree<'a> {
         let files: BTreeMap<_, _> = files.map(|(path, bytes)| (Path::new(path), bytes)).collect();
         let parents = files.keys().flat_map(|path: &&'a Path| path.ancestors().skip(1));
-        Tree { dirs: parents.chain([Path::new("")]).collect(), files }
+        Tree { dirs: parents.chain([Path::new("")]).collect(), files, cancelled: None }
+    }
+
+    /// Makes writing fail as soon as `cancelled` is set. Thousands of files take many seconds to sync.
+    pub(super) fn unless(self, cancelled: &'a AtomicBool) -> Tree<'a> {
+        Tree { cancelled: Some(cancelled), ..self }
+    }
+
+    fn check_cancelled(&self, root: &Path) -> Result<(), StoreError> {
+        match self.cancelled.is_some_and(|cancelled| cancelled.load(Ordering::Relaxed)) {
+            true => Err(StoreError::io("write", root)(ErrorKind::Interrupted.into())),
+            false => Ok(()),
+        }
+    }
+
+    /// Whether [`Tree::name`] could have returned this.
+    pub(super) fn is_name(name: &str) -> bool {
+        name.len() == NAME_DIGITS && name.bytes().all(|byte| byte.is_ascii_hexdigit())
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -92,13 +112,16 @@ impl<'a> Tree<'a> {
         let same = base.and_then(|base| self.matches(base).ok()).unwrap_or_default();
         self.dirs.iter().try_for_each(|dir| make_dir(&root.join(dir)))?;
         for (relative, bytes) in &self.files {
+            self.check_cancelled(root)?;
             let path = root.join(relative);
             let same = base.filter(|_| same.contains(*relative));
             if same.is_none_or(|base| fs::hard_link(base.join(relative), &path).is_err()) {
                 write_new(&path, bytes)?;
             }
         }
-        self.dirs.iter().try_for_each(|dir| sync_dir(&root.join(dir)))
+        self.dirs
+            .iter()
+            .try_for_each(|dir| self.check_cancelled(root).and_then(|()| sync_dir(&root.join(dir))))
     }
 
     /// The relative paths at which `root` has what this tree has.

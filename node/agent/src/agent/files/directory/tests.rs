@@ -75,6 +75,8 @@ fn every_kind_of_edit_is_repaired_without_writing_outside() {
         let folder = directory.swap(&tree("one"), 0).unwrap().folder;
         directory.reloaded().unwrap();
         edit(&folder, outside.path()).unwrap();
+        drop(directory);
+        let mut directory = open(&home);
         assert!(!directory.swap(&tree("one"), 0).unwrap().is_reloaded, "edit {index}");
         assert!(tree("one").damage(&folder).unwrap().is_none(), "edit {index}");
         assert_eq!(motd(&directory), "one");
@@ -83,15 +85,35 @@ fn every_kind_of_edit_is_repaired_without_writing_outside() {
 }
 
 #[test]
-fn the_leftovers_of_a_crash_and_a_replaced_link_are_cleared() {
+fn the_leftovers_of_a_crash_are_cleared_and_the_operators_files_are_kept() {
     let home = TempDir::new().unwrap();
     let mut directory = open(&home);
-    for leftover in [".tmp/config", "current/config", "versions/unknown"] {
-        fs::create_dir_all(directory.path.join(leftover)).unwrap();
+    let stale = format!("versions/{}", tree("stale").name());
+    for folder in [".tmp/config", &stale, "current/seeded", "versions/backup"] {
+        fs::create_dir_all(directory.path.join(folder)).unwrap();
     }
-    directory.swap(&tree("one"), 0).unwrap();
-    assert_eq!((motd(&directory), sets_count(&directory)), ("one".to_owned(), 1));
-    assert!(!directory.path.join(TEMPORARY).exists());
+    directory.swap(&tree("one"), 7).unwrap();
+    assert_eq!(motd(&directory), "one");
+    let exists = [TEMPORARY, &stale, "current.replaced-7/seeded", "versions/backup"];
+    assert_eq!(exists.map(|name| directory.path.join(name).exists()), [false, false, true, true]);
+}
+
+#[test]
+fn a_generation_with_the_same_files_touches_nothing() {
+    let home = TempDir::new().unwrap();
+    let mut directory = open(&home);
+    let own = directory.swap(&tree("one"), 0).unwrap().folder.join("config/users.db");
+    directory.reloaded().unwrap();
+    fs::write(&own, "").unwrap();
+    assert!(directory.swap(&tree("one"), 0).unwrap().is_reloaded && own.exists());
+}
+
+#[test]
+fn cancelled_staging_leaves_nothing() {
+    let home = TempDir::new().unwrap();
+    let mut directory = open(&home);
+    assert!(directory.stage(&tree("one").unless(&true.into()), 0).is_err());
+    assert!(sets_count(&directory) == 0 && !directory.path.join(TEMPORARY).exists());
 }
 
 #[test]
@@ -117,7 +139,7 @@ fn a_version_without_files_matters_only_after_one_with_files() {
     assert!(directory.swap(&empty, 0).unwrap().is_reloaded);
     assert!(!directory.path.join(CURRENT).exists());
     directory.swap(&tree("one"), 0).unwrap();
-    assert_eq!(directory.stage(&empty, 0).unwrap(), None, "this is a rollback");
+    assert!(directory.stage(&empty, 0).unwrap().is_some(), "an empty folder needs the check");
     assert!(!directory.swap(&empty, 0).unwrap().is_reloaded);
     assert!(names(&directory.path.join(CURRENT)).unwrap().is_empty());
 }
