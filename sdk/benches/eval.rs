@@ -6,30 +6,35 @@
 
 #![expect(clippy::disallowed_methods, reason = "a bench measures real time")]
 
+mod agent;
 #[path = "../tests/support/mod.rs"]
 mod support;
 
 use std::alloc::{GlobalAlloc, Layout, System};
+use std::cell::Cell;
 use std::hint::black_box;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::os::unix::net::UnixListener;
 use std::time::Instant;
 
 use cairn_ruleset::ir::{
     Audience, BinaryOp, Expr, FragmentDef, On, OnFault, OutcomeDef, Program, RuleDef,
 };
 use cairn_ruleset::rng;
-use cairn_sdk::{Context, Outcome, Pity};
+use cairn_sdk::{Context, Evaluator, Outcome, Pity, Reader};
 use support::{Fixture, Stream, build, generate, image_of};
 
 struct Counting;
 
-static ALLOCATIONS: AtomicU64 = AtomicU64::new(0);
+thread_local! {
+    /// By thread, because a reader's own thread allocates its reports.
+    static ALLOCATIONS: Cell<u64> = const { Cell::new(0) };
+}
 
 // SAFETY: Every call is passed on unchanged to the system allocator, which upholds the contract;
 // counting touches no memory of the caller.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        ALLOCATIONS.fetch_add(1, Ordering::Relaxed);
+        ALLOCATIONS.set(ALLOCATIONS.get() + 1);
         // SAFETY: The caller's promise about `layout` is passed on.
         unsafe { System.alloc(layout) }
     }
@@ -48,14 +53,14 @@ const ROUNDS: u32 = 12;
 /// Best nanoseconds a call over some rounds, and allocations a call.
 fn measure(calls: u32, mut call: impl FnMut(u32)) -> (f64, f64) {
     (0..calls.min(1_000)).for_each(&mut call);
-    let before = ALLOCATIONS.load(Ordering::Relaxed);
+    let before = ALLOCATIONS.get();
     let mut best = f64::MAX;
     for _ in 0..ROUNDS {
         let start = Instant::now();
         (0..calls).for_each(&mut call);
         best = best.min(start.elapsed().as_secs_f64() * 1e9 / f64::from(calls));
     }
-    let allocations = ALLOCATIONS.load(Ordering::Relaxed) - before;
+    let allocations = ALLOCATIONS.get() - before;
     (best, allocations as f64 / f64::from(calls * ROUNDS))
 }
 
@@ -93,6 +98,47 @@ fn program() -> Program {
     program
 }
 
+/// Compares a reader's evaluator, which counts and samples, with one that has no reader. The rounds alternate,
+/// and together span several reports.
+fn reporting(what: &str, program: Program, trigger: &str, calls: u32) {
+    let state = support::private_dir();
+    let compiler = wasmtime::Engine::new(&cairn_sdk::engine::config()).expect("the configuration");
+    agent::activate(state.path(), &compiler, &program, 1);
+    let socket =
+        UnixListener::bind(cairn_sdk::report::socket_path(state.path())).expect("a socket");
+    let sink =
+        std::thread::spawn(move || std::io::copy(&mut socket.accept()?.0, &mut std::io::sink()));
+    let mut reader = Reader::open(state.path(), agent::CHANNEL).expect("a live version");
+    let mut plain = Fixture::new(program).chosen;
+    let time = |evaluator: &mut Evaluator| {
+        let version = evaluator.version().clone();
+        let mut context = Context::for_trigger(&version, trigger).expect("a trigger");
+        let On::Trigger(index) = context.on() else { unreachable!("it is not a timer") };
+        let fields: Vec<_> = version.image().fields(index).map(|field| field.slot).collect();
+        support::fill(&mut context, &fields, &mut Stream(9));
+        let mut outcome = Outcome::new();
+        measure(calls, |index| {
+            context.seed(u64::from(index % 1_000));
+            context.set(0, i64::from(index % 100) + 1).expect("a level");
+            evaluator.eval(&context, &mut outcome).expect("an outcome");
+        })
+    };
+    let (mut off, mut on) = (f64::MAX, f64::MAX);
+    for _ in 0..20 {
+        off = off.min(time(&mut plain).0);
+        let (nanoseconds, allocations) = time(reader.evaluator().expect("an evaluator"));
+        assert!(allocations == 0.0, "reporting allocates {allocations} times a call");
+        on = on.min(nanoseconds);
+    }
+    drop(reader);
+    let sent = sink.join().expect("the sink").expect("reports");
+    assert!(sent > 10_000, "only {sent} bytes were reported");
+    println!(
+        "figure: reporting on against off, {what} | {:.2}× of {off:.0} ns, 0 allocations | 1.3×",
+        on / off
+    );
+}
+
 fn main() {
     println!("best of {ROUNDS} rounds; fuel and epoch belts on");
     let none = |what: &str, (_, allocations): (f64, f64)| {
@@ -112,6 +158,9 @@ fn main() {
     });
     none("eval with a checked context", figure);
     report("one rule, checked context and decoded outcome", figure, None);
+
+    reporting("one rule", program(), "kill", 100_000);
+    reporting("a boss kill of the example", agent::example(), "boss_kill", 10_000);
 
     let version = &one.version;
     let index = version.param_index("param_3").expect("a parameter");

@@ -4,6 +4,7 @@
 //! keys come in random order. The run fails if a ratio is over its budget.
 
 #![expect(clippy::disallowed_methods, reason = "a bench runs in real time")]
+#![expect(clippy::disallowed_types, reason = "`HashMap` is the baseline")]
 
 use std::collections::{BTreeMap, HashMap};
 use std::hint::black_box;

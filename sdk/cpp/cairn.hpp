@@ -401,6 +401,8 @@ public:
         if (status) *status = ended;
         return ended == CAIRN_OK && changed;
     }
+    /// Reports the game's own verdict on the version in effect; a failure fails this host's canary.
+    bool signal(bool ok, const char* reason = nullptr) { return cairn_signal(rules_, ok, reason) == CAIRN_OK; }
     /// The version in effect.
     std::optional<cairn_version> live() const {
         cairn_version version;

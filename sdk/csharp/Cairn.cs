@@ -189,6 +189,13 @@ namespace Cairn
             return changed;
         }
 
+        /// <summary>Reports the game's own verdict on the version in effect. A failure fails this host's
+        /// canary, and lasts until this handle signals success or another version is live.</summary>
+        public void Signal(bool ok, string reason = "")
+        {
+            Check(Native.cairn_signal(handle, ok, Encoding.UTF8.GetBytes(reason + "\0")));
+        }
+
         /// <summary>Increases with every activation, including rollbacks.</summary>
         public ulong Generation { get { return Live().Generation; } }
         /// <summary>The number of the version that is live.</summary>
@@ -523,6 +530,7 @@ namespace Cairn
             [DllImport(Library)] internal static extern int cairn_open(byte[] state, byte[] channel, byte[] zone, byte[] shard, byte[] bundle, out Handle rules);
             [DllImport(Library)] internal static extern void cairn_close(IntPtr rules);
             [DllImport(Library)] internal static extern int cairn_tick(Handle rules, [MarshalAs(UnmanagedType.I1)] out bool changed);
+            [DllImport(Library)] internal static extern int cairn_signal(Handle rules, [MarshalAs(UnmanagedType.I1)] bool ok, byte[] reason);
             [DllImport(Library)] internal static extern int cairn_live(Handle rules, out NativeVersion version);
             [DllImport(Library)] internal static extern int cairn_pin(Handle rules, out Content.Pin content);
             [DllImport(Library)] internal static extern int cairn_param(Handle rules, byte[] name, out NativeValue value);

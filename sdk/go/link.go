@@ -21,6 +21,7 @@ const (
 	protocol     = "cairn/1"
 	kindEvaluate = 1
 	kindRoll     = 2
+	kindFailed   = 3
 	kindVersion  = 16
 	kindAnswers  = 17
 	kindRolled   = 18
@@ -138,6 +139,7 @@ func (link *link) greet(options Options, host string, progress func()) error {
 	}
 	request.Header.Set("Connection", "Upgrade")
 	request.Header.Set("Upgrade", protocol)
+	identify(request.Header)
 	request.Header.Set("Cairn-Content", "*")
 	if options.Content != nil {
 		request.Header.Set("Cairn-Content", strings.Join(options.Content, ","))
@@ -153,11 +155,7 @@ func (link *link) greet(options Options, host string, progress func()) error {
 		return err
 	}
 	if response.StatusCode != http.StatusSwitchingProtocols {
-		defer response.Body.Close()
-		problem := &Problem{Status: response.StatusCode, Detail: "the agent responded with " + response.Status}
-		// An answer of something else than an agent has no more to say.
-		_ = json.NewDecoder(response.Body).Decode(problem)
-		return problem
+		return problemOf(response)
 	}
 	kind, body, err := link.next(progress)
 	if err != nil {
@@ -168,6 +166,15 @@ func (link *link) greet(options Options, host string, progress func()) error {
 	}
 	link.version, err = decodeVersion(body, link.parts)
 	return err
+}
+
+// problemOf reads an error response.
+func problemOf(response *http.Response) *Problem {
+	defer response.Body.Close()
+	problem := &Problem{Status: response.StatusCode, Detail: "the agent responded with " + response.Status}
+	// An answer of something else than an agent has no more to say.
+	_ = json.NewDecoder(response.Body).Decode(problem)
+	return problem
 }
 
 // next stores pieces of content, and returns the first frame of another kind.
@@ -236,7 +243,6 @@ func (link *link) read(tell func(*Version)) {
 // ask sends a frame and waits for its answer.
 func (link *link) ask(ctx context.Context, kind uint32, body []byte) (reply, error) {
 	answer := make(chan reply, 1)
-	frame := append(appendUint32(appendUint32(make([]byte, 0, 8+len(body)), uint32(len(body))), kind), body...)
 	link.writing.Lock()
 	link.mutex.Lock()
 	ended := link.ended
@@ -248,18 +254,24 @@ func (link *link) ask(ctx context.Context, kind uint32, body []byte) (reply, err
 		link.writing.Unlock()
 		return reply{}, errBroken
 	}
-	deadline, _ := ctx.Deadline()
-	_ = link.conn.SetWriteDeadline(deadline)
-	// Half a frame is the end of the connection.
-	if _, err := link.conn.Write(frame); err != nil {
-		_ = link.conn.Close()
-	}
+	link.write(ctx, kind, body)
 	link.writing.Unlock()
 	select {
 	case got := <-answer:
 		return got, got.err
 	case <-ctx.Done():
 		return reply{}, ctx.Err()
+	}
+}
+
+// write sends a frame. The caller holds link.writing.
+func (link *link) write(ctx context.Context, kind uint32, body []byte) {
+	frame := append(appendUint32(appendUint32(make([]byte, 0, 8+len(body)), uint32(len(body))), kind), body...)
+	deadline, _ := ctx.Deadline()
+	_ = link.conn.SetWriteDeadline(deadline)
+	// Half a frame is the end of the connection.
+	if _, err := link.conn.Write(frame); err != nil {
+		_ = link.conn.Close()
 	}
 }
 

@@ -52,6 +52,10 @@ type Rules struct {
 	options Options
 	closing chan struct{}
 	once    sync.Once
+	// Distinguishes the signals of these Rules from those of other games.
+	game string
+	// Held while a signal is sent, so that signals arrive in order.
+	signalling sync.Mutex
 
 	mutex sync.Mutex
 	// What is live; never nil.
@@ -62,6 +66,8 @@ type Rules struct {
 	linked chan struct{}
 	// Closed when version is another one.
 	changed chan struct{}
+	// The failure that was signalled for version; nil if there is none.
+	alarm *signal
 }
 
 // Open connects to the agent. It fails if the agent rejects the request or the context ends.
@@ -73,6 +79,10 @@ func Open(ctx context.Context, options Options) (*Rules, error) {
 		options.Address = "http://127.0.0.1:7600"
 	}
 	rules := &Rules{options: options, closing: make(chan struct{}), linked: make(chan struct{}), changed: make(chan struct{})}
+	var err error
+	if rules.game, err = newGameID(); err != nil {
+		return nil, err
+	}
 	first, err := dial(ctx, options, func() {})
 	if err != nil {
 		return nil, err
@@ -127,6 +137,9 @@ func (rules *Rules) Eval(ctx context.Context, contexts ...Context) ([]Answer, er
 		reply, err := rules.ask(ctx, func(version *Version) (uint32, []byte, error) {
 			asked = version
 			body, err := pack(nil, version, contexts...)
+			if err != nil {
+				rules.failed(ctx, version, contexts, err)
+			}
 			return kindEvaluate, body, err
 		})
 		if err != nil {
@@ -229,6 +242,7 @@ func (rules *Rules) follow(link *link) {
 			}
 		}
 		rules.set(link, link.version)
+		go rules.repeatAlarm()
 	}
 }
 
@@ -252,6 +266,9 @@ func (rules *Rules) set(link *link, version *Version) {
 	}
 	before := rules.version
 	rules.version = version
+	if before.Version != version.Version {
+		rules.alarm = nil
+	}
 	if !before.isSame(version) {
 		close(rules.changed)
 		rules.changed = make(chan struct{})

@@ -114,6 +114,7 @@ type about struct {
 	Pity       [][2]string `json:"pity"`
 	Fragments  []fragment  `json:"fragments"`
 	Content    catalog     `json:"content"`
+	Reports    bool        `json:"reports"`
 }
 
 type slot struct {

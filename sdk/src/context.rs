@@ -27,6 +27,8 @@ pub struct Context {
     /// Whether each field was set, and how many were not.
     set: Vec<bool>,
     unset: usize,
+    /// The fields whose values were refused, bit by field. Their errors have been counted.
+    refused: u64,
     /// The limit of each counter.
     counters: Vec<i64>,
     /// Whether the game set each timer, and any.
@@ -55,17 +57,15 @@ impl Context {
     /// `Unknown` when the index is not one of this version.
     pub fn new(version: &Arc<Version>, on: On) -> Result<Context> {
         let image = version.image();
+        let unknown =
+            |what, index: u16| version.refused(None, version.unknown(what, &index.to_string()));
         let (index, fields) = match on {
             On::Trigger(index) => {
-                image
-                    .trigger(index)
-                    .ok_or_else(|| version.unknown("trigger", &index.to_string()))?;
+                image.trigger(index).ok_or_else(|| unknown("trigger", index))?;
                 (index, image.fields(index).map(|field| field.slot).collect())
             }
             On::Timer(index) => {
-                image
-                    .timer_name(index)
-                    .ok_or_else(|| version.unknown("timer", &index.to_string()))?;
+                image.timer_name(index).ok_or_else(|| unknown("timer", index))?;
                 (index, Vec::new())
             }
         };
@@ -82,6 +82,7 @@ impl Context {
             set: vec![false; fields.len()],
             fields,
             unset,
+            refused: 0,
             counters: (0..counters as u16).filter_map(|at| image.counter_max(at)).collect(),
             said: vec![false; timers],
             is_any_said: false,
@@ -98,6 +99,7 @@ impl Context {
     pub fn clear(&mut self) {
         self.set.fill(false);
         self.unset = self.fields.len();
+        self.refused = 0;
         if let Some(slots) = self.bytes.get_mut(slot_at(0)..) {
             slots.fill(0);
         }
@@ -136,7 +138,7 @@ impl Context {
     pub fn now_ms(&mut self, now_ms: i64) -> Result<&mut Context> {
         if !(0..=INSTANT_MAX).contains(&now_ms) {
             let (name, value) = ("now_ms".to_owned(), now_ms);
-            return Err(Error::OutOfRange { name, value, min: 0, max: INSTANT_MAX });
+            return Err(self.refuse(Error::OutOfRange { name, value, min: 0, max: INSTANT_MAX }));
         }
         self.put(NOW_AT as usize, now_ms.to_le_bytes());
         self.now_ms = Some(now_ms);
@@ -170,12 +172,12 @@ impl Context {
     pub fn set(&mut self, field: u16, value: i64) -> Result<&mut Context> {
         let at = usize::from(field);
         let Some(slot) = self.fields.get(at) else {
-            return Err(self.version.unknown("field", &field.to_string()));
+            return Err(self.unknown("field", &field.to_string()));
         };
         let (min, max) = (slot.min, slot.max);
         if value < min || value > max {
             let name = self.field_name(field);
-            return Err(Error::OutOfRange { name, value, min, max });
+            return Err(self.refuse_field(field, Error::OutOfRange { name, value, min, max }));
         }
         if let Some(set) = self.set.get_mut(at).filter(|set| !**set) {
             *set = true;
@@ -205,7 +207,7 @@ impl Context {
     /// # Errors
     /// `Unknown` or `OutOfRange`.
     pub fn set_named(&mut self, name: &str, value: i64) -> Result<&mut Context> {
-        let (index, _) = self.field(name)?;
+        let (index, _) = self.field(name).map_err(|error| self.refuse(error))?;
         self.set(index, value)
     }
 
@@ -214,9 +216,13 @@ impl Context {
     /// # Errors
     /// `Unknown`, `Value` or `OutOfRange`.
     pub fn set_text(&mut self, name: &str, text: &str) -> Result<&mut Context> {
-        let (index, slot) = self.field(name)?;
-        let value = value::parse(slot.ty, text, self.version.image())
-            .map_err(|reason| Error::Value { name: name.to_owned(), reason: Box::new(reason) })?;
+        let (index, slot) = self.field(name).map_err(|error| self.refuse(error))?;
+        let value = value::parse(slot.ty, text, self.version.image()).map_err(|reason| {
+            self.refuse_field(
+                index,
+                Error::Value { name: name.to_owned(), reason: Box::new(reason) },
+            )
+        })?;
         self.set(index, value)
     }
 
@@ -227,11 +233,16 @@ impl Context {
     #[inline]
     pub fn rate(&mut self, counter: u16, count: i64) -> Result<&mut Context> {
         let Some(&max) = self.counters.get(usize::from(counter)) else {
-            return Err(self.version.unknown("counter", &counter.to_string()));
+            return Err(self.unknown("counter", &counter.to_string()));
         };
         if count < 0 {
             let name = self.version.image().counter_limit(counter).map_or("?", |(name, _)| name);
-            return Err(Error::OutOfRange { name: name.to_owned(), value: count, min: 0, max });
+            return Err(self.refuse(Error::OutOfRange {
+                name: name.to_owned(),
+                value: count,
+                min: 0,
+                max,
+            }));
         }
         let at = slot_at(self.fields.len() + usize::from(counter));
         self.put(at, count.min(max).to_le_bytes());
@@ -246,7 +257,7 @@ impl Context {
         let image = self.version.image();
         let index = (0..self.counters.len() as u16)
             .find(|index| image.counter_limit(*index).is_some_and(|(name, _)| name == counter))
-            .ok_or_else(|| self.version.unknown("counter", counter))?;
+            .ok_or_else(|| self.unknown("counter", counter))?;
         self.rate(index, count)
     }
 
@@ -256,7 +267,7 @@ impl Context {
     /// `Unknown` past the last timer.
     pub fn active(&mut self, timer: u16, active: bool) -> Result<&mut Context> {
         let Some(said) = self.said.get_mut(usize::from(timer)) else {
-            return Err(self.version.unknown("timer", &timer.to_string()));
+            return Err(self.unknown("timer", &timer.to_string()));
         };
         *said = true;
         self.is_any_said = true;
@@ -298,7 +309,7 @@ impl Context {
             On::Timer(index) => (index, "timer"),
         };
         if view.trigger() != u32::from(index) {
-            return Err(self.version.unknown(what, &view.trigger().to_string()));
+            return Err(self.unknown(what, &view.trigger().to_string()));
         }
         let made_for = view.made_for();
         let (counters, timers) = match made_for {
@@ -309,7 +320,11 @@ impl Context {
             && made.shape != self.shape()
         {
             let (on, version) = (self.on_name().to_owned(), self.version.version.clone());
-            return Err(Error::Shape { on, ruleset: self.version.ruleset.clone(), version });
+            return Err(self.refuse(Error::Shape {
+                on,
+                ruleset: self.version.ruleset.clone(),
+                version,
+            }));
         }
         let fields = self.fields.len();
         let needed_bytes = context_bytes(fields + counters + timers);
@@ -375,7 +390,39 @@ impl Context {
     #[cold]
     fn raw(&self, bytes: &[u8], needed_bytes: usize) -> Error {
         let (fragment, actual_bytes) = (self.on_name().to_owned(), bytes.len());
-        Error::RawContext { fragment, actual_bytes, needed_bytes, abi: ABI }
+        self.refuse(Error::RawContext { fragment, actual_bytes, needed_bytes, abi: ABI })
+    }
+
+    /// Counts an error for the game's reports, and returns it.
+    #[cold]
+    pub(crate) fn refuse(&self, error: Error) -> Error {
+        self.version.refused(Some(self.on), error)
+    }
+
+    #[cold]
+    fn refuse_field(&mut self, field: u16, error: Error) -> Error {
+        self.refused |= 1 << (field % 64);
+        self.refuse(error)
+    }
+
+    #[cold]
+    fn unknown(&self, what: &'static str, name: &str) -> Error {
+        self.refuse(self.version.unknown(what, name))
+    }
+
+    /// As [`Context::bytes`], for an evaluation. Its error is counted, unless the setters have counted it.
+    #[inline]
+    pub(crate) fn complete(&self) -> Result<&[u8]> {
+        self.bytes().map_err(|error| {
+            let is_counted =
+                |(field, set): (usize, &bool)| *set || self.refused >> (field % 64) & 1 == 1;
+            if self.set.iter().enumerate().all(is_counted) { error } else { self.refuse(error) }
+        })
+    }
+
+    /// For each timer, whether the game has set it.
+    pub(crate) fn set_timers(&self) -> &[bool] {
+        &self.said
     }
 
     /// What generated code must have been made for; made on first use.

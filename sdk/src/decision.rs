@@ -68,6 +68,11 @@ impl Run {
         self.faults.clear();
     }
 
+    #[inline(always)]
+    pub(crate) fn fired(&self) -> impl Iterator<Item = (u16, u16)> {
+        self.fired.iter().cloned().flatten()
+    }
+
     /// Notes which rules fired in a fragment's output.
     #[inline(always)]
     pub(crate) fn take(&mut self, fragment: u16, shape: &Shape, out: &[u8]) {
@@ -96,7 +101,7 @@ impl<'a> Decision<'a> {
     /// The rules that fired, in order of fragments and rules.
     #[inline]
     pub fn fired(&self) -> impl Iterator<Item = (u16, u16)> {
-        self.run.fired.iter().cloned().flatten()
+        self.run.fired()
     }
 
     /// Passes each outcome of the fired rules to `take`, in the same order.

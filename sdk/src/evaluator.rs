@@ -13,6 +13,7 @@ use cairn_bundle::scope::Scope;
 #[cfg(feature = "wasmtime")]
 use crate::Engine;
 use crate::decision::Run;
+use crate::meter::Recorder;
 use crate::runner::{Chain, Extent, Failure, Sandbox};
 use crate::unit::{Killed, Shape, Unit, answer};
 use crate::{Code, Context, Decision, Error, Kills, LootRequest, Outcome, Result, Version};
@@ -31,6 +32,7 @@ pub struct Evaluator {
     run: Box<Run>,
     /// Tables of the last [`Evaluator::request`] with their eligible entries.
     masks: Vec<(u16, u64)>,
+    recorder: Option<Recorder>,
 }
 
 /// Which fragments run on what.
@@ -130,6 +132,7 @@ impl Evaluator {
             fragments: Fragments { by_trigger, by_timer },
             run: Box::default(),
             masks: Vec::new(),
+            recorder: version.meter.as_ref().map(|meter| meter.recorder(version.scope())),
         };
         made.write_page(&version.page().values);
         made.set_kills(version.kills());
@@ -139,6 +142,7 @@ impl Evaluator {
     /// Switches to the parameter values of another zone or shard. Costs three binary searches if
     /// the same overrides apply there, otherwise a copy of the parameter page into every fragment.
     pub fn relocate(&mut self, scope: &Scope) {
+        self.recorder.iter_mut().for_each(|recorder| recorder.relocate(scope));
         let image = self.version.image();
         if self.page == Some(image.page_key(scope)) {
             return;
@@ -180,6 +184,12 @@ impl Evaluator {
                 target.copy_from_slice(&value.to_le_bytes());
             }
         }
+    }
+
+    /// Replaces the recorder, for an agent, whose channels share evaluators.
+    #[doc(hidden)]
+    pub fn set_recorder(&mut self, recorder: Option<Recorder>) {
+        self.recorder = recorder;
     }
 
     /// The version it runs.
@@ -236,9 +246,9 @@ impl Evaluator {
     /// `on_fault = "fail"` (others are listed in [`Outcome::faults`]).
     pub fn eval(&mut self, context: &Context, outcome: &mut Outcome) -> Result<()> {
         self.admit(context)?;
-        let bytes = context.bytes()?;
+        let bytes = context.complete()?;
         outcome.clear();
-        outcome.take(&self.run(context.on(), bytes)?);
+        outcome.take(&self.run(context, bytes)?);
         Ok(())
     }
 
@@ -250,40 +260,44 @@ impl Evaluator {
     #[inline]
     pub fn decide(&mut self, context: &Context) -> Result<Decision<'_>> {
         self.admit(context)?;
-        self.run(context.on(), context.bytes()?)
+        self.run(context, context.complete()?)
     }
 
     #[inline(always)]
-    fn run(&mut self, on: On, context: &[u8]) -> Result<Decision<'_>> {
-        let Evaluator { sandbox, version, units, fragments, run, .. } = self;
-        run.begin(ContextView::new(context, 0).map_or(0, |view| view.seed()));
-        let (fragments, chain) = fragments.on(on);
+    fn run(&mut self, context: &Context, bytes: &[u8]) -> Result<Decision<'_>> {
+        let Evaluator { sandbox, version, units, fragments, run, recorder, .. } = self;
+        run.begin(ContextView::new(bytes, 0).map_or(0, |view| view.seed()));
+        let (fragments, chain) = fragments.on(context.on());
         let unit = |fragment: &u16| units.get(usize::from(*fragment));
         let is_on = |unit: &Unit| unit.kills.is_none();
         if let Some(chain) = chain
             && fragments.iter().filter_map(unit).all(is_on)
-            && sandbox.eval_all(chain, context)
+            && sandbox.eval_all(chain, bytes)
         {
             for fragment in fragments {
                 let Some(Unit { runner, shape, .. }) = unit(fragment) else { continue };
                 run.take(*fragment, shape, sandbox.output(runner));
             }
-            return Ok(Decision { sandbox, units, run });
-        }
-        for &fragment in fragments {
-            let Some(unit) = units.get_mut(usize::from(fragment)) else { continue };
-            let kills = unit.kills.as_deref();
-            if let Some(kills) = kills {
-                let off = (0..unit.shape.rules.len()).filter(|rule| kills.rule(*rule));
-                run.off.extend(off.map(|rule| (fragment, rule as u16)));
-            }
-            match answer(sandbox, &mut unit.runner, kills, context) {
-                Ok(out) => run.take(fragment, &unit.shape, out),
-                Err(failure) => {
-                    skip(version, fragment, kills, failure)?;
-                    run.faults.push(fragment);
+        } else {
+            for &fragment in fragments {
+                let Some(unit) = units.get_mut(usize::from(fragment)) else { continue };
+                let kills = unit.kills.as_deref();
+                if let Some(kills) = kills {
+                    let off = (0..unit.shape.rules.len()).filter(|rule| kills.rule(*rule));
+                    run.off.extend(off.map(|rule| (fragment, rule as u16)));
+                }
+                match answer(sandbox, &mut unit.runner, kills, bytes) {
+                    Ok(out) => run.take(fragment, &unit.shape, out),
+                    Err(failure) => {
+                        skip(version, fragment, kills, failure)
+                            .map_err(|error| context.refuse(error))?;
+                        run.faults.push(fragment);
+                    }
                 }
             }
+        }
+        if let Some(recorder) = recorder {
+            recorder.evaluated(context.on(), bytes, context.set_timers(), run.fired());
         }
         Ok(Decision { sandbox, units, run })
     }
@@ -297,7 +311,7 @@ impl Evaluator {
             return Ok(());
         }
         let (context, evaluator) = (context.version().digest, self.version.digest);
-        Err(Error::OtherVersion { context, evaluator })
+        Err(self.version.refused(None, Error::OtherVersion { context, evaluator }))
     }
 
     /// Builds a request to roll a loot table outside any rule, for [`Version::roll_request`]. The table is

@@ -15,6 +15,7 @@ use crate::agent::{Agent, BEAT_BYTES, Beat, SILENCE_MAX, beat_path};
 use crate::live::{self, LIVE_BYTES_MAX, LiveRecord};
 use crate::map::GenerationWord;
 use crate::private::{self, Holds};
+use crate::reporter::{self, Reporter};
 use crate::workshop::{self, Workshop};
 use crate::{Error, Evaluator, ImageBytes, Result, Version, kills};
 
@@ -36,11 +37,12 @@ pub(crate) struct Ready {
 }
 
 /// What the thread is asked for.
+#[expect(clippy::large_enum_variant, reason = "a box would be allocated in the game's frame")]
 pub(crate) enum Ask {
     /// To look now.
     Look,
-    /// To free what a game is done with.
-    Free(Arc<Version>, Option<Evaluator>),
+    /// The game has switched to `now`, and is done with the rest.
+    Switched { now: Arc<Version>, before: Arc<Version>, evaluator: Option<Evaluator> },
 }
 
 /// Where the thread and the game meet.
@@ -60,7 +62,7 @@ impl std::fmt::Debug for Meeting {
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     // Only whole values are ever put in.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -109,6 +111,7 @@ pub(crate) struct Follower {
     pub(crate) scope: Scope,
     pub(crate) workshop: Arc<Workshop>,
     pub(crate) meeting: Arc<Meeting>,
+    pub(crate) reporter: Arc<Mutex<Reporter>>,
     /// The word's file and its value at the last look that found everything well.
     pub(crate) seen: Option<(Arc<GenerationWord>, u64)>,
     /// What the game has, or will take.
@@ -121,24 +124,35 @@ impl Follower {
         let mut failures = 0;
         // What a game is done with, but for what it still holds: its frames free nothing.
         let mut before: Vec<Arc<Version>> = Vec::new();
+        let (mut looked_at, mut report_at) = (Instant::now(), Instant::now());
         loop {
+            if Instant::now() >= report_at {
+                lock(&self.reporter).report();
+                report_at = Instant::now() + reporter::PERIOD;
+            }
             before.retain(|version| Arc::strong_count(version) > 1);
             let pause = match (failures, &self.seen) {
                 (0, Some(_)) => PAUSE,
                 (0, None) => AWAITING,
                 _ => (RETRY * (1 << failures.min(5))).min(PAUSE),
             };
-            match asks.recv_timeout(pause) {
-                Ok(Ask::Free(version, evaluator)) => {
+            let look_at = looked_at + pause;
+            match asks
+                .recv_timeout(look_at.min(report_at).saturating_duration_since(Instant::now()))
+            {
+                Ok(Ask::Switched { now, before: version, evaluator }) => {
                     drop(evaluator);
                     before.push(version);
+                    lock(&self.reporter).runs(&now);
                     continue;
                 }
+                Err(RecvTimeoutError::Timeout) if Instant::now() < look_at => continue,
                 Ok(Ask::Look) | Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => return,
+                Err(RecvTimeoutError::Disconnected) => return lock(&self.reporter).report(),
             }
             self.listen();
             let looked = self.look();
+            looked_at = Instant::now();
             failures = if looked.is_ok() { 0 } else { failures + 1_u32 };
             if let Some(made) = looked.transpose() {
                 self.meeting.put(made);
@@ -198,6 +212,7 @@ impl Follower {
             _ => {
                 let mut version = self.open(&record)?;
                 version.kills = off;
+                version.meter = lock(&self.reporter).meter(&version);
                 Some(version)
             }
         };

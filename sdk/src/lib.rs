@@ -1,6 +1,6 @@
 //! The game SDK: memory-mapped rule images, pinned versions and in-process evaluation.
 //!
-//! The crate links no tokio, compiler or network code. [`Reader`] maps the version that the local agent
+//! The crate links no tokio or compiler, and opens no network connection. [`Reader`] maps the version that the local agent
 //! activated. [`Reader::tick`], called once a frame, costs two atomic loads when nothing changed and a
 //! pointer swap otherwise; a background thread loads, maps, warms and frees versions. [`Reader::pin`]
 //! returns a [`Version`], which stays consistent and mapped while it is held. [`Evaluator`] runs a
@@ -57,6 +57,13 @@
 //! [`Reader::open_within`] waits for an agent that starts later. [`Version::shipped`] reads a bundle file
 //! shipped with the game, and [`Reader::starting_with`] serves it until an agent activates a version.
 //!
+//! # Reports
+//! A reader's thread tells the agent how many evaluations succeeded and failed, which rules fired and what
+//! dropped, and gives it a sample of the inputs. Rollout gates, metrics and `cairn preview` use that. Counting
+//! needs no allocation, lock or system call; [`Evaluator::eval_raw`] is not counted. [`Reader::signal`] fails a
+//! canary for the game's own reasons. The environment variable `CAIRN_REPORT` is `all` (the default), `counts`
+//! or `off`.
+//!
 //! # Zones and shards
 //! A rule set can override a parameter by zone and shard. [`Reader::open_at`] and
 //! [`Version::open_at`] take a [`Scope`]. Values are resolved once, when a version is loaded, so
@@ -95,10 +102,15 @@ mod interpreter;
 pub mod kills;
 pub mod live;
 mod map;
+#[doc(hidden)]
+pub mod meter;
 mod outcome;
 mod pity;
 mod private;
 mod reader;
+#[doc(hidden)]
+pub mod report;
+mod reporter;
 mod rolling;
 mod runner;
 mod tables;
@@ -130,6 +142,8 @@ pub use map::ImageBytes;
 pub use outcome::{Emitted, EmittedRaw, LootRequest, Outcome};
 pub use pity::Pity;
 pub use reader::Reader;
+#[doc(hidden)]
+pub use reporter::name_sdk;
 pub use version::Version;
 
 /// The result type of this crate.

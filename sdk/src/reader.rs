@@ -3,15 +3,16 @@
 #![expect(clippy::disallowed_methods, reason = "a game waits for its agent in real time")]
 
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::mpsc::{self, Sender};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use cairn_bundle::scope::Scope;
 
 use crate::agent::Agent;
-use crate::follower::{Ask, Follower, Meeting, Ready};
+use crate::follower::{Ask, Follower, Meeting, Ready, lock};
 use crate::map::GenerationWord;
+use crate::reporter::Reporter;
 use crate::workshop::Workshop;
 use crate::{Error, Evaluator, Result, Version};
 
@@ -35,6 +36,9 @@ pub struct Reader {
     evaluator: Option<Evaluator>,
     workshop: Arc<Workshop>,
     meeting: Arc<Meeting>,
+    reporter: Arc<Mutex<Reporter>>,
+    /// Whether this reader has signalled a failure of `live`.
+    is_alarmed: bool,
     thread: Sender<Ask>,
 }
 
@@ -101,6 +105,8 @@ impl Reader {
 
     fn start(follower: Follower, live: Arc<Version>, ready: Option<Ready>) -> Result<Reader> {
         follower.listen();
+        let reporter = Arc::clone(&follower.reporter);
+        lock(&reporter).runs(&live);
         let (thread, asks) = mpsc::channel();
         let (workshop, meeting) = (Arc::clone(&follower.workshop), Arc::clone(&follower.meeting));
         let (channel, scope) = (follower.channel.clone(), follower.scope.clone());
@@ -111,7 +117,19 @@ impl Reader {
         let asked = ready.as_ref().map_or(0, |ready| ready.at);
         let word = ready.map(|ready| ready.word);
         let evaluator = None;
-        Ok(Reader { channel, scope, word, asked, live, evaluator, workshop, meeting, thread })
+        Ok(Reader {
+            channel,
+            scope,
+            word,
+            asked,
+            live,
+            evaluator,
+            workshop,
+            meeting,
+            reporter,
+            is_alarmed: false,
+            thread,
+        })
     }
 
     /// Polls for a new version; call it about once a frame. Returns `true` if [`Reader::pin`] now
@@ -140,7 +158,8 @@ impl Reader {
         let before = std::mem::replace(&mut self.live, version);
         // Unmapping costs as much as mapping: neither belongs into a frame.
         let evaluator = std::mem::replace(&mut self.evaluator, evaluator);
-        self.ask(Ask::Free(before, evaluator));
+        self.is_alarmed &= before.digest == self.live.digest;
+        self.ask(Ask::Switched { now: self.pin(), before, evaluator });
         (self.word, self.asked) = (Some(word), at);
         Ok(true)
     }
@@ -170,6 +189,18 @@ impl Reader {
         self.evaluator.as_mut().ok_or_else(no_evaluator)
     }
 
+    /// Reports the game's own verdict on the pinned version. A failure (`ok` is false) fails this host's canary
+    /// in a staged rollout, with `reason`. It lasts until this reader signals `ok` or another version is live,
+    /// even if the game exits; other readers cannot clear it.
+    ///
+    /// A call that repeats the verdict costs one comparison. A changed one is sent at once, without waiting for
+    /// the agent, and again after the agent restarts.
+    pub fn signal(&mut self, ok: bool, reason: &str) {
+        if std::mem::replace(&mut self.is_alarmed, !ok) == ok {
+            lock(&self.reporter).signal((!ok).then_some((self.live.digest, reason)));
+        }
+    }
+
     /// Whether the agent is running, its run id, and how stale the rules may be.
     #[must_use]
     pub fn agent(&self) -> Agent {
@@ -196,6 +227,7 @@ fn follower(state: &Path, channel: &str, scope: Scope) -> Follower {
         scope,
         workshop: Arc::new(Workshop::new(state.to_owned())),
         meeting: Arc::default(),
+        reporter: Arc::new(Mutex::new(Reporter::new(state, channel))),
         seen: None,
         live: None,
     }

@@ -89,10 +89,17 @@ impl Version {
         &'a self,
         roll: &Roll<'_>,
         pity: &mut Pity,
-        falls: impl FnMut(Drop<'a>),
+        mut take: impl FnMut(Drop<'a>),
     ) -> Result<()> {
         pity.check(self)?;
         let misses = pity.misses.counts_mut();
+        let meter = self.meter.as_deref();
+        let falls = |drop: Drop<'a>| {
+            if let Some(meter) = meter {
+                meter.dropped(&drop);
+            }
+            take(drop);
+        };
         Ok(match self.loot() {
             Some(tables) => loot::roll_each(&tables, roll, misses, falls),
             None => loot::roll_each(&Indexed(self.image()), roll, misses, falls),

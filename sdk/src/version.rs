@@ -18,6 +18,7 @@ use cairn_bundle::upload::{UPLOAD_BYTES_MAX, Upload};
 use cairn_bundle::value::Value;
 use cairn_merkle::Digest;
 
+use crate::meter::Meter;
 use crate::tables::Loot;
 use crate::{Error, ImageBytes, Kills, Result};
 
@@ -44,6 +45,8 @@ pub struct Version {
     schema: OnceLock<Digest>,
     schedules: Arc<OnceLock<Schedules>>,
     pub(crate) kills: Kills,
+    /// Present if a reader reports on this version.
+    pub(crate) meter: Option<Arc<Meter>>,
 }
 
 /// The timers' schedules, parsed once for all contexts.
@@ -119,6 +122,7 @@ impl Version {
             schema,
             schedules: Arc::default(),
             kills: Kills::default(),
+            meter: None,
         })
     }
 
@@ -158,6 +162,7 @@ impl Version {
             schema: self.schema.clone(),
             schedules: Arc::clone(&self.schedules),
             kills,
+            meter: self.meter.clone(),
         }
     }
 
@@ -171,6 +176,13 @@ impl Version {
     #[must_use]
     pub fn image(&self) -> &Image<ImageBytes> {
         &self.image
+    }
+
+    /// A meter for this version, with nothing counted.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn new_meter(&self, is_sampling: bool) -> Meter {
+        Meter::new(Arc::clone(&self.image), self.fragments(), is_sampling)
     }
 
     /// The schema hash. It equals the constant written by `cairn codegen` unless the code was
@@ -265,7 +277,7 @@ impl Version {
     /// `Unknown`.
     pub fn trigger(&self, name: &str) -> Result<On> {
         let trigger = self.image.trigger_named(name).map(|trigger| On::Trigger(trigger.index));
-        trigger.ok_or_else(|| self.unknown("trigger", name))
+        trigger.ok_or_else(|| self.refused(None, self.unknown("trigger", name)))
     }
 
     /// Index of a timer by name.
@@ -276,7 +288,7 @@ impl Version {
         (0..self.image.timer_count() as u16)
             .find(|index| self.image.timer_name(*index) == Some(name))
             .map(On::Timer)
-            .ok_or_else(|| self.unknown("timer", name))
+            .ok_or_else(|| self.refused(None, self.unknown("timer", name)))
     }
 
     /// Which timers are active at an instant, in slot order, into what a context keeps.
@@ -324,6 +336,13 @@ impl Version {
     #[must_use]
     pub fn unconditional(&self, table: u16) -> u64 {
         self.tables.get(usize::from(table)).map_or(0, |table| table.unconditional)
+    }
+
+    /// Counts an error that keeps the game from evaluating, and returns it.
+    #[cold]
+    pub(crate) fn refused(&self, on: Option<On>, error: Error) -> Error {
+        self.meter.iter().for_each(|meter| meter.failed(on, &error));
+        error
     }
 
     pub(crate) fn unknown(&self, what: &'static str, name: &str) -> Error {

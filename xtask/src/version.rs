@@ -9,13 +9,15 @@ use crate::step::{cargo, root, run};
 pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Each file that holds the number, with the text around it. `{}` stands for the number.
-const COPIES: [(&str, &[&str]); 12] = [
+const COPIES: [(&str, &[&str]); 14] = [
     ("Cargo.toml", &["\nversion = \"{}\"", "{ version = \"{}\", path"]),
     ("helm/cairn/Chart.yaml", &["\nversion: {}\n", "appVersion: {}\n"]),
     ("helm/game/Chart.yaml", &["\nversion: {}\n", "    version: {}\n"]),
     ("examples/kubernetes/agones-daemonset.yaml", &["/cairn:{}"]),
     ("examples/kubernetes/agones-sidecar.yaml", &["/cairn:{}"]),
     ("examples/kubernetes/game-on-daemonset.yaml", &["/cairn:{}"]),
+    ("sdk/go/report.go", &["\"go {}\""]),
+    ("sdk/node/src/link.ts", &["\"node {}\""]),
     ("sdk/node/package.json", &["\"version\": \"{}\""]),
     (
         "sdk/node/package-lock.json",

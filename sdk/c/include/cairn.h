@@ -479,6 +479,15 @@ enum cairn_status cairn_tick(struct cairn_rules *rules,
                              bool *changed);
 
 /**
+ * Reports the game's own verdict on the handle's version. A failure (`ok` is false) fails this host's
+ * canary in a staged rollout, with `reason`, which may be null. It lasts until this handle signals `ok` or
+ * another version is live. The call never waits for the agent.
+ */
+enum cairn_status cairn_signal(struct cairn_rules *rules,
+                               bool ok,
+                               const char *reason);
+
+/**
  * Reports the handle's version, whether the agent is running, and how stale the rules may be.
  */
 enum cairn_status cairn_live(struct cairn_rules *rules, struct cairn_version *version);

@@ -124,6 +124,26 @@ pub unsafe extern "C" fn cairn_tick(rules: *mut cairn_rules, changed: *mut bool)
     })
 }
 
+/// Reports the game's own verdict on the handle's version. A failure (`ok` is false) fails this host's
+/// canary in a staged rollout, with `reason`, which may be null. It lasts until this handle signals `ok` or
+/// another version is live. The call never waits for the agent.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn cairn_signal(
+    rules: *mut cairn_rules,
+    ok: bool,
+    reason: *const c_char,
+) -> cairn_status {
+    call(|| {
+        // SAFETY: The game gives a text that ends with a zero, or null.
+        let reason = unsafe { given::optional(reason, "the reason") };
+        // An alarm matters more than the encoding of its reason.
+        let reason = reason.unwrap_or("a reason that is not UTF-8");
+        // SAFETY: The game gives a handle of its own.
+        unsafe { handle(rules) }?.signal(ok, reason);
+        Ok(())
+    })
+}
+
 /// Reports the handle's version, whether the agent is running, and how stale the rules may be.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_live(

@@ -48,6 +48,7 @@ impl Rules {
         let scope = Scope::new(named(zone).as_deref(), named(shard).as_deref())
             .map_err(|error| Failure::refused(error.to_string()))?;
         let state = Path::new(state);
+        cairn_sdk::name_sdk("libcairn");
         let mut reader = match bundle {
             "" => Reader::open_at(state, channel, scope)?,
             bundle => {
@@ -89,6 +90,10 @@ impl Rules {
         self.contexts.resize_with(self.version.image().trigger_count(), || None);
         self.pity = Pity::new(&self.version);
         self.hashes = None;
+    }
+
+    pub(crate) fn signal(&mut self, ok: bool, reason: &str) {
+        self.reader.signal(ok, reason);
     }
 
     pub(crate) fn live(&mut self) -> cairn_version {
@@ -167,14 +172,11 @@ impl Rules {
     /// Runs the rules on the bytes of a context of generated code.
     pub(crate) fn eval(&mut self, bytes: &[u8]) -> Result<cairn_answer> {
         let trigger = ContextView::new(bytes, 0).map_or(0, |view| view.trigger());
-        let place = usize::try_from(trigger).ok().and_then(|at| self.contexts.get_mut(at));
-        let Some(place) = place else {
-            return Err(self.unknown("trigger", &trigger.to_string()));
-        };
-        let context = match place {
+        // No version has that many triggers, so creating the context fails.
+        let (trigger, mut unknown) = (u16::try_from(trigger).unwrap_or(u16::MAX), None);
+        let context = match self.contexts.get_mut(usize::from(trigger)).unwrap_or(&mut unknown) {
             Some(context) => context,
-            // There are as many as the version has triggers, which `u16` counts.
-            None => place.insert(Context::new(&self.version, On::Trigger(trigger as u16))?),
+            place => place.insert(Context::new(&self.version, On::Trigger(trigger))?),
         };
         self.reader.evaluator()?.eval(context.load(bytes)?, &mut self.outcome)?;
         self.answered()

@@ -1,5 +1,6 @@
 import * as http from "node:http";
 import * as https from "node:https";
+import { basename } from "node:path";
 import type { Duplex } from "node:stream";
 
 import { Parts } from "./content.js";
@@ -7,6 +8,8 @@ import type { Options } from "./rules.js";
 import { type About, Version } from "./version.js";
 
 const PROTOCOL = "cairn/1";
+/** This package's name in `cairn status`. */
+const SDK = "node 0.5.0";
 const VERSION = 16;
 const REFUSED = 19;
 const PIECE = 20;
@@ -98,15 +101,20 @@ export class Link {
         reject(new Broken("the connection to the agent ended"));
         return;
       }
-      const head = Buffer.alloc(HEAD_BYTES);
-      head.writeUInt32LE(
-        parts.reduce((sum, part) => sum + part.length, 0),
-        0,
-      );
-      head.writeUInt32LE(kind, 4);
       this.#waiting.push({ resolve, reject });
-      this.socket.write(Buffer.concat([head, ...parts]));
+      this.send(kind, parts);
     });
+  }
+
+  /** Sends a frame without waiting for a response. */
+  send(kind: number, parts: readonly Uint8Array[]): void {
+    const head = Buffer.alloc(HEAD_BYTES);
+    head.writeUInt32LE(
+      parts.reduce((sum, part) => sum + part.length, 0),
+      0,
+    );
+    head.writeUInt32LE(kind, 4);
+    this.socket.write(Buffer.concat([head, ...parts]));
   }
 
   #read(data: Buffer): void {
@@ -157,7 +165,6 @@ export class Link {
 
 /** Turns a request into a connection for frames. */
 function upgrade(options: Options, timeoutMs: number): Promise<{ socket: Duplex; head: Buffer }> {
-  const address = options.address ?? process.env["CAIRN_ADDR"] ?? "http://127.0.0.1:7600";
   const query = new URLSearchParams();
   for (const name of ["channel", "zone", "shard"] as const) {
     const value = options[name];
@@ -165,40 +172,81 @@ function upgrade(options: Options, timeoutMs: number): Promise<{ socket: Duplex;
       query.set(name, value);
     }
   }
-  const headers: Record<string, string> = { connection: "Upgrade", upgrade: PROTOCOL };
-  headers["cairn-content"] = options.content?.join(",") ?? "*";
-  if (options.token !== undefined) {
-    headers["authorization"] = `Bearer ${options.token}`;
-  }
-  const path = `/v1/socket?${query.toString()}`;
-  const request = address.startsWith("unix:")
-    ? http.request({ socketPath: address.slice("unix:".length), path, headers })
-    : address.startsWith("https:")
-      ? https.request(new URL(path, address), { headers, ...(options.ca && { ca: options.ca }) })
-      : http.request(new URL(path, address), { headers });
+  const headers = {
+    connection: "Upgrade",
+    upgrade: PROTOCOL,
+    "cairn-content": options.content?.join(",") ?? "*",
+    "cairn-sdk": SDK,
+    "cairn-program": encodeURIComponent(basename(process.argv[1] ?? "node")),
+  };
   return new Promise((resolve, reject) => {
-    const late = setTimeout(() => {
-      request.destroy(new Error(`no answer from ${address} within ${String(timeoutMs)} ms`));
-    }, timeoutMs);
-    request.on("close", () => {
-      clearTimeout(late);
-    });
+    const request = begin(options, "GET", `/v1/socket?${query.toString()}`, headers, timeoutMs);
     request.on("error", reject);
     request.on("upgrade", (_, socket, head) => {
-      clearTimeout(late);
       resolve({ socket, head });
     });
     request.on("response", (response) => {
-      const parts: Buffer[] = [];
-      response.on("data", (part: Buffer) => parts.push(part));
-      response.on("end", () => {
-        const text = Buffer.concat(parts).toString();
-        const detail = `the agent responded with ${String(response.statusCode)}: ${text}`;
-        // An answer of something else than an agent has no more to say.
-        const isProblem = response.headers["content-type"] === "application/problem+json";
-        reject(new Problem(isProblem ? (JSON.parse(text) as object) : { detail }));
-      });
+      refuse(response, reject);
     });
     request.end();
+  });
+}
+
+/** Sends a JSON body, and waits for success. */
+export function post(options: Options, path: string, body: object, timeoutMs: number): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const request = begin(options, "POST", path, { connection: "close" }, timeoutMs);
+    request.on("error", reject);
+    request.on("response", (response) => {
+      if (response.statusCode === 200) {
+        response.resume();
+        resolve();
+      } else {
+        refuse(response, reject);
+      }
+    });
+    request.end(JSON.stringify(body));
+  });
+}
+
+/** Begins a request to the agent, which fails unless it ends or is upgraded in time. */
+function begin(
+  options: Options,
+  method: string,
+  path: string,
+  headers: Record<string, string>,
+  timeoutMs: number,
+): http.ClientRequest {
+  const address = options.address ?? process.env["CAIRN_ADDR"] ?? "http://127.0.0.1:7600";
+  if (options.token !== undefined) {
+    headers["authorization"] = `Bearer ${options.token}`;
+  }
+  const request = address.startsWith("unix:")
+    ? http.request({ socketPath: address.slice("unix:".length), method, path, headers })
+    : address.startsWith("https:")
+      ? https.request(new URL(path, address), { method, headers, ...(options.ca && { ca: options.ca }) })
+      : http.request(new URL(path, address), { method, headers });
+  const late = setTimeout(() => {
+    request.destroy(new Error(`no answer from ${address} within ${String(timeoutMs)} ms`));
+  }, timeoutMs);
+  for (const event of ["close", "upgrade"]) {
+    request.on(event, () => {
+      clearTimeout(late);
+    });
+  }
+  return request;
+}
+
+/** Rejects with the problem that an error response describes. */
+function refuse(response: http.IncomingMessage, reject: (error: Error) => void): void {
+  const parts: Buffer[] = [];
+  response.on("data", (part: Buffer) => parts.push(part));
+  response.on("error", reject);
+  response.on("end", () => {
+    const text = Buffer.concat(parts).toString();
+    const detail = `the agent responded with ${String(response.statusCode)}: ${text}`;
+    // An answer of something else than an agent has no more to say.
+    const isProblem = response.headers["content-type"] === "application/problem+json";
+    reject(new Problem(isProblem ? (JSON.parse(text) as object) : { detail }));
   });
 }

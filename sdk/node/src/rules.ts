@@ -1,10 +1,13 @@
+import { randomUUID } from "node:crypto";
+
 import { type Answer, answers, type Rolled, rolled } from "./answer.js";
-import { Broken, Link, type Reply } from "./link.js";
+import { Broken, Link, post, type Reply } from "./link.js";
 import { type Asked, type Misses, missesOf, named, pack, packSeed } from "./question.js";
 import type { Version } from "./version.js";
 
 const EVALUATE = 1;
 const ROLL = 2;
+const FAILED = 3;
 const TIMEOUT_MS = 5_000;
 /** Pause before the agent is tried again; it doubles up to the second. */
 const RETRY_MS = 50;
@@ -68,6 +71,12 @@ export class Rules {
   readonly #waiting: (() => void)[] = [];
   readonly #listeners = new Set<(version: Version) => void>();
   readonly #timeoutMs: number;
+  /** Distinguishes the signals of these rules from those of other games. */
+  readonly #game = randomUUID();
+  /** The reason of the failure that was signalled for the live version. */
+  #alarm: string | undefined;
+  /** The last signal. The next one waits for it, so that they arrive in order. */
+  #signalled: Promise<unknown> = Promise.resolve();
 
   /** @internal */
   constructor(readonly options: Options) {
@@ -108,7 +117,7 @@ export class Rules {
   async eval(...asked: readonly Asked[]): Promise<Answer[]> {
     for (;;) {
       const laidFor = this.version;
-      const reply = await this.#ask(EVALUATE, () => asked.flatMap((one) => pack(one, laidFor)));
+      const reply = await this.#ask(EVALUATE, () => this.#pack(asked, laidFor));
       const all = answers(reply, asked);
       // Another version with other fields came in between: names are laid out anew.
       if (reply.version === laidFor || !all.some(({ error }) => error?.code === "bad-context")) {
@@ -132,11 +141,47 @@ export class Rules {
     return rolled(reply, misses);
   }
 
+  /**
+   * Reports the game's own verdict on the live version. A failure fails this host's canary in a staged rollout.
+   * It lasts until these rules signal `ok` or another version is live, and is sent again after the agent
+   * restarts. On another machine, the token needs the publisher role.
+   */
+  signal(ok: boolean, reason = ""): Promise<void> {
+    const { channel, version, reports } = this.version.about;
+    const body = { ok, reason: reason.trim() || "no reason given", version, ...(reports && { game: this.#game }) };
+    this.#alarm = ok ? undefined : reason;
+    const path = `/v1/signals?channel=${encodeURIComponent(channel)}`;
+    const sent = this.#signalled.then(() => post(this.options, path, body, this.#timeoutMs));
+    // The caller gets the error.
+    this.#signalled = sent.catch(() => undefined);
+    return sent;
+  }
+
+  /** Encodes a batch. If that fails, it tells the agent, so that its gates count the errors. */
+  #pack(asked: readonly Asked[], version: Version): Uint8Array[] {
+    return asked.flatMap((one) => {
+      try {
+        return pack(one, version);
+      } catch (error) {
+        if (version === this.#version && version.about.reports === true) {
+          const count = new Uint8Array(4);
+          new DataView(count.buffer).setUint32(0, asked.length, true);
+          const message = error instanceof Error ? error.message : String(error);
+          this.#link?.send(FAILED, [count, ...named("on" in one ? one.on : ""), ...named(message)]);
+        }
+        throw error;
+      }
+    });
+  }
+
   /** @internal */
   async connect(): Promise<void> {
     const tell = (version: Version): void => {
       const before = this.#version;
       this.#version = version;
+      if (before?.about.digest !== version.about.digest) {
+        this.#alarm = undefined;
+      }
       if (before?.isSame(version) === false) {
         this.#listeners.forEach((listener) => {
           listener(version);
@@ -158,6 +203,10 @@ export class Rules {
     } else {
       this.#link = link;
       this.#wake();
+      if (this.#alarm !== undefined) {
+        // If the agent is gone again, the next connection repeats it.
+        this.signal(false, this.#alarm).catch(() => undefined);
+      }
     }
   }
 

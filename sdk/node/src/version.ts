@@ -33,6 +33,8 @@ export interface About {
   readonly off: readonly string[];
   /** Absent if the agent is older than 0.5. @internal */
   readonly content?: Catalog;
+  /** Whether the agent takes reports of failures, and signals per game. @internal */
+  readonly reports?: boolean;
   readonly params: readonly (Slot & { readonly raw: string })[];
   readonly enums: readonly { readonly values: readonly string[] }[];
   readonly symbols: readonly string[];

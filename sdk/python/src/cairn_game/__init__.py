@@ -214,6 +214,15 @@ class Rules:
             _check(_native.library.cairn_tick(self._handle, _native.byref(changed)))
         return changed.value
 
+    def signal(self, ok: bool, reason: str = "") -> None:
+        """Report the game's own verdict on the version in effect.
+
+        A failure fails this host's canary, and lasts until this handle signals success or
+        another version is live.
+        """
+        with self._lock:
+            _check(_native.library.cairn_signal(self._handle, ok, reason.encode(errors="replace")))
+
     def live(self) -> Live:
         """Return the version in effect, the agent's liveness and the staleness of the rules."""
         live = _native.Version()

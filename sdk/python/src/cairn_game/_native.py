@@ -242,6 +242,7 @@ def _load() -> CDLL:
     functions = {
         "cairn_open": (text, text, text, text, text, POINTER(Handle)),
         "cairn_tick": (Handle, POINTER(c_bool)),
+        "cairn_signal": (Handle, c_bool, text),
         "cairn_live": (Handle, POINTER(Version)),
         "cairn_param": (Handle, text, POINTER(Value)),
         "cairn_begin": (Handle, text, c_int64, c_uint64, c_uint64),

@@ -1,0 +1,135 @@
+package cairn
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+)
+
+// sdk is this package's name in `cairn status`.
+const sdk = "go 0.5.0"
+
+// signal is the body of POST /v1/signals.
+type signal struct {
+	OK      bool   `json:"ok"`
+	Reason  string `json:"reason"`
+	Version string `json:"version"`
+	Game    string `json:"game,omitempty"`
+}
+
+// identify names the program and the SDK in the request that opens a connection.
+func identify(header http.Header) {
+	header.Set("Cairn-SDK", sdk)
+	if len(os.Args) > 0 {
+		header.Set("Cairn-Program", url.PathEscape(filepath.Base(os.Args[0])))
+	}
+}
+
+func newGameID() (string, error) {
+	var id [8]byte
+	_, err := rand.Read(id[:])
+	return hex.EncodeToString(id[:]), err
+}
+
+// Signal reports the game's own verdict on the live version. A failure (ok is false) fails this host's canary in
+// a staged rollout. It lasts until these Rules signal ok or another version is live, and is sent again after the
+// agent restarts. On another machine, the token needs the publisher role.
+func (rules *Rules) Signal(ctx context.Context, ok bool, reason string) error {
+	rules.signalling.Lock()
+	defer rules.signalling.Unlock()
+	version := rules.Version()
+	if reason == "" {
+		reason = "no reason given"
+	}
+	verdict := signal{OK: ok, Reason: reason, Version: version.Version}
+	if version.about.Reports {
+		verdict.Game = rules.game
+	}
+	rules.mutex.Lock()
+	rules.alarm = nil
+	if !ok {
+		rules.alarm = &verdict
+	}
+	rules.mutex.Unlock()
+	return rules.post(ctx, verdict)
+}
+
+// repeatAlarm sends the standing alarm to an agent that may have lost it.
+func (rules *Rules) repeatAlarm() {
+	rules.signalling.Lock()
+	defer rules.signalling.Unlock()
+	rules.mutex.Lock()
+	alarm := rules.alarm
+	rules.mutex.Unlock()
+	if alarm != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), silenceMax)
+		defer cancel()
+		// If the agent is gone again, the next connection repeats it.
+		_ = rules.post(ctx, *alarm)
+	}
+}
+
+func (rules *Rules) post(ctx context.Context, verdict signal) error {
+	body, err := json.Marshal(verdict)
+	if err != nil {
+		return err
+	}
+	conn, host, err := connect(ctx, rules.options)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		<-ctx.Done()
+		_ = conn.Close()
+	}()
+	target := "http://" + host + "/v1/signals?channel=" + url.QueryEscape(rules.Version().Channel)
+	request, err := http.NewRequest(http.MethodPost, target, bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	if rules.options.Token != "" {
+		request.Header.Set("Authorization", "Bearer "+rules.options.Token)
+	}
+	if err = request.Write(conn); err != nil {
+		return err
+	}
+	response, err := http.ReadResponse(bufio.NewReader(conn), request)
+	if err != nil {
+		return err
+	}
+	if response.StatusCode != http.StatusOK {
+		return problemOf(response)
+	}
+	return response.Body.Close()
+}
+
+// failed tells the agent of a batch that could not be encoded for a version, so that its gates count it.
+func (rules *Rules) failed(ctx context.Context, version *Version, contexts []Context, cause error) {
+	rules.mutex.Lock()
+	link, isCurrent := rules.link, rules.version == version
+	rules.mutex.Unlock()
+	if link == nil || !isCurrent || !version.about.Reports {
+		return
+	}
+	trigger := ""
+	for _, one := range contexts {
+		if question, ok := one.(Question); ok && trigger == "" {
+			if _, err := question.pack(version); err != nil {
+				trigger = question.On
+			}
+		}
+	}
+	body := appendText(appendText(appendUint32(nil, uint32(len(contexts))), trigger), cause.Error())
+	link.writing.Lock()
+	defer link.writing.Unlock()
+	link.write(ctx, kindFailed, body)
+}

@@ -1,0 +1,258 @@
+//! The counters of one version, and their conversion into batches.
+//!
+//! This module is public only for the agent, and can change in any release.
+
+mod lane;
+
+use std::sync::atomic::Ordering::{Acquire, Relaxed};
+use std::sync::atomic::{AtomicU64, fence};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use cairn_bundle::context::ContextView;
+use cairn_bundle::image::Image;
+use cairn_bundle::ir::{On, Type};
+use cairn_bundle::loot::{Drop, Gives};
+use cairn_bundle::meta::FragmentMeta;
+use cairn_bundle::scope::Scope;
+use cairn_bundle::value::Value;
+
+pub use self::lane::Recorder;
+use self::lane::{Lane, Layout, Sampled, counters};
+use crate::ImageBytes;
+use crate::report::{BODY_BYTES_MAX, Batch, Count, Field, INPUT_BYTES_MAX, Input, TEXT_CHARS_MAX};
+
+/// The counts and inputs in one batch. The rest of a frame is for the game's names and two messages.
+const BATCH_BYTES_MAX: usize = BODY_BYTES_MAX - (4 << 10);
+
+/// Counts what happens on one version, from any number of threads.
+pub struct Meter {
+    image: Arc<Image<ImageBytes>>,
+    layout: Layout,
+    /// The number of triggers and timers.
+    first_rule: usize,
+    rules: Vec<String>,
+    is_sampling: bool,
+    /// Each with its counts as of the last collection. There are as many as evaluators have existed at once.
+    lanes: Mutex<Vec<(Arc<Lane>, Vec<u64>)>>,
+    /// By trigger and timer, and one more for unknown ones.
+    errors: Box<[AtomicU64]>,
+    error: Mutex<Option<String>>,
+    /// By table, where its entries begin in `drops`.
+    first_entry: Box<[usize]>,
+    drops: Box<[AtomicU64]>,
+}
+
+impl std::fmt::Debug for Meter {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Meter").finish_non_exhaustive()
+    }
+}
+
+/// The start of each run if runs of these lengths follow each other from `first`, and the end of the last.
+fn offsets(first: usize, lengths: impl Iterator<Item = usize>) -> (Box<[usize]>, usize) {
+    let mut end = first;
+    let starts = lengths.map(|length| {
+        end += length;
+        end - length
+    });
+    (starts.collect(), end)
+}
+
+impl Meter {
+    pub(crate) fn new(
+        image: Arc<Image<ImageBytes>>,
+        fragments: &[FragmentMeta],
+        is_sampling: bool,
+    ) -> Meter {
+        let first_rule = image.trigger_count() + image.timer_count();
+        let (starts, counters_count) =
+            offsets(first_rule, fragments.iter().map(|one| one.rules.len()));
+        let tables = (0..=u16::MAX).map_while(|index| image.table(index));
+        let (first_entry, entries_count) = offsets(0, tables.map(|table| table.entry_count));
+        Meter {
+            layout: Layout {
+                first_timer: image.trigger_count(),
+                first_rule: starts,
+                counters_count,
+            },
+            first_rule,
+            rules: fragments
+                .iter()
+                .flat_map(|one| &one.rules)
+                .map(|one| one.name.clone())
+                .collect(),
+            is_sampling,
+            lanes: Mutex::default(),
+            errors: counters(first_rule + 1),
+            error: Mutex::default(),
+            first_entry,
+            drops: counters(entries_count),
+            image,
+        }
+    }
+
+    /// A recorder for one evaluator. It takes over the lane of one that was dropped.
+    #[must_use]
+    pub fn recorder(&self, scope: &Scope) -> Recorder {
+        let mut lanes = self.lanes.lock().unwrap_or_else(PoisonError::into_inner);
+        let free = lanes.iter().position(|(lane, _)| Arc::strong_count(lane) == 1);
+        // The previous writer's stores precede the release of its reference.
+        fence(Acquire);
+        let index = free.unwrap_or_else(|| {
+            let lane = Lane::new(self.layout.clone(), self.is_sampling);
+            lanes.push((Arc::new(lane), vec![0; self.layout.counters_count]));
+            lanes.len() - 1
+        });
+        Recorder::new(Arc::clone(&lanes[index].0), scope)
+    }
+
+    /// Counts a drop.
+    #[inline]
+    pub fn dropped(&self, drop: &Drop<'_>) {
+        let first = self.first_entry.get(usize::from(drop.table));
+        if let Some(count) = first.and_then(|first| self.drops.get(first + usize::from(drop.entry)))
+        {
+            count.fetch_add(1, Relaxed);
+        }
+    }
+
+    /// Counts an error. It never waits, and formats at most one message between two collections.
+    #[cold]
+    pub fn failed(&self, on: Option<On>, error: &dyn std::fmt::Display) {
+        let is_known = |on: &On| self.on(self.layout.slot(*on)) == Some(*on);
+        let slot = on.filter(is_known).map_or(self.first_rule, |on| self.layout.slot(on));
+        if let Ok(mut first) = self.error.try_lock() {
+            first.get_or_insert_with(|| error.to_string().chars().take(TEXT_CHARS_MAX).collect());
+        }
+        self.errors[slot].fetch_add(1, Relaxed);
+    }
+
+    /// Takes what was counted and sampled since the last call, in batches that each fit a frame.
+    #[must_use]
+    pub fn collect(&self) -> Vec<Batch> {
+        let (mut risen, mut sampled) = (vec![0; self.layout.counters_count], Vec::new());
+        for (lane, before) in &mut *self.lanes.lock().unwrap_or_else(PoisonError::into_inner) {
+            let mut evaluations = 0;
+            for (slot, (count, before)) in lane.counts.iter().zip(before).enumerate() {
+                let count = count.load(Relaxed);
+                let more = count.wrapping_sub(std::mem::replace(before, count));
+                risen[slot] += more;
+                evaluations += if slot < self.first_rule { more } else { 0 };
+            }
+            sampled.extend(lane.drain(evaluations));
+        }
+        let risen = risen.into_iter().enumerate().filter(|(_, count)| *count > 0);
+        let evaluated = risen.map(|(slot, count)| match slot.checked_sub(self.first_rule) {
+            Some(rule) => (Count::FIRES, self.rules[rule].clone(), count),
+            None => (Count::EVALUATIONS, self.trigger(slot), count),
+        });
+        let errors =
+            taken(&self.errors).map(|(slot, count)| (Count::ERRORS, self.trigger(slot), count));
+        let drops = taken(&self.drops).map(|(at, count)| (Count::DROPS, self.item(at), count));
+        let mut batches = Batches { digest: self.image.bundle(), all: Vec::new(), room_bytes: 0 };
+        for (kind, name, count) in errors.chain(evaluated).chain(drops) {
+            let count = u32::try_from(count).unwrap_or(u32::MAX);
+            batches.with_room(name.len()).counts.push(Count { kind, name, count });
+        }
+        let inputs = sampled.iter().filter_map(|one| self.input(one)).map(|input| input.encode());
+        for input in inputs.filter(|input| input.len() <= INPUT_BYTES_MAX) {
+            batches.with_room(input.len()).inputs.push(input);
+        }
+        if let Some(first) = batches.all.first_mut() {
+            first.error = self.error.lock().unwrap_or_else(PoisonError::into_inner).take();
+        }
+        batches.all
+    }
+
+    fn on(&self, slot: usize) -> Option<On> {
+        match slot.checked_sub(self.layout.first_timer) {
+            None => Some(On::Trigger(slot as u16)),
+            Some(timer) => (slot < self.first_rule).then_some(On::Timer(timer as u16)),
+        }
+    }
+
+    fn trigger(&self, slot: usize) -> String {
+        let name = self.on(slot).and_then(|on| match on {
+            On::Trigger(index) => Some(self.image.trigger(index)?.name.to_owned()),
+            On::Timer(index) => Some(format!("timer.{}", self.image.timer_name(index)?)),
+        });
+        name.unwrap_or_default()
+    }
+
+    /// `TABLE/ITEM` for an index into `drops`.
+    fn item(&self, index: usize) -> String {
+        let table = self.first_entry.partition_point(|first| *first <= index) - 1;
+        let entry = self.image.entries(table as u16).nth(index - self.first_entry[table]);
+        match (self.image.table(table as u16), entry.map(|entry| entry.entry.gives)) {
+            (Some(table), Some(Gives::Item(item))) => format!("{}/{item}", table.name),
+            _ => String::new(),
+        }
+    }
+
+    fn input(&self, sampled: &Sampled) -> Option<Input> {
+        let (image, view) = (&*self.image, ContextView::new(&sampled.context, 0)?);
+        let (zone, shard) = std::str::from_utf8(&sampled.place).ok()?.split_once('\0')?;
+        let mut fields = Vec::new();
+        if let On::Trigger(trigger) = self.on(sampled.slot)? {
+            for (slot, field) in image.fields(trigger).enumerate() {
+                let (ty, raw) = (field.slot.ty, view.slot(slot));
+                let shown = || Value::from_raw(ty, raw, image).to_string();
+                let value = match ty {
+                    Type::Bool => Field::Bool(raw != 0),
+                    Type::Int | Type::Instant => Field::Number(raw.to_string()),
+                    Type::Decimal => Field::Number(shown()),
+                    Type::Duration | Type::Enum(_) | Type::Symbol => Field::Text(shown()),
+                };
+                fields.push((field.name.to_owned(), value));
+            }
+        }
+        let (first_counter, first_timer) = (fields.len(), fields.len() + image.counter_count());
+        let counters = (0..image.counter_count()).filter_map(|index| {
+            let count = u64::try_from(view.slot(first_counter + index)).ok().filter(|n| *n > 0)?;
+            Some((image.counter_limit(index as u16)?.0.to_owned(), count))
+        });
+        let timers = (0..image.timer_count()).filter(|index| view.sets_timer(*index));
+        let timers = timers.filter_map(|index| {
+            Some((image.timer_name(index as u16)?.to_owned(), view.slot(first_timer + index) != 0))
+        });
+        Some(Input {
+            trigger: self.trigger(sampled.slot),
+            seed: view.seed(),
+            player: view.player(),
+            now_ms: view.now_ms(),
+            zone: zone.to_owned(),
+            shard: shard.to_owned(),
+            counters: counters.collect(),
+            timers: timers.collect(),
+            fields,
+        })
+    }
+}
+
+/// Resets the counters that are not 0, and returns their indices and values.
+fn taken(counters: &[AtomicU64]) -> impl Iterator<Item = (usize, u64)> {
+    let risen = counters.iter().enumerate().filter(|(_, count)| count.load(Relaxed) > 0);
+    risen.map(|(index, count)| (index, count.swap(0, Relaxed)))
+}
+
+struct Batches {
+    digest: cairn_merkle::Digest,
+    all: Vec<Batch>,
+    /// What the last one can still take.
+    room_bytes: usize,
+}
+
+impl Batches {
+    /// The batch for an element with a text or an input of this length.
+    fn with_room(&mut self, length: usize) -> &mut Batch {
+        // Its kind, its length and its count.
+        let bytes = length + 10;
+        if bytes > self.room_bytes {
+            self.all.push(Batch { digest: self.digest, ..Batch::default() });
+            self.room_bytes = BATCH_BYTES_MAX;
+        }
+        self.room_bytes -= bytes;
+        let last = self.all.len() - 1;
+        &mut self.all[last]
+    }
+}

@@ -1,0 +1,236 @@
+//! The reports that a game sends to its agent: what it evaluated, what failed, and a sample of its inputs.
+//!
+//! This module is public only for the agent, and its Rust API can change in any release. The bytes cannot: an
+//! agent reads the reports of every earlier SDK.
+//!
+//! A reader's thread writes frames to the Unix socket at [`socket_path`], and the agent never writes back. A
+//! frame is its length (`u32`, little-endian), [`FORMAT`], and a [`Report`] in postcard. Later releases may
+//! append fields, add kinds of counts, and send other formats, all of which an agent skips. Reports name
+//! everything, so the agent does not need the version that a game runs.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use cairn_merkle::Digest;
+use serde::{Deserialize, Serialize};
+
+/// The first byte of a frame's body.
+pub const FORMAT: u8 = 1;
+/// The longest body. An agent closes a connection that announces more.
+pub const BODY_BYTES_MAX: usize = 64 << 10;
+/// The longest encoded [`Input`]. A longer one is not sampled.
+pub const INPUT_BYTES_MAX: usize = 16 << 10;
+/// Most characters of an alarm's reason or an error's message.
+pub const TEXT_CHARS_MAX: usize = 160;
+
+/// One frame.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Report {
+    /// The sender.
+    pub game: Game,
+    /// The version for which the game has signalled a failure, and the reason. Every report repeats it.
+    pub alarm: Option<(Digest, String)>,
+    /// What happened since the previous report.
+    pub batch: Batch,
+}
+
+/// One reader in a game's process.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Game {
+    /// `<ruleset>/<name>`.
+    pub channel: String,
+    /// A random number for the reader.
+    pub reader: u64,
+    /// A random number for its process. Process ids are not unique across containers.
+    pub process: u64,
+    /// The file name of the executable.
+    pub program: String,
+    /// The SDK and its release, such as `rust 0.5.0`.
+    pub sdk: String,
+    /// The version that the last tick returned.
+    pub version: String,
+    /// Its digest.
+    pub digest: Digest,
+}
+
+/// Evaluations on one version. A game may still use a version that it pinned earlier.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Batch {
+    /// The version.
+    pub digest: Digest,
+    /// The counts that have risen.
+    pub counts: Vec<Count>,
+    /// The message of one of the errors.
+    pub error: Option<String>,
+    /// Sampled inputs, each an encoded [`Input`].
+    pub inputs: Vec<Vec<u8>>,
+}
+
+/// How often something happened.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Count {
+    /// One of the constants of this type.
+    pub kind: u8,
+    /// What happened.
+    pub name: String,
+    /// How often.
+    pub count: u32,
+}
+
+impl Count {
+    /// Successful evaluations of a trigger, or of `timer.NAME`.
+    pub const EVALUATIONS: u8 = 0;
+    /// Errors of a trigger. The name is empty if the trigger itself is unknown.
+    pub const ERRORS: u8 = 1;
+    /// Evaluations in which a rule fired.
+    pub const FIRES: u8 = 2;
+    /// Drops of `TABLE/ITEM`, whatever their quantity.
+    pub const DROPS: u8 = 3;
+}
+
+/// The input of one evaluation, in a form that any version can be asked.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Input {
+    /// The trigger, or `timer.NAME`.
+    pub trigger: String,
+    /// Its fields.
+    pub fields: Vec<(String, Field)>,
+    /// The seed of all draws.
+    pub seed: u64,
+    /// The player.
+    pub player: u64,
+    /// Milliseconds since the Unix epoch.
+    pub now_ms: i64,
+    /// The zone, or empty.
+    pub zone: String,
+    /// The shard, or empty.
+    pub shard: String,
+    /// The counters that are not 0.
+    pub counters: Vec<(String, u64)>,
+    /// The timers that the game set itself.
+    pub timers: Vec<(String, bool)>,
+}
+
+/// A field's value, as a JSON request would have it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Field {
+    /// A boolean.
+    Bool(bool),
+    /// The exact text of a number.
+    Number(String),
+    /// A duration, an enum value or a symbol.
+    Text(String),
+}
+
+impl Report {
+    /// Appends the whole frame.
+    pub fn write(&self, out: &mut Vec<u8>) {
+        // Plain data in a growing vector cannot fail to serialise.
+        let body = postcard::to_extend(self, vec![FORMAT]).unwrap_or_default();
+        out.extend((body.len() as u32).to_le_bytes());
+        out.extend(body);
+    }
+
+    /// Decodes a frame's body; `None` for a later format.
+    ///
+    /// # Errors
+    /// If it is malformed.
+    pub fn decode(body: &[u8]) -> io::Result<Option<Report>> {
+        let Some((&FORMAT, rest)) = body.split_first() else { return Ok(None) };
+        let (report, _later) = postcard::take_from_bytes(rest).map_err(io::Error::other)?;
+        Ok(Some(report))
+    }
+}
+
+impl Input {
+    /// The bytes for [`Batch::inputs`].
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        postcard::to_stdvec(self).unwrap_or_default()
+    }
+
+    /// `None` if the bytes are malformed.
+    #[must_use]
+    pub fn decode(bytes: &[u8]) -> Option<Input> {
+        postcard::take_from_bytes(bytes).ok().map(|(input, _later)| input)
+    }
+}
+
+/// `DIR/live/reports`, in a state directory or a games directory.
+#[must_use]
+pub fn socket_path(dir: &Path) -> PathBuf {
+    dir.join("live").join("reports")
+}
+
+/// Calls `open` with an address for [`socket_path`]. An address has about 100 bytes, so a longer path is
+/// reached through a descriptor of its directory.
+///
+/// # Errors
+/// Those of `open`, or if the directory cannot be opened.
+pub fn with_address<T>(dir: &Path, open: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<T> {
+    let path = socket_path(dir);
+    if path.as_os_str().len() < 100 {
+        return open(&path);
+    }
+    let folder = std::fs::File::open(dir)?;
+    let descriptor = std::os::fd::AsRawFd::as_raw_fd(&folder);
+    open(&socket_path(Path::new(&format!("/proc/self/fd/{descriptor}"))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Written by release 0.5.0.
+    const GOLDEN: &[u8] = include_bytes!("format-1.bin");
+
+    fn input() -> Input {
+        let fields = [
+            ("first", Field::Bool(true)),
+            ("level", Field::Number("50".into())),
+            ("zone", Field::Text("crypt".into())),
+        ];
+        Input {
+            trigger: "kill".into(),
+            fields: fields.map(|(name, value)| (name.to_owned(), value)).into(),
+            seed: 7,
+            player: 1,
+            now_ms: 3,
+            zone: "eu".into(),
+            shard: String::new(),
+            counters: vec![("kills".into(), 2)],
+            timers: vec![("night".into(), true)],
+        }
+    }
+
+    #[test]
+    fn the_format_is_frozen_and_later_additions_are_skipped() {
+        let digest = Digest([9; 32]);
+        let report = Report {
+            game: Game {
+                channel: "hunt/prod".into(),
+                reader: 1,
+                process: 2,
+                program: "game".into(),
+                sdk: "rust 0.5.0".into(),
+                version: "1.0.0".into(),
+                digest,
+            },
+            alarm: Some((digest, "players leave".into())),
+            batch: Batch {
+                digest,
+                counts: vec![Count { kind: Count::DROPS, name: "chest/crown".into(), count: 5 }],
+                error: Some("why".into()),
+                inputs: vec![input().encode()],
+            },
+        };
+        let mut frame = Vec::new();
+        report.write(&mut frame);
+        assert_eq!(frame, GOLDEN);
+        let later = [&GOLDEN[4..], b"later"].concat();
+        assert_eq!(Input::decode(&report.batch.inputs[0]), Some(input()));
+        assert_eq!(Report::decode(&later).unwrap(), Some(report));
+        assert_eq!(Report::decode(&[FORMAT + 1, 0]).unwrap(), None);
+        assert!(Report::decode(&GOLDEN[4..60]).is_err());
+    }
+}

@@ -1,0 +1,156 @@
+//! Sends a reader's reports. It never blocks, and an agent that is slow, absent or too old costs only reports.
+
+use std::hash::{BuildHasher as _, RandomState};
+use std::io::{self, ErrorKind, Read as _, Write as _};
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, LazyLock, OnceLock};
+use std::time::Duration;
+
+use cairn_merkle::Digest;
+use socket2::{Domain, SockAddr, Socket, Type};
+
+use crate::Version;
+use crate::meter::Meter;
+use crate::report::{Batch, Game, Report, TEXT_CHARS_MAX, with_address};
+
+/// The time between two reports.
+pub(crate) const PERIOD: Duration = Duration::from_millis(500);
+
+static SDK: OnceLock<&str> = OnceLock::new();
+static RANDOM: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+
+/// Names the SDK that wraps this crate, for readers that are opened later. Only the first call counts.
+pub fn name_sdk(name: &'static str) {
+    SDK.get_or_init(|| name);
+}
+
+#[derive(Debug)]
+pub(crate) struct Reporter {
+    dir: PathBuf,
+    /// Whether it counts, and whether it samples too. Signals are always sent.
+    is_counting: bool,
+    is_sampling: bool,
+    /// The game and its alarm, without a batch.
+    state: Report,
+    /// Whether the agent has yet to hear of `state`.
+    is_changed: bool,
+    /// Those of the versions that the game may still use.
+    meters: Vec<Arc<Meter>>,
+    link: Option<UnixStream>,
+    /// What the socket has not taken yet. Nothing is added until it has.
+    unsent: Vec<u8>,
+}
+
+impl Reporter {
+    pub(crate) fn new(dir: &Path, channel: &str) -> Reporter {
+        let executable = std::env::current_exe().unwrap_or_default();
+        let setting = std::env::var("CAIRN_REPORT").unwrap_or_default();
+        let game = Game {
+            channel: channel.to_owned(),
+            reader: RandomState::new().hash_one(std::process::id()),
+            process: RANDOM.hash_one(std::process::id()),
+            program: executable.file_name().unwrap_or_default().to_string_lossy().into_owned(),
+            sdk: format!("{} {}", SDK.get().unwrap_or(&"rust"), env!("CARGO_PKG_VERSION")),
+            ..Game::default()
+        };
+        Reporter {
+            dir: dir.to_owned(),
+            is_counting: setting != "off",
+            // A mistyped value was meant to switch something off, and inputs are the sensitive part.
+            is_sampling: matches!(&*setting, "" | "all"),
+            state: Report { game, ..Report::default() },
+            is_changed: true,
+            meters: Vec::new(),
+            link: None,
+            unsent: Vec::new(),
+        }
+    }
+
+    /// The meter for a version that the game is about to get.
+    pub(crate) fn meter(&mut self, version: &Version) -> Option<Arc<Meter>> {
+        let meter = self.is_counting.then(|| Arc::new(version.new_meter(self.is_sampling)))?;
+        self.meters.push(Arc::clone(&meter));
+        Some(meter)
+    }
+
+    /// The game has switched to a version, which ends an alarm about another one.
+    pub(crate) fn runs(&mut self, version: &Version) {
+        let Report { game, alarm, .. } = &mut self.state;
+        self.is_changed |= game.digest != version.digest;
+        (game.digest, game.version) = (version.digest, version.version.clone());
+        alarm.take_if(|(digest, _)| *digest != version.digest);
+    }
+
+    /// Raises an alarm for a version, or clears it, and tells the agent at once: the game may be about to exit.
+    pub(crate) fn signal(&mut self, alarm: Option<(Digest, &str)>) {
+        self.state.alarm =
+            alarm.map(|(digest, reason)| (digest, reason.chars().take(TEXT_CHARS_MAX).collect()));
+        self.is_changed = true;
+        if self.is_ready() {
+            self.send(Vec::new());
+        }
+    }
+
+    /// Sends what was counted. Without an agent it is discarded, because it would be stale when one starts.
+    pub(crate) fn report(&mut self) {
+        if !self.is_ready() && self.link.is_some() {
+            return;
+        }
+        let mut batches = Vec::new();
+        self.meters.retain(|meter| {
+            let is_used = Arc::strong_count(meter) > 1;
+            batches.extend(meter.collect());
+            is_used
+        });
+        self.send(batches);
+    }
+
+    /// Connects if necessary. Returns whether the agent has taken everything so far.
+    fn is_ready(&mut self) -> bool {
+        let is_open = |mut link: &UnixStream| match link.read(&mut [0; 64]) {
+            Ok(count) => count > 0,
+            Err(error) => matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted),
+        };
+        if !self.link.as_ref().is_some_and(is_open) {
+            (self.link, self.is_changed) = (with_address(&self.dir, connect).ok(), true);
+            self.unsent.clear();
+        }
+        self.flush();
+        self.link.is_some() && self.unsent.is_empty()
+    }
+
+    fn send(&mut self, mut batches: Vec<Batch>) {
+        if self.link.is_none() {
+            return;
+        }
+        // An alarm is repeated, because an agent ignores it until it has activated that version itself.
+        if batches.is_empty() && (self.is_changed || self.state.alarm.is_some()) {
+            batches.push(Batch::default());
+        }
+        for batch in batches {
+            Report { batch, ..self.state.clone() }.write(&mut self.unsent);
+        }
+        self.is_changed = false;
+        self.flush();
+    }
+
+    fn flush(&mut self) {
+        while let Some(link) = self.link.as_mut().filter(|_| !self.unsent.is_empty()) {
+            // `UnixStream` suppresses SIGPIPE, which would kill a game that is written in C.
+            match link.write(&self.unsent) {
+                Ok(count) => drop(self.unsent.drain(..count)),
+                Err(error) if error.kind() == ErrorKind::WouldBlock => return,
+                Err(_) => self.link = None,
+            }
+        }
+    }
+}
+
+/// `UnixStream::connect` would block while the agent's backlog is full.
+fn connect(path: &Path) -> io::Result<UnixStream> {
+    let socket = Socket::new(Domain::UNIX, Type::STREAM, None)?;
+    socket.set_nonblocking(true)?;
+    socket.connect(&SockAddr::unix(path)?)?;
+    Ok(socket.into())
+}
