@@ -91,6 +91,8 @@ pub(crate) struct Core {
     /// is announced once it is durable. At most one a channel.
     pub(crate) proposed: BTreeMap<String, Digest>,
     pub(crate) bundles: Bundles,
+    /// See [`Input::Prefetch`].
+    pub(crate) prefetched: Vec<Digest>,
     pub(crate) transfer: Transfer,
     pub(crate) statuses: Statuses,
     pub(crate) trees: Trees,
@@ -169,6 +171,7 @@ impl Core {
             notices,
             proposed: BTreeMap::new(),
             bundles: Bundles::recover(recovered.heads, recovered.bundles, recovered.blobs),
+            prefetched: Vec::new(),
             transfer: Transfer::default(),
             statuses: Statuses::new(own),
             trees: Trees::new(Kind::News, node),
@@ -227,6 +230,10 @@ impl Core {
             Input::Announced(head) => self.announced(head, fx),
             Input::Locate { digest, peer, addr } => {
                 records::locate(digest, Member { peer, addr }, fx)
+            }
+            Input::Prefetch(digests) => {
+                self.prefetched = digests;
+                self.retain(fx);
             }
             Input::ContentLost { digest } => {
                 if self.bundles.lost(&digest, &mut self.content) {
@@ -373,7 +380,7 @@ impl Core {
         }
         match body {
             // The shell's business; one that comes late is harmless.
-            Body::Hello(_) | Body::Clock { .. } => {}
+            Body::Hello(_) | Body::Clock { .. } | Body::Question { .. } | Body::Reply { .. } => {}
             Body::Swim(packet) => {
                 if self.membership.received(peer, &packet, fx) {
                     self.members_changed(fx);

@@ -44,7 +44,7 @@ pub const FLAG_DEFLATED: u8 = 2;
 /// could speak on one machine only.
 pub const PROTOCOL_MIN: u16 = 2;
 /// The newest protocol that this release speaks. 3 adds [`Body::PackedBulletin`] to 2; 4 adds
-/// [`FLAG_DEFLATED`] and [`Body::Referral`].
+/// [`FLAG_DEFLATED`], [`Body::Referral`] and [`Body::Question`].
 pub const PROTOCOL_MAX: u16 = 4;
 /// Most bytes of batches that one [`Body::Events`] is packed with.
 pub const EVENTS_BYTES_MAX: usize = 56 * 1024;
@@ -393,12 +393,26 @@ pub enum Body {
         /// The peer to ask.
         peer: Peer,
     },
+    /// A question about a node's games, from protocol 4 on. The shell answers it.
+    Question {
+        /// Returns with the reply.
+        id: u64,
+        /// Opaque to the replica.
+        body: Bytes,
+    },
+    /// The answer to a [`Body::Question`].
+    Reply {
+        /// The question's.
+        id: u64,
+        /// Opaque to the replica.
+        body: Bytes,
+    },
 }
 
 /// Most lives in a [`Body::Gone`], so that it fits a frame. The rest follows in others.
 pub const GONE_MAX: usize = 512;
 /// How many kinds of frames this release knows.
-pub const KINDS: u8 = 35;
+pub const KINDS: u8 = 37;
 /// Their names, for figures.
 pub const KIND_NAMES: [&str; KINDS as usize] = [
     "hello",
@@ -436,6 +450,8 @@ pub const KIND_NAMES: [&str; KINDS as usize] = [
     "status_packed",
     "content_ask_referable",
     "content_referral",
+    "question",
+    "reply",
 ];
 /// A whole frame of a kind that is never given out: everybody skips it. It says that a link is
 /// wanted while there is nothing else to say.
@@ -621,8 +637,7 @@ mod tests {
         assert_eq!(with(5, 4), Ok(None), "an unknown flag");
         assert_eq!(decoded(&SILENCE), Ok(None));
         // The last kind is known: the count is right.
-        let (digest, peer) = (Digest::of(b"x"), Peer { node: NodeId([1; 16]), boot: 1 });
-        let last = Frame::new(Body::Referral { digest, peer }).encode().unwrap();
+        let last = Frame::new(Body::Reply { id: 1, body: Bytes::new() }).encode().unwrap();
         assert_eq!(last[4], KINDS - 1);
     }
 

@@ -127,6 +127,9 @@ pub enum Input {
         /// Where to dial it.
         addr: Address,
     },
+    /// Fetches these retained bundles although [`crate::Config::fetch_only`] excludes them. It replaces the
+    /// previous list; what has arrived stays for as long as the bundle is retained.
+    Prefetch(Vec<Digest>),
     /// An envelope or a blob that was durable here is gone or damaged: it is fetched again.
     ContentLost {
         /// Which.

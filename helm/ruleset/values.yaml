@@ -1,6 +1,9 @@
 # The channel to deploy to, as RULESET/NAME, such as treasure_hunt/prod.
 channel: ""
 
+# Release the version even if it breaks triggers that running games use.
+allowBreaking: false
+
 # Steps of the staged rollout of a version that was not live before, such as [1%, 10%, 100%]. Without steps,
 # all nodes update at once. A rollback is always immediate.
 steps: []
@@ -16,5 +19,7 @@ maxFailing: ""
 maxRefused: ""
 # Fail a node whose p99 evaluation latency exceeds this, such as 2ms. Off by default.
 maxP99: ""
+# Hold a step until its canaries have seen this many successful evaluations. Off by default.
+minEvaluations: ""
 # Report a step as stalled after this time, excluding bake time. Default: 10m.
 progressDeadline: ""

@@ -12,7 +12,7 @@ use cairn_gossip::{Directive, NodeId, Rollout, Time};
 use super::Violation;
 use crate::timeline::{
     CanaryFailure, DETECTION_LATENCY, NodeState, ProcessId, REPORT_LATENCY, Timeline, Write,
-    Writer, before,
+    Writer, before, evaluations_in,
 };
 
 /// A step that a leader has passed.
@@ -30,7 +30,8 @@ struct Passed<'a> {
 /// Adds a violation for every step that passed too early or despite its failures.
 pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
     for step in timeline.writes.iter().filter_map(|write| Passed::by(timeline, write)) {
-        let problems = [step.unbaked(), step.unbaked_canary(), step.lost_failures()];
+        let problems =
+            [step.unbaked(), step.unbaked_canary(), step.untried(), step.lost_failures()];
         let Directive { channel, target, .. } = step.directive;
         let (number, version) = (step.rollout.step + 1, &target.version);
         found.extend(problems.into_iter().flatten().map(|problem| Violation {
@@ -114,6 +115,20 @@ impl<'a> Passed<'a> {
             (is_required && served < self.bake())
                 .then(|| format!("{} served it for {served:?} of {:?}", node.name, self.bake()))
         })
+    }
+
+    /// Checks that the canaries' games evaluated as often during the step as the plan requires.
+    fn untried(&self) -> Option<String> {
+        let required = u64::from(self.rollout.limits.evaluations_min?);
+        let nodes =
+            self.timeline.during(self.first.at, self.at).iter().flat_map(|fleet| &fleet.nodes);
+        let nodes: BTreeSet<NodeId> = nodes.map(|node| node.id).collect();
+        let served = |id: &NodeId| self.served(|node| node.id == *id, |_| Duration::ZERO);
+        // A node's evaluations are not aligned with the step, which can add one.
+        let served = nodes.iter().map(served).filter(|served| !served.is_zero());
+        let seen: u64 = served.map(|served| evaluations_in(served) + 1).sum();
+        (seen < required)
+            .then(|| format!("its canaries saw at most {seen} of {required} evaluations"))
     }
 
     fn failures(&self) -> impl Iterator<Item = &CanaryFailure> {

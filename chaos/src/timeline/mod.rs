@@ -61,6 +61,11 @@ pub struct Timeline {
     pub foreign: ForeignState,
 }
 
+/// The evaluations of a simulated game in a period.
+pub fn evaluations_in(period: Duration) -> u64 {
+    period.as_millis() as u64 / 100
+}
+
 /// The time `by` before `at`, or zero.
 #[must_use]
 pub fn before(at: Time, by: Duration) -> Time {

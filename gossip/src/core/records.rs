@@ -188,8 +188,10 @@ impl Core {
     pub(crate) fn retain(&mut self, fx: &mut Fx<'_>) {
         let before = self.content.root();
         let wanted = fx.config.fetch_only.as_deref().map(|only| self.channels.named(Some(only)));
-        let is_wanted =
-            |digest: &Digest| wanted.as_ref().is_none_or(|wanted| wanted.contains_key(digest));
+        let is_wanted = |digest: &Digest| {
+            wanted.as_ref().is_none_or(|wanted| wanted.contains_key(digest))
+                || self.prefetched.contains(digest)
+        };
         self.bundles.retain(&self.channels.named(None), is_wanted, &mut self.content, fx);
         if self.content.root() != before {
             self.changed(fx);

@@ -17,6 +17,7 @@ const PROGRESS_DEADLINE: u16 = 2;
 const FAILING_SHARE: u16 = 3;
 const WIDENED: u16 = 5;
 const DELETED: u16 = 7;
+const EVALUATIONS_MIN: u16 = 9;
 
 /// The encoded fields, in ascending order of their tags.
 pub(super) type Fields = Vec<(u16, Bytes)>;
@@ -38,6 +39,7 @@ impl Extensions {
             field(FAILING_SHARE, self.limits.failing_share),
             field(WIDENED, (self.widened > 0).then_some(self.widened)),
             field(DELETED, self.deleted.then_some(())),
+            field(EVALUATIONS_MIN, self.limits.evaluations_min),
         ]
         .into_iter()
         .flatten()
@@ -56,6 +58,7 @@ impl Extensions {
                 FAILING_SHARE => found.limits.failing_share = Some(share(what, bytes)?),
                 WIDENED => found.widened = share(what, bytes)?,
                 DELETED => found.deleted = true,
+                EVALUATIONS_MIN => found.limits.evaluations_min = Some(value(what, bytes)?),
                 optional if optional.is_multiple_of(2) => {}
                 required => {
                     let reason = format!("it has field {required} of a later release; upgrade");

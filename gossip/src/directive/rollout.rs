@@ -114,6 +114,8 @@ pub struct Limits {
     pub failing_share: Option<u16>,
     /// How long a step may spend not baking before it is reported as stalled, in milliseconds.
     pub progress_deadline_ms: Option<u32>,
+    /// The successful evaluations that a step's canaries must see together before it passes.
+    pub evaluations_min: Option<u32>,
 }
 
 /// How a change reaches the nodes: a directive without one moves the whole channel.

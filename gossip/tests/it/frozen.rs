@@ -223,7 +223,11 @@ fn a_directive_with_a_mandate() {
 
 /// Policy format 2 and directive format 4, with every extension field.
 fn extension_fields(mut policy: Policy, mandated: Directive) {
-    let limits = Limits { failing_share: Some(500), progress_deadline_ms: Some(90_000) };
+    let limits = Limits {
+        failing_share: Some(500),
+        progress_deadline_ms: Some(90_000),
+        evaluations_min: None,
+    };
     let Pace { steps, bake_ms, gates, paused, .. } = policy.pace.take().unwrap();
     (policy.format, policy.pace) =
         (2, Some(Pace { steps: steps.clone(), bake_ms, gates, paused, limits }));
@@ -236,6 +240,12 @@ fn extension_fields(mut policy: Policy, mandated: Directive) {
     let rollout =
         Rollout { from, steps, step: 0, salt: 7, bake_ms, gates, paused, limits, widened: 250 };
     let staged = Directive { format: 4, rollout: Some(rollout), ..mandated.clone() };
+    // Release 0.5 appends field 9 to the same bytes.
+    let mut gated = staged.clone();
+    gated.rollout.as_mut().unwrap().limits.evaluations_min = Some(300);
+    let encoded = gated.encode().unwrap();
+    assert!(hex(&encoded).ends_with("0502fa010902ac02"), "{}", hex(&encoded));
+    assert_eq!(Directive::decode(&encoded), Ok(gated));
     let tombstone = Directive { format: 4, mandate: None, deleted: true, ..mandated };
     let written = [&staged, &tombstone].map(|directive| hex(&directive.encode().unwrap()));
     let samples: Vec<&str> = include_str!("frozen/directive-4.hex").lines().collect();
@@ -327,6 +337,8 @@ fn frames_of_protocols_2_to_4() {
         Body::PackedBulletin { teller: peer, number: 300, packed: (&sayings).into() },
         Body::ReferableAsk { digest, offset: 32_768, length: 10 },
         Body::Referral { digest, peer },
+        Body::Question { id: 300, body: "ask".into() },
+        Body::Reply { id: 300, body: "say".into() },
     ];
     let written = frames.iter().map(|body| hex(&Frame::new(body.clone()).encode().unwrap()));
     let written: Vec<String> = written.collect();

@@ -47,6 +47,9 @@ spec:
                   type: string
                   pattern: '^[0-9]+\.[0-9]+\.[0-9]+([-+][0-9A-Za-z.+-]+)?$'
                   maxLength: 64
+                allowBreaking:
+                  description: Release the version even if it breaks triggers that running games use.
+                  type: boolean
                 rollout:
                   description: The staged rollout of a version that was not live before. If omitted, all nodes update at once.
                   type: object
@@ -82,6 +85,11 @@ spec:
                       description: Fail a node whose p99 evaluation latency exceeds this, such as 2ms.
                       type: string
                       pattern: *duration
+                    minEvaluations:
+                      description: Hold a step until its canaries have seen this many successful evaluations.
+                      x-kubernetes-int-or-string: true
+                      minimum: 1
+                      pattern: '^[1-9][0-9]{0,8}$'
                     progressDeadline:
                       description: Report a step as stalled after this time, excluding bake time. The default is 10m.
                       type: string

@@ -1,5 +1,5 @@
 {{- $gates := dict }}
-{{- range $name, $value := pick .Values "manual" "maxFailing" "maxRefused" "maxP99" "progressDeadline" }}
+{{- range $name, $value := pick .Values "manual" "maxFailing" "maxRefused" "maxP99" "minEvaluations" "progressDeadline" }}
   {{- /* A count of 0 is a value, so `if $value` would not do. */}}
   {{- if not (has (toJson $value) (list "null" "false" `""`)) }}
     {{- $_ := set $gates $name $value }}
@@ -26,6 +26,9 @@ metadata:
 spec:
   channel: {{ .Values.channel | quote }}
   version: {{ .Chart.AppVersion | quote }}
+  {{- if .Values.allowBreaking }}
+  allowBreaking: true
+  {{- end }}
   {{- with .Values.steps }}
   rollout:
     steps: {{ toJson . }}

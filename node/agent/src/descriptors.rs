@@ -4,7 +4,7 @@
 use rustix::process::{Resource, getrlimit, setrlimit};
 
 /// Listeners and links that take a share each, and one share that nobody takes.
-const SHARES: u64 = 5;
+const SHARES: u64 = 6;
 
 /// Raises the limit as far as this user may. The usual one of 1,024 is for programs that use `select`.
 pub fn raise_limit() {

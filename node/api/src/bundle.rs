@@ -9,6 +9,7 @@ use axum::http::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE, ETAG};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
+use cairn_bundle::content::chunk;
 use cairn_bundle::envelope::Envelope;
 use cairn_bundle::manifest::Manifest;
 use cairn_bundle::upload;
@@ -31,6 +32,9 @@ pub struct Which {
     channel: Option<String>,
     /// Another version than the live one.
     digest: Option<Digest>,
+    /// Leave out files, data tables, and text and list parameters. The result is not signed.
+    #[serde(default)]
+    rules_only: bool,
 }
 
 /// Bytes read from disk at a time: what a slow client makes us hold.
@@ -57,14 +61,14 @@ pub async fn read(
         Some(digest) => digest,
         None => api.live(which.channel.as_deref())?.digest(),
     };
-    let tag = format!("\"{digest}\"");
+    let tag = format!("\"{digest}{}\"", if which.rules_only { "-rules" } else { "" });
     if etag::matches(&headers, &tag) {
         return Ok((StatusCode::NOT_MODIFIED, [(ETAG, tag)]).into_response());
     }
     let store = api.agent.store().clone();
     let opened = tokio::task::spawn_blocking({
         let store = store.clone();
-        move || open(&store, digest)
+        move || open(&store, digest, which.rules_only)
     });
     let opened = opened.await.map_err(Problem::stopped)?;
     let (head, fragments) = opened.map_err(|reason| match which.digest {
@@ -108,8 +112,12 @@ pub async fn read(
     Ok(response)
 }
 
-fn open(store: &Store, digest: Digest) -> Result<(Bytes, VecDeque<Rest>), String> {
-    let bytes = store
+fn open(
+    store: &Store,
+    digest: Digest,
+    rules_only: bool,
+) -> Result<(Bytes, VecDeque<Rest>), String> {
+    let mut bytes = store
         .envelope(&digest)
         .map_err(|error| error.to_string())?
         .ok_or_else(|| "its manifest is missing".to_owned())?;
@@ -117,7 +125,11 @@ fn open(store: &Store, digest: Digest) -> Result<(Bytes, VecDeque<Rest>), String
     if envelope.digest() != digest {
         return Err(format!("the stored envelope has digest {}", envelope.digest()));
     }
-    let manifest = Manifest::decode(&envelope.manifest).map_err(|error| error.to_string())?;
+    let mut manifest = Manifest::decode(&envelope.manifest).map_err(|error| error.to_string())?;
+    if rules_only {
+        chunk::detach(&mut manifest);
+        bytes = Envelope::seal(&manifest, &[]).map_err(|error| error.to_string())?.encode().into();
+    }
     let rest = upload::distinct(&manifest).map(|entry| Rest {
         digest: entry.digest,
         offset: 0,

@@ -46,6 +46,7 @@ pub mod server;
 pub mod signals;
 pub mod socket;
 pub mod status;
+pub mod surveys;
 pub mod tables;
 mod trace;
 pub mod versions;

@@ -13,8 +13,8 @@ use cairn_types::suggest;
 use self::Method::{Get, Post, Put};
 use crate::{
     Api, aside, bundle, bundles, channels, consumers, evaluate, events, files, heads, health, keys,
-    kills, metrics, ofrep, openapi, params, roll, ruleset, signals, socket, status, tables, trace,
-    versions,
+    kills, metrics, ofrep, openapi, params, roll, ruleset, signals, socket, status, surveys,
+    tables, trace, versions,
 };
 
 /// One method on one path.
@@ -70,6 +70,8 @@ pub static ROUTES: &[Route] = &[
     route(Post, "/v1/channels/{ruleset}/{name}", READER, |method| on(method, channels::propose)),
     route(Get, "/v1/channels/{ruleset}/{name}/history", READER, |method| on(method, channels::history)),
     route(Get, "/v1/channels/{ruleset}/{name}/rollout", READER, |method| on(method, channels::rollout)),
+    route(Get, "/v1/channels/{ruleset}/{name}/traffic", READER, |method| on(method, surveys::traffic)),
+    route(Post, "/v1/channels/{ruleset}/{name}/preview", READER, |method| on(method, surveys::preview)),
     route(Post, "/v1/signals", PUBLISHER, |method| on(method, signals::tell)),
     route(Get, "/v1/versions", READER, |method| on(method, versions::list)),
     route(Get, "/v1/heads/{digest}", READER, |method| on(method, heads::read)),

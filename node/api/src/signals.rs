@@ -5,6 +5,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
+use cairn_runtime::live::Signaller;
 use cairn_types::body::{BODY_BYTES_MAX, from_json};
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
@@ -15,6 +16,8 @@ use crate::{Api, body};
 
 /// Most characters of a reason that count.
 const REASON_CHARS_MAX: usize = 160;
+/// The longest name of a game.
+const GAME_BYTES_MAX: usize = 128;
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -26,6 +29,9 @@ struct Signal {
     reason: String,
     /// The version that it is about; refused when another one is live.
     version: Option<String>,
+    /// Identifies the sender. Only a signal with the same name clears its failure.
+    #[serde(default)]
+    game: String,
 }
 
 /// Takes the signal of a game on this machine. It stays until the game says the opposite, or another
@@ -51,6 +57,13 @@ pub async fn tell(
         .hint("describe the failure, as in {\"ok\": false, \"reason\": \"players leave\"}")
         .field("reason"));
     }
+    if signal.game.len() > GAME_BYTES_MAX {
+        let detail = format!("{} bytes, limit {GAME_BYTES_MAX}", signal.game.len());
+        let problem = Problem::bad("bad-value", "the game's name is too long", detail);
+        return Err(problem
+            .hint("use a short id, such as the match's or the pod's name")
+            .field("game"));
+    }
     let live = api.live(which.channel())?;
     if let Some(version) = signal.version.filter(|version| version != live.version()) {
         let title = "another version is live on this node";
@@ -58,6 +71,7 @@ pub async fn tell(
             .detail(format!("the signal is for {version}, but {} is live", live.version()))
             .field("version"));
     }
-    live.figures().signal((!signal.ok).then(|| reason.chars().take(REASON_CHARS_MAX).collect()));
+    let reason = (!signal.ok).then(|| reason.chars().take(REASON_CHARS_MAX).collect());
+    live.figures().signal(Signaller::Client(signal.game), reason);
     Ok(Json(live.served()).into_response())
 }

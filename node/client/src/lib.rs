@@ -13,6 +13,7 @@
 
 pub mod address;
 pub mod channel;
+pub mod compare;
 mod deadline;
 pub mod directive;
 pub mod keys;

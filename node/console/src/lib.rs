@@ -30,4 +30,5 @@ pub mod site;
 pub mod summary;
 pub mod survey;
 pub mod terminal;
+pub mod traffic;
 pub mod view;

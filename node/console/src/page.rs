@@ -6,7 +6,8 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use crate::actions::{Act, offers};
 use crate::heat::heat_map;
-use crate::parts::bar;
+use crate::parts::{bar, sentence};
+use crate::traffic;
 use crate::view::{
     Change, Fleet, Mood, Release, Spread, Stage, Trouble, View, When, Zone, ago, grouped, lasting,
 };
@@ -105,7 +106,7 @@ pub fn page(view: &View, frame: &Frame) -> String {
                     div role="status" { (of(&["verdict"])) }
                     (of(&["acts", "deeds"]))
                     div class="columns" {
-                        div { (of(&["troubles", "release", "fleet", "off"])) }
+                        div { (of(&["troubles", "release", "fleet", "traffic", "off"])) }
                         div { (of(&["history", "news"])) }
                     }
                 }
@@ -164,6 +165,7 @@ pub fn sections(view: &View, frame: &Frame) -> Vec<(&'static str, String)> {
         ("troubles", troubles(view)),
         ("release", release(view.release.as_ref())),
         ("fleet", fleet(&view.fleet, view.spread.as_ref())),
+        ("traffic", traffic::section(view)),
         ("off", off(view, frame)),
         ("history", history(view, frame)),
         ("news", news(view)),
@@ -174,16 +176,6 @@ pub fn sections(view: &View, frame: &Frame) -> Vec<(&'static str, String)> {
         false => section,
     };
     all.into_iter().map(|(id, section)| (id, text(&placed(id, section)))).collect()
-}
-
-/// A sentence of ours, with what stands between backticks as code.
-#[must_use]
-pub fn sentence(text: &str) -> Markup {
-    html! {
-        @for (index, part) in text.split('`').enumerate() {
-            @if index % 2 == 1 { code { (part) } } @else { (part) }
-        }
-    }
 }
 
 fn mood_class(mood: Mood) -> &'static str {

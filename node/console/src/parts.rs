@@ -60,3 +60,13 @@ pub fn bar(parts: &[(String, f64)]) -> Markup {
         }
     }
 }
+
+/// A sentence of ours, with what stands between backticks as code.
+#[must_use]
+pub fn sentence(text: &str) -> Markup {
+    html! {
+        @for (index, part) in text.split('`').enumerate() {
+            @if index % 2 == 1 { code { (part) } } @else { (part) }
+        }
+    }
+}

@@ -12,6 +12,7 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::kills::Kills;
 use cairn_types::status::Status;
+use cairn_types::traffic::Traffic;
 use hyper::Method;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -32,6 +33,9 @@ pub const MOVING_PERIOD: Duration = Duration::from_millis(200);
 const LOOK_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// A pause is at least so many times as long as the look before it: a large fleet takes its time.
 const REST: u32 = 3;
+
+/// How old the traffic may be. Each look at it asks many nodes.
+const TRAFFIC_PERIOD: Duration = Duration::from_secs(2);
 
 /// An agent that answers `GET` requests.
 pub trait Ask: Send + Sync + 'static {
@@ -80,6 +84,8 @@ struct Watch {
     seen: Arc<Seen>,
     /// When it is worth looking again, by what is going on.
     due: [Instant; 2],
+    /// When the view's traffic was fetched.
+    traffic_at: Instant,
 }
 
 impl<A: Ask> Lookout<A> {
@@ -118,12 +124,22 @@ impl<A: Ask> Lookout<A> {
                 let name = answers.channel.channel.clone();
                 let first = answers.status.channels.first().map(|own| own.channel.clone());
                 let before = watched.channels.remove(&name);
+                let recent = before.as_ref().filter(|before| {
+                    before.traffic_at.elapsed() < TRAFFIC_PERIOD
+                        && before.history.0 == answers.channel.generation
+                });
+                let (traffic, traffic_at) = match recent {
+                    Some(before) => (before.seen.view.traffic.clone(), before.traffic_at),
+                    None => (self.traffic(&answers).await, Instant::now()),
+                };
                 let mut memory = before.map(|before| before.memory).unwrap_or_default();
-                let view = survey(&answers, &mut memory, wall_ms());
+                let view = View { traffic, ..survey(&answers, &mut memory, wall_ms()) };
                 let seen = Arc::new(Seen { view, lost: None });
                 let history = (answers.channel.generation, answers.history);
                 watched.first = first;
-                watched.channels.insert(name, Watch { memory, history, seen: seen.clone(), due });
+                watched
+                    .channels
+                    .insert(name, Watch { memory, history, seen: seen.clone(), due, traffic_at });
                 Ok(seen)
             }
             Err(failure) => {
@@ -165,6 +181,15 @@ impl<A: Ask> Lookout<A> {
         };
         let Kills { kills, names: rules, .. } = kills;
         Ok(Answers { status, channel, progress, history, kills, rules })
+    }
+
+    /// The channel's traffic, if it has games. The rest of the page does not depend on it, so a failure only
+    /// leaves it out.
+    async fn traffic(&self, Answers { status, channel, .. }: &Answers) -> Option<Traffic> {
+        let mut usage = status.usage.iter().chain(status.members.iter().flat_map(|one| &one.usage));
+        usage.find(|usage| usage.channel == channel.channel)?;
+        let path = format!("/v1/channels/{}/traffic", channel.channel);
+        tokio::time::timeout(PERIOD, self.read(&path)).await.ok()?.ok()
     }
 
     /// What the agent answers, decoded.

@@ -20,8 +20,8 @@ use cairn_types::query::Query;
 use futures::Stream;
 use maud::html;
 
-use crate::page::{Desk, Frame, beside, page, sections, sentence, title};
-use crate::parts::{POLICY, STYLE};
+use crate::page::{Desk, Frame, beside, page, sections, title};
+use crate::parts::{POLICY, STYLE, sentence};
 use crate::poller::{Ask, Lookout, MOVING_PERIOD, Seen, Which};
 
 const SCRIPT: &str = include_str!("live.js");

@@ -75,6 +75,7 @@ fn in_steps(rollout: &Rollout, progress: Option<&Progress>, placed: &[Placed]) -
         let max = duration::show(Duration::from_micros(max_us.into()));
         format!("p99 evaluation latency limit: {max}.")
     });
+    let traffic = rollout.evaluations_min.map(|min| format!("Each step needs {min} evaluations."));
     Release {
         from: rollout.from.version.clone(),
         steps: rollout.steps.clone(),
@@ -84,7 +85,7 @@ fn in_steps(rollout: &Rollout, progress: Option<&Progress>, placed: &[Placed]) -
         paused: rollout.paused,
         fails: progress.is_some_and(|progress| progress.state == "fails"),
         detail: progress.map(|progress| progress.detail.clone()).unwrap_or_default(),
-        gates: [may_fail, refused].into_iter().chain(p99).collect(),
+        gates: [may_fail, refused].into_iter().chain(p99).chain(traffic).collect(),
         ..Release::default()
     }
 }

@@ -88,6 +88,7 @@ fn releasing(answers: &mut Answers, state: &str, detail: &str) {
     answers.channel.version = Some("1.4.3".to_owned());
     answers.channel.rollout = Some(Rollout {
         failing_share: None,
+        evaluations_min: None,
         progress_deadline_ms: None,
         widened: 0,
         from,

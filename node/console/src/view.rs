@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use cairn_types::traffic::Traffic;
 use serde::Serialize;
 
 /// Everything that is shown of a channel.
@@ -47,6 +48,9 @@ pub struct View {
     pub news: Vec<News>,
     /// The games' own events.
     pub events: Events,
+    /// What games have evaluated, fired and dropped in this generation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub traffic: Option<Traffic>,
 }
 
 /// Cluster events, as the agent delivers them.

@@ -30,7 +30,9 @@ pub struct Known {
     pub served_by: Vec<String>,
     /// The live nodes that run a release before 0.2.
     pub outdated: Vec<String>,
-    /// The live nodes that serve the channel, or may, and run a release before 0.5.
+    /// The live nodes that run a release before 0.5.
+    pub before_0_5: Vec<String>,
+    /// Those of them that serve the channel, or may.
     pub without_content: Vec<String>,
     /// The versions that this node holds, or that a live node serves on the channel.
     pub supplied: BTreeSet<Digest>,
@@ -229,6 +231,14 @@ impl Known {
     fn check_fleet(&self, directive: &Directive, is_scoped: bool) -> Result<(), Refusal> {
         if directive.deleted && !self.served_by.is_empty() {
             return Err(Refusal::InUse { nodes: self.served_by.clone() });
+        }
+        // Every node must be able to read the record, whichever channels it serves. A node that joins later must
+        // not stop the leader.
+        let is_gated =
+            directive.rollout.as_ref().is_some_and(|one| one.limits.evaluations_min.is_some());
+        if is_gated && directive.plan.is_none() && !self.before_0_5.is_empty() {
+            let (feature, nodes) = ("a minimum of evaluations", self.before_0_5.clone());
+            return Err(Refusal::Outdated { feature, release: "0.5", nodes });
         }
         let feature = match &directive.rollout {
             _ if is_scoped => "a scoped key",

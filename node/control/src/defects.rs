@@ -7,6 +7,8 @@ pub struct Defects {
     pub truncate_reports: bool,
     /// A step bakes from its start, whether or not a canary serves.
     pub bake_without_canary: bool,
+    /// A step passes without the traffic that its plan requires.
+    pub pass_without_traffic: bool,
     /// A canary's failure is forgotten when the canary stops reporting it.
     pub forget_failures: bool,
     /// Canaries are not replaced, and steps have no deadline.

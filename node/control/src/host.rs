@@ -6,6 +6,7 @@ use cairn_core::files::Reloader;
 use cairn_core::{ActivationRecord, StageFault};
 use cairn_gossip::{Gates, Notice};
 use cairn_types::status::Rejection;
+use cairn_types::traffic::Usage;
 
 /// The shell's state. All calls are cheap reads from memory.
 pub trait Host {
@@ -22,6 +23,14 @@ pub trait Host {
 
     /// The first gate that the version being served on a channel fails.
     fn failed_gate(&self, channel: &str, gates: &Gates) -> Option<Rejection>;
+
+    /// The successful evaluations since the version that is being served on a channel went live.
+    fn evaluations(&self, channel: &str) -> u64;
+
+    /// The games of a channel, if it has any.
+    fn usage(&self, _channel: &str) -> Option<Usage> {
+        None
+    }
 
     /// The key list in effect.
     fn key_list(&self) -> Notice;

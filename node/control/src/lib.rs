@@ -6,6 +6,7 @@
 //! | node | [`Control`] | the agent's event loop |
 //! | node | [`authority`], [`admission`] | the agent's verifier and API |
 //! | node | [`archive`], [`durability`] | the controller's tasks that reconcile etcd |
+//! | node | [`survey`] | the agent's questions to other nodes about their games |
 //! | client | [`command`], [`bridge`] | the command line and the Kubernetes controller |
 //!
 //! Time and randomness are arguments, and effects are returned as data. The simulation in `cairn-chaos`
@@ -31,6 +32,7 @@ mod node;
 mod report;
 pub mod rollout;
 mod supply;
+pub mod survey;
 
 #[doc(hidden)]
 pub use defects::Defects;

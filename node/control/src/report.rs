@@ -5,14 +5,17 @@
 //! report as incomplete.
 
 use cairn_gossip::NodeId;
+use cairn_gossip::Replica;
 use cairn_gossip::status::{LEGACY_STATUS_BYTES_MAX, STATUS_BYTES_MAX};
 use cairn_merkle::Digest;
 use cairn_types::durability::{ContentUsage, Skipped};
 use cairn_types::status::{
     CHECK_CODE, ChannelStatus, MemberChannel, Rejection, Trial, is_of_reload,
 };
+use cairn_types::traffic::{ANY_TRIGGER, Usage};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
 
 use crate::archive::marks::Marks;
 
@@ -21,10 +24,15 @@ const FORMAT: u8 = 1;
 pub(crate) const LEVEL_EXTENDED: u8 = 1;
 /// The feature level of release 0.3: the archive, and fleet identity.
 pub(crate) const LEVEL_ARCHIVE: u8 = 2;
-/// The feature level of release 0.5: versions with files, data tables, or text and list parameters.
+/// The feature level of release 0.5: versions with content, a minimum of evaluations, and surveys.
 pub(crate) const LEVEL_CONTENT: u8 = 3;
 /// The feature level of this release.
 pub(crate) const LEVEL: u8 = LEVEL_CONTENT;
+
+/// The pause between two reports of a count that changes often. A fleet of any size sends at most 50 a second.
+pub(crate) fn count_pause(replica: &Replica) -> Duration {
+    (Duration::from_millis(20) * replica.others_count() as u32).max(Duration::from_millis(500))
+}
 /// Most characters of a reason in a report; the rest is cut.
 const REASON_CHARS_MAX: usize = 160;
 /// The same for a reason that ends with a command's output, whose last words matter most.
@@ -70,6 +78,8 @@ pub(crate) struct Report {
     pub(crate) api: Option<String>,
     /// Its view of the coordinator's state, while its watch is connected.
     pub(crate) stored: Option<Stored>,
+    /// Its games.
+    pub(crate) usage: Vec<Usage>,
 }
 
 /// A watcher's view of the coordinator's state.
@@ -119,6 +129,9 @@ pub(crate) struct Participation {
     /// The step of `generation`.
     #[serde(skip)]
     pub(crate) step: Option<u8>,
+    /// Its successful evaluations in that step, up to the minimum that the plan requires.
+    #[serde(skip)]
+    pub(crate) evaluations: u32,
 }
 
 /// A node's view of the coordinator.
@@ -182,9 +195,8 @@ impl Report {
         self.truncated || self.served(channel).is_some()
     }
 
-    /// Encodes it, within 1 KiB if `is_legacy`. Labels, the text of reasons and witnessed failures go
-    /// first, then channels;
-    /// those with a failure or a rollout go last. The regular limit fits all 64 channels that a node may have.
+    /// Encodes it, within 1 KiB if `is_legacy`. Labels, the text of reasons, games and witnessed failures
+    /// go first, then channels; those with a failure or a rollout go last. The regular limit fits all 64 channels that a node may have.
     pub(crate) fn encode(mut self, is_legacy: bool) -> Vec<u8> {
         let bytes_max = if is_legacy { LEGACY_STATUS_BYTES_MAX } else { STATUS_BYTES_MAX };
         self.shorten_reasons(REASON_CHARS_MAX, OUTPUT_CHARS_MAX);
@@ -193,6 +205,11 @@ impl Report {
             return whole;
         }
         (self.labels, self.api) = (None, None);
+        for usage in &mut self.usage {
+            usage.games.clear();
+            usage.triggers.truncate(1);
+            usage.triggers.fill(ANY_TRIGGER.to_owned());
+        }
         if let Some(stored) = &mut self.stored {
             (stored.skipped, stored.error) = (Vec::new(), None);
         }
@@ -206,7 +223,9 @@ impl Report {
         });
         loop {
             let bytes = self.bytes();
-            if bytes.len() > bytes_max && self.witnessed.pop().is_some() {
+            if bytes.len() > bytes_max
+                && (self.usage.pop().is_some() || self.witnessed.pop().is_some())
+            {
                 continue;
             }
             let Some(omitted) = self.channels.pop().filter(|_| bytes.len() > bytes_max) else {
@@ -237,11 +256,12 @@ impl Report {
     fn bytes(&self) -> Vec<u8> {
         let added_by: Vec<_> = self.rollouts.iter().map(|rollout| rollout.added_by).collect();
         let steps: Vec<_> = self.rollouts.iter().map(|rollout| rollout.step).collect();
+        let evaluations: Vec<_> = self.rollouts.iter().map(|rollout| rollout.evaluations).collect();
         let fields = (
             (&self.name, &self.channels, self.sight, &self.rollouts, self.kills, &self.addr),
             (&self.root, self.keyless, self.leaves, added_by, self.disk_full, &self.zone),
             (self.level, self.truncated, self.no_games, &self.labels, steps, &self.read_only),
-            (&self.witnessed, &self.api, &self.stored),
+            (&self.witnessed, &self.api, &self.stored, &self.usage, evaluations),
         );
         // Serialising these types into memory cannot fail.
         postcard::to_extend(&fields, vec![FORMAT]).unwrap_or_default()
@@ -258,7 +278,8 @@ impl Report {
         let (zone, level, truncated) = (appended(rest), appended(rest), appended(rest));
         let (no_games, labels, steps) = (appended(rest), appended(rest), appended(rest));
         let (read_only, witnessed) = (appended(rest), appended(rest));
-        let (api, stored) = (appended(rest), appended(rest));
+        let (api, stored, usage) = (appended(rest), appended(rest), appended(rest));
+        let evaluations: Vec<u32> = appended(rest);
         let mut report = Report {
             name,
             channels,
@@ -279,11 +300,13 @@ impl Report {
             witnessed,
             api,
             stored,
+            usage,
         };
         let [added_by, steps]: [Vec<Option<u8>>; 2] = [added_by, steps];
         for (index, rollout) in report.rollouts.iter_mut().enumerate() {
             rollout.added_by = added_by.get(index).copied().flatten();
             rollout.step = steps.get(index).copied().flatten();
+            rollout.evaluations = evaluations.get(index).copied().unwrap_or(0);
         }
         report.truncated |= level == 0 && bytes.len() + LEGACY_ROOM_BYTES > LEGACY_STATUS_BYTES_MAX;
         Some(report)
@@ -327,6 +350,7 @@ mod tests {
             failed: None,
             added_by: Some(1),
             step: Some(2),
+            evaluations: 300,
         };
         let mut rollouts: Vec<_> = names.clone().map(rollout).collect();
         rollouts[channels_count - 1].failed =
@@ -335,6 +359,11 @@ mod tests {
             name: "game-1".to_owned(),
             api: None,
             stored: None,
+            usage: vec![Usage {
+                channel: "h/p".to_owned(),
+                games: Vec::new(),
+                triggers: vec!["kill".to_owned()],
+            }],
             channels: names.map(served).collect(),
             sight: Some(Sight { reaches: true, leads: true, failures: 3, keyless: false }),
             rollouts,

@@ -6,10 +6,12 @@ use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use cairn_ruleset::plan::{Action, Comparison, Extent, Kind};
+use cairn_ruleset::plan::{Action, Comparison, Extent, Kind, OddsChange, odds_changes};
 use cairn_ruleset::sim::ROLLS_PER_PLAYER;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
+use cairn_types::preview::Factor;
+use cairn_types::text::words;
 use maud::Markup;
 use serde::ser::SerializeSeq as _;
 use serde::{Serialize, Serializer};
@@ -23,11 +25,12 @@ const EXAMPLES: &str = "Examples:
   cairn plan rules/                               # compare with the live version
   cairn plan hunt-1.4.1.bundle rules/             # compare a bundle with a directory
   cairn plan old/ new/ --at 2026-12-01T00:00:00Z  # compare timers from this time on
-  cairn plan rules/ -o json                       # for CI; exits with 3 on any difference";
+  cairn plan rules/ -o json                       # for CI; exits with 3 on any difference
+  cairn plan rules/ --max-odds-change 3x          # for CI; exits with 3 only if odds triple or fall to a third";
 
 /// Show the effect of a change on values, odds, dates, rule decisions, tables and files
 #[derive(Debug, clap::Args)]
-#[command(before_help = EXAMPLES, after_help = "Exit codes: 0 no semantic difference, 3 the versions differ")]
+#[command(before_help = EXAMPLES, after_help = "Exit codes: 0 no semantic difference, 3 the versions differ; with --max-odds-change, 3 only if that limit is exceeded")]
 pub struct Args {
     /// Old version (a directory, rule file or bundle); if it is the only argument, the new version
     first: PathBuf,
@@ -39,6 +42,9 @@ pub struct Args {
     /// Show all changes, rows, lines and values without truncation
     #[arg(long)]
     full: bool,
+    /// Largest factor by which a loot entry may drop more or less, such as 3x; other differences then exit with 0
+    #[arg(long, value_name = "FACTOR")]
+    max_odds_change: Option<Factor>,
     #[command(flatten)]
     channel: ChannelArgs,
     #[command(flatten)]
@@ -57,6 +63,9 @@ struct Report<'a> {
     breaking: usize,
     changes: Changes<'a>,
     summary: String,
+    /// Only with `--max-odds-change`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    odds_over_limit: Option<&'a [OddsChange]>,
 }
 
 /// The changes to rules and to content, as one list.
@@ -85,7 +94,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             (Version::live(&args.node, &args.channel).await?, new)
         }
     };
-    between(&old, &new, at_ms, args.full, format)
+    print(&old, &new, at_ms, (args.full, args.max_odds_change), format)
 }
 
 /// Prints what `new` changes of `old`, with timers told from `at_ms` on.
@@ -99,7 +108,22 @@ pub fn between(
     full: bool,
     format: Format,
 ) -> Result<Exit, Failure> {
+    print(old, new, at_ms, (full, None), format)
+}
+
+fn print(
+    old: &Version,
+    new: &Version,
+    at_ms: i64,
+    (full, odds_max): (bool, Option<Factor>),
+    format: Format,
+) -> Result<Exit, Failure> {
     let comparison = compare(old, new, at_ms)?;
+    let over_limit = odds_max.map(|max| {
+        let mut changes = odds_changes(&old.contents, &new.contents, comparison.plan());
+        changes.retain(|change| max.is_exceeded_by(change.factor()));
+        changes
+    });
     let extent = if full { Extent::Full } else { Extent::Brief };
     let mut out = output::Stream::default();
     let written = match format {
@@ -115,6 +139,7 @@ pub fn between(
                 breaking: comparison.breaking(),
                 changes: Changes(&comparison, extent),
                 summary: comparison.summary(),
+                odds_over_limit: over_limit.as_deref(),
             };
             let written = serde_json::to_writer(&mut out, &report).map_err(io::Error::from);
             written.and_then(|()| writeln!(out))
@@ -130,7 +155,37 @@ pub fn between(
     if has_odds && format == Format::Table {
         output::note(&odds_note());
     }
-    Ok(if comparison.is_empty() { Exit::Ok } else { Exit::Findings })
+    for (change, max) in over_limit.iter().flatten().zip(odds_max.iter().cycle()) {
+        output::note(&format!("over the limit of {max}: {}", words(&odds_line(change))));
+    }
+    let is_fine = over_limit.map_or(comparison.is_empty(), |changes| changes.is_empty());
+    Ok(if is_fine { Exit::Ok } else { Exit::Findings })
+}
+
+/// The last line of a plan, and up to `odds_max` of its largest changes of odds.
+///
+/// # Errors
+/// Exit code 1 if a version's image is invalid.
+pub fn summary(old: &Version, new: &Version, odds_max: usize) -> Result<Vec<String>, Failure> {
+    let comparison = compare(old, new, instant(None)?)?;
+    let odds = odds_changes(&old.contents, &new.contents, comparison.plan());
+    let odds = odds.iter().take(odds_max).map(|change| format!("  {}", odds_line(change)));
+    let first = format!("{} → {}. {}", old.label, new.label, comparison.summary());
+    Ok(std::iter::once(first).chain(odds).collect())
+}
+
+fn odds_line(change: &OddsChange) -> String {
+    let OddsChange { table, entry, old, new, .. } = change;
+    let (factor, direction) = (change.factor(), if new > old { "more" } else { "less" });
+    let shown = |quantity: &f64| {
+        let decimals = (2.0 - quantity.log10().floor()).clamp(0.0, 9.0) as usize;
+        format!("{quantity:.decimals$}")
+    };
+    format!(
+        "loot_table {table}: {entry} drops {factor:.2}x {direction}, {} → {} per roll",
+        shown(old),
+        shown(new)
+    )
 }
 
 /// The same comparison as [`between`], for a web page.

@@ -228,7 +228,7 @@ fn unfit(error: &ImageError) -> Failure {
         .hint("build it again with this version of cairn")
 }
 
-/// Compiled to machine code when the first fragment is run: most plans run none.
+/// Instantiated when the first fragment is run: most plans run none.
 struct Sandboxed<'a> {
     contents: &'a Contents,
     runner: Option<Result<Runner, String>>,
@@ -237,11 +237,7 @@ struct Sandboxed<'a> {
 impl Machine for Sandboxed<'_> {
     fn run(&mut self, fragment: usize, context: &[u8]) -> Result<Vec<i64>, String> {
         let contents = self.contents;
-        let runner = self.runner.get_or_insert_with(|| {
-            let fragments =
-                contents.fragments.iter().map(|code| (code.digest, code.wasm.as_slice()));
-            Live::runner(&contents.image, &fragments.collect::<Vec<_>>())
-        });
+        let runner = self.runner.get_or_insert_with(|| Live::runner(&contents.image));
         let runner = runner.as_mut().map_err(|reason| reason.clone())?;
         let code = contents.fragments.get(fragment).ok_or("there is no such fragment")?;
         runner.run(&code.meta.name, context)

@@ -20,7 +20,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::executor::runtime;
-use crate::operating::channels;
+use crate::operating::{channels, preview};
 use crate::output::{Format, Output};
 use crate::serving::settings::Settings;
 
@@ -91,6 +91,7 @@ enum Verb {
     Codegen(codegen::Args),
     Build(build::Args),
     Publish(publish::Args),
+    Preview(preview::Args),
     Rollout(rollout::Args),
     Rollback(rollback::Args),
     Kill(kill::Args),
@@ -203,6 +204,7 @@ fn run(cli: Cli, settings: &Settings, defects: Defects) -> Result<Exit, Failure>
             match verb {
                 Verb::Plan(args) => plan::run(&args, format).await,
                 Verb::Publish(args) => publish::run(&args, format).await,
+                Verb::Preview(args) => preview::run(&args, format).await,
                 Verb::Rollout(args) => rollout::run(&args, format).await,
                 Verb::Rollback(args) => rollback::run(&args, format).await,
                 Verb::Kill(args) => kill::run(&args, format).await,

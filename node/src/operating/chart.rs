@@ -50,6 +50,9 @@ pub struct PackageArgs {
     /// Output directory
     #[arg(long, value_name = "DIR", default_value = ".")]
     out: PathBuf,
+    /// Let the chart release the version even if it breaks triggers that running games use
+    #[arg(long)]
+    allow_breaking: bool,
     #[command(flatten)]
     steps: StepArgs,
     #[command(flatten)]
@@ -92,6 +95,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         steps: args.steps.steps(),
         bake: args.steps.bake(),
         gates: args.steps.gates(),
+        allow_breaking: args.allow_breaking,
     };
     let written = chart::package(&versions.ruleset, found, &values).and_then(|archive| {
         std::fs::create_dir_all(&args.out)?;

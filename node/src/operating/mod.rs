@@ -9,6 +9,8 @@ pub mod history;
 pub mod keys;
 pub mod kill;
 mod operation;
+mod preflight;
+pub mod preview;
 pub mod publish;
 pub mod rollback;
 pub mod rollout;

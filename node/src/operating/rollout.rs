@@ -9,7 +9,7 @@ use cairn_types::status::Status;
 
 use super::operation::{Operation, Retry, author, warn_without_leader};
 use super::step_args::StepArgs;
-use super::{kill, rollback, rollout_status};
+use super::{kill, preflight, rollback, rollout_status};
 use crate::flags::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs, actor, said};
 use crate::output::{self, Format};
 
@@ -47,6 +47,9 @@ pub struct Args {
     /// Allow a version that was quarantined by a rollback
     #[arg(long = "override")]
     overrides: bool,
+    /// Deploy a version even if it breaks triggers that running games have used in the last hour
+    #[arg(long)]
+    allow_breaking: bool,
     /// Watch the rollout until it ends; exit with 4 if it is rolled back, 5 if it stalls, 7 if it is
     /// superseded
     #[arg(long)]
@@ -111,8 +114,8 @@ struct ActionArgs {
 /// Puts the next generation on record and waits until every node that is to serve it does.
 ///
 /// # Errors
-/// Exit code 4 when a node rejects it or it goes back, 5 when it takes too long, 7 when somebody was
-/// first or the channel is frozen.
+/// Exit code 3 when it would break running games, 4 when a node rejects it or it goes back, 5 when it takes
+/// too long, 7 when somebody was first or the channel is frozen.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     match &args.action {
         None => release(args, format).await,
@@ -157,9 +160,13 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
     let target = channel::published(&client, &operation.now.channel, wanted).await?;
     let (status, seed): (Status, u32) = (client.read("/v1/status").await?, channel::seed());
     let strategy = pace.map(|pace| Strategy { pace, status: &status, seed });
-    let wait = operation.wait();
     let decide =
         |now: &Channel| command::release(now, target.clone(), strategy.clone(), args.overrides);
+    // Its refusals need no download, and come first.
+    decide(&operation.now)?;
+    preflight::check(&client, (&operation.now, &status), &target, args.allow_breaking, format)
+        .await?;
+    let wait = operation.wait();
     let (goal, change) = operation.record(Retry::Never, decide).await?;
     warn_without_leader(change.as_ref(), &status);
     let before = &operation.now;

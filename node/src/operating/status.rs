@@ -103,7 +103,38 @@ fn show(status: &Status) -> String {
     if !members.is_empty() {
         parts.push(output::table(&["MEMBER", "NODE", "GOSSIP", "STATE", "ACTIVE"], &members));
     }
+    let games = game_rows(status);
+    if !games.is_empty() {
+        parts.push(output::table(&["NODE", "CHANNEL", "GAMES", "PROGRAM", "SDK", "RULES"], &games));
+    }
     parts.join("\n\n")
+}
+
+/// The games of every live node, the stuck ones first.
+fn game_rows(status: &Status) -> Vec<Vec<String>> {
+    let members = status.members.iter().filter(|member| member.alive);
+    let nodes = [(status.name.clone(), &status.usage)]
+        .into_iter()
+        .chain(members.map(|one| (one.label(), &one.usage)));
+    let mut rows = Vec::new();
+    for (node, usage) in nodes {
+        for (channel, games) in
+            usage.iter().flat_map(|one| one.games.iter().map(|games| (&one.channel, games)))
+        {
+            let rules = games
+                .stuck_on
+                .as_ref()
+                .map_or("live".to_owned(), |version| format!("STUCK on {version}"));
+            let row =
+                [&node, channel, &games.count.to_string(), &games.program, &games.sdk, &rules];
+            rows.push((
+                games.stuck_on.is_none(),
+                row.map(|cell| words(cell).into_owned()).to_vec(),
+            ));
+        }
+    }
+    rows.sort_by_key(|(follows, _)| *follows);
+    rows.into_iter().map(|(_, row)| row).collect()
 }
 
 fn channel_row(channel: &ChannelStatus) -> Vec<String> {

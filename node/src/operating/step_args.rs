@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cairn_control::command::gates::{Failing, GateOptions, deadline_ms};
+use cairn_control::command::gates::{Failing, GateOptions, deadline_ms, evaluations};
 use cairn_control::command::plan;
 use cairn_gossip::rollout::Share;
 use cairn_gossip::{Pace, Step};
@@ -34,6 +34,9 @@ pub struct StepArgs {
     /// Fail a node whose p99 evaluation latency exceeds this, such as 2ms
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     max_p99: Option<Duration>,
+    /// Hold a step until its canaries have seen this many successful evaluations
+    #[arg(long, value_name = "COUNT", value_parser = evaluations)]
+    min_evaluations: Option<u32>,
     /// Report a step as stalled after this time, excluding bake time [default: 10m]
     #[arg(long, value_name = "DURATION", value_parser = deadline_ms)]
     progress_deadline: Option<u32>,
@@ -75,6 +78,7 @@ impl StepArgs {
             max_failing: self.max_failing,
             max_refused: self.max_refused,
             max_p99: self.max_p99,
+            min_evaluations: self.min_evaluations,
             progress_deadline_ms: self.progress_deadline,
         }
     }
@@ -86,6 +90,7 @@ impl StepArgs {
             (self.max_failing.is_some(), "--max-failing"),
             (self.max_refused.is_some(), "--max-refused"),
             (self.max_p99.is_some(), "--max-p99"),
+            (self.min_evaluations.is_some(), "--min-evaluations"),
             (self.progress_deadline.is_some(), "--progress-deadline"),
         ];
         flags.into_iter().find_map(|(is_given, flag)| is_given.then_some(flag))

@@ -108,6 +108,9 @@ pub struct Args {
     /// Declare that no game reads from this agent, which excludes it from canaries; ignored with --files
     #[arg(long, env = "CAIRN_NO_GAMES", value_parser = clap::builder::BoolishValueParser::new())]
     no_games: bool,
+    /// Keep no sample of games' inputs, which leaves this node out of `cairn preview`
+    #[arg(long, env = "CAIRN_NO_SAMPLING", value_parser = clap::builder::BoolishValueParser::new())]
+    no_sampling: bool,
     /// Listen address for /metrics, /livez and /readyz only, without TLS or authentication, such as
     /// 0.0.0.0:7602 for a remote Prometheus
     #[arg(long, env = "CAIRN_METRICS", value_name = "ADDR")]
@@ -474,6 +477,7 @@ fn agent_config(args: Args, settings: &Settings, defects: Defects) -> Result<Age
         coordinator,
         channels,
         has_games: !args.no_games || files.is_some(),
+        is_sampling: !args.no_sampling,
         games: args.games,
         files,
         code_cache: None,

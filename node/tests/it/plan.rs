@@ -318,3 +318,16 @@ fn what_was_compared_is_said_where_one_version_alone_gives_something() {
     let other = says(&["plan", &old, &folder("other", "trigger.level >= 4", "amount")], 3);
     assert!(other.contains(&format!("\n    in what could be compared, {none}")), "{other}");
 }
+
+#[test]
+fn a_limit_on_odds_decides_the_exit_code_alone() {
+    let two = Two::new(&[("weight = 5\n", "weight = 5000\n"), EDITS[0]]);
+    let (old, new) = (two.arg("old"), two.arg("new"));
+    for (from, to) in [(&old, &new), (&new, &old)] {
+        let over = json(&["plan", from, to, "--max-odds-change", "10x", "-o", "json"], 3);
+        let over = over["odds_over_limit"].as_array().unwrap();
+        assert!(over.len() == 1 && over[0]["entry"] == "lich_crown", "{over:?}");
+        says(&["plan", from, to, "--max-odds-change", "200x"], 0);
+    }
+    says(&["plan", &old, &new, "--max-odds-change", "300%"], 2);
+}

@@ -164,6 +164,8 @@ pub struct Rollout {
     pub failing_share: Option<u16>,
     /// How long a step may spend not baking before it is stalled; absent for the default.
     pub progress_deadline_ms: Option<u32>,
+    /// The successful evaluations that a step's canaries must see before it passes.
+    pub evaluations_min: Option<u32>,
     /// The share of nodes, of 10,000, that the leader included to replace canaries.
     #[serde(default)]
     pub widened: u16,
@@ -184,6 +186,7 @@ impl From<&cairn_gossip::Rollout> for Rollout {
             salt: rollout.salt,
             failing_share: rollout.limits.failing_share,
             progress_deadline_ms: rollout.limits.progress_deadline_ms,
+            evaluations_min: rollout.limits.evaluations_min,
             widened: rollout.widened,
         }
     }
@@ -207,6 +210,7 @@ impl Rollout {
             limits: Limits {
                 failing_share: self.failing_share,
                 progress_deadline_ms: self.progress_deadline_ms,
+                evaluations_min: self.evaluations_min,
             },
             widened: self.widened,
         })

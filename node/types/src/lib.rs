@@ -8,6 +8,7 @@
 //! |---|---|
 //! | [`status`], [`channels`], [`versions`], [`kills`], [`keys`], [`durability`] | bodies of the control plane |
 //! | [`events`], [`aside`], [`evaluate`], [`roll`], [`served`], [`number`], [`value`] | bodies of the data plane |
+//! | [`traffic`], [`preview`] | what games do, and what a version would change for them |
 //! | [`problem`], [`body`], [`query`], [`host`] | API errors, and the request checks that all our HTTP servers apply |
 //! | [`deflate`] | compression of content in uploads and between agents |
 //! | [`failure`], [`exit`], [`finding`] | errors and exit codes of commands |
@@ -32,6 +33,7 @@ pub mod host;
 pub mod keys;
 pub mod kills;
 pub mod number;
+pub mod preview;
 pub mod problem;
 pub mod query;
 pub mod roll;
@@ -40,5 +42,6 @@ pub mod size;
 pub mod status;
 pub mod suggest;
 pub mod text;
+pub mod traffic;
 pub mod value;
 pub mod versions;

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::blocker::Blocker;
 use crate::durability::Durability;
 use crate::kills::KillStatus;
+use crate::traffic::Usage;
 
 /// What this node knows, at one moment.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -60,6 +61,9 @@ pub struct Status {
     pub seeds: Vec<SeedStatus>,
     /// One entry per configured channel, in that order.
     pub channels: Vec<ChannelStatus>,
+    /// The games on this node, for each channel that has any.
+    #[serde(default)]
+    pub usage: Vec<Usage>,
     /// How this node does in releases in steps.
     #[serde(default)]
     pub trials: Vec<Trial>,
@@ -312,6 +316,9 @@ pub struct MemberStatus {
     /// Whether `channels` may be incomplete. That happens only while agents before 0.2 are members.
     #[serde(default)]
     pub channels_truncated: bool,
+    /// Its games, for each channel that has any.
+    #[serde(default)]
+    pub usage: Vec<Usage>,
     /// How it does in releases in steps.
     #[serde(default)]
     pub trials: Vec<Trial>,

@@ -24,6 +24,7 @@ use serde::Serialize;
 use crate::content::Content;
 use crate::contents::Contents;
 use crate::image::{Image, ImageError};
+use crate::ir::{TriggerDef, Type};
 use crate::kind::{AnyKind, Kind};
 
 /// One thing that breaks somebody.
@@ -47,6 +48,38 @@ impl<K> Finding<K> {
     pub(crate) fn with_kind<L>(self, kind: L) -> Finding<L> {
         let Finding { rule, name, what, why, instead, .. } = self;
         Finding { rule, kind, name, what, why, instead }
+    }
+}
+
+impl Finding<AnyKind> {
+    /// The triggers of the `old` version that games could not evaluate as before, with timers as `timer.NAME`.
+    /// It is empty for a finding about anything else, such as an outcome or a parameter.
+    #[must_use]
+    pub fn triggers(&self, old: &Contents) -> Vec<String> {
+        let schema = &old.schema;
+        let has_enum = |def: &&TriggerDef| {
+            def.fields.iter().any(|field| match field.slot.ty {
+                Type::Enum(of) => {
+                    schema.enums.get(usize::from(of)).is_some_and(|of| of.name == self.name)
+                }
+                _ => false,
+            })
+        };
+        match self.kind {
+            AnyKind::Rules(Kind::Trigger) => vec![self.name.clone()],
+            AnyKind::Rules(Kind::Timer) => vec![format!("timer.{}", self.name)],
+            AnyKind::Rules(Kind::Counter)
+                if matches!(self.rule, "counter-removed" | "counter-moved") =>
+            {
+                let counter = schema.counters.iter().find(|def| def.name == self.name);
+                let counted = counter.and_then(|def| schema.triggers.get(usize::from(def.trigger)));
+                counted.map(|def| def.name.clone()).into_iter().collect()
+            }
+            AnyKind::Rules(Kind::Enum) => {
+                schema.triggers.iter().filter(has_enum).map(|def| def.name.clone()).collect()
+            }
+            _ => Vec::new(),
+        }
     }
 }
 

@@ -22,6 +22,7 @@ mod lookups;
 mod loot;
 mod meaning;
 mod odds;
+mod odds_change;
 mod params;
 mod renames;
 mod rules;
@@ -42,6 +43,7 @@ pub use crate::kind::{AnyKind, Kind};
 pub use comparison::Comparison;
 pub use content::{ContentChange, Extent, Totals};
 use lookups::Lookups;
+pub use odds_change::{OddsChange, odds_changes};
 pub use rules::Interpreted;
 pub use witness::{Decision, Witness};
 

@@ -16,7 +16,7 @@ use crate::sim::{self, ROLLS_PER_PLAYER, odds};
 
 /// Steps that all tables of one plan may take together: about two seconds, see
 /// [`odds::STEPS_MAX`].
-const STEPS_MAX: u64 = 10_000_000;
+pub(super) const STEPS_MAX: u64 = 10_000_000;
 /// Rows of one table that are told.
 const ROWS_MAX: usize = 512;
 
@@ -59,8 +59,18 @@ impl<'a> Side<'a> {
         reached
     }
 
+    /// [`Side::declared`] as text.
+    fn told(&self, table: &TableDef, steps: &mut u64) -> Told {
+        let rows = self.declared(table, steps)?.into_iter();
+        Ok(rows.map(|(label, odds)| (label, text(odds))).collect())
+    }
+
     /// Per row of the table, in its order: what a roll gives of it.
-    fn told(&self, table: &TableDef, steps: &mut u64) -> Result<Vec<(String, String)>, String> {
+    pub(super) fn declared(
+        &self,
+        table: &TableDef,
+        steps: &mut u64,
+    ) -> Result<Vec<(String, odds::Declared)>, String> {
         let unreadable = || "its image cannot be read".to_owned();
         let image = self.image.as_ref().ok_or_else(unreadable)?;
         let index = image.table_named(&table.name).ok_or_else(unreadable)?.index;
@@ -87,7 +97,7 @@ impl<'a> Side<'a> {
                 Some(inner) => format!("{}.{name}", inner.name),
                 None => name.to_owned(),
             };
-            (label, text(*odds))
+            (label, *odds)
         });
         Ok(told.collect())
     }

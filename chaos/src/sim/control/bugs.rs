@@ -18,6 +18,7 @@ pub enum Bug {
     WaitForever,
     CanaryNotReplaced,
     BakeWithoutCanary,
+    PassWithoutTraffic,
     ForgetFailures,
     DurableWhenRefused,
     EmptiedEtcdNotRefilled,
@@ -62,7 +63,7 @@ const fn planted(
 }
 
 /// Every planted bug.
-pub const BUGS: [Planted; 26] = [
+pub const BUGS: [Planted; 27] = [
     planted(
         Bug::TruncateReports,
         "truncate-reports",
@@ -126,6 +127,13 @@ pub const BUGS: [Planted; 26] = [
         "C4",
         0,
         "a step bakes while no canary serves",
+    ),
+    planted(
+        Bug::PassWithoutTraffic,
+        "pass-without-traffic",
+        "C4",
+        0,
+        "a step passes before its canaries have seen --min-evaluations",
     ),
     planted(
         Bug::ForgetFailures,
@@ -240,6 +248,7 @@ pub(super) fn defects(bug: Option<Bug>) -> Defects {
     Defects {
         truncate_reports: bug == Some(Bug::TruncateReports),
         bake_without_canary: bug == Some(Bug::BakeWithoutCanary),
+        pass_without_traffic: bug == Some(Bug::PassWithoutTraffic),
         forget_failures: bug == Some(Bug::ForgetFailures),
         wait_forever: bug == Some(Bug::WaitForever),
         extend_revoked_chain: bug == Some(Bug::ExtendRevokedChain),

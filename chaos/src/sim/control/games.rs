@@ -62,6 +62,7 @@ impl Cluster {
         let former = process.host.serving.insert(channel.clone(), record);
         if former.is_none_or(|former| former.digest != digest) {
             process.host.failing_until.remove(&channel);
+            process.host.serving_since.insert(channel.clone(), self.world.now);
             let delay = self.millis(100, 3_000);
             self.after_at(delay, slot, Local::GateFails { channel, digest });
         }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::timeline::evaluations_in;
 use cairn_control::kill::Barrier;
 use cairn_control::{Control, Facts, Host};
 use cairn_core::{ActivationRecord, Agent, StageFault};
@@ -62,6 +63,8 @@ pub(super) struct SimHost {
     pub(super) serving: BTreeMap<String, ActivationRecord>,
     /// For each channel, until when the version that it serves fails its gate.
     pub(super) failing_until: BTreeMap<String, Time>,
+    /// For each channel, since when it serves its version.
+    pub(super) serving_since: BTreeMap<String, Time>,
     pub(super) has_controller_key: bool,
     pub(super) is_leaving: bool,
     pub(super) keys: Arc<KeyList>,
@@ -89,6 +92,10 @@ impl Host for SimHost {
             code: "gate.refused".to_owned(),
             reason: "too many evaluations fail".to_owned(),
         })
+    }
+
+    fn evaluations(&self, channel: &str) -> u64 {
+        self.serving_since.get(channel).map_or(0, |since| evaluations_in(self.now.since(*since)))
     }
 
     fn key_list(&self) -> Notice {

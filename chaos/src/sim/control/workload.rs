@@ -230,6 +230,8 @@ impl Cluster {
         pace.paused = self.chance.percent(5);
         pace.limits.progress_deadline_ms =
             self.chance.percent(75).then(|| self.chance.between(4_000, 15_000) as u32);
+        // A single canary needs twice the bake time for this.
+        pace.limits.evaluations_min = pace.bake_ms.is_multiple_of(4).then_some(pace.bake_ms / 50);
         match self.chance.below(10) {
             0..=2 => pace.gates.failing_max = 1,
             3 => pace.limits.failing_share = Some(5_000),

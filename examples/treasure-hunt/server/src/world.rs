@@ -16,6 +16,8 @@ use crate::talk::{HAPPENS_MAX, Happens};
 
 /// Sixty a second.
 const FRAME: Duration = Duration::from_micros(16_667);
+/// A longer frame is a hang.
+const FRAME_MAX: Duration = Duration::from_secs(10);
 /// Between two lines about how it goes.
 const REPORT: Duration = Duration::from_secs(10);
 
@@ -38,6 +40,8 @@ struct Player {
 pub struct World {
     rules: Reader,
     version: Arc<Version>,
+    /// The version at the start. Like a compiled game, this one knows only the fields that it had.
+    built_for: Arc<Version>,
     outcome: Outcome,
     players: BTreeMap<u64, Player>,
     news: Option<Sender<Event>>,
@@ -57,6 +61,7 @@ impl World {
         let (outcome, players) = (Outcome::new(), BTreeMap::new());
         World {
             rules,
+            built_for: Arc::clone(&version),
             version,
             outcome,
             players,
@@ -85,6 +90,8 @@ impl World {
                 self.take(happens, now_ms);
             }
             self.longest = self.longest.max(began.elapsed());
+            // A canary that cannot keep up is rolled back.
+            self.rules.signal(began.elapsed() < FRAME_MAX, "a frame took longer than 10 s");
             if reported.elapsed() >= REPORT {
                 self.report();
                 reported = Instant::now();
@@ -150,7 +157,7 @@ impl World {
         player.acts += 1;
         let mut context = Context::new(&version, on)?;
         context.seed(seed).player(id).now_ms(now_ms)?;
-        surroundings(&mut context, player, seed)?;
+        surroundings(&mut context, &self.built_for, what, player, seed)?;
         for counter in version.image().counters() {
             if let Some(window) = player.windows.get_mut(&counter.name) {
                 context.rate_named(&counter.name, window.count(now_ms))?;
@@ -221,12 +228,17 @@ fn owned((table, entry, misses): (&str, &str, u64)) -> (String, String, u64) {
     (table.to_owned(), entry.to_owned(), misses)
 }
 
-/// Sets every field: the player's level as it is, the rest as a world would have it that is not written yet.
-fn surroundings(context: &mut Context, player: &Player, seed: u64) -> cairn_sdk::Result<()> {
-    let On::Trigger(trigger) = context.on() else { return Ok(()) };
-    let version = Arc::clone(context.version());
+/// Sets the fields that the game knows: the player's level as it is, the rest as a world would have it that is not written yet.
+fn surroundings(
+    context: &mut Context,
+    built_for: &Version,
+    trigger: &str,
+    player: &Player,
+    seed: u64,
+) -> cairn_sdk::Result<()> {
+    let Some(trigger) = built_for.image().trigger_named(trigger) else { return Ok(()) };
     let mut chance = seed;
-    for (field, index) in version.image().fields(trigger).zip(0..) {
+    for field in built_for.image().fields(trigger.index) {
         let (min, max) = (field.slot.min, field.slot.max);
         // Splitmix: the same deed has the same surroundings.
         chance = chance.wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -236,7 +248,7 @@ fn surroundings(context: &mut Context, player: &Player, seed: u64) -> cairn_sdk:
             "level" => player.level.clamp(min, max),
             _ => min.saturating_add_unsigned((mixed ^ mixed >> 27) % span),
         };
-        context.set(index, value)?;
+        context.set_named(field.name, value)?;
     }
     Ok(())
 }

@@ -1,10 +1,12 @@
 //! Completions that tasks, threads and dropped handles report to the event loop.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
+use cairn_control::survey::Reply;
 use cairn_coordinator::{Leadership, NodeRecord, Revision};
 use cairn_core::{SessionId, StageFault};
-use cairn_gossip::BlobRef;
+use cairn_gossip::{BlobRef, Peer};
 use cairn_merkle::Digest;
 use cairn_runtime::stage::{StageError, Staged};
 use cairn_store::Done;
@@ -19,6 +21,8 @@ pub(crate) enum Completion {
     Prestaged { ruleset: String, digest: Digest, result: Result<Staged, StageError> },
     /// A step on a channel's plain files has ended.
     Files { channel: String, done: FilesDone },
+    /// A preview has ended, after evaluating for so long.
+    Previewed { asker: Asker, reply: Reply, took: Duration },
     /// An envelope from a peer was verified.
     EnvelopeOpened { digest: Digest, result: Result<Vec<BlobRef>, String> },
     /// The nodes in the coordinator's registry when this one started.
@@ -35,6 +39,13 @@ pub(crate) enum Completion {
     SetAside(u64),
     /// Keys and certificates are to be reloaded.
     Reload,
+}
+
+/// The node that has asked a question, which may be this one, and the question's id.
+#[derive(Clone, Copy)]
+pub(crate) struct Asker {
+    pub(crate) peer: Peer,
+    pub(crate) id: u64,
 }
 
 /// The result of a step on a channel's plain files.

@@ -32,6 +32,8 @@ pub struct AgentConfig {
     pub labels: Vec<String>,
     /// Whether games read from it. An agent without games is never a canary.
     pub has_games: bool,
+    /// Whether it keeps a sample of its games' inputs for previews.
+    pub is_sampling: bool,
     /// Address for gossip; elsewhere than on loopback it takes a secret of the cluster or a
     /// company's certificate. Port 0 asks the OS.
     pub gossip_listen: SocketAddr,
@@ -98,6 +100,7 @@ impl AgentConfig {
             scope: Scope::default(),
             labels: Vec::new(),
             has_games: true,
+            is_sampling: true,
             gossip_listen: SocketAddr::from(([127, 0, 0, 1], 0)),
             gossip_advertise: None,
             routes: Vec::new(),

@@ -1,5 +1,7 @@
 //! Events that callers and the coordinator send to the event loop.
 
+use cairn_control::survey::{Panel, Question, Reply};
+
 use cairn_control::archive::identity::Foreign;
 use cairn_control::{Snapshot, durability};
 use std::sync::Arc;
@@ -10,13 +12,15 @@ use cairn_control::admission::Known;
 use cairn_control::kill::Record;
 use cairn_control::rollout::Decision;
 use cairn_coordinator::WatchEvent;
-use cairn_gossip::{BlobRef, BundleHead, ChannelRecord, Cursor, Dot, EventKey, FleetId, Notice};
+use cairn_gossip::{
+    BlobRef, BundleHead, ChannelRecord, Cursor, Dot, EventKey, FleetId, NodeId, Notice,
+};
 use cairn_merkle::Digest;
 use cairn_types::channels::Progress;
 use cairn_types::keys::KeysRenewed;
 use cairn_types::kills::KillStatus;
 use cairn_types::status::{Readiness, Status};
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 
 use super::error::{
     AddBundleError, ConsumeError, KillError, ProposeError, PublishError, RenewKeysError,
@@ -46,6 +50,12 @@ pub(crate) struct Upload {
     pub(crate) spool: Option<cairn_store::Spool>,
     pub(crate) refs: Vec<BlobRef>,
     pub(crate) trace: Option<String>,
+}
+
+/// A survey whose question has been sent.
+pub(crate) struct Opened {
+    pub(crate) panel: Panel,
+    pub(crate) replies: mpsc::Receiver<(NodeId, Reply)>,
 }
 
 /// What a handle asks of the loop. A dropped answer means that the agent stopped.
@@ -139,6 +149,11 @@ pub(crate) enum Request {
     RenewKeys {
         list: Bytes,
         reply: oneshot::Sender<Result<KeysRenewed, RenewKeysError>>,
+    },
+    /// `None` if too many surveys are open.
+    Survey {
+        question: Question,
+        reply: oneshot::Sender<Option<Opened>>,
     },
     Status {
         reply: oneshot::Sender<Status>,

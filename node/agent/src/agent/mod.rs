@@ -15,6 +15,7 @@
 //! | `activation`, `prestaging`, `retry` | staged versions, and retries after local faults |
 //! | `files`, `compare` | plain files on disk, and the commands that check and reload them |
 //! | `kill_switch` | the kill switches that local games read |
+//! | `reports`, `surveys`, `survey_requests` | local games' reports, and questions between nodes about them |
 //! | `keys` | the key list and `controller.key` |
 //! | `coordination`, `watcher`, `last_peers` | the watch of the coordinator, write-backs, and whom to dial |
 //! | `archive` | the passes that reconcile etcd with this node |
@@ -56,9 +57,12 @@ mod prestaging;
 mod proposals;
 mod publishers;
 mod recovery;
+mod reports;
 mod request;
 mod retention;
 mod retry;
+mod survey_requests;
+mod surveys;
 #[cfg(test)]
 mod tests;
 mod timer_channels;
@@ -87,6 +91,7 @@ pub use intake::Intake;
 pub use request::{
     ConsumeRequest, Consumer, Delivery, IDEMPOTENCY_BYTES_MAX, PublishEvent, Published,
 };
+pub use survey_requests::SurveyError;
 pub(crate) use timer_channels::{Timed, TimedChannels};
 
 /// Channels that one agent may serve.

@@ -1,10 +1,12 @@
 //! The metrics of one agent, in the OpenMetrics text format.
 
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use cairn_gossip::frame::KIND_NAMES;
 use cairn_merkle::Digest;
+use cairn_runtime::live::LiveTable;
 use cairn_types::blocker::{Blocker, BlockerKind};
 use cairn_types::durability::Durability;
 use prometheus_client::encoding::EncodeLabelSet;
@@ -14,6 +16,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
 
+use super::games::GameMetrics;
 use super::process::Process;
 use super::state::{NodeState, State};
 
@@ -21,6 +24,7 @@ use super::state::{NodeState, State};
 pub struct Metrics {
     registry: Registry,
     state: State,
+    games: GameMetrics,
     propagation: Histogram,
     staging: Histogram,
     activation: Histogram,
@@ -130,6 +134,7 @@ impl Metrics {
             generation: Family::default(),
             root: Family::default(),
             state: State::default(),
+            games: GameMetrics::default(),
             registry: Registry::default(),
         };
         let m = &metrics;
@@ -137,6 +142,7 @@ impl Metrics {
         build.get_or_create(&[("version", env!("CARGO_PKG_VERSION"))]).set(1);
         registry.register("build_info", "Always 1, with Cairn's version as a label", build);
         registry.register_collector(Box::new(m.state.clone()));
+        registry.register_collector(Box::new(m.games.clone()));
         registry.register(
             "propagation_seconds",
             "Latency from the creation of a directive or event to its acceptance on this node; \
@@ -298,6 +304,11 @@ impl Metrics {
     /// The histogram of evaluation latency, for the live table to record into.
     pub fn evaluation(&self) -> Histogram {
         self.evaluation.clone()
+    }
+
+    /// Exports the traffic of this table's channels.
+    pub(crate) fn watch_games(&self, table: &Arc<LiveTable>) {
+        self.games.watch(table);
     }
 
     /// Something published elsewhere was accepted here.

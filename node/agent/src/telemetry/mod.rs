@@ -6,6 +6,7 @@
 
 mod export;
 mod exposition;
+mod games;
 mod http;
 mod metrics;
 mod process;

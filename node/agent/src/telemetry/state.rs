@@ -87,7 +87,7 @@ impl Collector for State {
 }
 
 /// Encodes one gauge with a sample for each label set.
-fn family<'a, const N: usize>(
+pub(super) fn family<'a, const N: usize>(
     encoder: &mut DescriptorEncoder,
     (name, help): (&str, &str),
     samples: impl IntoIterator<Item = ([(&'a str, &'a str); N], u64)>,

@@ -24,6 +24,8 @@ const PACKED_BYTES_MIN: usize = 8 + context_bytes(0);
 const EVALUATE: u32 = 1;
 /// Asks for a roll on a loot table.
 const ROLL: u32 = 2;
+/// Reports evaluations that the client could not encode. It has no response.
+const FAILED: u32 = 3;
 /// Tells the version that everything after it is of.
 pub const VERSION: u32 = 16;
 /// Answers `EVALUATE`.
@@ -47,6 +49,8 @@ pub enum Asked<'a> {
     Evaluate(Vec<Packed<'a>>),
     /// A table, how often, and for whom.
     Roll(&'a str, u32, Packed<'a>),
+    /// A trigger, how many of its evaluations failed in the client, and why.
+    Failed(&'a str, u32, String),
 }
 
 /// Takes the first frame out of what arrived: its kind and its body; `None` when it is not whole yet.
@@ -101,6 +105,13 @@ pub fn read(kind: u32, body: &[u8]) -> Result<Asked<'_>, Problem> {
                 more => Err(malformed(format!("{more} trailing bytes after the roll request"))),
             }
         }
+        FAILED => {
+            let count = body.u32()?.min(REQUESTS_COUNT_MAX as u32);
+            let (trigger, message) = (body.name()?, body.name()?);
+            // A refusal would be taken for the response to the next request.
+            let trigger = std::str::from_utf8(trigger).unwrap_or_default();
+            Ok(Asked::Failed(trigger, count, String::from_utf8_lossy(message).into_owned()))
+        }
         _ => Err(Problem::bad("unknown-kind", "unknown frame kind", kind.to_string())
             .hint("docs/socket.md lists the frame kinds")),
     }
@@ -147,10 +158,13 @@ impl<'a> Reader<'a> {
         Ok(u32::from_le_bytes(self.array()?))
     }
 
-    fn text(&mut self) -> Result<&'a str, Problem> {
+    fn name(&mut self) -> Result<&'a [u8], Problem> {
         let length = self.u16()?;
-        let bytes = self.bytes(length.into())?;
-        std::str::from_utf8(bytes)
+        self.bytes(length.into())
+    }
+
+    fn text(&mut self) -> Result<&'a str, Problem> {
+        std::str::from_utf8(self.name()?)
             .map_err(|error| malformed(format!("a name is not UTF-8: {error}")))
     }
 

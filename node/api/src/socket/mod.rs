@@ -18,7 +18,7 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::Response;
 use bytes::BytesMut;
 use cairn_runtime::live::json::refused;
-use cairn_runtime::live::{Caller, EvalError, Live, Place};
+use cairn_runtime::live::{Caller, ChannelUsage, EvalError, Game, Live, Place};
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
 use futures::future::OptionFuture;
@@ -73,11 +73,16 @@ pub async fn open(
         Problem::of(StatusCode::INTERNAL_SERVER_ERROR, "internal", "connection state is missing")
     })?;
     let feed = Feed::requested(request.headers());
+    let (presence, game) =
+        (live.channel_usage().map(ChannelUsage::connect), game(request.headers()));
     let conversation = Conversation { api, place, live, caller: None, feed, outbox: Vec::new() };
     let speaks = usage.clone();
     let upgraded = hyper::upgrade::on(request);
     usage.goes_on_with(async move {
         let Ok(io) = upgraded.await else { return };
+        if let Some(presence) = &presence {
+            presence.describe(game);
+        }
         // How a client's connection ends is the client's business.
         if let Err(error) = conversation.hold(TokioIo::new(io), &speaks).await {
             tracing::debug!(%error, "socket protocol connection closed with an error");
@@ -89,6 +94,15 @@ pub async fn open(
     headers.insert(CONNECTION, HeaderValue::from_static("upgrade"));
     headers.insert(UPGRADE, HeaderValue::from_static(frame::PROTOCOL));
     Ok(response)
+}
+
+/// The client, as its headers describe it.
+fn game(headers: &HeaderMap) -> Game {
+    let header = |name: &str| {
+        let value = headers.get(name).map_or(&b"unknown"[..], HeaderValue::as_bytes);
+        percent_encoding::percent_decode(value).decode_utf8_lossy().into_owned()
+    };
+    Game { program: header("cairn-program"), sdk: header("cairn-sdk"), ..Game::default() }
 }
 
 /// A header may name several protocols.
@@ -213,6 +227,9 @@ fn one(caller: &mut Caller, outbox: &mut Vec<u8>, kind: u32, body: &[u8]) -> Res
             writer.staleness(staleness_ms);
             caller.evaluate(&all, &mut writer);
             writer.finish();
+        }
+        Asked::Failed(trigger, count, message) => {
+            caller.live().take_errors(trigger, count, &message)
         }
         Asked::Roll(table, count, one) => {
             let rolled = caller.roll(table, count, &one, |drops, misses| {

@@ -31,6 +31,8 @@ pub struct Described<'a> {
     /// Table and entry of each count of misses.
     pity: Vec<(&'a str, &'a str)>,
     fragments: Vec<Fragment<'a>>,
+    /// Always true: this agent takes `FAILED` frames, and signals that name their game.
+    reports: bool,
     /// Only for a client that asks for content.
     #[serde(skip_serializing_if = "Option::is_none")]
     content: Option<Catalog<'a>>,
@@ -155,6 +157,7 @@ impl<'a> Described<'a> {
         });
         let counters = index(image.counter_count()).filter_map(|at| image.counter_limit(at));
         Described {
+            reports: true,
             served: live.served(),
             scope: Scope::of(scope),
             schema: live.schema_hash().to_string(),

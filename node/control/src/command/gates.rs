@@ -19,6 +19,8 @@ pub struct GateOptions {
     pub max_refused: Option<Share>,
     /// The tolerated p99 evaluation latency of a node.
     pub max_p99: Option<Duration>,
+    /// The successful evaluations that a step's canaries must see.
+    pub min_evaluations: Option<u32>,
     /// The time after which a step is stalled, in milliseconds.
     pub progress_deadline_ms: Option<u32>,
 }
@@ -40,6 +42,7 @@ impl GateOptions {
         if let Some(max) = self.max_p99 {
             gates.p99_us_max = Some(u32::try_from(max.as_micros()).unwrap_or(u32::MAX));
         }
+        limits.evaluations_min = self.min_evaluations.or(limits.evaluations_min);
         limits.progress_deadline_ms = self.progress_deadline_ms.or(limits.progress_deadline_ms);
         pace
     }
@@ -74,6 +77,15 @@ impl fmt::Display for Failing {
             Failing::Share(share) => write!(f, "{share}%"),
         }
     }
+}
+
+/// Parses a minimum of evaluations.
+///
+/// # Errors
+/// The text is not a positive number of 32 bits.
+pub fn evaluations(text: &str) -> Result<u32, String> {
+    let count = text.parse().ok().filter(|count| *count > 0);
+    count.ok_or_else(|| format!("write a whole number from 1 to {}", u32::MAX))
 }
 
 /// Parses a progress deadline into milliseconds.

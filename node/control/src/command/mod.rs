@@ -5,11 +5,13 @@
 //! A node outside a step activates the baseline at the new generation, so success is determined by digest,
 //! not by generation, over every live node of the channel.
 
+pub mod breaking;
 mod change;
 pub mod gates;
 pub mod kill;
 mod outcome;
 pub mod plan;
+pub mod preview;
 mod release;
 
 pub use change::{Author, BRIDGE, Change, DELETE, ROLLBACK, ROLLOUT};

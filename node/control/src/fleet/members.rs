@@ -85,6 +85,7 @@ fn reported(replica: &Replica, member: &Member) -> MemberStatus {
         addr: report.addr.clone(),
         channels: report.channels.iter().map(channel).collect(),
         channels_truncated: report.truncated,
+        usage: report.usage.clone(),
         trials: report.rollouts.iter().map(Into::into).collect(),
         ..unknown
     }

@@ -114,6 +114,13 @@ impl Fleet {
         })
     }
 
+    /// The staying members that run a release before 0.5.
+    pub(crate) fn before_0_5(&self) -> impl Iterator<Item = &Member> {
+        self.staying().filter(|member| {
+            member.report.as_ref().is_some_and(|report| report.level < LEVEL_CONTENT)
+        })
+    }
+
     /// The members that serve a channel, or may, and run a release before 0.5.
     pub(crate) fn without_content(&self, channel: &str) -> impl Iterator<Item = &Member> {
         self.serving(channel).filter(|member| {

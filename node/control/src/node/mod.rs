@@ -10,6 +10,7 @@ use cairn_core::Agent;
 use cairn_gossip::{ChannelRecord, Epoch, Input, NodeId, Time};
 use cairn_merkle::Digest;
 use cairn_types::status::ChannelStatus;
+use cairn_types::traffic::Usage;
 
 pub use self::storage::Snapshot;
 use crate::defects::Defects;
@@ -18,9 +19,10 @@ use crate::election::{self, Election, Standing};
 use crate::fleet::{Fleet, Lag};
 use crate::host::Host;
 use crate::kill::{Kill, Kills, Register};
-use crate::report::{LEVEL, Report, Served};
+use crate::report::{LEVEL, Report, Served, count_pause};
 use crate::rollout::{Decision, Gatekeeper, Leader, Rollouts};
 use crate::supply::Supply;
+use crate::survey::Panel;
 use crate::{channel, epoch};
 
 /// The period of [`Control::poll`] when nothing happens.
@@ -94,6 +96,8 @@ pub struct Control {
     fleet: Fleet,
     /// This node's latest report, untruncated.
     own: Report,
+    /// When the games in it are next brought up to date.
+    games_due: Time,
     gatekeeper: Gatekeeper,
     rollouts: Rollouts,
     leader: Leader,
@@ -128,6 +132,7 @@ impl Control {
             lag: Lag::default(),
             supply: Supply::default(),
             durability: durability::Tracker::default(),
+            games_due: Time::ZERO,
             anonymous_since: None,
             ahead_since: BTreeMap::new(),
             next_poll: now,
@@ -230,14 +235,19 @@ impl Control {
         if self.profile.role == NodeRole::Agent && channels.iter().any(is_new) {
             self.next_poll = self.next_poll.min(now.plus(JOINING_PERIOD));
         }
-        let rollouts =
-            self.profile.channels.iter().filter_map(|name| self.gatekeeper.check(core, host, name));
+        let usage = self.usage(core, host, now);
+        let rollouts = self
+            .profile
+            .channels
+            .iter()
+            .filter_map(|name| self.gatekeeper.check(core, host, name, now));
         let report = Report {
             name: self.profile.name.chars().take(NAME_CHARS_MAX).collect(),
             channels: channels.into_iter().map(Served::from).collect(),
             sight: self.election.sight(),
             api: self.profile.api.clone().filter(|_| self.profile.role != NodeRole::Agent),
             stored: self.durability.report(),
+            usage,
             rollouts: rollouts.collect(),
             kills: if facts.kills_unwritten { 0 } else { self.kills.digest() },
             addr: replica.config().addr.to_string(),
@@ -272,6 +282,30 @@ impl Control {
         // Sent before the activation: if the version crashes this node, others must know that it was a canary.
         effects.extend(becomes_canary.then_some(Effect::Gossip(Input::FlushStatuses)));
         effects
+    }
+
+    /// A trigger that comes into use is reported at once, because releases are checked against it. Games start and
+    /// stop too often for that.
+    fn usage(&mut self, core: &Agent, host: &dyn Host, now: Time) -> Vec<Usage> {
+        let is_due = now >= self.games_due;
+        if is_due {
+            self.games_due = now.plus(count_pause(core.replica()));
+        }
+        let all = self.profile.channels.iter().map(|name| {
+            let Usage { mut games, triggers, .. } = host.usage(name).unwrap_or_default();
+            if !is_due {
+                let reported = self.own.usage.iter().find(|usage| usage.channel == *name);
+                games = reported.map(|usage| usage.games.clone()).unwrap_or_default();
+            }
+            Usage { channel: name.clone(), games, triggers }
+        });
+        all.filter(|usage| !usage.games.is_empty() || !usage.triggers.is_empty()).collect()
+    }
+
+    /// Chooses the nodes to ask about the games of a channel.
+    pub fn panel(&mut self, core: &Agent, channel: &str) -> Panel {
+        self.fleet.refresh(core.replica());
+        Panel::choose(&self.fleet, (self.profile.node, &self.own), channel)
     }
 
     fn encode(&self, mut report: Report) -> Vec<u8> {

@@ -42,6 +42,7 @@ impl Control {
             joining: self.election.is_joining(),
             members: members::statuses(core.replica(), &self.fleet, &self.own, &self.lag, now),
             channels: self.channels(core, host),
+            usage: self.profile.channels.iter().filter_map(|name| host.usage(name)).collect(),
             trials: self.own.rollouts.iter().map(Into::into).collect(),
             kills: kills.collect(),
             coordinator: self.election.status(),
@@ -148,6 +149,7 @@ impl Control {
                     .chain(self.fleet.serving(channel).map(Member::name))
                     .collect(),
                 outdated: self.fleet.outdated().map(Member::name).collect(),
+                before_0_5: self.fleet.before_0_5().map(Member::name).collect(),
                 without_content: self.fleet.without_content(channel).map(Member::name).collect(),
                 supplied: held
                     .iter()

@@ -12,6 +12,8 @@ pub(super) struct Participant {
     pub(super) node: NodeId,
     pub(super) name: String,
     pub(super) has_games: bool,
+    /// Its successful evaluations in the step that it last reported on.
+    pub(super) evaluations: u32,
     pub(super) stage: Stage,
 }
 
@@ -162,6 +164,7 @@ pub(super) mod tests {
             node: NodeId([index; 16]),
             name: format!("n{index}"),
             has_games: true,
+            evaluations: 0,
             stage: stage.clone(),
         };
         (0..).zip(stages).map(node).collect()

@@ -7,17 +7,29 @@
 use std::collections::BTreeMap;
 
 use cairn_core::{Agent, StageFault};
+use cairn_gossip::Time;
 use cairn_types::status::Rejection;
 
 use super::{Identity, identity};
 use crate::host::Host;
-use crate::report::Participation;
+use crate::report::{Participation, count_pause};
+
+/// A canary's evaluations in one step.
+#[derive(Debug)]
+struct StepCount {
+    step: (Identity, u8),
+    /// The host's count when the step began.
+    before: u64,
+    reported: u32,
+    reported_at: Time,
+}
 
 /// Checks this node's gates. A failure stays for the rest of its rollout: the metrics behind it restart with
 /// every generation, and the leader may not have seen it yet.
 #[derive(Debug, Default)]
 pub(crate) struct Gatekeeper {
     failures: BTreeMap<String, (Identity, Rejection)>,
+    counts: BTreeMap<String, StepCount>,
 }
 
 impl Gatekeeper {
@@ -27,8 +39,9 @@ impl Gatekeeper {
         core: &Agent,
         host: &dyn Host,
         channel: &str,
+        now: Time,
     ) -> Option<Participation> {
-        let earlier = self.failures.remove(channel);
+        let (earlier, counted) = (self.failures.remove(channel), self.counts.remove(channel));
         let directive = core.replica().directive(channel)?;
         let (rollout, identity) = (directive.rollout.as_ref()?, identity(directive)?);
         let added_by = rollout.added_by(&core.who());
@@ -36,6 +49,18 @@ impl Gatekeeper {
             && host
                 .serving(channel)
                 .is_some_and(|serving| serving.digest == directive.target.digest);
+        // Read before the gates, so that they have judged every evaluation that is reported.
+        let total = if is_canary { host.evaluations(channel) } else { 0 };
+        let step = (identity, rollout.step);
+        let fresh = StepCount { step, before: total, reported: 0, reported_at: now };
+        let mut count = counted.filter(|count| count.step == step).unwrap_or(fresh);
+        let required = rollout.limits.evaluations_min.unwrap_or(0);
+        let seen = total.saturating_sub(count.before).min(required.into()) as u32;
+        if seen == required || now.since(count.reported_at) >= count_pause(core.replica()) {
+            (count.reported, count.reported_at) = (seen, now);
+        }
+        let evaluations = count.reported;
+        self.counts.insert(channel.to_owned(), count);
         let failed = match earlier {
             Some((of, failure)) if of == identity => Some(failure),
             _ if is_canary => {
@@ -52,6 +77,7 @@ impl Gatekeeper {
             failed,
             added_by,
             step: Some(rollout.step),
+            evaluations,
         })
     }
 }

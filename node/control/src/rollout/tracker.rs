@@ -41,6 +41,8 @@ struct Tracked {
     nodes: Vec<Participant>,
     health: Health,
     detail: String,
+    /// Whether the step's canaries have seen the evaluations that the plan requires.
+    has_traffic: bool,
 }
 
 /// The time that the current step has taken, by this node's monotonic clock.
@@ -147,6 +149,8 @@ impl Rollouts {
             }
             tracked.collect(directive, (replica.own().node, own), fleet, now);
             (tracked.health, tracked.detail) = assess(rollout, directive.freeze, &tracked.nodes);
+            tracked.count_traffic(rollout);
+            tracked.has_traffic |= defects.pass_without_traffic;
             let is_held = rollout.paused || directive.freeze;
             tracked.step.advance(rollout, is_held, tracked.health, &tracked.nodes, now);
             if defects.bake_without_canary {
@@ -183,7 +187,7 @@ impl Rollouts {
         let (tracked, rollout) = (self.0.get(&directive.channel)?, directive.rollout.as_ref()?);
         match tracked.health {
             Health::Failing => Some((Move::Back, tracked.detail.clone())),
-            Health::Healthy if tracked.step.is_baked(rollout) => {
+            Health::Healthy if tracked.is_passed(rollout) => {
                 Some((Move::On, tracked.detail.clone()))
             }
             _ if directive.freeze || !may_widen => None,
@@ -223,7 +227,7 @@ impl Rollouts {
         tracked.step.is_stalled(rollout).then(|| {
             let step = cairn_types::channels::Rollout::from(rollout).shown();
             let unmoved = match tracked.health {
-                Health::Healthy if tracked.step.is_baked(rollout) => ", but no leader advances it",
+                Health::Healthy if tracked.is_passed(rollout) => ", but no leader advances it",
                 Health::Failing => ", but no leader rolls it back",
                 _ => "",
             };
@@ -250,6 +254,21 @@ impl Tracked {
             nodes: Vec::new(),
             health: Health::Waiting,
             detail: String::new(),
+            has_traffic: false,
+        }
+    }
+
+    fn is_passed(&self, rollout: &Rollout) -> bool {
+        self.step.is_baked(rollout) && self.has_traffic
+    }
+
+    /// Compares the active canaries' evaluations with the plan's minimum. Bake time runs meanwhile.
+    fn count_traffic(&mut self, rollout: &Rollout) {
+        let seen: u64 = at(&self.nodes, &Stage::Active).map(|one| u64::from(one.evaluations)).sum();
+        let lacking = rollout.limits.evaluations_min.filter(|min| seen < u64::from(*min));
+        self.has_traffic = lacking.is_none();
+        if let Some(min) = lacking.filter(|_| self.health == Health::Healthy) {
+            self.detail += &format!("; waiting for traffic: {seen} of {min} evaluations");
         }
     }
 
@@ -277,6 +296,9 @@ impl Tracked {
             node,
             name,
             has_games: report.is_none_or(|report| !report.no_games),
+            evaluations: report
+                .and_then(|report| report.rollout(&directive.channel))
+                .map_or(0, |part| part.evaluations),
             stage,
         };
         let live = |node, name, report: Option<&Report>| {

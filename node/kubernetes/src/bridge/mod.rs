@@ -9,6 +9,7 @@
 //! reason identifies the change that it applied. [`cairn_control::bridge`] makes all decisions, including which
 //! bridge writes the status.
 
+mod breaks;
 mod object;
 mod reconcile;
 mod retry;

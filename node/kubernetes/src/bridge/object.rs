@@ -67,6 +67,9 @@ pub(super) struct Spec {
     pub(super) channel: String,
     version: String,
     rollout: Option<Strategy>,
+    /// Whether the version may break triggers that running games use.
+    #[serde(default, rename = "allowBreaking")]
+    pub(super) allow_breaking: bool,
     #[serde(rename = "override")]
     overriding: Option<Override>,
 }

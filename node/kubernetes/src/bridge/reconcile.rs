@@ -17,6 +17,7 @@ use tokio::sync::watch::Receiver;
 use tokio::time::sleep;
 
 use super::Bridge;
+use super::breaks::Breaks;
 use super::object::{RulesetRelease, Spec};
 use super::retry::Throttle;
 use super::status::{StatusWriter, queued_ms};
@@ -32,6 +33,7 @@ const WARNING_GRACE: Duration = Duration::from_secs(15);
 struct Reconciliation {
     bridge: Arc<Bridge>,
     attempt: Attempt,
+    breaks: Breaks,
     changed: Instant,
     /// Whether the agent was the leader at the last poll.
     leads: bool,
@@ -40,7 +42,13 @@ struct Reconciliation {
 /// Runs until it is cancelled. `updates` carries the changes of the object's status and metadata.
 pub(super) async fn run(bridge: Arc<Bridge>, updates: Receiver<RulesetRelease>) {
     let attempt = Attempt::new(queued_ms(&updates.borrow()).unwrap_or_else(wall_ms));
-    let mut this = Reconciliation { bridge, attempt, changed: Instant::now(), leads: false };
+    let mut this = Reconciliation {
+        bridge,
+        attempt,
+        breaks: Breaks::default(),
+        changed: Instant::now(),
+        leads: false,
+    };
     let (mut writer, mut warnings) = (StatusWriter::new(), Throttle::after(WARNING_GRACE));
     loop {
         let object = updates.borrow().clone();
@@ -93,7 +101,7 @@ impl Reconciliation {
 
     /// Submits the object's directive and returns its generation; `None` if the channel needs no change.
     async fn release(
-        &self,
+        &mut self,
         object: &RulesetRelease,
         spec: &Spec,
         now: &Channel,
@@ -106,6 +114,7 @@ impl Reconciliation {
         let Some(change) = request.change(now, status, target, policy, channel::seed())? else {
             return Ok(None);
         };
+        self.breaks.check(agent, (now, status), &change.target, spec.allow_breaking).await?;
         // The watch may be behind, and an outdated object must not replace a newer one's version.
         let newest = server.object(&object.metadata.name).await;
         let newest = newest.map_err(|error| Report::tentative("Unreachable", error.to_string()))?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cairn_control::bridge::Report;
-use cairn_control::command::gates::{GateOptions, deadline_ms};
+use cairn_control::command::gates::{GateOptions, deadline_ms, evaluations};
 use cairn_control::command::plan;
 use cairn_gossip::Pace;
 use cairn_types::duration;
@@ -53,6 +53,7 @@ fn set(options: &mut GateOptions, name: &str, value: &Value) -> Result<(), Strin
         "maxFailing" => options.max_failing = Some(text.parse()?),
         "maxRefused" => options.max_refused = Some(text.parse()?),
         "maxP99" => options.max_p99 = Some(duration::parse(&text)?),
+        "minEvaluations" => options.min_evaluations = Some(evaluations(&text)?),
         "progressDeadline" => options.progress_deadline_ms = Some(deadline_ms(&text)?),
         _ => return Err("this version of the bridge does not support it".to_owned()),
     }

@@ -34,6 +34,8 @@ pub struct Values<'a> {
     pub bake: Duration,
     /// The gates.
     pub gates: GateOptions,
+    /// Whether the version may break triggers that running games use.
+    pub allow_breaking: bool,
 }
 
 /// The Helm `--timeout` that outlasts every rollout with this strategy that does not stall: each step's bake time
@@ -54,7 +56,7 @@ pub fn package(ruleset: &str, of: &Version, values: &Values<'_>) -> io::Result<V
 }
 
 fn files(ruleset: &str, of: &Version, values: &Values<'_>) -> Vec<(String, String)> {
-    let Values { channel, steps, bake, gates } = *values;
+    let Values { channel, steps, bake, gates, allow_breaking } = *values;
     let deadline = gates.progress_deadline_ms.map(|ms| Duration::from_millis(ms.into()));
     let quoted = |text: &str| serde_json::Value::from(text).to_string();
     let steps: Vec<String> = steps.iter().map(ToString::to_string).collect();
@@ -75,6 +77,10 @@ fn files(ruleset: &str, of: &Version, values: &Values<'_>) -> Vec<(String, Strin
         Some("maxP99") if let Some(max) = gates.max_p99 => {
             format!("maxP99: {}", duration::exact(max))
         }
+        Some("minEvaluations") if let Some(min) = gates.min_evaluations => {
+            format!("minEvaluations: {min}")
+        }
+        Some("allowBreaking") => format!("allowBreaking: {allow_breaking}"),
         Some("progressDeadline") if let Some(deadline) = deadline => {
             format!("progressDeadline: {}", duration::exact(deadline))
         }
@@ -121,8 +127,11 @@ mod tests {
         };
         let steps = ["1%", "zone=eu", "100%"].map(|step| step.parse().unwrap());
         let (bake, gates) = (Duration::from_secs(300), GateOptions::default());
-        let files =
-            files("hunt", &version, &Values { channel: "hunt/prod", steps: &steps, bake, gates });
+        let files = files(
+            "hunt",
+            &version,
+            &Values { allow_breaking: false, channel: "hunt/prod", steps: &steps, bake, gates },
+        );
         let of = |name: &str| {
             let found = files.iter().find(|(path, _)| path == name).map(|(_, text)| text.as_str());
             found

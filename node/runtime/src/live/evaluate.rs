@@ -89,7 +89,7 @@ impl Live {
         // Place by place: a sandbox moves once for each, however they are mixed.
         let mut order: Vec<usize> = (0..requests.len()).collect();
         order.sort_by_key(|at| requests.get(*at).map(|request| &request.place));
-        let answered = self.loaded.with(self.home(), self.kills(), |evaluator| {
+        let answered = self.counting(self.home(), |evaluator| {
             let mut outcome = cairn_sdk::Outcome::new();
             let mut answers: Vec<_> = requests.iter().map(|_| None).collect();
             for at in order {
@@ -105,12 +105,16 @@ impl Live {
             Ok(answers) => answers.into_iter().flatten().collect(),
             Err(error) => requests.iter().map(|_| Err(EvalError::from_sdk(&error))).collect(),
         };
-        let refused = answers.iter().filter_map(|answer| answer.as_ref().err());
-        self.figures.evaluated(answers.len(), refused, took);
+        self.figures.timed(answers.len(), took);
+        for (request, answer) in requests.iter().zip(&answers) {
+            if let Err(error) = answer {
+                self.count_error(request.trigger.as_deref().and_then(|name| self.on(name)), error);
+            }
+        }
         answers
     }
 
-    fn evaluate_one(
+    pub(super) fn evaluate_one(
         &self,
         request: &EvalRequest,
         evaluator: &mut Evaluator,
@@ -132,6 +136,7 @@ impl Live {
             if let Some(loot) = &emitted.loot {
                 let rolled = version.roll_request(loot, &mut pity, &mut drops);
                 rolled.map_err(|error| EvalError::from_sdk(&error))?;
+                drops.iter().for_each(|drop| self.count_drop(drop));
             }
             outcomes.push(Outcome {
                 rule: emitted.rule.to_owned(),
@@ -169,14 +174,17 @@ impl Live {
         self.trigger(name)
     }
 
+    /// A trigger by name. A timer's rules are asked for as `timer.<name>`, as they are written.
+    pub(super) fn on(&self, name: &str) -> Option<On> {
+        match name.strip_prefix("timer.") {
+            Some(timer) => self.loaded.version().timer(timer).ok(),
+            None => self.loaded.version().trigger(name).ok(),
+        }
+    }
+
     pub(super) fn trigger(&self, name: &str) -> Result<On, EvalError> {
         let image = self.image();
-        // A timer's rules are asked for as `timer.<name>`, as they are written.
-        let found = match name.strip_prefix("timer.") {
-            Some(timer) => self.loaded.version().timer(timer),
-            None => self.loaded.version().trigger(name),
-        };
-        found.map_err(|_| {
+        self.on(name).ok_or_else(|| {
             let triggers = 0..u16::try_from(image.trigger_count()).unwrap_or(u16::MAX);
             let known = triggers.filter_map(|at| image.trigger(at)).map(|trigger| trigger.name);
             EvalError::unknown("unknown-trigger", "trigger", name, known).at(".trigger")

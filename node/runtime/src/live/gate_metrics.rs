@@ -1,34 +1,56 @@
 //! The error rate and latency of a version's evaluations on this node, which the rollout gates check.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use cairn_gossip::Gates;
 use cairn_gossip::rollout::WHOLE;
 use cairn_types::duration;
+use cairn_types::traffic::{Counts, total};
 
-use super::error::EvalError;
+use super::error_rate::ErrorRates;
 
-/// Fewer refused evaluations fail no gate: somebody tried something by hand.
-const REFUSED_COUNT_MIN: u64 = 5;
 /// Fewer evaluations have no slowest hundredth.
 const TIMED_COUNT_MIN: u64 = 100;
 /// Four buckets for each doubling, from a nanosecond on.
 const BUCKET_COUNT: usize = 256;
 
+/// Most games whose alarms are kept apart. The alarms of further games last until another version is live.
+const ALARMS_MAX: usize = 256;
+
 /// Counted since a version became live at a generation.
 pub struct Figures {
-    evaluated: AtomicU64,
-    refused: AtomicU64,
-    /// What the version before refused, of [`WHOLE`].
-    refused_before: u64,
-    refusal: Mutex<Option<String>>,
+    errors: Mutex<Errors>,
     /// Evaluations by the time that they took.
     took: Box<[AtomicU64]>,
-    /// What a game says is wrong.
-    signal: Mutex<Option<String>>,
+    /// The reason of each game that has signalled a failure.
+    alarms: Mutex<BTreeMap<Signaller, String>>,
+}
+
+#[derive(Clone, Default)]
+struct Errors {
+    /// Successful evaluations, including those of earlier generations of this version.
+    succeeded: u64,
+    generation: ErrorRates,
+    /// This version's latest evaluations, which are the next version's baseline.
+    recent: ErrorRates,
+    baseline: ErrorRates,
+    /// The message of the latest error.
+    message: String,
+}
+
+/// The source of a signal.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Signaller {
+    /// An SDK's reader in a game's process.
+    Reader(u64),
+    /// A client of the API, by the name that it gave. All that give none share the empty name.
+    Client(String),
+    /// All games beyond the limit.
+    Others,
 }
 
 /// A gate that is not held, and why.
@@ -43,12 +65,9 @@ pub struct Failed {
 impl Default for Figures {
     fn default() -> Figures {
         Figures {
-            evaluated: AtomicU64::new(0),
-            refused: AtomicU64::new(0),
-            refused_before: 0,
-            refusal: Mutex::default(),
+            errors: Mutex::default(),
             took: (0..BUCKET_COUNT).map(|_| AtomicU64::new(0)).collect(),
-            signal: Mutex::default(),
+            alarms: Mutex::default(),
         }
     }
 }
@@ -56,67 +75,66 @@ impl Default for Figures {
 impl Figures {
     /// Begins anew where `before` was live; `same` says that it was the same version.
     pub(super) fn after(before: &Figures, same: bool) -> Figures {
-        // A share of a few says nothing.
-        let is_counted = before.refused.load(Relaxed) >= REFUSED_COUNT_MIN;
-        let refused_before = match same {
-            true => before.refused_before,
-            false if is_counted => before.refused_share(),
-            false => 0,
-        };
-        let signal = if same { before.signalled() } else { None };
-        Figures { refused_before, signal: Mutex::new(signal), ..Figures::default() }
+        let errors = before.errors().clone();
+        if !same {
+            let errors = Errors { baseline: errors.recent, ..Errors::default() };
+            return Figures { errors: Mutex::new(errors), ..Figures::default() };
+        }
+        let errors = Mutex::new(Errors { generation: ErrorRates::default(), ..errors });
+        Figures { errors, alarms: Mutex::new(before.alarms().clone()), ..Figures::default() }
     }
 
-    /// A batch of so many was answered, some of them with a refusal.
-    pub(super) fn evaluated<'a>(
-        &self,
-        count: usize,
-        refused: impl IntoIterator<Item = &'a EvalError>,
-        took: Duration,
-    ) {
-        let count = count as u64;
-        if count == 0 {
-            return;
-        }
-        self.evaluated.fetch_add(count, Relaxed);
-        let each = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX) / count;
-        if let Some(bucket) = self.took.get(bucket(each)) {
-            bucket.fetch_add(count, Relaxed);
-        }
-        let refused: Vec<_> = refused.into_iter().collect();
-        if let Some(last) = refused.last() {
-            self.refused.fetch_add(refused.len() as u64, Relaxed);
-            *self.refusal.lock().unwrap_or_else(PoisonError::into_inner) = Some(last.to_string());
+    /// Records the latency of a batch that the agent evaluated.
+    pub(super) fn timed(&self, count: usize, took: Duration) {
+        let each = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX).checked_div(count as u64);
+        if let Some(bucket) = each.and_then(|each| self.took.get(bucket(each))) {
+            bucket.fetch_add(count as u64, Relaxed);
         }
     }
 
-    /// What a game says is wrong with this version; none takes it back.
-    pub fn signal(&self, wrong: Option<String>) {
-        *self.signal.lock().unwrap_or_else(PoisonError::into_inner) = wrong;
+    /// Counts evaluations and errors, with the message of one of the errors.
+    pub(super) fn add(&self, counts: &Counts, message: Option<String>) {
+        let errors = &mut *self.errors();
+        errors.succeeded = errors.succeeded.saturating_add(total(&counts.evaluations));
+        errors.generation.add(counts);
+        errors.recent.add(counts);
+        errors.recent.decay();
+        message.into_iter().for_each(|message| errors.message = message);
     }
 
-    fn signalled(&self) -> Option<String> {
-        self.signal.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    /// The successful evaluations since this version went live. A later [`Figures::judge`] sees the errors that
+    /// came with them.
+    pub fn succeeded(&self) -> u64 {
+        self.errors().succeeded
     }
 
-    /// Refused evaluations of [`WHOLE`].
-    fn refused_share(&self) -> u64 {
-        let evaluated = self.evaluated.load(Relaxed).max(1);
-        self.refused.load(Relaxed).saturating_mul(u64::from(WHOLE)) / evaluated
+    fn errors(&self) -> MutexGuard<'_, Errors> {
+        self.errors.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Raises one game's alarm about this version, or clears it.
+    pub fn signal(&self, game: Signaller, reason: Option<String>) {
+        let mut alarms = self.alarms();
+        let Some(reason) = reason else { return drop(alarms.remove(&game)) };
+        let has_room = alarms.len() < ALARMS_MAX || alarms.contains_key(&game);
+        alarms.insert(if has_room { game } else { Signaller::Others }, reason);
+    }
+
+    fn alarms(&self) -> MutexGuard<'_, BTreeMap<Signaller, String>> {
+        self.alarms.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The first gate that is not held.
     pub fn judge(&self, gates: &Gates) -> Option<Failed> {
-        if let Some(reason) = self.signalled() {
+        if let Some(reason) = self.alarms().values().next().cloned() {
             return Some(Failed { gate: "signal", reason });
         }
-        let (refused, evaluated) = (self.refused.load(Relaxed), self.evaluated.load(Relaxed));
-        let allowed = self.refused_before + u64::from(gates.refused_max);
-        if refused >= REFUSED_COUNT_MIN && self.refused_share() > allowed {
-            let last = self.refusal.lock().unwrap_or_else(PoisonError::into_inner).clone();
-            let last = last.unwrap_or_default();
-            let reason = format!("{last}; {refused} of {evaluated} evaluations failed");
-            return Some(Failed { gate: "refused", reason });
+        let (errors, allowed) = (self.errors(), f64::from(gates.refused_max) / f64::from(WHOLE));
+        if let Some(risen) = errors.generation.regression(&errors.baseline, allowed) {
+            return Some(Failed {
+                gate: "refused",
+                reason: format!("{}; {risen}", errors.message),
+            });
         }
         let max = gates.p99_us_max.map(|max| Duration::from_micros(max.into()))?;
         let p99 = self.p99().filter(|p99| *p99 > max)?;
@@ -167,8 +185,10 @@ mod tests {
     }
 
     fn answer(figures: &Figures, good: usize, refused: usize, took: Duration) {
-        let why = EvalError::missing(&["luck"]);
-        figures.evaluated(good + refused, std::iter::repeat_n(&why, refused), took);
+        let [evaluations, errors] =
+            [good, refused].map(|count| [("open".into(), count as u64)].into());
+        figures.add(&Counts { evaluations, errors, ..Counts::default() }, Some("why".into()));
+        figures.timed(good + refused, took);
     }
 
     fn failed(figures: &Figures, gates: &Gates) -> Option<&'static str> {
@@ -179,15 +199,17 @@ mod tests {
     fn refused_evaluations_count_beyond_what_was_refused_before() {
         let quick = Duration::from_micros(1);
         let old = Figures::default();
-        answer(&old, 90, 10, quick);
-        let new = Figures::after(&old, false);
-        answer(&new, 0, 4, quick);
-        assert_eq!(failed(&new, &gates(100, None)), None, "four were tried by hand");
-        answer(&new, 86, 10, quick);
-        assert_eq!(failed(&new, &gates(100, None)), Some("refused"), "14 % after 10 %");
-        assert_eq!(failed(&new, &gates(500, None)), None);
-        let reason = new.judge(&gates(100, None)).unwrap().reason;
-        assert!(reason.contains("`luck` is missing; 14 of 100"), "{reason}");
+        answer(&old, 900, 100, quick);
+        // The start of a rollout gives the old version a new generation, which does not reset the baseline.
+        let new = Figures::after(&Figures::after(&old, true), false);
+        answer(&new, 90, 10, quick);
+        assert_eq!(failed(&new, &gates(100, None)), None);
+        answer(&new, 0, 100, quick);
+        assert_eq!(failed(&new, &gates(5_000, None)), None);
+        assert_eq!(
+            new.judge(&gates(100, None)).unwrap().reason,
+            "why; 110 of 200 evaluations failed"
+        );
         // The next step of the same version counts anew, against the same version before.
         let next = Figures::after(&new, true);
         answer(&next, 90, 10, quick);
@@ -208,12 +230,22 @@ mod tests {
     #[test]
     fn a_games_signal_stays_until_it_is_taken_back() {
         let figures = Figures::default();
-        figures.signal(Some("players leave".to_owned()));
+        figures.signal(Signaller::Reader(1), Some("players leave".to_owned()));
+        figures.signal(Signaller::Reader(2), None);
         let next = Figures::after(&figures, true);
         assert_eq!(failed(&next, &gates(0, None)), Some("signal"));
         assert_eq!(failed(&Figures::after(&next, false), &gates(0, None)), None);
-        next.signal(None);
+        next.signal(Signaller::Reader(1), None);
         assert_eq!(failed(&next, &gates(0, None)), None);
+    }
+
+    #[test]
+    fn alarms_beyond_the_limit_are_bounded_but_not_lost() {
+        let (figures, games) = (Figures::default(), (0..1_000).map(Signaller::Reader));
+        games.clone().for_each(|game| figures.signal(game, Some("bad".to_owned())));
+        assert_eq!(figures.alarms().len(), ALARMS_MAX + 1);
+        games.take(ALARMS_MAX).for_each(|game| figures.signal(game, None));
+        assert_eq!(failed(&figures, &gates(0, None)), Some("signal"));
     }
 
     #[test]

@@ -40,6 +40,7 @@ impl Live {
             kills: kills.clone(),
             loaded: self.loaded.clone(),
             digests: self.digests.clone(),
+            traffic: self.traffic.clone(),
         }
     }
 

@@ -59,7 +59,7 @@ impl Live {
                 Loaded::assemble(engine, version, Code::new())
             }
         };
-        Ok(Live::on_no_record(loaded, version, digest))
+        Ok(Live::on_no_record(Arc::new(loaded), version, digest))
     }
 
     /// The same without machine code, for whoever evaluates little: the SDK's own interpreter runs it.
@@ -70,10 +70,10 @@ impl Live {
         let code = Code::interpreted(&opened).map_err(failed)?;
         let loaded = Loaded::assemble(Engine::new().map_err(failed)?, opened, code);
         loaded.smoke(None).map_err(|error| with_sources(&error))?;
-        Ok(Live::on_no_record(loaded, version, digest))
+        Ok(Live::on_no_record(Arc::new(loaded), version, digest))
     }
 
-    fn on_no_record(loaded: Loaded, version: &str, digest: Digest) -> Live {
+    pub(super) fn on_no_record(loaded: Arc<Loaded>, version: &str, digest: Digest) -> Live {
         let version = version.to_owned();
         Live {
             channel: CHANNEL.to_owned(),
@@ -82,7 +82,8 @@ impl Live {
             latency: Histogram::new([]),
             figures: Arc::default(),
             kills: Kills::default(),
-            loaded: Arc::new(loaded),
+            loaded,
+            traffic: None,
             digests: Arc::default(),
         }
     }
@@ -138,15 +139,13 @@ impl Runner {
 }
 
 impl Live {
-    /// Compiles fragments, by digest, in this process, and makes a sandbox of an image's version.
+    /// Runs an image's version on the SDK's interpreter, which starts at once.
     ///
     /// # Errors
-    /// What failed, in words. Its temporary files are gone either way.
-    pub fn runner(image: &[u8], fragments: &[(Digest, &[u8])]) -> Result<Runner, String> {
-        let engine = Engine::new().map_err(|error| error.to_string())?;
-        let loaded = compiled(fragments, image, &engine)?;
-        let code = loaded.code().map_err(|error| with_sources(&error))?;
-        let evaluator = Evaluator::new(&engine, loaded.version(), &code);
+    /// What failed, in words.
+    pub fn runner(image: &[u8]) -> Result<Runner, String> {
+        let version = Version::open(0, image.to_vec()).map(Arc::new);
+        let evaluator = version.and_then(|version| Evaluator::interpreted(&version));
         evaluator.map(Runner).map_err(|error| with_sources(&error))
     }
 }

@@ -5,6 +5,7 @@
 //! sandboxes that belongs to the version.
 
 mod error;
+mod error_rate;
 mod evaluate;
 mod gate_metrics;
 pub mod given;
@@ -16,7 +17,10 @@ mod params;
 mod parts;
 mod pity;
 mod place;
+mod preview;
 mod roll;
+mod traffic;
+mod usage;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,7 +44,7 @@ use kill_switch::{write_changed, write_kills, write_word};
 pub use error::EvalError;
 pub use evaluate::wall_ms;
 pub use evaluate::{EvalRequest, Evaluated, Given, Outcome};
-pub use gate_metrics::{Failed, Figures};
+pub use gate_metrics::{Failed, Figures, Signaller};
 pub use kill_switch::Switched;
 pub use local::Runner;
 pub use packed::{Answers, Caller, Packed};
@@ -49,6 +53,7 @@ pub use parts::Part;
 pub use pity::UnknownPity;
 pub use place::Place;
 pub use roll::{Eligible, LeftOut, RollRequest, Rolled, Spoils};
+pub use usage::{ChannelUsage, Game, Presence};
 
 /// What answers reads on one channel: one version at one generation, with what is switched off of it,
 /// immutable.
@@ -61,6 +66,8 @@ pub struct Live {
     kills: Kills,
     loaded: Arc<Loaded>,
     digests: Arc<parts::Digests>,
+    /// Absent for a version that is live on no channel.
+    traffic: Option<Arc<traffic::Traffic>>,
 }
 
 impl Live {
@@ -86,6 +93,8 @@ impl Live {
 
     /// How evaluations went since it is live at this generation.
     pub fn figures(&self) -> &Figures {
+        // Collects the agent's own evaluations.
+        self.channel_usage();
         &self.figures
     }
 
@@ -178,17 +187,25 @@ impl Heard {
 /// One atomic pointer per channel of an agent.
 pub struct LiveTable {
     slots: BTreeMap<String, ArcSwapOption<Live>>,
+    usage: BTreeMap<String, Arc<ChannelUsage>>,
     changes: watch::Sender<u64>,
     heard: Arc<Heard>,
     latency: Histogram,
 }
 
 impl LiveTable {
-    /// A table with nothing live. Evaluations record their duration in `latency`.
-    pub fn new(channels: &[String], latency: Histogram) -> LiveTable {
+    /// A table with nothing live. Evaluations record their duration in `latency`. With `is_sampling`,
+    /// each channel keeps a sample of its inputs.
+    pub fn new(channels: &[String], latency: Histogram, is_sampling: bool) -> LiveTable {
         let slots = channels.iter().map(|name| (name.clone(), ArcSwapOption::empty())).collect();
         let (changes, heard) = (watch::Sender::new(0), Arc::new(Heard::new()));
-        LiveTable { slots, changes, heard, latency }
+        let usage = |name: &String| (name.clone(), Arc::new(ChannelUsage::new(is_sampling)));
+        LiveTable { slots, usage: channels.iter().map(usage).collect(), changes, heard, latency }
+    }
+
+    /// The live version of every channel that has one.
+    pub fn all(&self) -> impl Iterator<Item = Arc<Live>> {
+        self.slots.values().filter_map(ArcSwapOption::load_full)
     }
 
     /// The live version of a channel, if it has one.
@@ -231,9 +248,9 @@ impl LiveTable {
             return Ok(written?);
         }
         let figures = slot.load().as_ref().map_or_else(Figures::default, |before| {
-            Figures::after(&before.figures, before.digest() == record.digest)
+            Figures::after(before.figures(), before.digest() == record.digest)
         });
-        let before = slot.swap(Some(Arc::new(Live {
+        let live = Live {
             channel: channel.to_owned(),
             record: record.clone(),
             heard: self.heard.clone(),
@@ -242,7 +259,13 @@ impl LiveTable {
             kills: switched.kills.clone(),
             loaded: staged.loaded.clone(),
             digests: Arc::default(),
-        })));
+            traffic: self
+                .usage
+                .get(channel)
+                .map(|usage| Arc::new(traffic::Traffic::new(usage.clone()))),
+        };
+        slot.load().iter().for_each(|before| live.succeed(before));
+        let before = slot.swap(Some(Arc::new(live)));
         if let Some(before) = before.filter(|before| !Arc::ptr_eq(&before.loaded, &staged.loaded)) {
             if before.loaded.is_awake() {
                 let next = staged.loaded.clone();
@@ -308,7 +331,7 @@ rule "cheer" {
         let folder = tempfile::tempdir().unwrap();
         let dir = StateDir::open(&folder.path().join("state")).unwrap();
         let channel = "hunt/prod".to_owned();
-        let table = LiveTable::new(std::slice::from_ref(&channel), Histogram::new([]));
+        let table = LiveTable::new(std::slice::from_ref(&channel), Histogram::new([]), true);
         let source = cairn_ruleset::lang::Source {
             name: "hunt.rules.hcl".to_owned(),
             text: RULES.to_owned(),

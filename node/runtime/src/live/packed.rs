@@ -66,8 +66,11 @@ impl Caller {
         let began = Instant::now();
         let Caller { live, scope, contexts, pity, is_counting } = self;
         let version = live.loaded.version();
-        let mut refusals = Vec::new();
-        let ran = live.loaded.with(scope, live.kills(), |evaluator| {
+        let refuse = |answers: &mut _, one: &Packed<'_>, why: EvalError| {
+            live.count_error(one.on, &why);
+            Answers::refuse(answers, &why);
+        };
+        let ran = live.counting(scope, |evaluator| {
             for one in asked {
                 let made = restored(pity, is_counting, version, one).and_then(|()| {
                     let decision = evaluator.decide(context(contexts, version, one)?)?;
@@ -77,23 +80,25 @@ impl Caller {
                         |emission| {
                             answers.emitted(emission);
                             *is_counting |= emission.has_loot();
-                            emission.roll(version, pity, |drop| answers.fell(drop))
+                            emission.roll(version, pity, |drop| {
+                                live.count_drop(&drop);
+                                answers.fell(drop);
+                            })
                         },
                     )
                 });
                 match made {
                     Ok(()) => answers.end(if *is_counting { pity.counts() } else { &[] }),
-                    Err(error) => answers.refuse(refusals.push_mut(refused(&error))),
+                    Err(error) => refuse(answers, one, refused(&error)),
                 }
             }
         });
         if let Err(error) = ran {
-            refusals.extend(asked.iter().map(|_| EvalError::from_sdk(&error)));
-            refusals.iter().for_each(|why| answers.refuse(why));
+            asked.iter().for_each(|one| refuse(answers, one, EvalError::from_sdk(&error)));
         }
         let took = began.elapsed();
         live.latency.observe(took.as_secs_f64());
-        live.figures.evaluated(asked.len(), &refusals, took);
+        live.figures.timed(asked.len(), took);
     }
 
     /// Rolls a table by what the game calls it or by its name: what fell, and the player's misses after
@@ -122,6 +127,7 @@ impl Caller {
                 let request = evaluator.request(context, table, count)?;
                 version.roll_request(&request, pity, &mut drops)?;
             }
+            drops.iter().for_each(|drop| live.count_drop(drop));
             Ok::<T, cairn_sdk::Error>(tell(&drops, pity.counts()))
         });
         rolled.and_then(|rolled| rolled).map_err(|error| refused(&error))

@@ -17,7 +17,9 @@ const INLINE_BYTES_MAX: usize = 16 << 10;
 
 /// The digests that have been requested, by the start and end of their parts.
 #[derive(Default)]
-pub(super) struct Digests(Mutex<BTreeMap<(usize, usize), Arc<OnceCell<Digest>>>>);
+pub(super) struct Digests(Mutex<BTreeMap<Span, Arc<OnceCell<Digest>>>>);
+
+type Span = (usize, usize);
 
 /// A file, or the encoded rows of a data table. It keeps its version's image mapped.
 #[derive(Clone)]

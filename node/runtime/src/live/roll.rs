@@ -128,6 +128,7 @@ impl Live {
         };
         let rolled = version.roll_with(&roll, &mut pity, &mut drops);
         rolled.map_err(|error| EvalError::from_sdk(&error))?;
+        drops.iter().for_each(|drop| self.count_drop(drop));
         let loot = drops.iter().map(Rolled::of).collect();
         let left_out = self.left_out(table.index, &eligible);
         let on = request.trigger.as_deref().map(|trigger| self.trigger(trigger)).transpose()?;

@@ -32,7 +32,7 @@ use cairn_sdk::chain;
 use cairn_store::{Store, StoreError, create_dir};
 use cairn_trust::identity::Verifier;
 use cairn_types::text::with_sources;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
 use loaded::code_path;
 use recent::Recent;
@@ -110,6 +110,8 @@ pub struct Stager {
     recent: Mutex<Recent>,
     /// One at a time: staging is bounded by the processor, and two would only share it.
     turn: Arc<Semaphore>,
+    /// Notified when something that is not a preview waits for the turn.
+    contended: Notify,
 }
 
 /// How far staging comes without a compiler.
@@ -151,14 +153,42 @@ impl Stager {
             checked: Mutex::default(),
             recent: Mutex::default(),
             turn: Arc::new(Semaphore::new(1)),
+            contended: Notify::new(),
         }))
     }
 
     /// All steps for a bundle that is stored. What was staged last is there at once.
     pub async fn stage(self: &Arc<Stager>, digest: &Digest) -> Result<Staged, StageError> {
-        let interrupted = |reason: String| StageError::Interrupted { reason };
+        // It queues first, so that a preview that starts again is behind it.
+        let notify = async { self.contended.notify_waiters() };
+        let (turn, ()) = tokio::join!(biased; self.take_turn(), notify);
+        self.stage_in(turn?, digest).await
+    }
+
+    /// As [`Stager::stage`], for a preview. It yields to any other staging, such as a rollback's, and starts again
+    /// afterwards.
+    pub async fn stage_when_idle(
+        self: &Arc<Stager>,
+        digest: &Digest,
+    ) -> Result<Staged, StageError> {
+        loop {
+            tokio::select! {
+                () = self.contended.notified() => {}
+                staged = async { self.stage_in(self.take_turn().await?, digest).await } => return staged,
+            }
+        }
+    }
+
+    async fn take_turn(&self) -> Result<Turn, StageError> {
         let turn = self.turn.clone().acquire_owned().await;
-        let turn = Arc::new(turn.map_err(|error| interrupted(error.to_string()))?);
+        turn.map(Arc::new).map_err(|error| StageError::Interrupted { reason: error.to_string() })
+    }
+
+    async fn stage_in(
+        self: &Arc<Stager>,
+        turn: Turn,
+        digest: &Digest,
+    ) -> Result<Staged, StageError> {
         let (this, wanted) = (self.clone(), *digest);
         match blocking(&turn, move || this.begin(&wanted)).await? {
             Begun::Staged(staged) => return Ok(staged),

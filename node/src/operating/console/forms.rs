@@ -3,7 +3,7 @@
 use cairn_client::escape;
 use cairn_console::actions::Act;
 use cairn_console::memory::when;
-use cairn_console::page::sentence;
+use cairn_console::parts::sentence;
 use cairn_console::view::{View, ago, grouped};
 use cairn_types::channels::Quarantined;
 use cairn_types::failure::Failure;
@@ -30,6 +30,8 @@ pub(super) struct Form<'a> {
     pub(super) quarantined: Option<&'a Quarantined>,
     /// What it changes.
     pub(super) changes: Option<Markup>,
+    /// What it would do to the recent inputs of games.
+    pub(super) preview: Option<Markup>,
     /// Why the last try was refused.
     pub(super) refused: Option<Failure>,
 }
@@ -124,6 +126,7 @@ impl Form<'_> {
                     (refused.message) @if let Some(hint) = &refused.hint { br; (sentence(hint)) }
                 } } }
             }
+            @if let Some(preview) = &self.preview { section id="preview" { h2 { "Preview on recent inputs" } (preview) } }
             form method="post" action=(query) {
                 input type="hidden" name="token" value=(self.token);
                 (self.own())
@@ -205,6 +208,12 @@ impl Form<'_> {
                         input type="radio" id="how-once" name="how" value="once" checked[!in_steps];
                         label class="inline" for="how-once" { " to all nodes at once" }
                     }
+                }
+            }
+            @if has_steps {
+                p {
+                    input type="checkbox" id="allow-breaking" name="allow-breaking" value="yes";
+                    label class="inline" for="allow-breaking" { " Allow changes that break running games." }
                 }
             }
             @if let Some(left) = self.quarantined {

@@ -10,16 +10,18 @@ use axum::http::header::{COOKIE, LOCATION, SET_COOKIE};
 use axum::middleware::{Next, from_fn, from_fn_with_state, map_response};
 use axum::response::{Html, IntoResponse as _, Response};
 use axum::routing::get;
+use cairn_client::compare::{self, SMALL_ENVELOPE_BYTES};
 use cairn_client::{Client, channel, escape};
 use cairn_console::actions::Act;
 use cairn_console::page::beside;
 use cairn_console::poller::{Lookout, Seen};
 use cairn_console::site::{self, Site, guarded, refused};
-use cairn_types::channels::History;
+use cairn_types::channels::{Channel, History};
 use cairn_types::failure::Failure;
 use cairn_types::host;
 use cairn_types::query::{Path, Query};
 use cairn_types::versions::Versions;
+use futures::future::OptionFuture;
 use maud::{Markup, html};
 use serde::Deserialize;
 
@@ -34,13 +36,13 @@ use crate::authoring::version::Version;
 #[derive(Clone, Copy)]
 struct Effort {
     timeout: Duration,
-    /// Versions with a larger envelope are not downloaded. An envelope has 42 bytes for each fragment, and
-    /// is the only size that the history records.
+    /// Versions with a larger envelope are not downloaded.
     envelope_bytes_max: u32,
 }
 
-/// A form's preview, which must not delay a rollback. 8 KiB list about 16 MiB of content.
-const PREVIEW: Effort = Effort { timeout: Duration::from_secs(3), envelope_bytes_max: 8 << 10 };
+/// A form's preview, which must not delay a rollback.
+const PREVIEW: Effort =
+    Effort { timeout: Duration::from_secs(3), envelope_bytes_max: SMALL_ENVELOPE_BYTES };
 /// A comparison that the user asked for.
 const REQUESTED: Effort = Effort { timeout: Duration::from_secs(60), envelope_bytes_max: u32::MAX };
 /// Largest form.
@@ -170,12 +172,12 @@ impl Console {
             }
             _ => {
                 let live = view.version.as_ref().zip(wanted).filter(|(live, new)| live != new);
-                let changes = match live {
-                    Some((live, new)) => {
-                        Some(self.compared(&view.channel, live, new, PREVIEW).await)
-                    }
-                    None => None,
-                };
+                let changes =
+                    live.map(|(live, new)| self.compared(&view.channel, live, new, PREVIEW));
+                let released = live.filter(|_| act == Act::Release);
+                let preview = released.map(|(_, new)| self.previewed(&now, new));
+                let (changes, preview) =
+                    tokio::join!(OptionFuture::from(changes), OptionFuture::from(preview));
                 let left = now.quarantined.iter().find(|left| Some(&left.version) == wanted);
                 let form = Form {
                     act,
@@ -184,6 +186,7 @@ impl Console {
                     token: self.desk.token(act, &view.channel),
                     quarantined: left,
                     changes,
+                    preview,
                     refused: failed.clone(),
                 };
                 form.markup()
@@ -191,6 +194,26 @@ impl Console {
         };
         let status = if failed.is_some() { StatusCode::BAD_REQUEST } else { StatusCode::OK };
         Ok((status, Html(beside(&format!("{slug} – Cairn"), "", false, &body))).into_response())
+    }
+
+    /// What a version would decide on the games' recent inputs, or why that is not shown.
+    async fn previewed(&self, now: &Channel, wanted: &str) -> Markup {
+        let preview = async {
+            let version = channel::version(&self.client, now, wanted).await?;
+            if version.envelope_bytes > PREVIEW.envelope_bytes_max {
+                let message = format!(
+                    "nodes must download this large version first; run `cairn preview {wanted}`"
+                );
+                return Err(Failure::usage(message));
+            }
+            compare::preview(&self.client, &now.channel, &version, PREVIEW.timeout).await
+        };
+        match preview.await {
+            Ok(preview) => cairn_console::traffic::preview(&preview),
+            Err(failure) => {
+                html! { p { "Not shown: " (cairn_console::parts::sentence(&failure.message)) } }
+            }
+        }
     }
 
     /// What `new` changes of `old`, or why that is not shown.

@@ -30,6 +30,7 @@ pub(super) fn words(act: Act, channel: &str, fields: &Fields) -> Result<Vec<Stri
                 words.extend(option("steps").into_iter().chain(option("bake")));
             }
             words.extend(given("override").map(|_| "--override".to_owned()));
+            words.extend(given("allow-breaking").map(|_| "--allow-breaking".to_owned()));
             words
         }
         Act::Promote => of(&["rollout", "promote"]),

@@ -55,9 +55,9 @@ fn games_of_any_user_follow_an_agent() {
     assert!(first.is_some() && run(&readers[1]) == first);
     let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
     assert_eq!((mode(&state), mode(&games), mode(&games.join("images"))), (0o700, 0o755, 0o755));
-    assert!(
-        fs::read_dir(games.join("live")).unwrap().all(|file| mode(&file.unwrap().path()) == 0o644)
-    );
+    for file in fs::read_dir(games.join("live")).unwrap().map(|file| file.unwrap().path()) {
+        assert_eq!(mode(&file), if file.ends_with("reports") { 0o666 } else { 0o644 }, "{file:?}");
+    }
 
     exits(&agent.publish(2), 0);
     exits(&agent.roll_out(2, "60s"), 0);
@@ -75,8 +75,9 @@ fn games_of_any_user_follow_an_agent() {
     drop(agent);
     // Nobody waited for the disk when the copies were written.
     for folder in ["images", "live"] {
-        for torn in fs::read_dir(games.join(folder)).unwrap() {
-            let (torn, new) = (torn.unwrap().path(), games.join("torn"));
+        let files = fs::read_dir(games.join(folder)).unwrap().map(|file| file.unwrap().path());
+        for torn in files.filter(|file| file.is_file()) {
+            let new = games.join("torn");
             fs::write(&new, &fs::read(&torn).unwrap()[1..]).unwrap();
             fs::rename(&new, &torn).unwrap();
         }

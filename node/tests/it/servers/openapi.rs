@@ -107,6 +107,7 @@ fn every_route_and_every_answer_is_in_the_document() {
     let event = json!({"topic": "raid", "payload": {"up": true}, "key": {"scope": "raid", "n": 1}});
     let hunt = "/v1/channels/treasure_hunt/dev";
     let flags = json!({"context": kill["context"]}).to_string();
+    let preview = json!({"digest": digest, "timeout_ms": 10_000}).to_string();
     let mut tried = Vec::new();
     for (method, route, path, body, expected) in [
         ("GET", "/v1/ruleset", "/v1/ruleset", "", "200"),
@@ -131,6 +132,15 @@ fn every_route_and_every_answer_is_in_the_document() {
         ("POST", "/v1/channels/{ruleset}/{name}", hunt, "", "428"),
         ("GET", "/v1/channels/{ruleset}/{name}/history", &format!("{hunt}/history"), "", "200"),
         ("GET", "/v1/channels/{ruleset}/{name}/rollout", &format!("{hunt}/rollout"), "", "200"),
+        ("GET", "/v1/channels/{ruleset}/{name}/traffic", &format!("{hunt}/traffic"), "", "200"),
+        (
+            "POST",
+            "/v1/channels/{ruleset}/{name}/preview",
+            &format!("{hunt}/preview"),
+            &preview,
+            "200",
+        ),
+        ("GET", "/v1/bundle", "/v1/bundle?rules_only=true", "", "200"),
         ("POST", "/v1/signals", "/v1/signals", r#"{"ok":true}"#, "200"),
         ("GET", "/v1/versions", "/v1/versions", "", "200"),
         ("GET", "/v1/heads/{digest}", &format!("/v1/heads/{digest}"), "", "200"),

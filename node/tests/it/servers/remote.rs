@@ -127,6 +127,8 @@ async fn each_role_reaches_its_routes_and_no_other() {
         ("POST", "/v1/channels/hunt/prod", "reader"),
         ("GET", "/v1/channels/hunt/prod/history", "reader"),
         ("GET", "/v1/channels/hunt/prod/rollout", "reader"),
+        ("GET", "/v1/channels/hunt/prod/traffic", "reader"),
+        ("POST", "/v1/channels/hunt/prod/preview", "reader"),
         ("POST", "/v1/signals", "publisher"),
         ("GET", "/v1/kills", "reader"),
         ("POST", "/v1/kills", "reader"),
@@ -146,7 +148,7 @@ async fn each_role_reaches_its_routes_and_no_other() {
         }
     }
     let figures = ask("GET", "/metrics", Some(&reader)).await;
-    assert!(figures.contains("cairn_api_refused_total{reason=\"token-missing\"} 33"), "{figures}");
+    assert!(figures.contains("cairn_api_refused_total{reason=\"token-missing\"} 35"), "{figures}");
 
     // The command line needs the cluster's secret and a token, and nothing else.
     let [dir, other] = [dir, home.path().join("other")];

@@ -78,6 +78,13 @@ pub(crate) fn dialect(manifest: &Manifest) -> u32 {
     }
 }
 
+/// Removes a bundle's content, which leaves the manifest of its rules alone.
+pub fn detach(manifest: &mut Manifest) {
+    manifest.language = dialect(manifest);
+    manifest.fragments.retain(|entry| !is_chunk(entry));
+    manifest.root = inclusion::root(&manifest.fragments);
+}
+
 /// Adds a content stream to a bundle that has none. An empty stream changes nothing.
 ///
 /// # Errors

@@ -24,7 +24,7 @@ fn files_as_people_save_them_pass() {
         ("a.yaml", b""),
         ("a.yaml", b"{\n\t\"a\": 1\n}"),
         ("a.yaml", b"# nothing\n"),
-        ("a.yaml", b"---\na: &x 1\n---\na: &x 2\nb: *x\n...\n---\n"),
+        ("a.yaml", b"---\na: &x 1\nb: *x\n---\na: &x 2\nb: *x\n...\n---\n"),
         ("a.yaml", b"a: !Ref x\nb: !type:Foo {c: 1}\nd: !!python/tuple [1]\n? [1, 2]\n: e\n"),
         ("a.yaml", b"a: &a {x: 1}\nb: &b {x: 2}\nc:\n  <<: [*a, *b]\n  x: 3\n1: a\n'1': b\n"),
         ("a.yaml", b"%YAML 1.1\n%TAG !u! tag:unity3d.com,2011:\n--- !u!1 &1\na: 1\n"),

@@ -98,7 +98,7 @@ fn table(def: &Table, _: &mut Scope) -> String {
             row: ::cairn_sdk::Row<'a>,
             columns: &'a [usize; {count}],
         }}
-        #[allow(clippy::elidable_lifetime_names, clippy::needless_lifetimes, clippy::wrong_self_convention)]
+        #[allow(clippy::all, clippy::pedantic)]
         impl<'a> {row}<'a> {{{methods}
         }}"
     )

@@ -9,6 +9,7 @@ use cairn_gossip::{Gates, Notice};
 use cairn_runtime::live::LiveTable;
 use cairn_types::clock::wall_ms;
 use cairn_types::status::Rejection;
+use cairn_types::traffic::Usage;
 
 use crate::agent::activation::Activator;
 use crate::agent::consumers::Consumers;
@@ -21,6 +22,7 @@ use crate::agent::peers::Peers;
 use crate::agent::proposals::Proposals;
 use crate::agent::publishers::Publishers;
 use crate::agent::retention::Retention;
+use crate::agent::surveys::Surveys;
 use crate::agent::uploads::Uploads;
 
 /// The I/O side of an agent. Together they are the [`Host`] that the control plane reads.
@@ -37,6 +39,7 @@ pub(super) struct Components {
     pub(super) activator: Activator,
     pub(super) kill_switches: KillSwitches,
     pub(super) keys: Keys,
+    pub(super) surveys: Surveys,
     pub(super) coordination: Coordination,
     /// The drain is over, and peers are told that this node stops on purpose.
     pub(super) is_leaving: bool,
@@ -63,6 +66,14 @@ impl Host for Components {
     fn failed_gate(&self, channel: &str, gates: &Gates) -> Option<Rejection> {
         let failed = self.live.load(channel)?.figures().judge(gates)?;
         Some(Rejection { code: format!("gate.{}", failed.gate), reason: failed.reason })
+    }
+
+    fn evaluations(&self, channel: &str) -> u64 {
+        self.live.load(channel).map_or(0, |live| live.figures().succeeded())
+    }
+
+    fn usage(&self, channel: &str) -> Option<Usage> {
+        self.live.load(channel)?.usage()
     }
 
     fn key_list(&self) -> Notice {

@@ -135,6 +135,10 @@ impl EventLoop {
                 self.drive();
                 drop(reply.send(renewed));
             }
+            Request::Survey { question, reply } => {
+                let panel = control.panel(core, &question.channel);
+                drop(reply.send(io.surveys.open(&question, panel, replica, &mut io.peers, fx)));
+            }
             Request::Status { reply } => drop(reply.send(self.status())),
             Request::Readiness { reply } => drop(reply.send(self.readiness())),
         }
@@ -177,6 +181,9 @@ impl EventLoop {
                 io.activator.prestaged(ruleset, digest, result, core, fx)
             }
             Completion::Files { channel, done } => io.activator.files.done(&channel, done, fx),
+            Completion::Previewed { asker, reply, took } => {
+                io.surveys.previewed((asker, reply, took), replica, &mut io.peers, fx)
+            }
             Completion::EnvelopeOpened { digest, result } => {
                 fx.input(Input::EnvelopeOpened { digest, result })
             }

@@ -149,6 +149,7 @@ impl EventLoop {
             Output::BundleStored { digest, trace } => {
                 tracing::info!(%digest, "bundle stored");
                 io.activator.stored(digest, trace, core, fx);
+                io.surveys.poll(replica, &mut io.peers, fx);
                 io.uploads.finish(&digest, &Ok(()));
                 io.coordination.archiver().into_iter().for_each(Archiver::bundles_changed);
             }

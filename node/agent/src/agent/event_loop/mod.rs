@@ -12,6 +12,7 @@ use std::time::Duration;
 use cairn_control::Control;
 use cairn_control::election::Standing;
 use cairn_control::kill::Barrier;
+use cairn_control::survey::{Question, Reply};
 use cairn_core::{Agent, Input, Output};
 use cairn_gossip::{Body, Frame, Peer, Time};
 use cairn_store::TicketId;
@@ -19,7 +20,7 @@ use tokio::sync::{mpsc, watch};
 
 use self::components::Components;
 pub(super) use self::setup::launch;
-use super::completion::Completion;
+use super::completion::{Asker, Completion};
 use super::deadlines::{Due, Timers};
 use super::drain::Drain;
 use super::error::Ended;
@@ -67,6 +68,7 @@ impl EventLoop {
                 self.timers.next(),
                 self.io.activator.next_retry(),
                 self.barrier.deadline(),
+                self.io.surveys.next_poll(self.fx.now()),
                 self.drain.map(|drain| drain.deadline()),
             ];
             let next = deadlines.into_iter().flatten().fold(self.control.next_poll(), Time::min);
@@ -134,6 +136,7 @@ impl EventLoop {
         io.kill_switches.poll(self.control.kills(), fx);
         io.peers.poll(self.core.replica(), fx);
         io.keys.poll(fx);
+        io.surveys.poll(self.core.replica(), &mut io.peers, fx);
         io.coordination.remember_peers(self.core.replica());
         io.disk.check_space(fx);
         io.retention.poll(self.core.replica(), &io.disk, &mut io.publishers, fx);
@@ -240,8 +243,16 @@ impl EventLoop {
         if self.io.disk.leaves_with_peer(&frame.body) {
             return;
         }
-        if let Body::Clock { time_ms } = frame.body {
-            return self.io.peers.received_time(&from, time_ms, self.fx.now());
+        let (io, fx) = (&mut self.io, &mut self.fx);
+        match &frame.body {
+            Body::Clock { time_ms } => return io.peers.received_time(&from, *time_ms, fx.now()),
+            Body::Reply { id, body } => return io.surveys.replied(from, *id, Reply::decode(body)),
+            Body::Question { id, body } => {
+                let (asker, question) = (Asker { peer: from, id: *id }, Question::decode(body));
+                io.surveys.asked(asker, question, self.core.replica(), &mut io.peers, fx);
+                return self.drive();
+            }
+            _ => {}
         }
         let hop = frame.trace.as_deref().map(|trace| {
             let hop = tracing::info_span!("hop", node = self.shared.name, %from);

@@ -42,7 +42,9 @@ use crate::agent::peers::Peers;
 use crate::agent::proposals::Proposals;
 use crate::agent::publishers::Publishers;
 use crate::agent::recovery::{self, Opened};
+use crate::agent::reports::Socket;
 use crate::agent::retention::Retention;
+use crate::agent::surveys::Surveys;
 use crate::agent::uploads::Uploads;
 use crate::link::{LinkLimits, Links};
 
@@ -80,7 +82,8 @@ pub(in crate::agent) fn launch(
     let kills: Vec<_> = kills.filter_map(|notice| verifier.kill(&notice).ok()).collect();
 
     let (limits, metrics) = (&config.limits, config.metrics.clone().unwrap_or_default());
-    let live = Arc::new(LiveTable::new(&config.channels, metrics.evaluation()));
+    let live = Arc::new(LiveTable::new(&config.channels, metrics.evaluation(), config.is_sampling));
+    metrics.watch_games(&live);
     let stager = Stager::new(store.clone(), (*verifier).clone(), staging(&config))
         .map_err(|error| StartError::Engine { reason: with_sources(&error) })?;
     let (events, events_rx) = mpsc::channel(limits.requests_count_max);
@@ -147,6 +150,7 @@ pub(in crate::agent) fn launch(
         retention,
         uploads: Uploads::default(),
         proposals: Proposals::default(),
+        surveys: Surveys::new(live.clone(), stager.clone()),
         activator: Activator::new(
             &config,
             store.clone(),
@@ -239,6 +243,11 @@ impl EventLoop {
         self.fx.report();
         self.drive();
         self.io.coordination.read_registry(&mut self.fx);
+        // Games of other users need write permission to connect.
+        let open = games.open.as_deref().and_then(|open| Socket::bind(open, 0o666));
+        for socket in Socket::bind(&games.state, 0o600).into_iter().chain(open) {
+            self.fx.tasks().spawn(socket.serve(self.io.live.clone()));
+        }
         self.fx.tasks().spawn(games.tell(self.io.live.clone()));
     }
 }

@@ -1,0 +1,150 @@
+//! The Unix sockets on which games that evaluate in process send their [reports](cairn_sdk::report).
+//!
+//! A game that can read a channel's files can reach the socket beside them. It is not trusted: a malformed frame
+//! closes its connection, and the number of connections, their memory and their share of a core are limited.
+
+use std::fs::{self, Permissions};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use cairn_runtime::live::{ChannelUsage, Game, LiveTable, Presence};
+use cairn_sdk::report::{BODY_BYTES_MAX, Report, socket_path, with_address};
+use tokio::io::AsyncReadExt as _;
+use tokio::net::{UnixListener, UnixStream};
+use tokio::sync::Mutex;
+use tokio::task::JoinSet;
+
+/// Most connections to one socket. Further games wait in its backlog.
+const CONNECTIONS_MAX: usize = 512;
+/// The time in which a frame must arrive once it has begun.
+const FRAME_TIMEOUT: Duration = Duration::from_secs(10);
+/// The cost of reading a frame, which is not measured.
+const FRAME_COST: Duration = Duration::from_micros(20);
+/// After this much work, all connections pause for [`REST_FACTOR`] times as long.
+const WORK_MAX: Duration = Duration::from_millis(2);
+const REST_FACTOR: u32 = 9;
+/// The pause after a failed accept, such as for lack of descriptors.
+const ACCEPT_BACKOFF: Duration = Duration::from_secs(1);
+
+/// A bound socket. Dropping it removes its file.
+pub(super) struct Socket {
+    listener: UnixListener,
+    path: PathBuf,
+}
+
+impl Drop for Socket {
+    fn drop(&mut self) {
+        // The next start replaces one that is left.
+        let _ = fs::remove_file(&self.path);
+    }
+}
+
+impl Socket {
+    /// Binds the socket of a state directory or a games directory. Without it games keep their rules, so a failure
+    /// is only logged.
+    pub(super) fn bind(dir: &Path, mode: u32) -> Option<Socket> {
+        let path = socket_path(dir);
+        let bind = || -> io::Result<UnixListener> {
+            match fs::remove_file(&path) {
+                Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
+                _ => {}
+            }
+            let listener = with_address(dir, |address| UnixListener::bind(address))?;
+            fs::set_permissions(&path, Permissions::from_mode(mode))?;
+            Ok(listener)
+        };
+        let listener = bind().inspect_err(|error| {
+            let path = path.display();
+            tracing::warn!(%path, %error, "cannot listen for games' reports; gates will not see those games");
+        });
+        Some(Socket { listener: listener.ok()?, path })
+    }
+
+    /// Reads reports for as long as the agent runs.
+    pub(super) async fn serve(self, live: Arc<LiveTable>) {
+        // Both sockets together take one share of the descriptors.
+        let connections_max = crate::descriptors::share(2 * CONNECTIONS_MAX) / 2;
+        let (mut connections, worked) = (JoinSet::new(), Arc::new(Mutex::new(Duration::ZERO)));
+        let mut has_warned = false;
+        loop {
+            let accepted = tokio::select! {
+                accepted = self.listener.accept(), if connections.len() < connections_max.max(1) => accepted,
+                Some(_) = connections.join_next() => continue,
+            };
+            if connections.len() + 1 == connections_max && !std::mem::replace(&mut has_warned, true)
+            {
+                tracing::warn!(
+                    limit = connections_max,
+                    "too many readers report to this agent; gates will not see further ones, or their signals"
+                );
+            }
+            let (live, worked) = (live.clone(), worked.clone());
+            match accepted {
+                Ok((stream, _)) => drop(connections.spawn(async move {
+                    if let Err(error) = read(stream, &live, &worked).await {
+                        tracing::debug!(%error, "a game's report connection ended");
+                    }
+                })),
+                Err(error) => {
+                    tracing::debug!(%error, "cannot accept a game's report connection");
+                    tokio::time::sleep(ACCEPT_BACKOFF).await;
+                }
+            }
+        }
+    }
+}
+
+async fn read(
+    mut stream: UnixStream,
+    live: &LiveTable,
+    worked: &Mutex<Duration>,
+) -> io::Result<()> {
+    let mut presence = None;
+    loop {
+        let length = stream.read_u32_le().await? as usize;
+        if length > BODY_BYTES_MAX {
+            return Err(io::Error::other(format!(
+                "a frame of {length} bytes, limit {BODY_BYTES_MAX}"
+            )));
+        }
+        let mut body = vec![0; length];
+        tokio::time::timeout(FRAME_TIMEOUT, stream.read_exact(&mut body)).await??;
+        throttled(worked, || {
+            Report::decode(&body)
+                .map(|report| report.map(|report| take(report, live, &mut presence)))
+        })
+        .await?;
+    }
+}
+
+fn take(report: Report, table: &LiveTable, presence: &mut Option<Presence>) {
+    // A game may start with its own rules. It reports again when it switches to this node's.
+    let Some(live) = table.load(&report.game.channel) else { return };
+    if presence.is_none() {
+        *presence = live.channel_usage().map(ChannelUsage::connect);
+    }
+    if let (Some(presence), game) = (presence, &report.game) {
+        presence.describe(Game {
+            process: Some(game.process),
+            program: game.program.clone(),
+            sdk: game.sdk.clone(),
+            version: Some((game.digest, game.version.clone())),
+        });
+    }
+    live.take_report(report);
+}
+
+/// Runs `work` in turn with all other connections. The lock is fair, so a flood delays nobody by more than a turn.
+async fn throttled<T>(worked: &Mutex<Duration>, work: impl FnOnce() -> T) -> T {
+    let mut worked = worked.lock().await;
+    if *worked >= WORK_MAX {
+        tokio::time::sleep(std::mem::take(&mut *worked).min(10 * WORK_MAX) * REST_FACTOR).await;
+    }
+    let began = Instant::now();
+    let done = work();
+    *worked += began.elapsed() + FRAME_COST;
+    done
+}

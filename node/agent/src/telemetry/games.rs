@@ -1,0 +1,91 @@
+//! The metrics of games: evaluations, errors, rules and drops. [`Counts`] bounds their cardinality.
+
+use std::fmt;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+
+use cairn_runtime::live::LiveTable;
+use cairn_types::traffic::{Counts, Games, Tally};
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::counter::ConstCounter;
+
+use super::state::family;
+
+/// Reads the live table at each scrape.
+#[derive(Clone, Debug, Default)]
+pub(super) struct GameMetrics(Arc<Mutex<Weak<LiveTable>>>);
+
+impl GameMetrics {
+    pub(super) fn watch(&self, table: &Arc<LiveTable>) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(table);
+    }
+}
+
+struct Channel {
+    name: String,
+    counts: Counts,
+    games: Vec<Games>,
+}
+
+impl Collector for GameMetrics {
+    fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
+        let table = self.0.lock().unwrap_or_else(PoisonError::into_inner).upgrade();
+        let channels = table.iter().flat_map(|table| table.all()).filter_map(|live| {
+            let games = live.usage().unwrap_or_default().games;
+            Some(Channel {
+                name: live.channel().to_owned(),
+                counts: live.channel_usage()?.totals(),
+                games,
+            })
+        });
+        let channels: Vec<Channel> = channels.collect();
+        let by = |label, tally: fn(&Counts) -> &Tally| {
+            channels.iter().flat_map(move |one| {
+                let counts = tally(&one.counts).iter();
+                counts
+                    .map(move |(name, count)| ([("channel", &*one.name), (label, &**name)], *count))
+            })
+        };
+        let encoder = &mut encoder;
+        let about = ("evaluations", "Successful evaluations, by games and by this agent.");
+        counters(encoder, about, by("trigger", |counts| &counts.evaluations))?;
+        let about = ("evaluation_errors", "Evaluations that failed, in games and in this agent.");
+        counters(encoder, about, by("trigger", |counts| &counts.errors))?;
+        let about = ("rule_fires", "Evaluations in which the rule fired.");
+        counters(encoder, about, by("rule", |counts| &counts.fires))?;
+        let drops = channels.iter().flat_map(|one| {
+            one.counts.drops.iter().flat_map(move |(table, items)| {
+                items.iter().map(move |(item, count)| {
+                    ([("channel", &*one.name), ("table", &**table), ("item", &**item)], *count)
+                })
+            })
+        });
+        counters(encoder, ("drops", "Drops of the item, whatever their quantity."), drops)?;
+        for (about, only_stuck) in [
+            (("games", "Game processes that are connected through an SDK."), false),
+            (("games_stuck", "Game processes that do not follow the live version."), true),
+        ] {
+            let samples = channels.iter().map(|one| {
+                let games =
+                    one.games.iter().filter(|games| !only_stuck || games.stuck_on.is_some());
+                ([("channel", &*one.name)], games.map(|games| u64::from(games.count)).sum())
+            });
+            family(encoder, about, samples)?;
+        }
+        Ok(())
+    }
+}
+
+/// Encodes one counter with a sample for each label set.
+fn counters<'a, const N: usize>(
+    encoder: &mut DescriptorEncoder,
+    (name, help): (&str, &str),
+    samples: impl Iterator<Item = ([(&'a str, &'a str); N], u64)>,
+) -> fmt::Result {
+    let mut metric = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
+    for (labels, value) in samples {
+        ConstCounter::new(value).encode(metric.encode_family(&labels)?)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,58 @@
+//! `/v1/channels/RULESET/NAME/traffic` and `/preview`: totals about a channel's games, from the whole fleet.
+
+use std::time::Duration;
+
+use axum::Json;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode};
+use cairn_agent::agent::SurveyError;
+use cairn_types::body::{BODY_BYTES_MAX, from_json};
+use cairn_types::preview::{Preview, Request};
+use cairn_types::problem::Problem;
+use cairn_types::query::Path;
+use cairn_types::traffic::Traffic;
+
+use crate::{Api, body};
+
+/// `GET …/traffic`: what games have evaluated, fired and dropped in the current generation, by version.
+///
+/// # Errors
+/// 404 for an unknown channel, 503 while too many surveys are running.
+pub async fn traffic(
+    State(api): State<Api>,
+    Path((ruleset, name)): Path<(String, String)>,
+) -> Result<Json<Traffic>, Problem> {
+    let named = format!("{ruleset}/{name}");
+    let channel = api.operated(Some(&named)).await?;
+    api.agent.traffic(channel).await.map(Json).map_err(refused)
+}
+
+/// `POST …/preview`: what a published version would decide on the games' recent inputs.
+///
+/// # Errors
+/// As [`traffic`].
+pub async fn preview(
+    State(api): State<Api>,
+    Path((ruleset, name)): Path<(String, String)>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<Preview>, Problem> {
+    let Request { digest, timeout_ms } =
+        from_json(&body::read(&headers, body, BODY_BYTES_MAX).await?)?;
+    let named = format!("{ruleset}/{name}");
+    let channel = api.operated(Some(&named)).await?;
+    let timeout = Duration::from_millis(timeout_ms.into());
+    api.agent.preview(channel, digest, timeout).await.map(Json).map_err(refused)
+}
+
+fn refused(error: SurveyError) -> Problem {
+    match error {
+        SurveyError::Stopped(stopped) => Problem::stopped(stopped),
+        SurveyError::Busy => {
+            Problem::of(StatusCode::SERVICE_UNAVAILABLE, "busy", "the agent is busy")
+                .detail(error.to_string())
+                .hint("try again in a few seconds")
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! Whether a version may be released although it breaks something. The command line and the bridge share this.
+
+use cairn_gossip::BundleRef;
+use cairn_types::channels::Channel;
+use cairn_types::status::Status;
+use cairn_types::text::words;
+use cairn_types::traffic::Usage;
+
+use crate::report::names;
+
+/// One finding of `cairn breaking`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Break {
+    /// What changed, with the kind and name of its subject.
+    pub what: String,
+    /// The triggers that games could not evaluate as before.
+    pub triggers: Vec<String>,
+}
+
+/// The version to compare `target` with: the one that the whole channel has. `None` if there is none, or if
+/// `target` is on record already.
+pub fn baseline(now: &Channel, target: &BundleRef) -> Option<BundleRef> {
+    let live = now.standing().into_iter().next().filter(|_| now.digest != Some(target.digest))?;
+    (live.digest != target.digest).then_some(live)
+}
+
+/// Whether a break can be a reason to refuse `target`: games use the channel, and it is not a rollback.
+pub fn is_guarded(now: &Channel, target: &BundleRef, status: &Status) -> bool {
+    let was_live = now.standing().iter().any(|known| known.digest == target.digest)
+        && now.quarantined.iter().all(|known| known.digest != target.digest);
+    !was_live && users(status, &now.channel).any(|(_, usage)| !usage.triggers.is_empty())
+}
+
+/// Why `target` is refused, if it breaks triggers that games have recently evaluated.
+pub fn refusal(
+    now: &Channel,
+    target: &BundleRef,
+    breaks: &[Break],
+    status: &Status,
+) -> Option<String> {
+    let harmful = breaks.iter().filter_map(|one| {
+        let is_hit = |usage: &Usage| one.triggers.iter().any(|trigger| usage.has_used(trigger));
+        let hit = users(status, &now.channel).filter(|(_, usage)| is_hit(usage));
+        let mut nodes: Vec<String> = hit.map(|(name, _)| name).collect();
+        // Each agent lists itself first, but all bridges must give the same message.
+        nodes.sort();
+        (!nodes.is_empty()).then_some((&one.what, nodes))
+    });
+    let harmful: Vec<_> = harmful.collect();
+    let ((what, nodes), more) =
+        harmful.split_first().filter(|_| is_guarded(now, target, status))?;
+    let more = if more.is_empty() { String::new() } else { format!(", and {} more", more.len()) };
+    let (version, nodes) = (&target.version, names(nodes));
+    let text = format!(
+        "{version} would break running games: {what} (used in the last hour on {nodes}){more}"
+    );
+    Some(words(&text).into_owned())
+}
+
+/// The name and the games of each node that has any on a channel. A node that has just gone down counts, because
+/// its games keep running.
+fn users<'a>(status: &'a Status, channel: &'a str) -> impl Iterator<Item = (String, &'a Usage)> {
+    let own = status.usage.iter().map(|usage| (status.name.clone(), usage));
+    let others =
+        status.members.iter().flat_map(|one| one.usage.iter().map(|usage| (one.label(), usage)));
+    own.chain(others).filter(move |(_, usage)| usage.channel == channel)
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_merkle::Digest;
+    use cairn_types::channels::Quarantined;
+    use cairn_types::status::MemberStatus;
+
+    use super::*;
+
+    fn version(number: u8) -> BundleRef {
+        BundleRef {
+            digest: Digest([number; 32]),
+            version: format!("{number}.0.0"),
+            envelope_bytes: 1,
+        }
+    }
+
+    /// Version 2 is live after version 1.
+    fn channel() -> Channel {
+        let empty = Channel::of("hunt/prod", None).unwrap();
+        Channel { digest: Some(version(2).digest), versions: vec![version(2), version(1)], ..empty }
+    }
+
+    fn refused(now: &Channel, target: u8, channel: &str, used: &str) -> Option<String> {
+        let usage =
+            Usage { channel: channel.into(), triggers: vec![used.into()], games: Vec::new() };
+        let member =
+            MemberStatus { name: Some("n1".into()), usage: vec![usage], ..Default::default() };
+        let breaks = [
+            Break { what: "a parameter is gone".into(), triggers: Vec::new() },
+            Break { what: "a field is new".into(), triggers: vec!["kill".into()] },
+        ];
+        refusal(
+            now,
+            &version(target),
+            &breaks,
+            &Status { members: vec![member], ..Status::default() },
+        )
+    }
+
+    #[test]
+    fn only_a_break_of_a_trigger_that_the_channel_uses_is_refused() {
+        let expected =
+            "3.0.0 would break running games: a field is new (used in the last hour on n1)";
+        assert_eq!(refused(&channel(), 3, "hunt/prod", "kill").as_deref(), Some(expected));
+        assert_eq!(refused(&channel(), 3, "hunt/prod", "*").as_deref(), Some(expected));
+        assert_eq!(refused(&channel(), 3, "hunt/prod", "dig"), None);
+        assert_eq!(refused(&channel(), 3, "hunt/staging", "kill"), None);
+    }
+
+    #[test]
+    fn going_back_is_never_refused_unless_that_version_was_rolled_back_itself() {
+        assert_eq!(refused(&channel(), 1, "hunt/prod", "kill"), None);
+        let BundleRef { digest, version, envelope_bytes } = version(1);
+        let quarantined =
+            vec![Quarantined { digest, version, envelope_bytes, reason: "bad".into() }];
+        assert!(refused(&Channel { quarantined, ..channel() }, 1, "hunt/prod", "kill").is_some());
+    }
+
+    #[test]
+    fn a_repeated_command_has_nothing_to_compare() {
+        assert_eq!(baseline(&channel(), &version(3)), Some(version(2)));
+        assert_eq!(baseline(&channel(), &version(2)), None);
+    }
+}

@@ -1,0 +1,257 @@
+//! Surveys: one node asks others about their games, and adds up the replies.
+//!
+//! The asking node dials each member of a [`Panel`] directly, so a survey costs the same in a fleet of any size.
+//! Questions and replies are postcard, and their variants are append-only. Replies hold totals, never inputs.
+
+use std::collections::BTreeMap;
+
+use cairn_gossip::{Address, NodeId, Peer};
+use cairn_merkle::Digest;
+use cairn_types::preview::{Pair, Totals};
+use cairn_types::traffic::{Coverage, Missing, VersionTraffic, total};
+use serde::{Deserialize, Serialize};
+
+use crate::fleet::Fleet;
+use crate::report::{LEVEL_CONTENT, Report};
+
+/// Most nodes that a survey asks.
+pub const PANEL_MAX: usize = 64;
+/// The longest reply, which must fit a gossip frame.
+const REPLY_BYTES_MAX: usize = 60 << 10;
+
+/// What a node is asked.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Question {
+    /// `<ruleset>/<name>`.
+    pub channel: String,
+    /// How long the asking node waits.
+    pub timeout_ms: u32,
+    /// What it wants to know.
+    pub topic: Topic,
+}
+
+/// The subject of a [`Question`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Topic {
+    /// The counts of the live generation.
+    Traffic,
+    /// The results of this candidate on the node's sample of inputs.
+    Preview(Digest),
+}
+
+/// A node's answer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Reply {
+    /// Why it cannot answer.
+    Failed(String),
+    /// To [`Topic::Traffic`].
+    Traffic(Box<VersionTraffic>),
+    /// To [`Topic::Preview`].
+    Preview(Totals),
+}
+
+impl Question {
+    /// Its bytes.
+    pub fn encode(&self) -> Vec<u8> {
+        // Serialising these types into memory cannot fail.
+        postcard::to_stdvec(self).unwrap_or_default()
+    }
+
+    /// Decodes it.
+    ///
+    /// # Errors
+    /// The reply to a question that this release does not know.
+    pub fn decode(bytes: &[u8]) -> Result<Question, Reply> {
+        postcard::from_bytes(bytes).map_err(|_| Reply::Failed("its release is too old".to_owned()))
+    }
+}
+
+impl Reply {
+    /// Its bytes. A reply that is too long loses its least telling half, until it fits.
+    pub fn encode(mut self) -> Vec<u8> {
+        loop {
+            let bytes = postcard::to_stdvec(&self).unwrap_or_default();
+            if bytes.len() <= REPLY_BYTES_MAX {
+                return bytes;
+            }
+            self.halve();
+            if postcard::to_stdvec(&self).is_ok_and(|halved| halved.len() >= bytes.len()) {
+                self = Reply::Failed("its answer is too large".to_owned());
+            }
+        }
+    }
+
+    /// Decodes it.
+    pub fn decode(bytes: &[u8]) -> Reply {
+        postcard::from_bytes(bytes)
+            .unwrap_or_else(|_| Reply::Failed("its answer is unreadable".to_owned()))
+    }
+
+    fn halve(&mut self) {
+        match self {
+            Reply::Failed(_) => {}
+            Reply::Traffic(traffic) => {
+                let VersionTraffic { counts, weights, .. } = &mut **traffic;
+                halve(&mut counts.fires, |count| *count);
+                halve(&mut counts.drops, total);
+                weights.retain(|table, _| counts.drops.contains_key(table));
+            }
+            Reply::Preview(totals) => {
+                totals.truncated = true;
+                let difference = |pair: &Pair| pair.live.abs_diff(pair.candidate);
+                for trigger in totals.triggers.values_mut() {
+                    halve(&mut trigger.rules, difference);
+                    halve(&mut trigger.items, difference);
+                }
+            }
+        }
+    }
+}
+
+/// Keeps the half with the highest `worth`.
+fn halve<T>(map: &mut BTreeMap<String, T>, worth: impl Fn(&T) -> u64) {
+    let mut all: Vec<_> = std::mem::take(map).into_iter().collect();
+    all.sort_by_key(|(_, value)| worth(value));
+    *map = all.split_off(all.len().div_ceil(2)).into_iter().collect();
+}
+
+/// A node that is asked.
+#[derive(Clone, Debug)]
+pub struct Respondent {
+    /// Its name.
+    pub name: String,
+    /// How to reach it; `None` for the asking node itself.
+    pub route: Option<(Peer, Address)>,
+}
+
+/// The nodes of one survey, and which of them have answered.
+#[derive(Clone, Debug, Default)]
+pub struct Panel {
+    /// Those that have yet to answer.
+    pub waiting: BTreeMap<NodeId, Respondent>,
+    coverage: Coverage,
+}
+
+impl Panel {
+    /// Takes nodes from every version and zone in turn, so that a single canary is among them. Those whose games
+    /// are known to evaluate come first.
+    pub(crate) fn choose(fleet: &Fleet, own: (NodeId, &Report), channel: &str) -> Panel {
+        let others = fleet
+            .staying()
+            .filter_map(|one| Some((one.node, one.report.as_deref()?, one.live.clone())));
+        let (mut turns, mut nodes) = (BTreeMap::new(), Vec::new());
+        for (node, report, route) in others.chain([(own.0, own.1, None)]) {
+            let Some(served) = report.served(channel) else { continue };
+            let is_used = report.usage.iter().any(|usage| usage.channel == channel);
+            if is_used || !report.no_games {
+                let turn = turns.entry((is_used, served.active_digest, &report.zone)).or_insert(0);
+                *turn += 1;
+                nodes.push(((!is_used, *turn, node), report, route));
+            }
+        }
+        nodes.sort_by_key(|(rank, ..)| *rank);
+        let mut panel = Panel::default();
+        panel.coverage.serving = nodes.len();
+        for ((.., node), report, route) in nodes.into_iter().take(PANEL_MAX) {
+            let name = report.name.clone();
+            if report.level < LEVEL_CONTENT {
+                panel.miss(name, "it runs a release before 0.5");
+            } else {
+                panel.waiting.insert(node, Respondent { name, route });
+            }
+        }
+        panel
+    }
+
+    /// Records a node's reply. Returns it if it counts: it is the first from a node that was asked, and no failure.
+    pub fn replied(&mut self, node: &NodeId, reply: Reply) -> Option<Reply> {
+        let Respondent { name, .. } = self.waiting.remove(node)?;
+        if let Reply::Failed(reason) = &reply {
+            self.miss(name, reason);
+            return None;
+        }
+        self.coverage.answered += 1;
+        Some(reply)
+    }
+
+    /// Ends the survey.
+    pub fn finish(mut self) -> Coverage {
+        for Respondent { name, .. } in std::mem::take(&mut self.waiting).into_values() {
+            self.miss(name, "it did not answer in time");
+        }
+        self.coverage
+    }
+
+    fn miss(&mut self, name: String, reason: &str) {
+        self.coverage.missing.push(Missing { name, reason: reason.chars().take(200).collect() });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_types::preview::TriggerTotals;
+
+    use super::*;
+
+    fn preview(items: impl IntoIterator<Item = (String, Pair)>) -> Reply {
+        let (causes, items) = ([("c".to_owned(), 2)].into(), items.into_iter().collect());
+        let one = TriggerTotals {
+            inputs: 9,
+            refused: 2,
+            causes,
+            differing: 3,
+            items,
+            ..Default::default()
+        };
+        Reply::Preview(Totals { triggers: [("t".to_owned(), one)].into(), truncated: false })
+    }
+
+    /// The bytes of release 0.5.0.
+    #[test]
+    fn the_wire_format_is_frozen() {
+        let question = Question {
+            channel: "a/b".into(),
+            timeout_ms: 9,
+            topic: Topic::Preview(Digest([7; 32])),
+        };
+        let bytes = [&b"\x03a/b\x09\x01"[..], &[7; 32]].concat();
+        assert_eq!((question.encode(), Question::decode(&bytes)), (bytes, Ok(question)));
+        assert!(Question::decode(b"\x03a/b\x09\x02").is_err());
+
+        let mut traffic = VersionTraffic { version: "1".into(), nodes: 1, ..Default::default() };
+        traffic.counts.errors.insert("t".into(), 4);
+        traffic.counts.add_drops("l", "i", 5);
+        let counts = b"\x01\x00\x01\x01t\x04\x00\x01\x01l\x01\x01i\x05\x00";
+        for (reply, bytes) in [
+            (Reply::Failed("no".into()), b"\x00\x02no".to_vec()),
+            (Reply::Traffic(traffic.into()), [&b"\x01\x011"[..], &[0; 32], counts].concat()),
+            (
+                preview([("i".to_owned(), Pair { live: 1, candidate: 6 })]),
+                b"\x02\x01\x01t\x09\x02\x01\x01c\x02\x03\x00\x01\x01i\x01\x06\x00".to_vec(),
+            ),
+        ] {
+            assert_eq!((Reply::decode(&bytes), reply.clone().encode()), (reply, bytes));
+        }
+    }
+
+    #[test]
+    fn a_long_reply_keeps_its_largest_differences_and_says_that_it_is_cut() {
+        let items = (0..5_000).map(|n| (format!("{n:0>40}"), Pair { live: 0, candidate: n }));
+        let bytes = preview(items).encode();
+        let Reply::Preview(totals) = Reply::decode(&bytes) else { panic!("not a preview") };
+        assert!(bytes.len() <= REPLY_BYTES_MAX && totals.truncated);
+        assert_eq!((totals.shifts()[0].counts.candidate, totals.triggers["t"].inputs), (4_999, 9));
+    }
+
+    #[test]
+    fn each_node_that_was_asked_counts_once() {
+        let respondent = |n: u8| (NodeId([n; 16]), Respondent { name: n.to_string(), route: None });
+        let mut panel = Panel { waiting: [1, 2, 3].map(respondent).into(), ..Panel::default() };
+        let counted = [1, 1, 9].map(|n| panel.replied(&NodeId([n; 16]), preview([])).is_some());
+        assert_eq!(counted, [true, false, false]);
+        assert_eq!(panel.replied(&NodeId([2; 16]), Reply::Failed("busy".into())), None);
+        let Coverage { answered, missing, .. } = panel.finish();
+        let reasons: Vec<_> = missing.iter().map(|one| one.reason.as_str()).collect();
+        assert_eq!((answered, reasons), (1, vec!["busy", "it did not answer in time"]));
+    }
+}

@@ -1,0 +1,79 @@
+//! Refuses a version that would break running games, as `cairn rollout` does.
+
+use cairn_client::{Client, compare};
+use cairn_control::bridge::Report;
+use cairn_control::command::breaking::{self, Break};
+use cairn_gossip::BundleRef;
+use cairn_merkle::Digest;
+use cairn_types::channels::Channel;
+use cairn_types::failure::Failure;
+use cairn_types::status::Status;
+
+/// Remembers the last comparison, because a refused release is tried again every few seconds.
+#[derive(Default)]
+pub(super) struct Breaks(Option<([Digest; 2], Vec<Break>)>);
+
+impl Breaks {
+    /// Checks a release of `target`, and logs what it breaks.
+    pub(super) async fn check(
+        &mut self,
+        agent: &Client,
+        (now, status): (&Channel, &Status),
+        target: &BundleRef,
+        is_allowed: bool,
+    ) -> Result<(), Report> {
+        let Some(baseline) = breaking::baseline(now, target) else { return Ok(()) };
+        // A rollback must not wait for a download.
+        if !breaking::is_guarded(now, target, status) && now.standing().contains(target) {
+            return Ok(());
+        }
+        let is_guarded = !is_allowed && breaking::is_guarded(now, target, status);
+        let breaks = match self.between(agent, &baseline, target).await {
+            Ok(breaks) => breaks,
+            Err(failure) if is_guarded => {
+                let message = format!(
+                    "cannot check {} for breaking changes: {}",
+                    target.version, failure.message
+                );
+                return Err(Report::tentative("Unreachable", message));
+            }
+            Err(failure) => {
+                tracing::debug!(error = failure.message, "cannot compare the versions");
+                return Ok(());
+            }
+        };
+        match breaking::refusal(now, target, breaks, status).filter(|_| is_guarded) {
+            Some(why) => Err(Report::stalls(
+                "Breaking",
+                format!("{why}; set allowBreaking to release it anyway"),
+            )),
+            None => Ok(()),
+        }
+    }
+
+    async fn between(
+        &mut self,
+        agent: &Client,
+        old: &BundleRef,
+        new: &BundleRef,
+    ) -> Result<&[Break], Failure> {
+        let pair = [old.digest, new.digest];
+        let breaks = match self.0.take() {
+            Some((known, breaks)) if known == pair => breaks,
+            _ => {
+                let before = compare::download(agent, old, true).await?;
+                let breaks = compare::breaks(&before, &compare::download(agent, new, true).await?)?;
+                if let Some(Break { what, .. }) = breaks.first() {
+                    tracing::warn!(
+                        new.version,
+                        count = breaks.len(),
+                        first = what,
+                        "the version has breaking changes"
+                    );
+                }
+                breaks
+            }
+        };
+        Ok(&self.0.insert((pair, breaks)).1)
+    }
+}

@@ -1,0 +1,152 @@
+//! Compares a version's error rate with the previous version's, overall and for each trigger.
+
+use std::collections::BTreeMap;
+
+use cairn_types::traffic::{Counts, NAMES_MAX, OTHER, total};
+
+/// Fewer errors fail no gate: somebody tried something by hand.
+const ERRORS_MIN: f64 = 5.0;
+/// A baseline reflects about this many of the latest evaluations.
+const BASELINE_EVALUATIONS: f64 = 100_000.0;
+/// The standard errors by which a rate must exceed a baseline that has errors of its own. It is high because the
+/// test is repeated throughout a rollout, on every canary.
+const Z_MIN: f64 = 4.0;
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Rate {
+    attempts: f64,
+    errors: f64,
+}
+
+impl Rate {
+    fn add(&mut self, successes: u64, errors: u64) {
+        self.attempts += successes as f64 + errors as f64;
+        self.errors += errors as f64;
+    }
+
+    fn share(self) -> f64 {
+        self.errors / self.attempts.max(1.0)
+    }
+
+    /// A two-proportion z-test. A baseline without errors leaves no room for chance.
+    fn exceeds(self, baseline: Rate, allowed: f64) -> bool {
+        let mut margin = allowed;
+        if baseline.errors >= 1.0 {
+            let pooled = (self.errors + baseline.errors) / (self.attempts + baseline.attempts);
+            let variance =
+                pooled * (1.0 - pooled) * (1.0 / self.attempts + 1.0 / baseline.attempts);
+            margin += Z_MIN * variance.sqrt();
+        }
+        self.errors >= ERRORS_MIN && self.share() > baseline.share() + margin
+    }
+}
+
+/// Evaluations and their errors.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ErrorRates {
+    overall: Rate,
+    /// Unknown triggers have no entry: all their evaluations fail, on any version.
+    triggers: BTreeMap<String, Rate>,
+}
+
+impl ErrorRates {
+    pub(super) fn add(&mut self, counts: &Counts) {
+        self.overall.add(total(&counts.evaluations), total(&counts.errors));
+        let successes = counts.evaluations.iter().map(|(name, count)| (name, *count, 0));
+        let errors = counts.errors.iter().map(|(name, count)| (name, 0, *count));
+        for (name, successes, errors) in successes.chain(errors).filter(|one| one.0 != OTHER) {
+            if self.triggers.len() < NAMES_MAX || self.triggers.contains_key(name) {
+                self.triggers.entry(name.clone()).or_default().add(successes, errors);
+            }
+        }
+    }
+
+    /// Scales the counts down to the size of a baseline, so that older evaluations fade.
+    pub(super) fn decay(&mut self) {
+        for rate in self.triggers.values_mut().chain([&mut self.overall]) {
+            let factor = (BASELINE_EVALUATIONS / rate.attempts).min(1.0);
+            *rate = Rate { attempts: rate.attempts * factor, errors: rate.errors * factor };
+        }
+    }
+
+    /// Describes the first rate that has risen by more than the `allowed` share of its evaluations.
+    pub(super) fn regression(&self, baseline: &ErrorRates, allowed: f64) -> Option<String> {
+        let describe = |rate: Rate, of: &str| {
+            format!("{} of {} evaluations{of} failed", rate.errors, rate.attempts)
+        };
+        if self.overall.exceeds(baseline.overall, allowed) {
+            return Some(describe(self.overall, ""));
+        }
+        let before = |name: &str| baseline.triggers.get(name).copied().unwrap_or_default();
+        let risen = self.triggers.iter().find(|(name, rate)| rate.exceeds(before(name), allowed));
+        risen.map(|(name, rate)| describe(*rate, &format!(" of `{name}`")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::{RngExt as _, SeedableRng as _};
+
+    use super::*;
+
+    fn add(rates: &mut ErrorRates, trigger: &str, successes: u64, errors: u64) {
+        let [evaluations, errors] =
+            [successes, errors].map(|count| [(trigger.into(), count)].into());
+        rates.add(&Counts { evaluations, errors, ..Counts::default() });
+    }
+
+    fn rates(triggers: &[(&str, u64, u64)]) -> ErrorRates {
+        let mut rates = ErrorRates::default();
+        triggers
+            .iter()
+            .for_each(|&(name, successes, errors)| add(&mut rates, name, successes, errors));
+        rates
+    }
+
+    #[test]
+    fn five_new_errors_fail_if_they_exceed_the_allowance() {
+        let clean = rates(&[("open", 50, 0)]);
+        assert_eq!(rates(&[("open", 0, 4)]).regression(&clean, 0.01), None);
+        let five = rates(&[("open", 95, 5)]);
+        assert_eq!(five.regression(&clean, 0.01).unwrap(), "5 of 100 evaluations failed");
+        assert_eq!(five.regression(&clean, 0.05), None);
+        assert!(five.regression(&ErrorRates::default(), 0.01).is_some());
+    }
+
+    #[test]
+    fn a_rare_trigger_that_breaks_is_not_diluted_but_unknown_ones_are() {
+        let before = rates(&[("move", 99_000, 0), ("boss", 40, 0)]);
+        let reason = rates(&[("move", 99_000, 0), ("boss", 0, 9)]).regression(&before, 0.01);
+        assert_eq!(reason.unwrap(), "9 of 9 evaluations of `boss` failed");
+        assert_eq!(rates(&[("move", 99_000, 0), (OTHER, 0, 9)]).regression(&before, 0.01), None);
+    }
+
+    #[test]
+    fn a_steady_error_rate_passes_and_a_doubled_one_fails() {
+        let fails = |seed: u64, share: f64| {
+            let mut random = rand::rngs::StdRng::seed_from_u64(seed);
+            let mut draw = |rates: &mut ErrorRates, count: u64, share: f64| {
+                let errors = (0..count).filter(|_| random.random_bool(share)).count() as u64;
+                add(rates, "open", count - errors, errors);
+            };
+            let (mut before, mut after) = (ErrorRates::default(), ErrorRates::default());
+            draw(&mut before, 2_000, 0.1);
+            (0..100).any(|_| {
+                draw(&mut after, 20, share);
+                after.regression(&before, 0.01).is_some()
+            })
+        };
+        assert_eq!((0..100).filter(|seed| fails(*seed, 0.1)).count(), 0);
+        assert_eq!((0..100).filter(|seed| fails(*seed, 0.2)).count(), 100);
+    }
+
+    #[test]
+    fn a_baseline_follows_recent_traffic() {
+        let mut before = rates(&[("open", 1_000_000_000, 0)]);
+        for _ in 0..50 {
+            before.decay();
+            add(&mut before, "open", 9_000, 1_000);
+        }
+        assert_eq!(rates(&[("open", 9_000, 1_000)]).regression(&before, 0.01), None);
+    }
+}

@@ -1,0 +1,196 @@
+//! Counts a live version's traffic: the reports of games, and the evaluations that the agent performs itself.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Instant;
+
+use cairn_bundle::ir::On;
+use cairn_bundle::loot::{Drop, Gives};
+use cairn_bundle::value::is_id;
+use cairn_sdk::meter::Meter;
+use cairn_sdk::report::{Batch, Count, Report, TEXT_CHARS_MAX};
+use cairn_sdk::{Evaluator, Scope};
+use cairn_types::traffic::{Counts, OTHER, Tally, Usage, VersionTraffic, add};
+
+use super::gate_metrics::Signaller;
+use super::usage::{ChannelUsage, tidy};
+use super::{EvalError, Live};
+
+/// The traffic of one generation.
+pub(super) struct Traffic {
+    usage: Arc<ChannelUsage>,
+    /// For the agent's own evaluations. Most games evaluate in their own process.
+    meter: OnceLock<Meter>,
+    counts: Mutex<Counts>,
+}
+
+impl Traffic {
+    pub(super) fn new(usage: Arc<ChannelUsage>) -> Traffic {
+        Traffic { usage, meter: OnceLock::new(), counts: Mutex::default() }
+    }
+}
+
+fn counts_of(batch: &Batch) -> Counts {
+    let mut counts = Counts::default();
+    for Count { kind, name, count } in batch.counts.iter().filter(|one| one.count > 0) {
+        let count = u64::from(*count);
+        match *kind {
+            Count::EVALUATIONS => add(&mut counts.evaluations, label(name), count),
+            Count::ERRORS => add(&mut counts.errors, label(name), count),
+            Count::FIRES => add(&mut counts.fires, label(name), count),
+            Count::DROPS => {
+                let (table, item) = name.split_once('/').unwrap_or_default();
+                counts.add_drops(label(table), label(item), count);
+            }
+            _ => {}
+        }
+    }
+    counts
+}
+
+/// A name from a game, if a version could have it.
+fn label(name: &str) -> &str {
+    if is_id(name.strip_prefix("timer.").unwrap_or(name)) { name } else { OTHER }
+}
+
+impl Live {
+    fn meter(&self) -> Option<&Meter> {
+        let Traffic { usage, meter, .. } = self.traffic.as_deref()?;
+        Some(meter.get_or_init(|| self.loaded.version().new_meter(usage.is_sampling)))
+    }
+
+    /// Runs `work` on a sandbox whose evaluations are counted and sampled.
+    pub(super) fn counting<T>(
+        &self,
+        scope: &Scope,
+        work: impl FnOnce(&mut Evaluator) -> T,
+    ) -> cairn_sdk::Result<T> {
+        self.loaded.with(scope, self.kills(), |evaluator| {
+            evaluator.set_recorder(self.meter().map(|meter| meter.recorder(scope)));
+            let done = work(evaluator);
+            evaluator.set_recorder(None);
+            done
+        })
+    }
+
+    #[inline]
+    pub(super) fn count_drop(&self, drop: &Drop<'_>) {
+        self.meter().inspect(|meter| meter.dropped(drop));
+    }
+
+    /// Counts one of the agent's own errors by its trigger.
+    pub(super) fn count_error(&self, on: Option<On>, error: &EvalError) {
+        self.meter().inspect(|meter| meter.failed(on, error));
+    }
+
+    /// Takes the report of a game that evaluates in its own process.
+    pub fn take_report(&self, Report { game, alarm, batch }: Report) {
+        let alarm = alarm.filter(|(digest, _)| *digest == self.digest()).map(|(_, reason)| {
+            let reason = if reason.trim().is_empty() { "no reason given" } else { &reason };
+            tidy(reason, TEXT_CHARS_MAX)
+        });
+        self.figures.signal(Signaller::Reader(game.reader), alarm);
+        self.take_batch(batch);
+    }
+
+    /// Takes the errors of a client that could not even encode its requests for this version.
+    pub fn take_errors(&self, trigger: &str, count: u32, message: &str) {
+        let counts = vec![Count { kind: Count::ERRORS, name: trigger.to_owned(), count }];
+        let error = Some(message.to_owned());
+        self.take_batch(Batch { digest: self.digest(), counts, error, inputs: Vec::new() });
+    }
+
+    fn take_batch(&self, batch: Batch) {
+        let Some(traffic) = &self.traffic else { return };
+        let (counts, now, is_live) =
+            (counts_of(&batch), Instant::now(), batch.digest == self.digest());
+        if is_live {
+            traffic.counts.lock().unwrap_or_else(PoisonError::into_inner).merge(&counts);
+            self.figures.add(&counts, batch.error.map(|error| tidy(&error, TEXT_CHARS_MAX)));
+        }
+        let mut state = traffic.usage.state();
+        state.totals.merge(&counts);
+        if is_live {
+            counts.evaluations.keys().for_each(|trigger| state.mark_used(trigger, now));
+        }
+        if traffic.usage.is_sampling {
+            batch.inputs.into_iter().for_each(|input| state.add_input(input, now));
+        }
+    }
+
+    /// The channel's usage, brought up to date with the agent's own evaluations.
+    pub fn channel_usage(&self) -> Option<&Arc<ChannelUsage>> {
+        let traffic = self.traffic.as_deref()?;
+        let batches = traffic.meter.get().map(Meter::collect).unwrap_or_default();
+        batches.into_iter().for_each(|batch| self.take_batch(batch));
+        Some(&traffic.usage)
+    }
+
+    /// The channel's games, if it has any.
+    pub fn usage(&self) -> Option<Usage> {
+        self.channel_usage()?.state().usage(self.channel(), self.digest(), Instant::now())
+    }
+
+    /// Forgets what does not apply to this version, which replaces `before`.
+    pub(super) fn succeed(&self, before: &Live) {
+        let Some(usage) = before.channel_usage().filter(|_| before.digest() != self.digest())
+        else {
+            return;
+        };
+        let fields = |live: &Live, name: &str| {
+            let On::Trigger(index) = live.on(name)? else { return Some(Vec::new()) };
+            Some(live.image().fields(index).map(|field| field.name.to_owned()).collect())
+        };
+        let mut state = usage.state();
+        // Games that fail on a changed trigger must not keep the version that repairs it from being released.
+        state.used.retain(|name, _| fields(self, name) == fields(before, name));
+        let rules: BTreeSet<&str> = self.switches().collect();
+        let Counts { evaluations, errors, fires, drops } = &mut state.totals;
+        for tally in [evaluations, errors] {
+            tally.retain(|name, _| name == OTHER || self.on(name).is_some());
+        }
+        fires.retain(|name, _| name == OTHER || rules.contains(name.as_str()));
+        drops.retain(|name, items| {
+            let Some(table) = self.image().table_named(name) else { return name == OTHER };
+            let has = |item: &str| {
+                self.image().entries(table.index).any(|one| one.entry.gives == Gives::Item(item))
+            };
+            items.retain(|item, _| item == OTHER || has(item));
+            true
+        });
+    }
+
+    /// This node's traffic since the live generation began.
+    pub fn traffic(&self) -> VersionTraffic {
+        let traffic = self.channel_usage().and(self.traffic.as_ref());
+        let counts =
+            traffic.map(|one| one.counts.lock().unwrap_or_else(PoisonError::into_inner).clone());
+        let counts = counts.unwrap_or_default();
+        let weights = counts
+            .drops
+            .keys()
+            .filter_map(|table| Some((table.clone(), self.weights(table)?)))
+            .collect();
+        VersionTraffic {
+            version: self.version().to_owned(),
+            digest: self.digest(),
+            nodes: 1,
+            counts,
+            weights,
+        }
+    }
+
+    /// The weights of the items that a table only draws by weight. An item with a condition has no fixed odds.
+    fn weights(&self, table: &str) -> Option<Tally> {
+        let (mut weights, mut excluded) = (Tally::new(), Vec::new());
+        for one in self.image().entries(self.image().table_named(table)?.index) {
+            match one.entry.gives {
+                Gives::Item(item) if one.guaranteed || one.conditional => excluded.push(item),
+                Gives::Item(item) => add(&mut weights, item, one.entry.weight.into()),
+                Gives::Table(_) => {}
+            }
+        }
+        weights.retain(|item, _| !excluded.contains(&item.as_str()));
+        Some(weights)
+    }
+}

@@ -1,0 +1,233 @@
+//! One channel's games on this node, across versions: who is connected, which triggers they use, their totals,
+//! and the sample of their inputs. Games are not trusted, so everything here has a limit.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use cairn_merkle::Digest;
+use cairn_sdk::report::INPUT_BYTES_MAX;
+use cairn_types::text::words;
+use cairn_types::traffic::{ANY_TRIGGER, Counts, Games, NAMES_MAX, OTHER, Usage};
+
+/// How long a trigger counts as used after its last successful evaluation.
+const USED_FOR: Duration = Duration::from_secs(3_600);
+/// The names of used triggers that a node gossips for one channel. With more, it says that any may be in use.
+const TRIGGERS_BYTES_MAX: usize = 2 << 10;
+/// A game that has not followed the live version for this long is stuck.
+const STUCK_AFTER: Duration = Duration::from_secs(10);
+/// Most kinds of games that are listed. The rest is one entry.
+const GROUPS_MAX: usize = 8;
+/// Most characters of a program's, an SDK's or a version's name.
+const NAME_CHARS_MAX: usize = 64;
+/// The limits of the sample. The oldest inputs go first.
+const SAMPLE_COUNT_MAX: usize = 1_024;
+const SAMPLE_BYTES_MAX: usize = 512 << 10;
+const SAMPLE_AGE_MAX: Duration = Duration::from_secs(15 * 60);
+
+/// See the [module](self).
+pub struct ChannelUsage {
+    pub(super) is_sampling: bool,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+pub(super) struct State {
+    /// By connection, each with the time since which it has been seen on another version than the live one.
+    games: BTreeMap<u64, (Game, Option<Instant>)>,
+    connections: u64,
+    pub(super) used: BTreeMap<String, Instant>,
+    /// Since the agent started.
+    pub(super) totals: Counts,
+    sample: VecDeque<(Instant, Arc<[u8]>)>,
+    sample_bytes: usize,
+}
+
+/// A game, as it describes itself.
+#[derive(Clone, Debug, Default)]
+pub struct Game {
+    /// Equal for the connections of one process; `None` if each connection is a game.
+    pub process: Option<u64>,
+    /// The name of its executable.
+    pub program: String,
+    /// Its SDK.
+    pub sdk: String,
+    /// The version that it runs; `None` if the agent evaluates for it.
+    pub version: Option<(Digest, String)>,
+}
+
+/// A connected game. It is listed until this is dropped.
+pub struct Presence {
+    usage: Arc<ChannelUsage>,
+    connection: u64,
+}
+
+/// A game's text, cut and with its control characters escaped.
+pub(super) fn tidy(text: &str, chars_max: usize) -> String {
+    let cut: String = text.chars().take(chars_max).collect();
+    words(&cut).chars().take(chars_max).collect()
+}
+
+impl Presence {
+    /// Replaces the game's description.
+    pub fn describe(&self, game: Game) {
+        let name = |text: &str| tidy(text, NAME_CHARS_MAX);
+        let version = game.version.map(|(digest, version)| (digest, name(&version)));
+        let game = Game { program: name(&game.program), sdk: name(&game.sdk), version, ..game };
+        self.usage.state().games.entry(self.connection).or_default().0 = game;
+    }
+}
+
+impl Drop for Presence {
+    fn drop(&mut self) {
+        self.usage.state().games.remove(&self.connection);
+    }
+}
+
+impl ChannelUsage {
+    pub(super) fn new(is_sampling: bool) -> ChannelUsage {
+        ChannelUsage { is_sampling, state: Mutex::default() }
+    }
+
+    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Registers a connection. The listeners limit their number.
+    pub fn connect(self: &Arc<ChannelUsage>) -> Presence {
+        let mut state = self.state();
+        state.connections += 1;
+        Presence { usage: self.clone(), connection: state.connections }
+    }
+
+    /// What games have done since the agent started.
+    pub fn totals(&self) -> Counts {
+        self.state().totals.clone()
+    }
+}
+
+impl State {
+    pub(super) fn mark_used(&mut self, trigger: &str, now: Instant) {
+        let has_room = self.used.len() < NAMES_MAX || self.used.contains_key(trigger);
+        self.used.insert(if has_room { trigger } else { ANY_TRIGGER }.to_owned(), now);
+    }
+
+    pub(super) fn add_input(&mut self, input: Vec<u8>, now: Instant) {
+        if input.len() <= INPUT_BYTES_MAX {
+            self.sample_bytes += input.len();
+            self.sample.push_back((now, input.into()));
+            self.trim_sample(now);
+        }
+    }
+
+    fn trim_sample(&mut self, now: Instant) {
+        while let Some((at, input)) = self.sample.front()
+            && (self.sample.len() > SAMPLE_COUNT_MAX
+                || self.sample_bytes > SAMPLE_BYTES_MAX
+                || now.duration_since(*at) > SAMPLE_AGE_MAX)
+        {
+            self.sample_bytes -= input.len();
+            self.sample.pop_front();
+        }
+    }
+
+    /// The encoded inputs, newest first.
+    pub(super) fn sample(&self) -> Vec<Arc<[u8]>> {
+        self.sample.iter().rev().map(|(_, input)| input.clone()).collect()
+    }
+
+    pub(super) fn has_sample(&self) -> bool {
+        !self.sample.is_empty()
+    }
+
+    /// Forgets what has expired, and summarizes the rest; `None` without games.
+    pub(super) fn usage(&mut self, channel: &str, live: Digest, now: Instant) -> Option<Usage> {
+        self.trim_sample(now);
+        self.used.retain(|_, at| now.duration_since(*at) < USED_FOR);
+        let mut triggers: Vec<String> = self.used.keys().cloned().collect();
+        if triggers.iter().map(String::len).sum::<usize>() > TRIGGERS_BYTES_MAX {
+            triggers = vec![ANY_TRIGGER.to_owned()];
+        }
+        let games = self.games(live, now);
+        let is_idle = games.is_empty() && triggers.is_empty();
+        (!is_idle).then(|| Usage { channel: channel.to_owned(), games, triggers })
+    }
+
+    fn games(&mut self, live: Digest, now: Instant) -> Vec<Games> {
+        let mut groups: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+        for (connection, (game, behind_since)) in &mut self.games {
+            let other = game.version.as_ref().filter(|(digest, _)| *digest != live);
+            *behind_since = other.map(|_| behind_since.unwrap_or(now));
+            let is_stuck =
+                behind_since.is_some_and(|since| now.duration_since(since) >= STUCK_AFTER);
+            let stuck_on = other.filter(|_| is_stuck).map(|(_, version)| version);
+            let group = groups.entry((!is_stuck, &game.program, &game.sdk, stuck_on)).or_default();
+            group.insert(game.process.ok_or(*connection));
+        }
+        let groups = groups.into_iter().map(|((_, program, sdk, stuck_on), processes)| Games {
+            program: program.clone(),
+            sdk: sdk.clone(),
+            stuck_on: stuck_on.cloned(),
+            count: processes.len() as u32,
+        });
+        let mut games: Vec<Games> = groups.collect();
+        if games.len() > GROUPS_MAX {
+            let count = games.drain(GROUPS_MAX..).map(|group| group.count).sum();
+            games.push(Games {
+                program: OTHER.to_owned(),
+                sdk: String::new(),
+                stuck_on: None,
+                count,
+            });
+        }
+        games
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LIVE: Digest = Digest([1; 32]);
+
+    fn game(process: u64, digest: Digest) -> Game {
+        let (program, version) = ("hunt\x1b".to_owned(), Some((digest, "0.9.0".to_owned())));
+        Game { process: Some(process), program, sdk: "rust".to_owned(), version }
+    }
+
+    #[test]
+    fn processes_are_counted_once_and_are_stuck_only_after_a_while() {
+        let (usage, start) = (Arc::new(ChannelUsage::new(true)), Instant::now());
+        let connections = [(1, LIVE), (1, LIVE), (2, Digest([2; 32]))].map(|(process, digest)| {
+            let presence = usage.connect();
+            presence.describe(game(process, digest));
+            presence
+        });
+        let games = |now| -> Vec<_> {
+            let games = usage.state().usage("a/b", LIVE, now).unwrap().games;
+            assert!(!games[0].program.contains('\x1b'));
+            games.into_iter().map(|group| (group.stuck_on, group.count)).collect()
+        };
+        assert_eq!(games(start), [(None, 2)]);
+        assert_eq!(games(start + STUCK_AFTER), [(Some("0.9.0".to_owned()), 1), (None, 1)]);
+        connections[2].describe(game(2, LIVE));
+        assert_eq!(games(start + STUCK_AFTER), [(None, 2)]);
+        drop(connections);
+        assert_eq!(usage.state().usage("a/b", LIVE, start), None);
+    }
+
+    #[test]
+    fn triggers_and_inputs_are_bounded_and_expire() {
+        let (mut state, start) = (State::default(), Instant::now());
+        for index in 0..5_000 {
+            state.mark_used(&format!("trigger_{index}"), start);
+            state.add_input(vec![0; 10], start);
+        }
+        assert_eq!((state.used.len(), state.sample().len()), (NAMES_MAX + 1, SAMPLE_COUNT_MAX));
+        (0..100).for_each(|_| state.add_input(vec![0; INPUT_BYTES_MAX], start));
+        assert_eq!(state.sample().len(), SAMPLE_BYTES_MAX / INPUT_BYTES_MAX);
+        let later = start + SAMPLE_AGE_MAX + Duration::from_secs(1);
+        assert_eq!(state.usage("a/b", LIVE, later).unwrap().triggers, [ANY_TRIGGER]);
+        assert!(!state.has_sample() && state.usage("a/b", LIVE, start + USED_FOR).is_none());
+    }
+}

@@ -1,0 +1,110 @@
+//! The checks before a release: the summary of the plan, and the refusal of a version that breaks running games.
+
+use std::time::Duration;
+
+use cairn_client::Client;
+use cairn_client::compare::{self, SMALL_ENVELOPE_BYTES};
+use cairn_control::command::breaking::{self, Break};
+use cairn_gossip::BundleRef;
+use cairn_ruleset::contents::Contents;
+use cairn_types::channels::Channel;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::status::Status;
+use cairn_types::text::words;
+use tokio::time::Instant;
+
+use crate::authoring::plan;
+use crate::authoring::version::Version;
+use crate::output::{self, Format};
+
+/// How long a version may take to arrive at this controller: it may have been published at another one.
+const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(20);
+const ARRIVAL_POLL: Duration = Duration::from_millis(100);
+/// Most breaks and changes of odds that are printed.
+const SHOWN_MAX: usize = 5;
+const ALLOW: &str = "add --allow-breaking to deploy it anyway";
+
+/// Prints what `target` changes.
+///
+/// # Errors
+/// Exit code 3 if it breaks triggers that games use, unless that `is_allowed`. If games use the channel, also the
+/// failure to compare the versions.
+pub(super) async fn check(
+    client: &Client,
+    (now, status): (&Channel, &Status),
+    target: &BundleRef,
+    is_allowed: bool,
+    format: Format,
+) -> Result<(), Failure> {
+    let Some(baseline) = breaking::baseline(now, target) else { return Ok(()) };
+    let is_guarded = !is_allowed && breaking::is_guarded(now, target, status);
+    let history = format!("`cairn history {} {}`", baseline.version, target.version);
+    let rules_only = baseline.envelope_bytes.max(target.envelope_bytes) > SMALL_ENVELOPE_BYTES;
+    let patience = if is_guarded { ARRIVAL_TIMEOUT } else { Duration::ZERO };
+    let downloaded = async {
+        let old = compare::download(client, &baseline, rules_only).await?;
+        Ok::<_, Failure>([old, arrived(client, target, rules_only, patience).await?])
+    };
+    let [old, new] = match downloaded.await {
+        Ok(both) => both,
+        Err(failure) if is_guarded => {
+            let message = format!(
+                "cannot check {} for breaking changes: {}",
+                target.version, failure.message
+            );
+            return Err(
+                Failure::new(failure.exit, message).hint(format!("nothing was changed; {ALLOW}"))
+            );
+        }
+        Err(failure) => {
+            output::note(&format!(
+                "warning: cannot compare the versions: {}",
+                words(&failure.message)
+            ));
+            return Ok(());
+        }
+    };
+    let breaks = compare::breaks(&old, &new)?;
+    if format == Format::Table {
+        let version = |contents, of: &BundleRef| Version {
+            label: of.version.clone(),
+            digest: of.digest,
+            contents,
+        };
+        let lines = plan::summary(&version(old, &baseline), &version(new, target), SHOWN_MAX)?;
+        lines.iter().for_each(|line| output::note(&words(line)));
+        if rules_only {
+            output::note(&format!(
+                "the versions are large, so only rules were compared; {history} adds files and tables"
+            ));
+        }
+    }
+    if let Some(why) = breaking::refusal(now, target, &breaks, status).filter(|_| is_guarded) {
+        let hint = format!("nothing was changed; {history} shows the changes; {ALLOW}");
+        return Err(Failure::new(Exit::Findings, why).hint(hint));
+    }
+    for Break { what, .. } in breaks.iter().take(SHOWN_MAX) {
+        output::note(&format!("warning: breaking change in {}", words(what)));
+    }
+    if let more @ 1.. = breaks.len().saturating_sub(SHOWN_MAX) {
+        output::note(&format!("warning: {more} more breaking changes, which {history} lists"));
+    }
+    Ok(())
+}
+
+/// Downloads a version, which the agent may still be fetching.
+async fn arrived(
+    client: &Client,
+    version: &BundleRef,
+    rules_only: bool,
+    patience: Duration,
+) -> Result<Contents, Failure> {
+    let deadline = Instant::now() + patience;
+    loop {
+        match compare::download(client, version, rules_only).await {
+            Err(_) if Instant::now() < deadline => tokio::time::sleep(ARRIVAL_POLL).await,
+            result => return result,
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! `cairn preview`: evaluates a published version on the recent inputs of real games, without affecting them.
+
+use cairn_client::{channel, compare};
+use cairn_control::command::preview::Thresholds;
+use cairn_gossip::rollout::Share;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::preview::{Factor, Preview, percent};
+use cairn_types::text::words;
+use serde::Serialize;
+
+use crate::flags::{ChannelArgs, NodeArgs};
+use crate::output::{self, Format};
+
+const EXAMPLES: &str = "Examples:
+  # show what 1.4.2 would decide differently from the live version
+  cairn preview 1.4.2
+  # for CI: exit with 3 if it would refuse any input, or triple how often an item drops
+  cairn preview 1.4.2 --max-refused 0% --max-odds-change 3x --min-inputs 1000";
+/// Most rows of a table, and most nodes in warnings. JSON has all.
+const SHOWN_MAX: usize = 15;
+
+/// Show what a published version would decide on the recent inputs of running games
+#[derive(Debug, clap::Args)]
+#[command(
+    before_help = EXAMPLES,
+    after_help = "Exit codes: 3 if a threshold is crossed or there are too few inputs, otherwise 0"
+)]
+pub struct Args {
+    /// Published version to evaluate
+    version: String,
+    /// Largest share of inputs for which the decision may differ
+    #[arg(long, value_name = "PERCENT")]
+    max_differing: Option<Share>,
+    /// Largest share of inputs that the version may refuse
+    #[arg(long, value_name = "PERCENT")]
+    max_refused: Option<Share>,
+    /// Largest factor by which an item may drop more or less often, such as 3x; it applies to items with at
+    /// least 10 drops in one version
+    #[arg(long, value_name = "FACTOR")]
+    max_odds_change: Option<Factor>,
+    /// Fewest inputs that the result must be based on
+    #[arg(long, value_name = "COUNT", default_value_t = 1)]
+    min_inputs: u64,
+    #[command(flatten)]
+    channel: ChannelArgs,
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+#[derive(Serialize)]
+struct Report<'a> {
+    version: &'a str,
+    inputs: u64,
+    differing: u64,
+    refused: u64,
+    findings: &'a [String],
+    #[serde(flatten)]
+    preview: &'a Preview,
+}
+
+/// Asks the fleet and prints the totals.
+///
+/// # Errors
+/// Exit code 2 for a version that was never published, 6 when no agent answers.
+pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
+    let client = args.node.client()?;
+    let name = channel::resolve(&client, args.channel.channel.as_deref()).await?;
+    let version =
+        channel::version(&client, &channel::read(&client, &name).await?, &args.version).await?;
+    let preview = compare::preview(&client, &name, &version, args.node.timeout).await?;
+    let Args { min_inputs, max_differing, max_refused, max_odds_change, .. } = *args;
+    let totals = &preview.totals;
+    let findings =
+        Thresholds { min_inputs, max_differing, max_refused, max_odds_change }.findings(totals);
+    let inputs = totals.sum(|one| one.inputs);
+    match format {
+        Format::Json => output::json(&Report {
+            version: &version.version,
+            inputs,
+            differing: totals.sum(|one| one.differing),
+            refused: totals.sum(|one| one.refused),
+            findings: &findings,
+            preview: &preview,
+        })?,
+        Format::Table => output::line(&show(&preview, &findings)),
+    }
+    for node in preview.coverage.missing.iter().take(SHOWN_MAX) {
+        output::note(&format!(
+            "warning: {} is not included: {}",
+            words(&node.name),
+            words(&node.reason)
+        ));
+    }
+    if totals.truncated {
+        output::note("warning: some nodes left out the rules and items that changed least");
+    }
+    if inputs == 0 && preview.coverage.missing.is_empty() {
+        output::note(
+            "nodes keep inputs for 15 minutes; games that evaluate in process need the 0.5 SDK to send any",
+        );
+    }
+    Ok(if findings.is_empty() { Exit::Ok } else { Exit::Findings })
+}
+
+fn show(preview: &Preview, findings: &[String]) -> String {
+    let totals = &preview.totals;
+    let refusals = totals.refusals().into_iter().map(|(trigger, cause, count)| {
+        let inputs = totals.triggers.get(trigger).map_or(0, |one| one.inputs);
+        vec![trigger.to_owned(), percent(count, inputs), cause.to_owned()]
+    });
+    let shifts = totals.shifts().into_iter().map(|shift| {
+        let (kind, [live, candidate]) =
+            (if shift.is_item { "item" } else { "rule" }, shift.shares());
+        let what = format!("{kind} {}", shift.name);
+        vec![shift.trigger.to_owned(), what, live, candidate, shift.inputs.to_string()]
+    });
+    let differing =
+        totals.triggers.iter().filter(|(_, one)| one.differing > 0).map(|(trigger, one)| {
+            vec![trigger.clone(), percent(one.differing, one.inputs), one.inputs.to_string()]
+        });
+    let findings = findings.iter().take(SHOWN_MAX).map(|one| format!("! {}", words(one)));
+    let mut parts = vec![
+        preview.summary(),
+        table(&["TRIGGER", "REFUSED", "CAUSE"], refusals.collect()),
+        table(&["TRIGGER", "DIFFERING", "INPUTS"], differing.collect()),
+        table(&["TRIGGER", "CHANGE", "LIVE", "CANDIDATE", "INPUTS"], shifts.collect()),
+        findings.collect::<Vec<_>>().join("\n"),
+    ];
+    parts.retain(|part| !part.is_empty());
+    parts.join("\n\n")
+}
+
+/// The first rows; empty without any.
+fn table(head: &[&str], rows: Vec<Vec<String>>) -> String {
+    let (shown, more) = rows.split_at(rows.len().min(SHOWN_MAX));
+    match more.len() {
+        _ if shown.is_empty() => String::new(),
+        0 => output::table(head, shown),
+        more => format!("{}\n… and {more} more, which -o json lists", output::table(head, shown)),
+    }
+}

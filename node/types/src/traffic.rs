@@ -1,0 +1,187 @@
+//! What games do with a channel: who they are, and what they evaluate, fire and drop.
+//!
+//! Nodes exchange these types in postcard, so their fields are a wire format.
+
+use std::collections::BTreeMap;
+
+use cairn_merkle::Digest;
+use serde::{Deserialize, Serialize};
+
+/// Most triggers or rules that [`Counts`] names. The rest is counted as [`OTHER`].
+pub const NAMES_MAX: usize = 500;
+/// The same for loot tables.
+pub const TABLES_MAX: usize = 100;
+/// The same for the items of a table, which has at most this many entries.
+const ITEMS_MAX: usize = 64;
+/// Stands for the names beyond a limit, and for a trigger that the version does not have.
+pub const OTHER: &str = "(other)";
+/// Stands in [`Usage::triggers`] for more triggers than a node can list.
+pub const ANY_TRIGGER: &str = "*";
+
+/// Counts by name.
+pub type Tally = BTreeMap<String, u64>;
+
+/// The games of one channel on one node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Usage {
+    /// `<ruleset>/<name>`.
+    pub channel: String,
+    /// The games that are connected through an SDK, the stuck ones first.
+    pub games: Vec<Games>,
+    /// The triggers that were evaluated in the last hour, by any interface.
+    pub triggers: Vec<String>,
+}
+
+/// Processes that run the same program.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Games {
+    /// The name of the executable.
+    pub program: String,
+    /// The SDK and its release.
+    pub sdk: String,
+    /// The version that they still run, if they do not follow the node's live version.
+    pub stuck_on: Option<String>,
+    /// How many there are.
+    pub count: u32,
+}
+
+impl Usage {
+    /// Whether a trigger was evaluated recently, or may have been.
+    pub fn has_used(&self, trigger: &str) -> bool {
+        self.triggers.iter().any(|used| used == trigger || used == ANY_TRIGGER)
+    }
+}
+
+/// Evaluations and their results, with a bounded number of names.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Counts {
+    /// Successful evaluations, by trigger.
+    pub evaluations: Tally,
+    /// Errors, by trigger.
+    pub errors: Tally,
+    /// The evaluations in which a rule fired.
+    pub fires: Tally,
+    /// Drops by table and item, whatever their quantity.
+    pub drops: BTreeMap<String, Tally>,
+}
+
+/// The value for a name, or for [`OTHER`] if the map has `max` names without it.
+fn bounded<'a, T: Default>(map: &'a mut BTreeMap<String, T>, name: &str, max: usize) -> &'a mut T {
+    let name = if map.len() < max || map.contains_key(name) { name } else { OTHER };
+    map.entry(name.to_owned()).or_default()
+}
+
+/// Adds to the count of a trigger or a rule.
+pub fn add(tally: &mut Tally, name: &str, count: u64) {
+    let total = bounded(tally, name, NAMES_MAX);
+    *total = total.saturating_add(count);
+}
+
+/// The sum of all counts.
+pub fn total(tally: &Tally) -> u64 {
+    tally.values().fold(0, |sum, count| sum.saturating_add(*count))
+}
+
+impl Counts {
+    /// Adds drops of an item.
+    pub fn add_drops(&mut self, table: &str, item: &str, count: u64) {
+        let total = bounded(bounded(&mut self.drops, table, TABLES_MAX), item, ITEMS_MAX);
+        *total = total.saturating_add(count);
+    }
+
+    /// Adds all of `other`.
+    pub fn merge(&mut self, other: &Counts) {
+        for (own, other) in [
+            (&mut self.evaluations, &other.evaluations),
+            (&mut self.errors, &other.errors),
+            (&mut self.fires, &other.fires),
+        ] {
+            other.iter().for_each(|(name, count)| add(own, name, *count));
+        }
+        for (table, items) in &other.drops {
+            items.iter().for_each(|(item, count)| self.add_drops(table, item, *count));
+        }
+    }
+}
+
+/// The traffic on one version since the channel's current generation began.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VersionTraffic {
+    /// The version.
+    pub version: String,
+    /// Its digest.
+    pub digest: Digest,
+    /// The nodes that are counted.
+    pub nodes: u32,
+    /// What their games did.
+    pub counts: Counts,
+    /// For tables that have dropped, the declared weights of the items that are only drawn by weight.
+    pub weights: BTreeMap<String, Tally>,
+}
+
+/// `GET /v1/channels/RULESET/NAME/traffic`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Traffic {
+    /// `<ruleset>/<name>`.
+    pub channel: String,
+    /// The nodes that contributed.
+    pub coverage: Coverage,
+    /// One entry for each version that they serve.
+    pub versions: Vec<VersionTraffic>,
+}
+
+impl Traffic {
+    /// Adds one node's traffic.
+    pub fn merge(&mut self, node: VersionTraffic) {
+        match self.versions.iter_mut().find(|known| known.digest == node.digest) {
+            Some(known) => {
+                known.nodes = known.nodes.saturating_add(node.nodes);
+                known.counts.merge(&node.counts);
+                known.weights.extend(node.weights);
+            }
+            None => self.versions.push(node),
+        }
+    }
+}
+
+/// How much of a fleet an answer is based on.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Coverage {
+    /// The live nodes that serve the channel and have games.
+    pub serving: usize,
+    /// Those that answered. In a large fleet only some are asked.
+    pub answered: usize,
+    /// Those that were chosen and gave no answer.
+    pub missing: Vec<Missing>,
+}
+
+/// A node that gave no answer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Missing {
+    /// Its name.
+    pub name: String,
+    /// Why.
+    pub reason: String,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_beyond_the_limits_are_counted_together_and_nothing_overflows() {
+        let mut counts = Counts::default();
+        for index in 0..2 * NAMES_MAX {
+            add(&mut counts.fires, &index.to_string(), 1);
+            counts.add_drops(&index.to_string(), &index.to_string(), 1);
+        }
+        assert_eq!((counts.fires.len(), total(&counts.fires)), (NAMES_MAX + 1, 1_000));
+        assert_eq!(
+            (counts.drops.len(), counts.drops[OTHER].len()),
+            (TABLES_MAX + 1, ITEMS_MAX + 1)
+        );
+        add(&mut counts.fires, "0", u64::MAX);
+        counts.merge(&counts.clone());
+        assert_eq!((counts.fires["0"], counts.fires["1"]), (u64::MAX, 2));
+    }
+}
