@@ -45,7 +45,20 @@ impl Rules {
         Ok(rules)
     }
 
-    fn replace(&self, (file, old): (&str, &str), new: &str) -> Result<()> {
+    /// Adds the field `luck` to the trigger `chest_open`, which breaks games that do not set it.
+    ///
+    /// # Errors
+    /// As [`Rules::replace`].
+    pub fn add_chest_field(&self) -> Result<()> {
+        let last = "opened_today = int(0, 1000)";
+        self.replace(("treasure_hunt.rules.hcl", last), &format!("{last}\n    luck = int(0, 9)"))
+    }
+
+    /// Replaces the first `old` in a file.
+    ///
+    /// # Errors
+    /// The file cannot be written, or does not contain `old`.
+    pub fn replace(&self, (file, old): (&str, &str), new: &str) -> Result<()> {
         let file = self.folder.join(file);
         let text = std::fs::read_to_string(&file)?;
         ensure!(text.contains(old), "{} has no {old} any more", file.display());

@@ -3,42 +3,144 @@
 //! This is a test binary of its own because the server runs until its process exits. Next to other
 //! tests it would keep reconnecting to a port that another test's agent may have taken.
 
+use std::cell::Cell;
+use std::net::SocketAddr;
+use std::path::Path;
 use std::process::Stdio;
 
 use anyhow::{Context, Result, bail, ensure};
 use cairn_harness::deadline;
 use cairn_tests::fleet::example;
 use cairn_tests::launch::launch;
+use cairn_tests::rules::Rules;
+use futures::future::try_join_all;
 use hunt_server::players::{Load, play};
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
-use tokio::process::Command;
+use tokio::process::{Child, Command};
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_example_server_plays() -> Result<()> {
-    let _serial = deadline::lock();
-    let home = tempfile::tempdir()?;
-    let ready = home.path().join("ready.json");
-    let mut dev = Command::new(env!("CARGO_BIN_EXE_cairn-under-test"));
-    dev.arg("dev").arg(example()).args(["--nodes", "1", "--ready-file"]).arg(&ready);
-    dev.env("TMPDIR", home.path()).stdin(Stdio::null()).kill_on_drop(true);
-    let mut dev = launch(&mut dev, |_| ready.is_file()).await?;
-    let ready: Value = serde_json::from_slice(&std::fs::read(ready)?)?;
-    let field = |pointer| ready.pointer(pointer).and_then(Value::as_str).context(pointer);
+const CAIRN: &str = env!("CARGO_BIN_EXE_cairn-under-test");
 
+/// Starts `cairn dev` on the example, and returns its ready file.
+async fn dev(home: &Path, nodes: usize) -> Result<(Child, Value)> {
+    let ready = home.join("ready.json");
+    let mut dev = Command::new(CAIRN);
+    dev.arg("dev").arg(example()).args(["--nodes", &nodes.to_string(), "--ready-file"]).arg(&ready);
+    dev.env("TMPDIR", home).stdin(Stdio::null()).kill_on_drop(true);
+    let dev = launch(&mut dev, |_| ready.is_file()).await?;
+    Ok((dev, serde_json::from_slice(&std::fs::read(ready)?)?))
+}
+
+fn text(value: &Value) -> Result<&str> {
+    value.as_str().with_context(|| format!("not text: {value}"))
+}
+
+/// Starts a server on one node of `dev`. With `agent`, it exchanges events.
+fn serve(node: &Value, agent: Option<String>) -> Result<SocketAddr> {
     let settings = hunt_server::Settings {
         listen: "127.0.0.1:0".parse()?,
-        games: field("/nodes/0/state")?.into(),
-        agent: Some(field("/nodes/0/api")?.to_owned()),
-        channel: field("/channel")?.to_owned(),
+        games: text(&node["state"])?.into(),
+        agent,
+        channel: "treasure_hunt/dev".to_owned(),
         name: "hunt-server".to_owned(),
         zone: None,
         bundle: None,
     };
     let (listening, address) = std::sync::mpsc::channel();
     std::thread::spawn(move || hunt_server::run(&settings, |at| _ = listening.send(at)));
-    let server = address.recv()?;
+    Ok(address.recv()?)
+}
+
+/// Releases a new field, a mistyped weight and a harmless change while players play on every node.
+async fn release_under_load(nodes: usize) -> Result<()> {
+    let home = tempfile::tempdir()?;
+    let (mut dev, ready) = dev(home.path(), nodes).await?;
+    let cairn = async |line: &str, code: i32| {
+        let mut command = Command::new(CAIRN);
+        command.args(line.split_whitespace()).current_dir(home.path()).kill_on_drop(true);
+        command
+            .env("CAIRN_ADDR", text(&ready["nodes"][0]["api"])?)
+            .env("CAIRN_KEYS", text(&ready["keys"])?);
+        let output = command.output().await?;
+        let printed = String::from_utf8([output.stdout, output.stderr].concat())?;
+        ensure!(output.status.code() == Some(code), "`cairn {line}`: {}\n{printed}", output.status);
+        println!("$ cairn {line}\n{printed}");
+        Ok(printed)
+    };
+    let copy = |name| Rules::at_rest(home.path().join(name));
+    let hide = ("bosses.rules.hcl", r#""torn_hide" { weight = 300 }"#);
+    copy("2.0.0")?.add_chest_field()?;
+    copy("3.0.0")?.replace(hide, r#""torn_hide" { weight = 300000 }"#)?;
+    copy("4.0.0")?.replace(hide, r#""torn_hide" { weight = 310 }"#)?;
+    for version in ["2.0.0", "3.0.0", "4.0.0"] {
+        cairn(&format!("publish {version} --version {version}"), 0).await?;
+    }
+    let servers = (0..nodes).map(|node| serve(&ready["nodes"][node], None));
+    let servers = servers.collect::<Result<Vec<_>>>()?;
+    let round = async || {
+        let play = async |server: &SocketAddr| {
+            play(&Load { server: *server, players: 6, seconds: 2 }).await
+        };
+        try_join_all(servers.iter().map(play)).await
+    };
+    round().await?;
+
+    let is_done = Cell::new(false);
+    let players = async {
+        let mut refusals = vec![0; nodes];
+        while !is_done.get() {
+            refusals.iter_mut().zip(round().await?).for_each(|(sum, seen)| *sum += seen.refusals);
+        }
+        anyhow::Ok(refusals)
+    };
+    let operator = async {
+        let limits = "--max-refused 0% --max-odds-change 3x --min-inputs 200";
+        let shown = cairn(&format!("preview 2.0.0 {limits}"), 3).await?;
+        ensure!(
+            shown.contains("missing field `luck`") && shown.contains(&format!("on {nodes} nodes"))
+        );
+        let shown = cairn(&format!("preview 3.0.0 {limits}"), 3).await?;
+        ensure!(shown.contains("item torn_hide") && shown.contains("limit 3x"));
+        cairn(&format!("preview 4.0.0 {limits}"), 0).await?;
+
+        let steps = "--steps 1%,100% --bake 1s --min-evaluations 200 --watch --reason test";
+        cairn(&format!("rollout 2.0.0 {steps}"), 3).await?;
+        ensure!(
+            cairn(&format!("rollout 2.0.0 {steps} --allow-breaking"), 4).await?.contains("luck")
+        );
+        cairn(&format!("rollout 4.0.0 {steps}"), 0).await?;
+        is_done.set(true);
+        anyhow::Ok(())
+    };
+    let (refusals, ()) = tokio::try_join!(players, operator)?;
+    ensure!(
+        refusals.iter().filter(|count| **count > 0).count() == 1,
+        "refusals by node: {refusals:?}"
+    );
+    Ok(dev.kill().await?)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn bad_versions_are_previewed_and_stopped_at_the_canary() -> Result<()> {
+    let _serial = deadline::lock();
+    release_under_load(3).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: twenty agents and game servers"]
+async fn bad_versions_are_previewed_and_stopped_among_twenty_agents() -> Result<()> {
+    let _serial = deadline::lock();
+    release_under_load(20).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_example_server_plays() -> Result<()> {
+    let _serial = deadline::lock();
+    let home = tempfile::tempdir()?;
+    let (mut dev, ready) = dev(home.path(), 1).await?;
+    let node = &ready["nodes"][0];
+    let server = serve(node, Some(text(&node["api"])?.to_owned()))?;
     let seen = play(&Load { server, players: 50, seconds: 2 }).await?;
     ensure!(seen.refusals == 0 && seen.finds > 0 && seen.news > 0, "{seen:?}");
 

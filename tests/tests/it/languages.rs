@@ -2,6 +2,8 @@
 //! against the shared cases and the manual.
 #![allow(clippy::disallowed_methods, reason = "real processes run on the real clock")]
 
+mod reports;
+
 use std::ffi::OsString;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
@@ -159,7 +161,7 @@ impl Project {
             }
         }
         ensure!(count >= 200, "{count} cases");
-        Ok(())
+        reports::check(self, driver()?)
     }
 
     fn converse(&self, mut driver: Command, cases: &[Value]) -> Result<()> {

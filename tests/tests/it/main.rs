@@ -10,6 +10,7 @@ mod etcd_cluster;
 mod etcd_down;
 mod exactly_once;
 mod files;
+mod games;
 mod helm;
 mod hosts;
 mod kills;

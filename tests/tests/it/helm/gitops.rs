@@ -8,6 +8,7 @@ use cairn_harness::deadline;
 use cairn_tests::agent::{Agent, Spec};
 use cairn_tests::fleet::{CHANNEL, Fleet};
 use cairn_tests::http;
+use cairn_tests::rules::Rules;
 use serde_json::{Value, json};
 use tokio::process::Command;
 
@@ -68,6 +69,27 @@ async fn health(script: &str, object: &Value) -> Result<String> {
     Ok(String::from_utf8(output.stdout)?)
 }
 
+/// A version that adds a field to a trigger in use waits for `allowBreaking`.
+async fn break_running_games(scene: &Scene) -> Result<()> {
+    let rules = Rules::at_rest(scene.cluster.path("breaking"))?;
+    rules.add_chest_field()?;
+    let folder = rules.folder().display().to_string();
+    scene.fleet.cairn_ok(0, &["publish", &folder, "--version", "2.0.0"]).await?;
+    let chest = json!({"level": 5, "zone": "crypt", "chest": "crate", "tool": "shovel", "role": "mage",
+        "noise": 1, "trapped": false, "opened_today": 1});
+    let eval = ["eval", "--trigger", "chest_open", "--context", &chest.to_string()];
+    scene.fleet.cairn_ok(0, &eval).await?;
+    let is_used = |all: &[(usize, Value)]| all[0].1["usage"][0]["triggers"][0] == "chest_open";
+    scene.fleet.until("the trigger is in use", is_used).await?;
+    scene.patch(r#"{"spec":{"version":"2.0.0"}}"#).await?;
+    scene.reaches(OBJECT, "Breaking").await?;
+    scene.serves(VERSIONS[0]).await?;
+    scene.patch(r#"{"spec":{"allowBreaking":true}}"#).await?;
+    scene.reaches(OBJECT, "InSteps").await?;
+    scene.patch(r#"{"spec":{"version":"1.0.0","allowBreaking":false}}"#).await?;
+    scene.reaches(OBJECT, "Live").await.map(drop)
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs helm, kubectl, kube-apiserver, etcd and lua"]
 async fn argo_cd_follows_a_gated_release_through_a_freeze_and_a_rollback() -> Result<()> {
@@ -80,7 +102,7 @@ async fn argo_cd_follows_a_gated_release_through_a_freeze_and_a_rollback() -> Re
     scene.reaches(OBJECT, "Live").await?;
 
     let gates = "--steps 50% --bake 1h --manual --max-failing 10% --max-refused 0.5% \
-                 --max-p99 2s --progress-deadline 20m";
+                 --max-p99 2s --min-evaluations 500 --progress-deadline 20m";
     ensure!(package(&scene, gates).await?.get("helm_timeout") == Some(&Value::Null));
     scene.fleet.cairn_ok(0, &["rollout", "freeze", "--reason", "weekend"]).await?;
     scene.release(new).await?;
@@ -91,7 +113,7 @@ async fn argo_cd_follows_a_gated_release_through_a_freeze_and_a_rollback() -> Re
     scene.reaches(OBJECT, "InSteps").await?;
     let expected = json!({"steps": ["50%", "100%"], "bake_ms": 3_600_000, "paused": true,
         "failing_share": 1_000, "refused_max": 50, "p99_us_max": 2_000_000,
-        "progress_deadline_ms": 1_200_000});
+        "evaluations_min": 500, "progress_deadline_ms": 1_200_000});
     check_rollout(&scene, expected).await?;
 
     scene.fleet.cairn_ok(0, &["rollout", "resume", "--reason", "healthy"]).await?;
@@ -100,6 +122,7 @@ async fn argo_cd_follows_a_gated_release_through_a_freeze_and_a_rollback() -> Re
     scene.reaches(OBJECT, "InSteps").await?;
     scene.fleet.cairn_ok(0, &["rollout", "abort", "--reason", "drops twice"]).await?;
     scene.reaches(OBJECT, "WentBack").await?;
+    break_running_games(&scene).await?;
     scene.patch(r#"{"spec":{"version":"9.0.0"}}"#).await?;
     let is_recorded = async || {
         Ok(recording.states()?.iter().any(|state| current_reason(state) == Some("NotPublished")))
@@ -119,6 +142,7 @@ async fn argo_cd_follows_a_gated_release_through_a_freeze_and_a_rollback() -> Re
             "Live" => "Healthy Live: 1.0.0 is live",
             "Frozen" | "paused" => "Suspended",
             "WentBack" => "Degraded WentBack: 1.1.0 was rolled back: drops twice",
+            "Breaking" => "Degraded Breaking: 2.0.0 would break running games",
             "Converging" | "InSteps" | "NotPublished" => "Progressing",
             stale if stale.starts_with("stale") => "Progressing Waiting",
             _ => bail!("unexpected status: {state}"),

@@ -143,6 +143,9 @@ fn release_and_roll_back(reader: &mut Reader<'_>) -> Result<()> {
 
 fn failing_canary(reader: &mut Reader<'_>) -> Result<()> {
     let nodes = reader.nodes;
+    // Both games report from their own containers.
+    let status = "kubectl exec statefulset/cairn-controllers --namespace cairn --container bridge -- cairn status";
+    nodes.until(&format!("{status} | grep -c ' rust .* live$'"), "2")?;
     reader.follow("--steps label=canary,100%")?;
     let reason = r#"kubectl get rulesetrelease/rules --namespace cairn \
         --output 'jsonpath={.status.conditions[?(@.type=="Ready")].reason}'"#;

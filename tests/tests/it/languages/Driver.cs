@@ -70,6 +70,11 @@ public static class Driver
 
     private static string Answer(Rules rules, string kind, string what, IDictionary<string, string> words, IList<Miss> misses)
     {
+        if (kind == "signal")
+        {
+            rules.Signal(false, what);
+            return "signalled";
+        }
         if (kind == "param")
         {
             var names = new Params(rules.Params(Params.Names).Read);

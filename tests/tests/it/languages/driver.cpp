@@ -105,6 +105,7 @@ static bool begin(cairn::Rules& rules, const std::string& on, const Words& words
 
 static std::string answer(cairn::Rules& rules, const std::string& kind, const std::string& what, const Words& words,
                           cairn::Misses& misses) {
+    if (kind == "signal") return rules.signal(false, what.c_str()) ? "signalled" : "refused";
     if (kind == "param") {
         const auto value = rules.param(what.c_str());
         return value ? plain(*value) : "none";

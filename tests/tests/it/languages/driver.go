@@ -142,6 +142,12 @@ func question(on string, words words, misses cairn.Misses) cairn.Question {
 func answer(rules *cairn.Rules, kind, what string, words words, misses cairn.Misses) string {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
+	if kind == "signal" {
+		if err := rules.Signal(ctx, false, what); err != nil {
+			return err.Error()
+		}
+		return "signalled"
+	}
 	if kind == "param" {
 		version := rules.Version()
 		coins, _ := cases.Params{Read: version.Reader(cases.ParamNames[:])}.Coins()

@@ -62,6 +62,9 @@ def answer(rules: Rules, kind: str, what: str, words: dict[str, str], misses: Mi
             return plain(rules.param(what))
         except RulesError:
             return "none"
+    if kind == "signal":
+        rules.signal(False, what)
+        return "signalled"
     if kind not in ("eval", "roll"):
         return read(rules.pin(), kind, what, words)
     common = {"now", "seed", "player", "count", "on"}

@@ -96,6 +96,10 @@ async function answer(
   words: Words,
   misses: Misses,
 ): Promise<string> {
+  if (kind === "signal") {
+    await rules.signal(false, what);
+    return "signalled";
+  }
   if (kind === "param") {
     const { version } = rules;
     if (new Params(version.reader(PARAMS)).coins() !== version.param("coins")?.raw) {

@@ -1,0 +1,114 @@
+//! The checks before a release, and the gates that use what games report.
+
+use anyhow::{Result, ensure};
+use cairn_harness::deadline;
+use cairn_tests::http;
+use serde_json::json;
+
+use super::{ADD_FIELD, Game, await_users, baseline, publish};
+use crate::control::fixture::{Cluster, PROD, assert_contains, eventually, exit};
+
+async fn await_progress(cluster: &Cluster, parts: &[&str]) -> Result<()> {
+    eventually(async || assert_contains(&cluster.cli(0)?.ok("rollout status").await?, parts)).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_break_of_a_trigger_in_use_is_refused_and_fails_its_canary_if_forced() -> Result<()> {
+    let _serial = deadline::lock();
+    let cluster = baseline(&[&[]]).await?;
+    let (cli, mut game) = (cluster.cli(0)?, Game::at(&cluster, 1)?);
+    ensure!(game.play(0..20) == 0);
+    await_users(&cluster, 1).await?;
+
+    publish(&cluster, "2.0.0", &[ADD_FIELD]).await?;
+    let generation = cluster.generation(PROD).await?;
+    let refusal = cli.stderr(exit::FINDINGS, "rollout 2.0.0 --reason test").await?;
+    assert_contains(&refusal, &["luck", "node-1", "--allow-breaking"])?;
+    ensure!(cluster.generation(PROD).await? == generation);
+
+    cli.ok("rollout 2.0.0 --allow-breaking --steps label=node-1,100% --bake 10m --reason test")
+        .await?;
+    game.follow("2.0.0").await?;
+    cluster.assert_serves(0, PROD, "1.0.0").await?;
+    ensure!(game.play(0..20) == 20);
+    let (out, err) = cli.spawn("rollout status --watch")?.output(exit::ROLLED_BACK).await?;
+    assert_contains(&(out + &err), &["node-1", "luck"])?;
+    cluster.await_live(PROD, "1.0.0").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn other_breaks_are_warned_of_and_a_rollback_is_never_refused() -> Result<()> {
+    let _serial = deadline::lock();
+    let cluster = baseline(&[&[]]).await?;
+    let (cli, mut game) = (cluster.cli(0)?, Game::at(&cluster, 1)?);
+    game.play(0..20);
+    await_users(&cluster, 1).await?;
+    let edits = [("afk = bool", "afk = bool, away = bool"), ("weight = 2 ", "weight = 2000 ")];
+    publish(&cluster, "2.0.0", &edits).await?;
+    let notes = cli.stderr(exit::OK, "rollout 2.0.0 --reason test").await?;
+    assert_contains(
+        &notes,
+        &["Plan: ", "crown drops 47.66x more", "warning: breaking change", "away"],
+    )?;
+
+    publish(&cluster, "3.0.0", &[ADD_FIELD]).await?;
+    cli.ok("rollout 3.0.0 --allow-breaking --reason test").await?;
+    await_users(&cluster, 0).await?;
+    cluster.cli(1)?.ok(r#"eval --trigger open --context {"level":1,"luck":1}"#).await?;
+    await_users(&cluster, 1).await?;
+    cli.ok("rollback --reason test").await?;
+    cluster.assert_live(PROD, "2.0.0").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_step_waits_for_its_own_traffic() -> Result<()> {
+    let _serial = deadline::lock();
+    let cluster = baseline(&[&[]]).await?;
+    let (mut other, mut canary) = (Game::at(&cluster, 0)?, Game::at(&cluster, 1)?);
+    publish(&cluster, "2.0.0", &[]).await?;
+    let rollout =
+        "rollout 2.0.0 --steps label=node-1,100% --bake 1s --min-evaluations 30 --reason test";
+    cluster.cli(0)?.ok(rollout).await?;
+    canary.follow("2.0.0").await?;
+    other.play(0..100);
+    canary.play(0..29);
+    await_progress(&cluster, &["29 of 30 evaluations"]).await?;
+    cluster.assert_serves(0, PROD, "1.0.0").await?;
+
+    canary.play(0..1);
+    other.follow("2.0.0").await?;
+    await_progress(&cluster, &[" 0 of 30 evaluations"]).await?;
+    other.play(0..15);
+    canary.play(0..15);
+    cluster.await_live(PROD, "2.0.0").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_alarm_is_cleared_only_by_its_own_game_and_outlives_the_agent() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = baseline(&[&[], &[]]).await?;
+    publish(&cluster, "2.0.0", &[]).await?;
+    publish(&cluster, "3.0.0", &[]).await?;
+
+    // The leader is away, so that the agent restarts before anything acts on the alarm.
+    cluster.start_canary(1, "2.0.0").await?;
+    cluster.stop(0).await?;
+    let [mut failing, mut healthy] = [Game::at(&cluster, 1)?, Game::at(&cluster, 1)?];
+    failing.0.signal(false, "chests are empty");
+    cluster.stop(1).await?;
+    cluster.start(1).await?;
+    healthy.0.signal(true, "");
+    cluster.start(0).await?;
+    cluster.await_live(PROD, "1.0.0").await?;
+    assert_contains(&cluster.cli(0)?.ok("history").await?, &["chests are empty"])?;
+
+    let signal = async |game: &str, ok: bool| {
+        let body = json!({"game": game, "ok": ok, "reason": format!("{game} is slow")}).to_string();
+        http::send(cluster.api(1)?, "POST", "/v1/signals", &[], body).await?.ok().map(drop)
+    };
+    cluster.start_canary(1, "3.0.0").await?;
+    signal("arena", false).await?;
+    signal("lobby", true).await?;
+    cluster.await_live(PROD, "1.0.0").await?;
+    assert_contains(&cluster.cli(0)?.ok("history").await?, &["arena is slow"])
+}

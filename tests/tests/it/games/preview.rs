@@ -1,0 +1,75 @@
+//! `cairn preview` on the inputs of several nodes.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Result, ensure};
+use cairn_harness::deadline;
+use serde_json::{Value, json};
+
+use super::{ADD_FIELD, Game, await_evaluations, await_users, baseline, publish, request};
+use crate::control::fixture::{Cluster, PROD, assert_contains, exit, items};
+
+/// The decisions of a version's source for `inputs.jsonl`.
+async fn decisions(cluster: &Cluster, version: &str) -> Result<Vec<Value>> {
+    let eval = format!("eval --batch inputs.jsonl --rules {version} -o json");
+    let lines = cluster.offline_cli().ok(&eval).await?;
+    lines.lines().map(|line| Ok(serde_json::from_str::<Value>(line)?["outcomes"].take())).collect()
+}
+
+fn dropped(outcomes: &Value) -> BTreeSet<&str> {
+    let loot = items(outcomes).iter().flat_map(|outcome| items(&outcome["loot"]));
+    loot.filter_map(|drop| drop["item"].as_str()).collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_totals_equal_those_of_a_batch_evaluation_of_the_same_inputs() -> Result<()> {
+    let _serial = deadline::lock();
+    let cluster = baseline(&[&[], &["--no-sampling"]]).await?;
+    let cli = cluster.cli(0)?;
+    publish(&cluster, "2.0.0", &[("weight = 2 ", "weight = 2000 "), (">= 10", ">= 20")]).await?;
+    publish(&cluster, "3.0.0", &[ADD_FIELD]).await?;
+    assert_contains(&cli.exits(exit::FINDINGS, "preview 2.0.0").await?, &["no recent inputs"])?;
+
+    // The controller evaluates for its clients. On the other nodes, games evaluate in process.
+    let write = |seeds: std::ops::Range<u64>| {
+        let lines: Vec<String> = seeds.map(|seed| request(seed).to_string()).collect();
+        std::fs::write(cluster.path("inputs.jsonl"), lines.join("\n"))
+    };
+    write(0..100)?;
+    cli.ok("eval --batch inputs.jsonl").await?;
+    let mut games = [Game::at(&cluster, 1)?, Game::at(&cluster, 2)?];
+    for (game, agent) in games.iter_mut().zip(1..) {
+        game.play(100..200);
+        await_evaluations(&cluster, agent, 100).await?;
+    }
+    await_users(&cluster, 2).await?;
+
+    write(0..200)?;
+    let both = [decisions(&cluster, "1.0.0").await?, decisions(&cluster, "2.0.0").await?];
+    let pair = |is: &dyn Fn(&Value) -> bool| {
+        let [live, candidate] = both.each_ref().map(|all| all.iter().filter(|one| is(one)).count());
+        json!({"live": live, "candidate": candidate})
+    };
+    let item = |name| pair(&|outcomes| dropped(outcomes).contains(name));
+    let expected = json!({"open": {
+        "inputs": 200, "refused": 0, "causes": {},
+        "differing": both[0].iter().zip(&both[1]).filter(|(live, candidate)| live != candidate).count(),
+        "rules": {"loot": pair(&|outcomes| !items(outcomes).is_empty())},
+        "items": {"coin": item("coin"), "crown": item("crown")},
+    }});
+    // A preview is not traffic, so a second one has the same result.
+    for _ in 0..2 {
+        let preview = cli.json("preview 2.0.0").await?;
+        ensure!(preview["totals"]["triggers"] == expected, "{preview}\nexpected: {expected}");
+        assert_contains(&preview["coverage"]["missing"].to_string(), &["node-2", "--no-sampling"])?;
+    }
+    await_evaluations(&cluster, 1, 100).await?;
+
+    let shown = cli.exits(exit::FINDINGS, "preview 2.0.0 --max-odds-change 3x").await?;
+    assert_contains(&shown, &["200 inputs on 2 of 3 nodes", "! crown on open"])?;
+    let shown = cli.exits(exit::FINDINGS, "preview 3.0.0 --max-refused 0%").await?;
+    assert_contains(&shown, &["100 % would be refused", "missing field `luck`"])?;
+    cli.ok("preview 1.0.0 --max-differing 0% --max-refused 0% --min-inputs 200").await?;
+    cli.exits(exit::USAGE, "preview 9.0.0").await?;
+    cluster.assert_live(PROD, "1.0.0").await
+}

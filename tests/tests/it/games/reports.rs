@@ -1,0 +1,97 @@
+//! What an agent makes of games' reports, including malformed ones.
+
+use anyhow::{Result, ensure};
+use cairn_harness::deadline;
+use cairn_sdk::report::{self, Batch, Count, Report, socket_path};
+use cairn_tests::http;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::UnixStream;
+
+use super::{Game, await_evaluations, baseline, publish};
+use crate::control::fixture::{PROD, assert_contains, eventually};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn metrics_name_rules_and_items_and_status_shows_a_stuck_game() -> Result<()> {
+    let _serial = deadline::lock();
+    let shared = tempfile::tempdir()?;
+    // Longer than a socket's address may be.
+    let games = shared.path().join("g".repeat(120));
+    let cluster = baseline(&[&[&format!("CAIRN_GAMES={}", games.display())]]).await?;
+    let mut game = eventually(async || Game::open(&games)).await?;
+    game.play(0..1_000);
+    await_evaluations(&cluster, 1, 1_000).await?;
+    let fires =
+        cluster.metric(1, r#"cairn_rule_fires_total{channel="hunt/prod",rule="loot"}"#).await?;
+    let drops = async |item: &str| {
+        let series =
+            format!(r#"cairn_drops_total{{channel="{PROD}",table="chest",item="{item}"}}"#);
+        cluster.metric(1, &series).await
+    };
+    ensure!(fires == 910.0 && drops("coin").await? + drops("crown").await? == fires);
+
+    let status = async |parts| {
+        eventually(async || assert_contains(&cluster.cli(0)?.ok("status").await?, parts)).await
+    };
+    publish(&cluster, "2.0.0", &[]).await?;
+    cluster.release(PROD, "2.0.0").await?;
+    status(&["STUCK on 1.0.0", concat!("rust ", env!("CARGO_PKG_VERSION"))]).await?;
+    ensure!(cluster.metric(1, "cairn_games_stuck").await? == 1.0);
+    game.follow("2.0.0").await?;
+    let gauge = async |series: &str| {
+        eventually(async || {
+            ensure!(cluster.metric(1, series).await? == 0.0, "{series} is not 0");
+            Ok(())
+        })
+        .await
+    };
+    gauge("cairn_games_stuck").await?;
+    drop(game);
+    gauge("cairn_games{").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn garbage_closes_its_connection_and_invented_names_are_bounded() -> Result<()> {
+    let _serial = deadline::lock();
+    let cluster = baseline(&[]).await?;
+    let (socket, mut game) = (socket_path(&cluster.path("node-0")), Game::at(&cluster, 0)?);
+    for garbage in
+        [&b"GET / HTTP/1.1\r\n\r\n"[..], &[0xff; 4], &[3, 0, 0, 0, report::FORMAT, 0xff, 0xff]]
+    {
+        let mut stream = UnixStream::connect(&socket).await?;
+        stream.write_all(garbage).await?;
+        // A close with unread bytes is a reset.
+        ensure!(!matches!(stream.read(&mut [0]).await, Ok(1..)));
+    }
+    let mut stalled = UnixStream::connect(&socket).await?;
+    stalled.write_all(&[9, 0, 0, 0, report::FORMAT]).await?;
+
+    let (mut frames, digest) = (Vec::new(), game.0.pin().digest);
+    for round in 0..=10 {
+        let names =
+            (0..1_000).map(|index| format!("rule_{round}_{index}")).chain(["\"}\n\x1b".to_owned()]);
+        let mut counts: Vec<_> =
+            names.map(|name| Count { kind: Count::FIRES, name, count: u32::MAX }).collect();
+        counts.push(Count { kind: Count::EVALUATIONS, name: "open".into(), count: 1 });
+        let game = report::Game {
+            channel: PROD.into(),
+            program: "\x1b[2J".repeat(99),
+            digest,
+            ..Default::default()
+        };
+        let batch = Batch { digest, counts, error: None, inputs: vec![vec![0xff; 99], Vec::new()] };
+        Report { game, alarm: None, batch }.write(&mut frames);
+    }
+    let mut flood = UnixStream::connect(&socket).await?;
+    flood.write_all(&frames).await?;
+    game.play(0..10);
+    await_evaluations(&cluster, 0, 21).await?;
+
+    let metrics = http::send(cluster.api(0)?, "GET", "/metrics", &[], "").await?.body;
+    let metrics = String::from_utf8_lossy(&metrics);
+    let series = metrics.lines().filter(|line| line.starts_with("cairn_rule_fires_total")).count();
+    ensure!((500..=501).contains(&series), "{series} series");
+    let cli = cluster.cli(0)?;
+    ensure!(!metrics.contains('\x1b') && !cli.ok("status").await?.contains('\x1b'));
+    ensure!(cli.json("preview 1.0.0").await?["inputs"] == 10);
+    Ok(())
+}

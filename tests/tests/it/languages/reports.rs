@@ -1,0 +1,58 @@
+//! Every SDK reports its evaluations and errors, names itself, and can fail a canary.
+
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::process::{Command, Stdio};
+
+use anyhow::{Context, Result, ensure};
+use cairn_tests::http;
+use serde_json::{Value, json};
+
+use super::{CAIRN, Project, cases};
+use crate::control::fixture::eventually;
+
+pub(super) fn check(project: &Project, mut driver: Command) -> Result<()> {
+    let (rules, channel) = (cases().join("rules").display().to_string(), project.said("/channel")?);
+    let api: std::net::SocketAddr =
+        project.said("/nodes/0/api")?.trim_start_matches("http://").parse()?;
+    project.cairn(&["publish", &rules, "--version", "9.0.0"])?;
+    let rollout = ["rollout", "9.0.0", "--steps", "100%", "--bake", "10m", "--reason", "test"];
+    project.cairn(&rollout)?;
+
+    driver.args([project.said("/nodes/0/state")?, channel]);
+    let mut game = driver.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+    let mut asks = game.stdin.take().context("no input")?;
+    let mut answers = BufReader::new(game.stdout.take().context("no output")?).lines();
+    let mut ask = |line: &str| {
+        writeln!(asks, "{line}")?;
+        anyhow::Ok(answers.next().context("the driver has exited")??)
+    };
+    ensure!(
+        ask("eval login now=1795208399999 seed=2 player=14 rate.logins=5")?.starts_with("fired=")
+    );
+    ensure!(ask("eval nobody now=1 seed=1 player=1")? == "refused");
+    let get = async |path: &str| http::send(api, "GET", path, &[], "").await?.ok();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    runtime.block_on(eventually(async || {
+        let traffic = get(&format!("/v1/channels/{channel}/traffic")).await?;
+        let counts = &traffic["versions"][0]["counts"];
+        let errors = counts["errors"].as_object().into_iter().flatten();
+        ensure!(
+            errors.filter_map(|(_, count)| Value::as_u64(count)).sum::<u64>() == 1,
+            "{traffic}"
+        );
+        ensure!(counts["evaluations"] == json!({"login": 1}), "{traffic}");
+        ensure!(counts["fires"] == json!({"night_luck": 1}), "{traffic}");
+        let games = &get("/v1/status").await?["usage"][0]["games"];
+        let sdk = games[0]["sdk"].as_str().unwrap_or_default();
+        ensure!(games[0]["count"] == 1 && sdk.ends_with(env!("CARGO_PKG_VERSION")), "{games}");
+        Ok(())
+    }))?;
+
+    ensure!(ask("signal chests_are_empty")? == "signalled");
+    drop(asks);
+    ensure!(game.wait()?.success());
+    let watched = project.command(CAIRN)?.args(["rollout", "status", "--watch"]).output()?;
+    let text = String::from_utf8([watched.stdout, watched.stderr].concat())?;
+    ensure!(watched.status.code() == Some(4) && text.contains("chests_are_empty"), "{text}");
+    Ok(())
+}
