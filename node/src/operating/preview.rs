@@ -16,7 +16,7 @@ const EXAMPLES: &str = "Examples:
   # show what 1.4.2 would decide differently from the live version
   cairn preview 1.4.2
   # for CI: exit with 3 if it would refuse any input, or triple how often an item drops
-  cairn preview 1.4.2 --max-refused 0% --max-odds-change 3x --min-inputs 1000";
+  cairn preview 1.4.2 --max-odds-change 3x --min-inputs 1000";
 /// Most rows of a table, and most nodes in warnings. JSON has all.
 const SHOWN_MAX: usize = 15;
 
@@ -33,8 +33,8 @@ pub struct Args {
     #[arg(long, value_name = "PERCENT")]
     max_differing: Option<Share>,
     /// Largest share of inputs that the version may refuse
-    #[arg(long, value_name = "PERCENT")]
-    max_refused: Option<Share>,
+    #[arg(long, value_name = "PERCENT", default_value = "0%")]
+    max_refused: Share,
     /// Largest factor by which an item may drop more or less often, such as 3x; it applies to items with at
     /// least 10 drops in one version
     #[arg(long, value_name = "FACTOR")]

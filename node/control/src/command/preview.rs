@@ -11,7 +11,7 @@ pub struct Thresholds {
     /// The largest share of inputs with another decision.
     pub max_differing: Option<Share>,
     /// The largest share of inputs that the candidate refuses.
-    pub max_refused: Option<Share>,
+    pub max_refused: Share,
     /// The largest change of how often an item drops.
     pub max_odds_change: Option<Factor>,
 }
@@ -23,7 +23,7 @@ impl Thresholds {
         let mut found = Vec::new();
         found.extend((inputs < min).then(|| format!("too few inputs: {inputs}, minimum {min}")));
         for (count, max, what) in [
-            (totals.sum(|one| one.refused), self.max_refused, "inputs would be refused"),
+            (totals.sum(|one| one.refused), Some(self.max_refused), "inputs would be refused"),
             (totals.sum(|one| one.differing), self.max_differing, "decisions differ"),
         ] {
             let is_over = |max: &Share| {
@@ -67,7 +67,8 @@ mod tests {
         let totals = Totals { triggers: [("chest".to_owned(), chest)].into(), truncated: false };
         let findings = |min_inputs, share: &str, factor: &str| {
             let (share, max_odds_change) = (share.parse().ok(), factor.parse().ok());
-            Thresholds { min_inputs, max_differing: share, max_refused: share, max_odds_change }
+            let max_refused = share.unwrap_or(Share(WHOLE));
+            Thresholds { min_inputs, max_differing: share, max_refused, max_odds_change }
                 .findings(&totals)
         };
         assert!(findings(200, "50%", "48x").is_empty() && findings(1, "", "").is_empty());

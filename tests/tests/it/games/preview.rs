@@ -67,7 +67,7 @@ async fn the_totals_equal_those_of_a_batch_evaluation_of_the_same_inputs() -> Re
 
     let shown = cli.exits(exit::FINDINGS, "preview 2.0.0 --max-odds-change 3x").await?;
     assert_contains(&shown, &["200 inputs on 2 of 3 nodes", "! crown on open"])?;
-    let shown = cli.exits(exit::FINDINGS, "preview 3.0.0 --max-refused 0%").await?;
+    let shown = cli.exits(exit::FINDINGS, "preview 3.0.0").await?;
     assert_contains(&shown, &["100 % would be refused", "missing field `luck`"])?;
     cli.ok("preview 1.0.0 --max-differing 0% --max-refused 0% --min-inputs 200").await?;
     cli.exits(exit::USAGE, "preview 9.0.0").await?;
