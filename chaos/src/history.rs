@@ -44,8 +44,10 @@ pub enum Happened {
         node: NodeIndex,
         /// The publisher's idempotency key: one attempt and all of its retries share it.
         attempt: u128,
-        /// The id that was answered.
+        /// Where the event is stored.
         dot: Dot,
+        /// The id that was answered. It differs from `dot` for an event of an ephemeral node.
+        id: Dot,
         /// A hash of the payload that was handed over.
         payload: u64,
         /// The topic.
@@ -97,6 +99,18 @@ pub enum Happened {
         topic: String,
         /// Its cluster-wide key.
         key: Option<EventKey>,
+    },
+    /// A poll ended without an event, a gap or an error.
+    EmptyPage {
+        /// Who.
+        consumer: ConsumerIndex,
+        /// Whether its node had events that the consumer has not received.
+        has_backlog: bool,
+    },
+    /// A session was refused or ended with an error.
+    SessionFailed {
+        /// Whose.
+        consumer: ConsumerIndex,
     },
     /// A node answered an ack: it will never deliver below `cursor` to this consumer again. Only
     /// of consumers whose place the node keeps.

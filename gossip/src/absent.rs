@@ -10,26 +10,28 @@ use std::time::Duration;
 use crate::cursor::{Cursor, Tag};
 use crate::lives::Lives;
 use crate::time::Time;
-use crate::vector::VersionVector;
+use crate::vector::{STREAMS_MAX, VersionVector};
 
-/// Most lives that are remembered: cursors come from callers. What further ones name waits until others are
-/// forgotten.
-const LIVES_MAX: usize = 1_024;
+/// Most entries that are remembered, because cursors come from callers. Beyond it, the older half is dropped.
+const ENTRIES_MAX: usize = 2 * STREAMS_MAX;
 
-/// Up to where lives are waited for, and since when; by epoch and tag.
+/// Since when events are awaited, by epoch, tag and sequence number. Cursors that name different events of one
+/// stream do not reset each other's time.
 #[derive(Debug, Default)]
 pub struct Absent {
-    awaited: BTreeMap<(u32, Tag), (u64, Time)>,
+    awaited: BTreeMap<((u32, Tag), u64), Time>,
 }
 
 impl Absent {
-    /// Somebody waited in vain for these: epoch and tag of a life, and up to which event.
+    /// Somebody waits for these: epoch and tag of a life, and up to which event.
     pub fn note(&mut self, lacking: impl IntoIterator<Item = ((u32, Tag), u64)>, now: Time) {
-        for (place, seq) in lacking {
-            let has_room = self.awaited.len() < LIVES_MAX || self.awaited.contains_key(&place);
-            if has_room && !self.awaits(&place, seq) {
-                self.awaited.insert(place, (seq, now));
+        for event in lacking {
+            if self.awaited.len() >= ENTRIES_MAX {
+                let mut all: Vec<_> = std::mem::take(&mut self.awaited).into_iter().collect();
+                all.sort_by_key(|(_, since)| *since);
+                self.awaited.extend(all.split_off(ENTRIES_MAX / 2));
             }
+            self.awaited.entry(event).or_insert(now);
         }
     }
 
@@ -52,18 +54,12 @@ impl Absent {
 
     /// Whether this very event was waited for since longer than `wait_max`.
     pub fn is_lost(&self, place: &(u32, Tag), seq: u64, (now, wait_max): (Time, Duration)) -> bool {
-        let since = self.awaited.get(place).filter(|_| self.awaits(place, seq));
-        since.is_some_and(|(_, since)| now.since(*since) >= wait_max)
-    }
-
-    /// Whether it is this very event: a life that goes on is not lost.
-    fn awaits(&self, place: &(u32, Tag), seq: u64) -> bool {
-        self.awaited.get(place).is_some_and(|(awaited, _)| *awaited == seq)
+        self.awaited.get(&(*place, seq)).is_some_and(|since| now.since(*since) >= wait_max)
     }
 
     /// Lives of epochs below `floor` are forgotten.
     pub fn forget(&mut self, floor: u32) {
-        self.awaited = self.awaited.split_off(&(floor, 0));
+        self.awaited = self.awaited.split_off(&((floor, 0), 0));
     }
 }
 
@@ -99,7 +95,8 @@ mod tests {
         absent.forget(3);
         assert_eq!(left(100, &mut absent), Err(2));
         // Callers may name whatever they like.
-        absent.note((0..2_000).map(|tag| ((3, tag), 1)), now);
-        assert_eq!(absent.awaited.len(), LIVES_MAX);
+        absent.note((0..100_000).map(|tag| ((3, tag), 1)), now);
+        assert!(absent.awaited.len() <= ENTRIES_MAX);
+        assert!(absent.is_lost(&(3, 99_999), 1, (now.plus(wait_max), wait_max)));
     }
 }

@@ -9,6 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crate::present::JoinState;
 use cairn_merkle::Digest;
 
 use crate::event::BATCH_BYTES_MAX;
@@ -108,12 +109,18 @@ impl AntiEntropy {
     }
 
     /// Sends a pulse.
-    pub(crate) fn pulse(&mut self, to: Peer, root: Digest, vector: Digest, fx: &mut Fx<'_>) {
+    pub(crate) fn pulse(
+        &mut self,
+        to: Peer,
+        (root, vector): (Digest, Digest),
+        state: JoinState,
+        fx: &mut Fx<'_>,
+    ) {
         let now = fx.now;
         if let Some(peer) = self.peer(to, fx) {
             peer.pulsed = Some(now);
         }
-        fx.send(to, Body::Pulse { root, vector }, Class::Event);
+        fx.send(to, Body::Pulse { root, vector, state }, Class::Event);
     }
 
     /// Whether a pulse to this peer is not too soon after the last one.
@@ -154,7 +161,7 @@ impl AntiEntropy {
     pub(crate) fn summarise(
         &mut self,
         to: Peer,
-        root: Digest,
+        (root, state): (Digest, JoinState),
         log: &Log,
         reply: bool,
         fx: &mut Fx<'_>,
@@ -179,7 +186,7 @@ impl AntiEntropy {
         for peer in asked {
             let part = self.part_of(&peer);
             for page in pages.iter().cloned() {
-                fx.send(peer, Body::Summary { part, root, page, reply }, Class::Event);
+                fx.send(peer, Body::Summary { part, root, page, reply, state }, Class::Event);
             }
         }
     }

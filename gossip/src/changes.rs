@@ -152,7 +152,7 @@ impl Shared {
 }
 
 fn check(status: &NodeStatus) -> [u8; 4] {
-    let NodeStatus { node, boot, seq, bytes } = status;
+    let NodeStatus { node, boot, seq, bytes, .. } = status;
     let parts: [&[u8]; 4] = [&node.0, &boot.to_le_bytes(), &seq.to_le_bytes(), bytes];
     let [a, b, c, d, ..] = Digest::derive("cairn 2026 node status v1", &parts).0;
     [a, b, c, d]
@@ -181,6 +181,7 @@ mod tests {
     #[test]
     fn a_release_is_told_once_and_then_named() {
         let status = |n: u8, seq, digest: u8| NodeStatus {
+            is_ephemeral: false,
             node: NodeId([n; 16]),
             boot: 7,
             seq,

@@ -34,10 +34,11 @@ pub struct Config {
     /// How often membership news is sent to two random members, and two down members are asked
     /// whether they are back. The default is 4 s.
     pub swim_gossip_period: Duration,
+    /// How soon news of members is spread: long enough to gather what comes together.
+    pub swim_news_delay: Duration,
     /// First pause between announcements to a seed that is no member; doubles up to 5 s.
     pub announce_period: Duration,
-    /// Most members. More are not dialled: they are left out of the view, and reached only by
-    /// their own links to us.
+    /// Most members. Further ones raise an alarm, and are reached only by their own links to us.
     pub members_max: usize,
 
     /// Most peers we keep a connection to: a neighbour on each side of the ring by node id, which
@@ -104,7 +105,7 @@ pub struct Config {
     /// them; ten times as long while a peer that may have them is out of reach. Longer finds them with
     /// certainty in large clusters, and delays what comes after them.
     pub gap_wait: Duration,
-    /// Most keys that are remembered, of events and of publishes together, at 100 to 200 bytes each. One
+    /// Most keys that are remembered, of events and of publishes together, at about 100 bytes each. One
     /// more frees the oldest.
     pub keys_max: u64,
     /// Most events in the log. When full, the oldest go. While all are from the last ten seconds, or the
@@ -136,6 +137,9 @@ pub struct Config {
     pub epoch_wait: Duration,
     /// Whether seeds may become known after the start, by [`Input::Seeds`](crate::Input::Seeds).
     pub seeds_follow: bool,
+    /// Whether this node's disk ends with it. It then opens no event stream, but forwards its publishes to one of
+    /// [`Input::Hosts`](crate::Input::Hosts). See [`Config::ephemeral`].
+    pub is_ephemeral: bool,
 
     /// Most channels. One more is refused, with an alarm when a peer sent it.
     pub channels_max: usize,
@@ -176,6 +180,8 @@ pub struct Defects {
     pub seen_before_fsync: bool,
     /// Take any directive for a channel, also of a lower generation than the one in force.
     pub accept_lower_generation: bool,
+    /// Forward events without an event key, so that a retry at another host is delivered again.
+    pub forward_without_key: bool,
 }
 
 impl Config {
@@ -189,8 +195,9 @@ impl Config {
             suspect_timeout: Duration::from_secs(7),
             down_memory: Duration::from_secs(3600),
             swim_gossip_period: Duration::from_secs(4),
+            swim_news_delay: Duration::from_millis(20),
             announce_period: Duration::from_millis(300),
-            members_max: 4_096,
+            members_max: 16_384,
             active_view_max: 8,
             redial_min: Duration::from_millis(30),
             redial_max: Duration::from_secs(3),
@@ -224,6 +231,7 @@ impl Config {
             context_wait_max: Duration::from_secs(120),
             epoch_wait: Duration::from_secs(1),
             seeds_follow: false,
+            is_ephemeral: false,
             channels_max: 256,
             bundles_newest_max: 16,
             fetch_only: None,
@@ -235,6 +243,13 @@ impl Config {
             waiters_max: 256,
             defects: Defects::default(),
         }
+    }
+
+    /// The same for an ephemeral node. It dials down members for two minutes only, because in an elastic fleet
+    /// nearly all of them are gone for good.
+    #[must_use]
+    pub fn ephemeral(self) -> Config {
+        Config { is_ephemeral: true, down_memory: Duration::from_secs(120), ..self }
     }
 
     /// The same in foca's terms. A packet may fill a frame: 60,000 bytes joined 1,000 nodes in

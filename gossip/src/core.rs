@@ -1,7 +1,9 @@
 //! Dispatches each input of `handle` to the responsible part of the replica.
 
 mod events;
+mod joining;
 mod notices;
+mod publishing;
 mod records;
 mod retaining;
 mod spread;
@@ -9,6 +11,10 @@ mod spread;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::forward::Forwarder;
+use crate::forward::guests::Guests;
+use crate::present::JoinState;
+use crate::present::Present;
 use cairn_merkle::Digest;
 
 use self::events::drop_before;
@@ -31,7 +37,8 @@ use crate::id::{Dot, Life, Peer, Stream};
 use crate::input::{Input, Token};
 use crate::journal::Journal;
 use crate::log::Log;
-use crate::membership::{self, Member, Membership};
+use crate::member::Member;
+use crate::membership::{self, Membership};
 use crate::notice::Epoch;
 use crate::output::{Class, Copied, Output};
 use crate::paged::Paged;
@@ -81,6 +88,8 @@ pub(crate) struct Core {
     pub(crate) held: Held,
     pub(crate) journal: Journal,
     pub(crate) publisher: Publisher,
+    forwarder: Forwarder,
+    guests: Guests,
     pub(crate) receiver: Receiver,
     pub(crate) anti: AntiEntropy,
     pub(crate) sessions: Sessions,
@@ -100,8 +109,7 @@ pub(crate) struct Core {
     /// Since when new peers are waited for to answer.
     echoes: BTreeMap<Peer, Time>,
     vector_digest: Option<Digest>,
-    /// Some peer told which events there are, or nobody was there to tell it.
-    pub(crate) has_compared: bool,
+    pub(crate) present: Present,
     /// Since its start this node held the same records as some peer: the key list among them.
     has_agreed: bool,
     change_armed: bool,
@@ -163,6 +171,8 @@ impl Core {
             held,
             journal,
             publisher,
+            forwarder: Forwarder::new(own),
+            guests: Guests::default(),
             receiver: Receiver::default(),
             anti: AntiEntropy::default(),
             sessions: Sessions::default(),
@@ -173,12 +183,12 @@ impl Core {
             bundles: Bundles::recover(recovered.heads, recovered.bundles, recovered.blobs),
             prefetched: Vec::new(),
             transfer: Transfer::default(),
-            statuses: Statuses::new(own),
+            statuses: Statuses::new(own, config.is_ephemeral),
             trees: Trees::new(Kind::News, node),
             heard: Heard::default(),
             echoes: BTreeMap::new(),
             vector_digest: None,
-            has_compared: false,
+            present: Present::default(),
             has_agreed: false,
             change_armed: false,
             differences: 0,
@@ -186,6 +196,7 @@ impl Core {
     }
 
     pub(crate) fn handle(&mut self, input: Input, fx: &mut Fx<'_>) {
+        let first_output = fx.out.len();
         match input {
             Input::Start => self.start(fx),
             Input::Timer(token) => self.timer(token, fx),
@@ -201,17 +212,13 @@ impl Core {
                 self.anti.disconnected(peer, fx.now);
                 self.gaps.left(&peer);
                 self.sessions.disconnected(&peer);
+                self.forwarder.disconnected(peer, fx.now);
                 self.transfer.recipients.disconnected(&peer);
             }
             Input::Received { from, frame } => self.received(from, frame, fx),
-            Input::Publish(publish) => {
-                if self.log.is_full(fx.config.log_events_max, fx.config.log_bytes_max) {
-                    self.trim(fx);
-                }
-                let anti = &self.anti;
-                let logs = (&self.log, &self.journal.staged);
-                self.publisher.publish(publish, logs, |dot| anti.holders(dot), fx);
-            }
+            Input::Publish(publish) => self.publish(publish, fx),
+            Input::PublishAll(all) => all.into_iter().for_each(|publish| self.publish(publish, fx)),
+            Input::Hosts(hosts) => self.set_hosts(hosts, fx),
             Input::Persisted { ticket } => match fx.pending.done(ticket) {
                 Some(Done::Journal) => self.written(fx),
                 Some(Done::Channel(name)) => self.channel_written(&name, fx),
@@ -253,6 +260,8 @@ impl Core {
             }
         }
         self.flush(fx);
+        self.forwarder.flush(&self.membership, self.epoch.floor, fx);
+        self.guests.answer(first_output, fx);
         self.trees.tell(fx);
         self.statuses.trees.tell(fx);
     }
@@ -282,7 +291,9 @@ impl Core {
         self.greet(peer, fx);
         if self.view.connected(peer, fx.now) {
             self.pulse(peer, fx);
-            self.statuses.greet(peer, self.membership.others(), fx);
+            self.statuses.greet(peer, fx);
+        } else if !self.present.is_known() {
+            self.pulse(peer, fx);
         }
     }
 
@@ -298,13 +309,7 @@ impl Core {
         drop_before(self.log_first.take(), self.epoch.floor, fx);
         self.epoch_since.at = fx.now;
         self.start_ages(fx);
-        let has_seeds = !fx.config.seeds.is_empty() || fx.config.seeds_follow;
-        let has_peers = has_seeds || self.epoch.number > 0;
-        self.has_compared = !has_peers || fx.config.epoch_wait.is_zero();
-        if !self.has_compared {
-            self.publisher.hold();
-            fx.arm(fx.config.epoch_wait, Due::EpochWait);
-        }
+        self.start_joining(fx);
         self.retain(fx);
         self.membership.announce(fx);
         let after = fx.jitter(fx.config.pulse_period, 1);
@@ -318,7 +323,7 @@ impl Core {
                 // A probe's connection also tells how far a member is.
                 let explores = !self.membership.is_starved(fx.now)
                     && self.view.too_far(self.own.node, self.membership.others()).is_some();
-                let wanted = |peer: &Peer| explores && !self.view.has_measured(peer);
+                let wanted = explores.then_some(|peer: &Peer| !self.view.has_measured(peer));
                 if self.membership.timer((&timer, due), wanted, fx) {
                     self.members_changed(fx);
                 }
@@ -330,12 +335,12 @@ impl Core {
                 for peer in self.view.some(1, fx) {
                     self.pulse(peer, fx);
                     if self.statuses.is_quiet(fx.now) {
-                        self.statuses.compare(peer, self.membership.others(), fx);
+                        self.statuses.compare(peer, fx);
                     }
                 }
                 let view = &self.view;
                 self.anti.forget_idle(fx.now, |addr| view.contains(addr));
-                self.statuses.members(self.membership.others(), fx.now);
+                self.statuses.table.expire(fx.now);
                 let fed: Vec<_> = self.view.up().collect();
                 let nearer = self.view.nearer(self.own.node, self.membership.others(), fx);
                 self.view_changed(fed, nearer, fx);
@@ -353,10 +358,8 @@ impl Core {
                 }
             }
             Due::Ages => self.note_ages(fx),
-            Due::EpochWait => {
-                self.publisher.release();
-                self.has_compared = true;
-            }
+            Due::EpochWait => self.check_joined(fx),
+            Due::Forward => self.forwarder.tick(fx),
             Due::Publish => self.publisher.timer(&self.log, fx),
             Due::Repair(peer) => {
                 if self.anti.stalled(peer, fx) {
@@ -374,9 +377,11 @@ impl Core {
     fn received(&mut self, peer: Peer, frame: Frame, fx: &mut Fx<'_>) {
         let Frame { trace, body } = frame;
         let trace = trace.as_deref();
-        // Peers begin with the epoch, if there is one.
-        if !matches!(body, Body::Hello(_) | Body::Swim(_)) {
+        // A peer sends the epoch, if there is one, before its digests.
+        if let Body::Pulse { root, state, .. } | Body::Summary { root, state, .. } = &body {
             self.publisher.release();
+            self.present.has_records |=
+                *state == JoinState::Current && *root == self.content.root();
         }
         match body {
             // The shell's business; one that comes late is harmless.
@@ -386,10 +391,22 @@ impl Core {
                     self.members_changed(fx);
                 }
             }
-            Body::Pulse { root, vector } => self.pulsed(peer, root, vector, fx),
-            Body::Summary { part, root, page, reply } => {
+            Body::MembersAsk => self.membership.send_pages(peer, fx),
+            Body::Members { after, through, list } => {
+                if self.membership.page(peer, (after, through), &list, fx) {
+                    self.members_changed(fx);
+                }
+            }
+            Body::Forward(forward) => self.host(peer, forward, trace, fx),
+            Body::Forwarded(outcomes) => self.forwarder.answered(peer, outcomes, fx),
+            Body::Delta { bundle, parts } => self.transfer.recent.offered(bundle, parts),
+            Body::Pulse { root, vector, state } => self.pulsed(peer, (root, vector), state, fx),
+            Body::Summary { part, root, page, reply, state } => {
                 self.compare_roots(peer, root, fx);
                 self.summary(peer, (part, &page), reply, fx);
+                if page.through.is_none() {
+                    self.compared(peer, state, fx);
+                }
             }
             Body::Events { batches, repair, ack } => {
                 self.events(peer, batches, (repair, ack), trace, fx);
@@ -467,9 +484,7 @@ impl Core {
                 Ok(sayings) => self.bulletin(peer, (teller, number, sayings), fx),
                 Err(fault) => fx.fault(peer, fault),
             },
-            Body::StatusSum(sum) => {
-                self.statuses.compared(peer, sum, self.membership.others(), fx);
-            }
+            Body::StatusSum { sum, ranges } => self.statuses.compared(peer, sum, &ranges, fx),
             Body::StatusKnown(places) => self.statuses.others_know(peer, &places, fx),
             Body::StatusAsk(runs) => self.statuses.asked_for(peer, &runs, fx),
             Body::Missing(told) => {
@@ -496,7 +511,7 @@ impl Core {
         for trees in [&mut self.trees, &mut self.statuses.trees] {
             trees.keep_parents(|peer| self.membership.is_member(peer));
         }
-        self.statuses.members(self.membership.others(), fx.now);
+        self.statuses.members(self.membership.take_changed(), self.membership.others(), fx.now);
         let fed: Vec<_> = self.view.up().collect();
         let joined = self.view.update(self.own.node, self.membership.others(), fx);
         // Whoever answers there runs with our key.
@@ -518,14 +533,15 @@ impl Core {
         }
         for peer in joined {
             self.pulse(peer, fx);
-            self.statuses.greet(peer, self.membership.others(), fx);
+            self.statuses.greet(peer, fx);
         }
     }
 
     /// Sends our two digests to a peer.
     pub(crate) fn pulse(&mut self, to: Peer, fx: &mut Fx<'_>) {
         let vector = self.vector_digest();
-        self.anti.pulse(to, self.content.root(), vector, fx);
+        let state = self.present.state(&self.log.vector);
+        self.anti.pulse(to, (self.content.root(), vector), state, fx);
     }
 
     fn vector_digest(&mut self) -> Digest {
@@ -533,16 +549,23 @@ impl Core {
         *self.vector_digest.get_or_insert_with(|| log.vector.digest())
     }
 
-    fn pulsed(&mut self, peer: Peer, root: Digest, vector: Digest, fx: &mut Fx<'_>) {
+    fn pulsed(
+        &mut self,
+        peer: Peer,
+        (root, vector): (Digest, Digest),
+        state: JoinState,
+        fx: &mut Fx<'_>,
+    ) {
         let same_root = self.compare_roots(peer, root, fx);
         let same_vector = vector == self.vector_digest();
         if same_vector {
             self.publisher.confirmed_all(peer.node, fx);
             self.all_is_held();
-            self.has_compared = true;
             self.anti.same_vector(peer, &self.log.vector, fx);
+            self.compared(peer, state, fx);
         } else {
-            self.anti.summarise(peer, root, &self.log, true, fx);
+            let ours = (root, self.present.state(&self.log.vector));
+            self.anti.summarise(peer, ours, &self.log, true, fx);
         }
         // A peer of our view hears from us anyway; another one would never learn what it lacks.
         let differs = !same_root || !same_vector;
@@ -551,8 +574,12 @@ impl Core {
             self.differences = self.differences.saturating_add(1);
             self.pulse_soon(fx);
         }
-        let tell = differs && !self.view.contains(&peer);
-        if tell && self.anti.may_pulse(&peer, fx.now) {
+        let tell = differs && !self.view.contains(&peer) && self.anti.may_pulse(&peer, fx.now);
+        // Equal vectors get no summary, and a new peer waits to hear that it has everything.
+        let confirms = same_vector
+            && state != JoinState::Current
+            && self.present.state(&self.log.vector) == JoinState::Current;
+        if tell || confirms {
             self.pulse(peer, fx);
         }
     }

@@ -113,6 +113,11 @@ impl Cursor {
         newest < floor
     }
 
+    /// The first epoch that does not count as seen in full.
+    pub fn floor(&self) -> u32 {
+        self.floor
+    }
+
     /// Forgets the lives of epochs below `floor`; all of them count as seen from now on.
     pub fn raise(&mut self, floor: u32) {
         if floor > self.floor {

@@ -9,7 +9,7 @@ use std::marker::PhantomData;
 
 use serde::de::{DeserializeOwned, Error as _, SeqAccess, Visitor};
 use serde::ser::{Error as _, SerializeSeq as _};
-use serde::{Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// A type of list elements.
 pub(crate) trait Element: Serialize + DeserializeOwned {
@@ -37,6 +37,18 @@ pub(crate) fn deserialize<'de, T: Element, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Vec<T>, D::Error> {
     deserializer.deserialize_seq(List(PhantomData))
+}
+
+/// Reads a last field that earlier releases do not write.
+pub(crate) fn appended<'de, T: Default + Deserialize<'de>, D: Deserializer<'de>>(
+    fields: D,
+) -> Result<T, D::Error> {
+    Ok(T::deserialize(fields).unwrap_or_default())
+}
+
+/// Whether an [`appended`] field is left out, which keeps the bytes of earlier releases.
+pub(crate) fn is_default<T: Default + PartialEq>(field: &T) -> bool {
+    *field == T::default()
 }
 
 struct Raw<'a>(&'a [u8]);

@@ -11,9 +11,9 @@ use serde::{Deserialize, Serialize};
 use cairn_merkle::Digest;
 
 use self::format1::OldSignedBatch;
-use crate::element::Element;
+use crate::element::{Element, appended, is_default};
 use crate::fault::Fault;
-use crate::id::{Dot, Life, Stream};
+use crate::id::{Dot, Life, NodeId, Stream};
 use crate::signature::Signature;
 use crate::vector::VersionVector;
 
@@ -23,6 +23,10 @@ pub const PAYLOAD_BYTES_MAX: usize = 16 * 1024;
 pub const TOPIC_BYTES_MAX: usize = 128;
 /// Most bytes of a key's scope. More is refused when it is published.
 pub const SCOPE_BYTES_MAX: usize = 128;
+/// Most bytes of a channel's name. More is refused when it is published.
+pub const CHANNEL_BYTES_MAX: usize = 256;
+/// How the key scopes of timers begin. They include their channel.
+pub const TIMER_SCOPE: &str = "timer/";
 /// Most bytes of an encoded batch, so that it always fits one frame. A larger one is refused.
 pub const BATCH_BYTES_MAX: usize = 48 * 1024;
 /// Most events in one batch. The publisher starts another one; a peer's larger one is refused.
@@ -50,6 +54,38 @@ pub struct Event {
     pub idempotency: Option<[u8; 16]>,
     /// The publisher's wall clock, milliseconds since the Unix epoch. Informative only.
     pub time_ms: u64,
+    /// Its channel, and how it was published. Releases before 0.5 ignore this.
+    #[serde(deserialize_with = "appended", skip_serializing_if = "is_default")]
+    pub routing: Routing,
+}
+
+/// Where an event goes, and how it entered the log.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Routing {
+    /// Only consumers of this channel receive it; without one, all do.
+    pub channel: Option<String>,
+    /// An ephemeral agent published it. After a failover it can have copies in several streams.
+    pub is_forwarded: bool,
+}
+
+impl EventKey {
+    /// What a node's index stores in place of the key.
+    pub(crate) fn digest(&self) -> [u8; 16] {
+        short(Digest::derive(
+            "cairn 2026 event key v1",
+            &[&self.n.to_le_bytes(), self.scope.as_bytes()],
+        ))
+    }
+
+    /// The key that deduplicates the copies of a forwarded event which has none of its own.
+    fn derived(idempotency: [u8; 16]) -> EventKey {
+        let both = u128::from_le_bytes(idempotency);
+        EventKey { scope: format!("~{:016x}", both >> 64), n: both as u64 }
+    }
+}
+
+fn short(digest: Digest) -> [u8; 16] {
+    std::array::from_fn(|at| digest.0[at])
 }
 
 impl Element for Event {
@@ -136,6 +172,49 @@ impl Batch {
 }
 
 impl Event {
+    /// The id that clients see of the copy at `dot`. All copies of a forwarded event have the same one.
+    pub fn id(&self, dot: Dot) -> Dot {
+        self.forwarded_id().unwrap_or(dot)
+    }
+
+    pub(crate) fn forwarded_id(&self) -> Option<Dot> {
+        let origin = NodeId(self.idempotency.filter(|_| self.routing.is_forwarded)?);
+        Some(Dot { stream: Stream { origin, life: Life::default() }, seq: 1 })
+    }
+
+    /// The key that its publisher set.
+    pub fn own_key(&self) -> Option<&EventKey> {
+        self.key.as_ref().filter(|_| !self.has_derived_key())
+    }
+
+    pub(crate) fn has_derived_key(&self) -> bool {
+        self.routing.is_forwarded && self.key == self.idempotency.map(EventKey::derived)
+    }
+
+    /// The key under which nodes deduplicate it. Each channel has keys of its own.
+    pub fn scoped_key(&self) -> Option<EventKey> {
+        let EventKey { scope, n } = self.key.as_ref()?;
+        let scope = match &self.routing.channel {
+            Some(channel) if !scope.starts_with(TIMER_SCOPE) => format!("{channel}\0{scope}"),
+            _ => scope.clone(),
+        };
+        Some(EventKey { scope, n: *n })
+    }
+
+    /// Prepares it for forwarding by `node`: its idempotency key becomes unique in the fleet, and it gets an event
+    /// key. `unique` stands in for a missing idempotency key.
+    pub(crate) fn stamp(&mut self, node: NodeId, unique: &[u8]) {
+        let given = self.idempotency.as_ref().map_or(unique, |key| key);
+        let idempotency = short(Digest::derive("cairn 2026 forwarded event v1", &[&node.0, given]));
+        self.idempotency = Some(idempotency);
+        self.key.get_or_insert_with(|| EventKey::derived(idempotency));
+        self.routing.is_forwarded = true;
+    }
+
+    fn channel_bytes(&self) -> usize {
+        self.routing.channel.as_ref().map_or(0, String::len)
+    }
+
     /// The first part that is longer than allowed: its name, its bytes, the limit.
     pub fn oversize(&self) -> Option<(&'static str, usize, usize)> {
         let scope = self.key.as_ref().map_or(0, |key| key.scope.len());
@@ -143,6 +222,7 @@ impl Event {
             ("payload", self.payload.len(), PAYLOAD_BYTES_MAX),
             ("topic", self.topic.len(), TOPIC_BYTES_MAX),
             ("key scope", scope, SCOPE_BYTES_MAX),
+            ("channel", self.channel_bytes(), CHANNEL_BYTES_MAX),
         ]
         .into_iter()
         .find(|(_, actual, max)| actual > max)
@@ -151,7 +231,7 @@ impl Event {
     /// An upper bound of what the event adds to an encoded batch.
     pub(crate) fn encoded_bytes_max(&self) -> usize {
         let scope = self.key.as_ref().map_or(0, |key| key.scope.len());
-        self.payload.len() + self.topic.len() + scope + 64
+        self.payload.len() + self.topic.len() + scope + self.channel_bytes() + 64
     }
 }
 
@@ -249,6 +329,7 @@ mod tests {
             key: Some(EventKey { scope: "s".into(), n: 1 }),
             idempotency: Some([1; 16]),
             time_ms: 5,
+            routing: Default::default(),
         };
         let stream = Stream { origin: NodeId([1; 16]), life: Life { epoch: 0, boot: 2 } };
         let (deps, events) = (VersionVector::new(), vec![event; events]);

@@ -11,18 +11,20 @@
 //! The first frame of both sides is a [`Hello`]; it is written and consumed by the shell.
 //! Everything after it goes through [`crate::Replica`].
 
+use crate::present::JoinState;
 use bytes::Bytes;
 use cairn_merkle::{Digest, Prefix};
 use serde::{Deserialize, Serialize};
 
 use crate::address::Address;
 use crate::changes::{Packed, Sayings};
+use crate::cursor::Cursor;
 use crate::directive::ChannelRecord;
 use crate::dropped::Dropped;
-use crate::element::Element;
-use crate::event::SignedBatch;
+use crate::element::{Element, appended, is_default};
+use crate::event::{Event, SignedBatch};
 use crate::head::{BundleHead, BundleRef};
-use crate::id::{FleetId, NodeId, Peer};
+use crate::id::{Dot, FleetId, NodeId, Peer};
 use crate::notice::Notice;
 use crate::part::Part;
 use crate::signature::Signature;
@@ -44,7 +46,7 @@ pub const FLAG_DEFLATED: u8 = 2;
 /// could speak on one machine only.
 pub const PROTOCOL_MIN: u16 = 2;
 /// The newest protocol that this release speaks. 3 adds [`Body::PackedBulletin`] to 2; 4 adds
-/// [`FLAG_DEFLATED`], [`Body::Referral`] and [`Body::Question`].
+/// [`FLAG_DEFLATED`], and the kinds from [`Body::ReferableAsk`] on.
 pub const PROTOCOL_MAX: u16 = 4;
 /// Most bytes of batches that one [`Body::Events`] is packed with.
 pub const EVENTS_BYTES_MAX: usize = 56 * 1024;
@@ -134,11 +136,6 @@ pub struct Hello {
     pub fleet: Option<FleetId>,
 }
 
-/// The last field of a frame, which earlier releases do not send.
-fn appended<'de, D: serde::Deserializer<'de>>(fields: D) -> Result<Option<FleetId>, D::Error> {
-    Ok(Option::deserialize(fields).unwrap_or_default())
-}
-
 impl Hello {
     /// Who it is, once the proof was checked.
     pub fn peer(&self) -> Peer {
@@ -161,6 +158,38 @@ pub struct VectorPage {
     pub through: Option<NodeId>,
     /// The entries of these nodes' streams. A stream without one, and that none implies, is at 0.
     pub entries: VersionVector,
+}
+
+/// Publishes of an ephemeral node, in order.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Forward {
+    /// The sender's number for each event.
+    pub requests: Vec<u64>,
+    /// The events.
+    #[serde(with = "crate::element")]
+    pub events: Vec<Event>,
+    /// What they must be delivered after.
+    pub context: Option<Cursor>,
+    /// How many nodes besides the receiver must store them.
+    pub replicas: u8,
+    /// How long the sender waits.
+    pub timeout_ms: u32,
+}
+
+/// What became of a forwarded event.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Outcome {
+    /// It is as durable as was asked.
+    Stored {
+        /// Where.
+        dot: Dot,
+        /// An earlier attempt had stored it.
+        retry: bool,
+    },
+    /// It was not stored, for this reason.
+    Refused(String),
+    /// It may be stored, but was not confirmed in time.
+    Unconfirmed(String),
 }
 
 /// A record that a trie difference asked for.
@@ -197,6 +226,9 @@ pub enum Body {
         root: Digest,
         /// [`VersionVector::digest`].
         vector: Digest,
+        /// Whether the sender has the events that the fleet had when it started. Sent from release 0.5 on.
+        #[serde(deserialize_with = "appended", skip_serializing_if = "is_default")]
+        state: JoinState,
     },
     /// What the sender has durably, one page of it.
     Summary {
@@ -208,6 +240,9 @@ pub enum Body {
         page: VectorPage,
         /// Whether the receiver should answer with its own page when the sender has more.
         reply: bool,
+        /// Whether the sender has the events that the fleet had when it started. Sent from release 0.5 on.
+        #[serde(deserialize_with = "appended", skip_serializing_if = "is_default")]
+        state: JoinState,
     },
     /// Event batches, each [`SignedBatch`] as its origin signed it.
     Events {
@@ -345,7 +380,13 @@ pub enum Body {
     /// What nodes say about themselves, on its way to the one that tells everybody.
     Changes(Sayings),
     /// The sum of all records of nodes that live, as the sender knows them.
-    StatusSum(u64),
+    StatusSum {
+        /// Of all records.
+        sum: u64,
+        /// In a large fleet, four bytes for each range of runs, so that the answer lists only ranges that differ.
+        #[serde(deserialize_with = "appended", skip_serializing_if = "is_default")]
+        ranges: Bytes,
+    },
     /// The answer to another sum: which runs the sender knows, by short names, and up to which record.
     StatusKnown(Vec<(u32, u64)>),
     /// Asks for the whole records of these runs.
@@ -407,12 +448,34 @@ pub enum Body {
         /// Opaque to the replica.
         body: Bytes,
     },
+    /// Events that an ephemeral node asks the receiver to publish. Without any, it asks for a sign of life.
+    Forward(Forward),
+    /// The outcomes of forwarded events, by request.
+    Forwarded(Vec<(u64, Outcome)>),
+    /// Asks for all members, if they do not fit one membership packet.
+    MembersAsk,
+    /// One page of the answer.
+    Members {
+        /// The page covers the nodes after this one; absent: from the first.
+        after: Option<NodeId>,
+        /// The page covers the nodes up to and including this one; absent: to the last.
+        through: Option<NodeId>,
+        /// The live members in that range, as foca encodes them.
+        list: Bytes,
+    },
+    /// How a new bundle differs from the previous one. It precedes the bundle's head along the tree.
+    Delta {
+        /// The new bundle.
+        bundle: Digest,
+        /// For its envelope and its new blobs: their digest, that of a base, and the patch.
+        parts: Vec<(Digest, Digest, Bytes)>,
+    },
 }
 
 /// Most lives in a [`Body::Gone`], so that it fits a frame. The rest follows in others.
 pub const GONE_MAX: usize = 512;
 /// How many kinds of frames this release knows.
-pub const KINDS: u8 = 37;
+pub const KINDS: u8 = 42;
 /// Their names, for figures.
 pub const KIND_NAMES: [&str; KINDS as usize] = [
     "hello",
@@ -452,6 +515,11 @@ pub const KIND_NAMES: [&str; KINDS as usize] = [
     "content_referral",
     "question",
     "reply",
+    "forward",
+    "forwarded",
+    "members_ask",
+    "members",
+    "delta",
 ];
 /// A whole frame of a kind that is never given out: everybody skips it. It says that a link is
 /// wanted while there is nothing else to say.
@@ -637,7 +705,9 @@ mod tests {
         assert_eq!(with(5, 4), Ok(None), "an unknown flag");
         assert_eq!(decoded(&SILENCE), Ok(None));
         // The last kind is known: the count is right.
-        let last = Frame::new(Body::Reply { id: 1, body: Bytes::new() }).encode().unwrap();
+        let last = Frame::new(Body::Delta { bundle: Digest::default(), parts: Vec::new() })
+            .encode()
+            .unwrap();
         assert_eq!(last[4], KINDS - 1);
     }
 

@@ -31,8 +31,10 @@ pub(crate) enum Due {
     Redial(Peer),
     /// Write down how long the epoch has lasted and how old events are, and drop old ones.
     Ages,
-    /// Nobody said which epoch it is.
+    /// No peer has said yet which epoch it is, or which events there are.
     EpochWait,
+    /// Forwarded publishes are waiting.
+    Forward,
     /// The slow heartbeat.
     Pulse,
     /// The heartbeat soon after a change.

@@ -29,7 +29,9 @@ pub struct BatchHeader {
     pub bytes: u32,
     /// Topics of its events, in order: what consumers filter by.
     pub topics: Vec<String>,
-    /// Keys of its events, by index.
+    /// Channels of its events, by index.
+    pub channels: Vec<(u32, String)>,
+    /// [Scoped keys](crate::Event::scoped_key) of its events, by index.
     pub keys: Vec<(u32, EventKey)>,
     /// Idempotency keys of its events, by index.
     pub idempotency: Vec<(u32, [u8; 16])>,
@@ -56,7 +58,8 @@ impl BatchHeader {
             digest: signed.digest(),
             bytes: u32::try_from(signed.encoded_bytes_max()).unwrap_or(u32::MAX),
             topics: batch.events.iter().map(|event| event.topic.clone()).collect(),
-            keys: events().filter_map(|(i, e)| e.key.clone().map(|key| (i, key))).collect(),
+            channels: events().filter_map(|(i, e)| Some((i, e.routing.channel.clone()?))).collect(),
+            keys: events().filter_map(|(i, e)| Some((i, e.scoped_key()?))).collect(),
             idempotency: events().filter_map(|(i, e)| e.idempotency.map(|key| (i, key))).collect(),
         }
     }

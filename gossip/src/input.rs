@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::member::Member;
 use bytes::Bytes;
 use cairn_merkle::Digest;
 
@@ -33,7 +34,7 @@ pub enum Level {
 /// An event that a local client publishes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Publish {
-    /// Comes back in [`crate::Output::Published`].
+    /// Comes back in [`crate::Output::Published`]; below 2⁶³.
     pub request: u64,
     /// What to publish.
     pub event: Event,
@@ -86,6 +87,11 @@ pub enum Input {
     },
     /// A local client publishes an event.
     Publish(Publish),
+    /// A local client publishes several events, in order. They share a write.
+    PublishAll(Vec<Publish>),
+    /// The long-lived nodes to which an ephemeral node may forward its publishes. `None` if all that are alive run
+    /// a release before 0.5: the node then opens a stream of its own.
+    Hosts(Option<Vec<Member>>),
     /// The writes of [`crate::Output::Persist`] are on disk and synced.
     Persisted {
         /// Which.

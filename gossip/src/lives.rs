@@ -93,11 +93,7 @@ impl Lives {
     }
 
     /// The entries of `cursor` that stand for more than is in `delivered`.
-    pub(crate) fn lacking(
-        &self,
-        cursor: &Cursor,
-        delivered: &VersionVector,
-    ) -> Vec<((u32, Tag), u64)> {
+    pub fn lacking(&self, cursor: &Cursor, delivered: &VersionVector) -> Vec<((u32, Tag), u64)> {
         let floor = delivered.floor();
         let entries = cursor.entries.iter().filter(|((epoch, _), _)| *epoch >= floor);
         let lacking = entries.filter(|((_, tag), seq)| self.reaches(tag, delivered) < **seq);

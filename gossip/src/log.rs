@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use std::ops::Range;
-use std::sync::Arc;
+
 use std::time::Duration;
 
 use cairn_merkle::Digest;
@@ -61,8 +61,17 @@ pub(crate) struct Lacked {
 /// A key that is remembered.
 #[derive(Debug)]
 enum Key {
-    Event(Arc<EventKey>),
+    Event([u8; 16]),
     Publish([u8; 16]),
+}
+
+/// The event that won a key. Every forwarded event has a key on every node, so this is kept small.
+#[derive(Clone, Copy, Debug)]
+struct FirstCopy {
+    place: u64,
+    index: u32,
+    /// The newest epoch with a copy: the key expires with it.
+    epoch: u32,
 }
 
 /// Batches are [`Paged`]; keys and idempotency keys are in memory, up to `Config::keys_max`.
@@ -74,7 +83,8 @@ pub(crate) struct Log {
     first: u64,
     entries: Paged<Batched>,
     places: Places,
-    keys: BTreeMap<Arc<EventKey>, Vec<Dot>>,
+    /// By [`EventKey::digest`].
+    keys: BTreeMap<[u8; 16], FirstCopy>,
     idempotency: BTreeMap<[u8; 16], Dot>,
     /// All of them, the oldest first, with the places of the batches that brought them.
     key_ages: VecDeque<(u64, Key)>,
@@ -133,11 +143,12 @@ impl Log {
         }
         self.vector.advance(stream, entry.last_seq());
         self.frontier.append(header);
-        let dot = |index: u32| Dot { stream, seq: first_seq + u64::from(index) };
+
         self.remember_publishes(place, (stream, first_seq), &header.idempotency);
         let mut suppressed = vec![false; events];
         for (index, key) in &header.keys {
-            let later = self.remember_key(place, key, dot(*index));
+            let later = self
+                .remember_key(key, FirstCopy { place, index: *index, epoch: stream.life.epoch });
             let slot = usize::try_from(*index).ok().and_then(|index| suppressed.get_mut(index));
             if let Some(slot) = slot {
                 *slot = later;
@@ -166,15 +177,18 @@ impl Log {
     }
 
     /// Returns whether another event had the key before.
-    fn remember_key(&mut self, place: u64, key: &EventKey, dot: Dot) -> bool {
-        if let Some(dots) = self.keys.get_mut(key) {
-            dots.push(dot);
-            return dots.first() != Some(&dot);
+    fn remember_key(&mut self, key: &EventKey, copy: FirstCopy) -> bool {
+        match self.keys.entry(key.digest()) {
+            Entry::Occupied(mut first) => {
+                first.get_mut().epoch = first.get().epoch.max(copy.epoch);
+                true
+            }
+            Entry::Vacant(vacant) => {
+                self.key_ages.push_back((copy.place, Key::Event(*vacant.key())));
+                vacant.insert(copy);
+                false
+            }
         }
-        let key = Arc::new(key.clone());
-        self.keys.insert(key.clone(), vec![dot]);
-        self.key_ages.push_back((place, Key::Event(key)));
-        false
     }
 
     /// The oldest keys are free again when there are more than `keys_max`.
@@ -198,11 +212,7 @@ impl Log {
         let DroppedKeys { stream, first_seq, keys, idempotency } = batch;
         self.remember_publishes(place, (*stream, *first_seq), idempotency);
         for (index, key) in keys {
-            self.remember_key(
-                place,
-                key,
-                Dot { stream: *stream, seq: first_seq + u64::from(*index) },
-            );
+            self.remember_key(key, FirstCopy { place, index: *index, epoch: stream.life.epoch });
         }
     }
 
@@ -316,12 +326,8 @@ impl Log {
         }
         let remembered = self.gone.len();
         self.gone.raise(floor);
-        let stays = |dot: &Dot| dot.stream.life.epoch >= floor;
-        self.idempotency.retain(|_, dot| stays(dot));
-        self.keys.retain(|_, dots| {
-            dots.retain(stays);
-            !dots.is_empty()
-        });
+        self.idempotency.retain(|_, dot| dot.stream.life.epoch >= floor);
+        self.keys.retain(|_, first| first.epoch >= floor);
         let (keys, publishes) = (&self.keys, &self.idempotency);
         self.key_ages.retain(|(_, key)| match key {
             Key::Event(key) => keys.contains_key(key),
@@ -348,9 +354,16 @@ impl Log {
         self.entries.get(usize::try_from(local.checked_sub(self.first)?).ok()?)
     }
 
-    /// Every event delivered under this key, the winner first.
-    pub(crate) fn key_dots(&self, key: &EventKey) -> &[Dot] {
-        self.keys.get(key).map_or(&[], Vec::as_slice)
+    /// Whether an event with this key was delivered, in the log or not.
+    pub(crate) fn knows_key(&self, key: &EventKey) -> bool {
+        self.keys.contains_key(&key.digest())
+    }
+
+    /// The event that won this key, while it is in the log.
+    pub(crate) fn first_copy(&self, key: &EventKey) -> Option<Dot> {
+        let first = self.keys.get(&key.digest())?;
+        let batch = self.entry(first.place)?;
+        Some(Dot { stream: batch.stream, seq: batch.first_seq + u64::from(first.index) })
     }
 
     /// What an earlier publish with this idempotency key got.
@@ -420,6 +433,7 @@ mod tests {
             digest: Digest::of(&[n, u8::try_from(first_seq).unwrap()]),
             bytes: 100,
             topics: Vec::new(),
+            channels: Vec::new(),
             keys: Vec::new(),
             idempotency: Vec::new(),
         }
@@ -470,8 +484,7 @@ mod tests {
         let keyed = |n| BatchHeader { keys: vec![(0, key.clone())], ..header(n, 1, 2) };
         assert_eq!(log.append(&keyed(1), None), vec![false, false]);
         assert_eq!(log.append(&keyed(2), None), vec![true, false]);
-        let dots: Vec<_> = log.key_dots(&key).iter().map(|dot| dot.stream).collect();
-        assert_eq!(dots, vec![stream(1), stream(2)]);
+        assert_eq!(log.first_copy(&key), Some(Dot { stream: stream(1), seq: 1 }));
     }
 
     #[test]
@@ -529,9 +542,9 @@ mod tests {
         assert_eq!(next.append(&keyed(3, 1), None), vec![true, false]);
         // Keys are bounded, whatever epochs say.
         next.forget_oldest_keys(1);
-        assert_eq!((next.published(&[1; 16]), next.key_dots(&key).len()), (None, 2));
+        assert_eq!((next.published(&[1; 16]), next.knows_key(&key)), (None, true));
         assert_eq!(next.forget(1), Some(4), "the disk forgets the gap, too");
-        assert!(next.key_dots(&key).is_empty() && next.key_ages.is_empty());
+        assert!(!next.knows_key(&key) && next.key_ages.is_empty());
         assert_eq!(next.first_key(), 4);
     }
 

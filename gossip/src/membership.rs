@@ -7,7 +7,9 @@
 //! foca trusts every packet, so it receives only those whose sender is the connection's
 //! authenticated peer.
 
+mod lists;
 mod probing;
+mod roster;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
@@ -15,10 +17,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_merkle::Digest;
-use foca::{AccumulatingRuntime, Codec, Foca, NoCustomBroadcast, PostcardCodec, Timer};
+use foca::{
+    AccumulatingRuntime, Codec, Foca, NoCustomBroadcast, OwnedNotification, PostcardCodec, Timer,
+};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
+use self::roster::Roster;
 use crate::address::Address;
 use crate::config::{Config, LEARNED_SEEDS_MAX, SWIM_PACKET_BYTES_MAX};
 use crate::fault::Fault;
@@ -26,7 +31,8 @@ use crate::frame::{Body, Frame};
 use crate::fx::{Due, Fx};
 use crate::id::{NodeId, Peer};
 use crate::identity::Identity;
-use crate::output::{Class, Output};
+use crate::member::Member;
+use crate::output::{Alarm, Class, Output};
 use crate::time::Time;
 
 /// Longest pause between announcements to a seed that is no member.
@@ -44,24 +50,27 @@ const LIST_PAUSE: Duration = Duration::from_secs(30);
 /// The first pause of a node that starts, when there is most to miss; each is twice as long as the last.
 const LIST_FIRST: Duration = Duration::from_secs(1);
 
-/// How soon news of members is spread: long enough to gather what comes together.
-const NEWS_AFTER: Duration = Duration::from_millis(20);
-
-/// A node that membership holds for alive.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Member {
-    /// Which run of which node.
-    pub peer: Peer,
-    /// Where it can be dialled.
-    pub addr: Address,
-}
+/// Above this many members, gossip uses the links that stand and probes bypass foca. In a smaller fleet, links to
+/// random members and passes over all of them are cheap.
+const LARGE_FLEET: usize = 64;
 
 /// Who is in the cluster, as far as this node knows.
 pub(crate) struct Membership {
     foca: Foca<Identity, PostcardCodec, StdRng, NoCustomBroadcast>,
     runtime: AccumulatingRuntime<Identity>,
     own: Peer,
-    members: BTreeMap<NodeId, Member>,
+    roster: Roster,
+    /// When this node got its first member.
+    met: Option<Time>,
+    /// When it last asked for pages of members.
+    paged: Option<Time>,
+    /// The member that foca probed last, until it is heard from.
+    probed: Option<Peer>,
+    /// How many neighbours were pinged without foca.
+    pings_count: usize,
+    /// The limit of members was reported.
+    is_full: bool,
+    has_learned_seeds: bool,
     announce_after: Duration,
     /// When a peer was asked for all members.
     listed: Time,
@@ -87,7 +96,13 @@ impl Membership {
             foca: Foca::new(identity, config.swim(), rng, PostcardCodec),
             runtime: AccumulatingRuntime::new(),
             own,
-            members: BTreeMap::new(),
+            roster: Roster::default(),
+            met: None,
+            paged: None,
+            probed: None,
+            pings_count: 0,
+            is_full: false,
+            has_learned_seeds: false,
             announce_after: config.announce_period,
             listed: Time::ZERO,
             list_after: LIST_FIRST,
@@ -102,17 +117,18 @@ impl Membership {
 
     /// Members without this node, by node id; at most [`Config::members_max`].
     pub(crate) fn others(&self) -> &BTreeMap<NodeId, Member> {
-        &self.members
+        &self.roster.members
     }
 
     /// Peers learned at run time: they are looked for like the others, and at once by a node that is alone.
     pub(crate) fn learn(&mut self, learned: Vec<Address>, fx: &mut Fx<'_>) {
+        self.has_learned_seeds = true;
         let wanted = fx.config.seeds.iter().cloned();
         let wanted = wanted.chain(learned.into_iter().take(LEARNED_SEEDS_MAX));
         let known = std::mem::take(&mut self.seeds);
         self.seeds =
             wanted.map(|seed| (seed.clone(), known.get(&seed).copied().flatten())).collect();
-        if self.members.is_empty() {
+        if self.roster.members.is_empty() {
             self.look(fx);
             self.drain(fx);
         }
@@ -122,7 +138,8 @@ impl Membership {
     /// seeds of its own it would consider itself alone until that member is declared down.
     pub(crate) fn connected(&mut self, peer: Peer, addr: Address, fx: &mut Fx<'_>) {
         self.open.insert(peer, addr.clone());
-        if !self.is_member(&peer) && self.members.values().any(|member| member.addr == addr) {
+        if !self.is_member(&peer) && self.roster.members.values().any(|member| member.addr == addr)
+        {
             self.announce_to(peer, addr);
             self.drain(fx);
         }
@@ -163,7 +180,7 @@ impl Membership {
 
     /// Asks one peer for all members, now and then.
     fn ask_for_all(&mut self, fx: &mut Fx<'_>) {
-        let count = u32::try_from(self.members.len()).unwrap_or(u32::MAX);
+        let count = u32::try_from(self.roster.members.len()).unwrap_or(u32::MAX);
         let longest = LIST_EACH.saturating_mul(count).max(LIST_PAUSE);
         if fx.now.since(self.listed) < self.list_after.min(longest) {
             return;
@@ -178,13 +195,7 @@ impl Membership {
 
     /// Whether a seed was missing.
     fn look(&mut self, fx: &mut Fx<'_>) -> bool {
-        let own = self.own;
-        let is_missing = |(seed, answered): &(&Address, &Option<Peer>)| {
-            // Who moved to this address meanwhile is found when the one we know is down.
-            let is_here = answered.is_some_and(|peer| peer == own || self.is_member(&peer));
-            **seed != fx.config.addr && !is_here
-        };
-        let missing = self.seeds.iter().filter(is_missing);
+        let missing = self.missing_seeds(fx);
         let mut missing: Vec<_> = missing.map(|(seed, by)| (seed.clone(), *by)).collect();
         let is_complete = missing.is_empty();
         for _ in 0..SEEDS_AT_ONCE.min(missing.len()) {
@@ -206,7 +217,7 @@ impl Membership {
 
     /// Whether this very run of a node is alive.
     pub(crate) fn is_member(&self, peer: &Peer) -> bool {
-        self.members.get(&peer.node).is_some_and(|member| member.peer == *peer)
+        self.roster.contains(peer)
     }
 
     /// One of foca's timers fired. Members that are `wanted` are probed even when all is calm. Returns
@@ -214,18 +225,25 @@ impl Membership {
     pub(crate) fn timer(
         &mut self,
         (timer, due): (&Timer<Identity>, Time),
-        wanted: impl Fn(&Peer) -> bool,
+        wanted: Option<impl Fn(&Peer) -> bool>,
         fx: &mut Fx<'_>,
     ) -> bool {
         self.note_lateness(due, fx);
         if self.is_refuted(timer) || self.is_excused(timer, fx) {
             return false;
         }
+        if wanted.is_none() && self.ping_neighbour(timer, fx) {
+            return false;
+        }
         if let Err(error) = self.foca.handle_timer(timer.clone(), &mut self.runtime) {
             tracing::debug!(%error, "membership timer");
         }
         if matches!(timer, Timer::ProbeRandomMember(_)) {
-            self.skip_probes(timer, wanted, fx.now);
+            self.skip_probes(
+                timer,
+                |peer| wanted.as_ref().is_some_and(|wanted| wanted(peer)),
+                fx.now,
+            );
         }
         self.drain(fx)
     }
@@ -239,13 +257,10 @@ impl Membership {
                 let claimed = format!("sender is {}", header.src.peer);
                 fx.fault(peer, Fault::malformed("membership packet", &claimed));
             }
-            // foca's own errors are everyday: a packet for an earlier life of ours, junk members.
             Ok(header) => {
                 self.unanswered.remove(&peer);
-                self.compare_lists(peer, &header.message, reader);
-                if let Err(error) = self.foca.handle_data(packet, &mut self.runtime) {
-                    tracing::debug!(from = %peer, %error, "membership packet");
-                }
+                self.probed.take_if(|probed| *probed == peer);
+                self.take_packet(peer, packet, (&header.message, reader), fx);
             }
         }
         self.drain(fx)
@@ -257,25 +272,59 @@ impl Membership {
             if without_news(&packet) == Some(foca::Message::Gossip) {
                 continue;
             }
-            debug_assert!(packet.len() <= SWIM_PACKET_BYTES_MAX);
-            let frame = Frame::new(Body::Swim(packet));
-            let (to, at) = (to.peer, Some(to.addr));
-            fx.out.push(Output::Send { to, at, frame, class: Class::Member });
+            let (to, packet) = self.over_open_link(&packet, fx).unwrap_or((to, packet));
+            send(to, packet, fx);
         }
         while let Some((after, timer)) = self.runtime.to_schedule() {
             fx.arm(after, Due::Swim(timer, fx.now.plus(after)));
         }
-        let mut changed = false;
-        while self.runtime.to_notify().is_some() {
-            changed = true;
+        while let Some(notification) = self.runtime.to_notify() {
+            self.notified(notification, fx);
         }
-        let changed = changed && self.refresh(fx.config.members_max);
+        let changed = !self.roster.changed.is_empty();
         if changed && !self.spreading {
             self.spreading = true;
-            let after = fx.jitter(NEWS_AFTER, 1);
+            let after = fx.jitter(fx.config.swim_news_delay, 1);
             fx.arm(after, Due::SwimNews);
         }
         changed
+    }
+
+    fn notified(&mut self, notification: OwnedNotification<Identity>, fx: &mut Fx<'_>) {
+        let (own, members_max) = (self.own.node, fx.config.members_max);
+        match notification {
+            OwnedNotification::MemberUp(identity) => {
+                self.met.get_or_insert(fx.now);
+                let is_full = !self.roster.up(identity, own, members_max);
+                if is_full && !std::mem::replace(&mut self.is_full, true) {
+                    fx.out.push(Output::Alarm(Alarm::MemberLimit { members_max }));
+                }
+            }
+            OwnedNotification::MemberDown(Identity { peer, .. }) => {
+                self.roster.down(peer, own);
+                self.unanswered.remove(&peer);
+                self.unlisted.remove(&peer);
+            }
+            OwnedNotification::Rename(_, identity) => self.roster.renamed(&identity),
+            _ => {}
+        }
+    }
+
+    /// Readdresses gossip to a member with a link. foca picks any, and in a large fleet with churn every update
+    /// would cost each node several TLS handshakes.
+    fn over_open_link(&self, mut packet: &[u8], fx: &mut Fx<'_>) -> Option<(Identity, Bytes)> {
+        let header: foca::Header<Identity> = (self.roster.members.len() > LARGE_FLEET)
+            .then(|| PostcardCodec.decode_header(&mut packet).ok())??;
+        if header.message != foca::Message::Gossip {
+            return None;
+        }
+        let linked: Vec<Peer> = self
+            .open()
+            .filter(|peer| self.is_member(peer) && !self.unanswered.contains_key(peer))
+            .collect();
+        let dst = self.roster.identity(linked.get(fx.pick(linked.len()))?)?;
+        let packet = encode(&foca::Header { dst: dst.clone(), ..header }, packet)?;
+        (packet.len() <= SWIM_PACKET_BYTES_MAX).then_some((dst, packet))
     }
 
     /// Members changed: tells some of them at once. foca alone would wait for its period, and a
@@ -288,31 +337,46 @@ impl Membership {
         self.drain(fx);
     }
 
-    /// Rebuilds the member list: O(n), only when foca reports a change.
-    fn refresh(&mut self, members_max: usize) -> bool {
-        let mut latest: BTreeMap<NodeId, Member> = BTreeMap::new();
-        for Identity { peer, addr, .. } in self.foca.iter_members().map(foca::Member::id) {
-            // A node that started again is known twice until its earlier run is down.
-            let newest = latest.get(&peer.node).is_none_or(|known| known.peer.boot < peer.boot);
-            if peer.node != self.own.node && newest {
-                latest.insert(peer.node, Member { peer: *peer, addr: addr.clone() });
-            }
-        }
-        let members: BTreeMap<_, _> = latest.into_iter().take(members_max).collect();
-        let changed = members != self.members;
-        self.members = members;
-        changed
-    }
-
     /// Members that call themselves what this node is called, and began before it: its earlier
     /// runs, as long as nobody noticed that they ended, or the directory that this one is a copy of.
     pub(crate) fn twins(&self) -> impl Iterator<Item = Member> {
-        let own = self.own;
-        let twin = move |peer: &Peer| peer.node == own.node && peer.boot < own.boot;
-        let members = self.foca.iter_members().map(foca::Member::id);
-        members
-            .filter(move |id| twin(&id.peer))
-            .map(|id| Member { peer: id.peer, addr: id.addr.clone() })
+        self.roster
+            .spare
+            .range(Peer { boot: 0, ..self.own }..self.own)
+            .map(|(_, twin)| twin.clone())
+    }
+
+    /// The nodes that have joined, restarted or gone down since the last call.
+    pub(crate) fn take_changed(&mut self) -> Vec<NodeId> {
+        std::mem::take(&mut self.roster.changed)
+    }
+
+    /// The peers to which a link stands.
+    pub(crate) fn open(&self) -> impl Iterator<Item = Peer> {
+        self.open.keys().copied()
+    }
+
+    pub(crate) fn is_open(&self, peer: &Peer) -> bool {
+        self.open.contains_key(peer)
+    }
+
+    /// Whether [`Membership::learn`] was called.
+    pub(crate) fn has_learned_seeds(&self) -> bool {
+        self.has_learned_seeds
+    }
+
+    /// Whether some seed is not a member.
+    pub(crate) fn misses_seeds(&self, fx: &Fx<'_>) -> bool {
+        self.missing_seeds(fx).next().is_some()
+    }
+
+    /// The seeds that are neither members nor this node, and who answered there last.
+    fn missing_seeds(&self, fx: &Fx<'_>) -> impl Iterator<Item = (&Address, &Option<Peer>)> {
+        self.seeds.iter().filter(|(seed, answered)| {
+            // Who moved to this address meanwhile is found when the one we know is down.
+            let is_here = answered.is_some_and(|peer| peer == self.own || self.is_member(&peer));
+            **seed != fx.config.addr && !is_here
+        })
     }
 }
 
@@ -324,6 +388,20 @@ pub(crate) fn ring(own: NodeId, members: &BTreeMap<NodeId, Member>) -> Vec<&Memb
         [after, before].into_iter().flatten().map(|(_, member)| member).collect();
     ring.dedup();
     ring
+}
+
+fn send(to: Identity, packet: Bytes, fx: &mut Fx<'_>) {
+    debug_assert!(packet.len() <= SWIM_PACKET_BYTES_MAX);
+    let frame = Frame::new(Body::Swim(packet));
+    fx.out.push(Output::Send { to: to.peer, at: Some(to.addr), frame, class: Class::Member });
+}
+
+/// A packet with this header, followed by `rest`.
+fn encode(header: &foca::Header<Identity>, rest: &[u8]) -> Option<Bytes> {
+    let mut packet = Vec::new();
+    PostcardCodec.encode_header(header, &mut packet).ok()?;
+    packet.extend(rest);
+    Some(packet.into())
 }
 
 /// The message of a packet that carries no news of members.

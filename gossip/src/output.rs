@@ -122,8 +122,10 @@ pub enum Write {
 /// A publish that succeeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Published {
-    /// The event's identity; for a retry, that of the first attempt.
+    /// Where the event is in the log; for a retry, where the first attempt is.
     pub dot: Dot,
+    /// See [`crate::Event::id`].
+    pub id: Dot,
     /// The level that was reached, as asked.
     pub level: Level,
     /// Whether an earlier attempt with the same idempotency key had already written it.
@@ -201,6 +203,18 @@ pub enum PublishError {
         /// Other nodes that were asked for.
         wanted: u8,
     },
+    /// An ephemeral node has found no host that takes the event. Nothing was written.
+    #[error("this agent is ephemeral, and {reason}")]
+    NoHost {
+        /// What happened last.
+        reason: String,
+    },
+    /// An ephemeral node has forwarded the event, and no host has confirmed it. The outcome is unknown.
+    #[error("the event was forwarded but not confirmed in time: {reason}")]
+    Unanswered {
+        /// What happened last.
+        reason: String,
+    },
     /// Another node uses this one's key. Nothing was written.
     #[error("this node is replacing its key: {copied}")]
     KeyRetired {
@@ -220,12 +234,15 @@ impl PublishError {
                  once another agent has them"
             }
             PublishError::QueueFull { .. } => "retry with the same idempotency key after a backoff",
-            PublishError::StreamLimit { .. } => "retire agents whose state is gone",
+            PublishError::StreamLimit { .. } => "run short-lived agents with --ephemeral",
             PublishError::LevelTooHigh { .. } => "request a lower durability level",
             PublishError::ContextAhead { .. } => {
                 "retry, or publish at the agent the cursor is from"
             }
-            PublishError::Timeout { .. } => {
+            PublishError::NoHost { .. } => {
+                "retry after a backoff, and check that a controller is running"
+            }
+            PublishError::Timeout { .. } | PublishError::Unanswered { .. } => {
                 "outcome unknown: retry at this agent with the same idempotency key"
             }
             PublishError::KeyRetired { .. } => "retry shortly",
@@ -307,6 +324,14 @@ pub enum Alarm {
         stream: Stream,
         /// [`crate::STREAMS_MAX`].
         streams_max: usize,
+    },
+    /// The fleet has more live nodes than a node tracks.
+    #[error(
+        "the limit of {members_max} members is reached; further nodes are missing from status and rollouts"
+    )]
+    MemberLimit {
+        /// [`crate::Config::members_max`].
+        members_max: usize,
     },
     /// A channel of a peer was refused: too many.
     #[error("channel `{channel}` refused: {channels_max} channels are known")]

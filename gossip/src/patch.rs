@@ -100,6 +100,8 @@ pub(crate) fn apply(base: &[u8], mut patch: &[u8], bytes_max: usize) -> Option<V
         new.extend_from_slice(copied);
         patch = rest;
     }
+    // A node keeps a patched status of every member.
+    new.shrink_to_fit();
     Some(new)
 }
 

@@ -35,6 +35,8 @@ struct Request {
     deadline: Time,
     level: Level,
     retry: bool,
+    /// The id of a forwarded event.
+    id: Option<Dot>,
     state: State,
 }
 
@@ -83,6 +85,29 @@ pub(crate) struct Publisher {
     armed: Option<Time>,
 }
 
+/// Checks an event against the limits, when so many publishes are `waiting`.
+pub(crate) fn admit(
+    event: &Event,
+    level: Level,
+    waiting: usize,
+    fx: &Fx<'_>,
+) -> Result<(), PublishError> {
+    if let Some((what, actual_bytes, bytes_max)) = event.oversize() {
+        return Err(PublishError::TooLarge { what, actual_bytes, bytes_max });
+    }
+    if event.topic.is_empty() {
+        return Err(PublishError::EmptyTopic);
+    }
+    let (count_max, waiting_max) = (fx.config.replicas_max, fx.config.publish_waiting_max);
+    match level {
+        Level::Replicated { count } if count > count_max => {
+            Err(PublishError::LevelTooHigh { actual: count, count_max })
+        }
+        _ if waiting >= waiting_max => Err(PublishError::QueueFull { waiting, waiting_max }),
+        _ => Ok(()),
+    }
+}
+
 impl Publisher {
     /// `before` is the last event that an earlier run wrote, `context` what is known where that is.
     pub(crate) fn new(stream: Stream, before: Option<Dot>, context: VersionVector) -> Publisher {
@@ -118,11 +143,12 @@ impl Publisher {
             return;
         }
         let deadline = fx.now.plus(timeout.min(fx.config.publish_timeout_max));
-        let key = event.idempotency;
+        let (key, id) = (event.idempotency, event.forwarded_id());
         // A retry gets the first event, and writes nothing.
-        if let Some(dot) = key.and_then(|key| log.published(&key)) {
+        let first = key.and_then(|key| log.published(&key));
+        if let Some(dot) = first.or_else(|| self.stored_elsewhere(&event, level, log)) {
             let state = State::Confirming(dot, confirmed(&dot));
-            self.requests.insert(request, Request { deadline, level, retry: true, state });
+            self.requests.insert(request, Request { deadline, level, retry: true, id, state });
             self.settle(request, fx);
         } else if let Some(on_the_way) = key.and_then(|key| self.keys.get(&key).copied()) {
             let state = match on_the_way {
@@ -138,7 +164,7 @@ impl Publisher {
                     State::Queued
                 }
             };
-            self.requests.insert(request, Request { deadline, level, retry: true, state });
+            self.requests.insert(request, Request { deadline, level, retry: true, id, state });
         } else {
             if let Err(error) = self.check_room(log, staged, fx) {
                 fx.out.push(Output::Published { request, result: Err(error) });
@@ -153,7 +179,7 @@ impl Publisher {
             }
             self.waiting.push(Waiting { event, context, trace, requests: vec![request] });
             let state = State::Queued;
-            self.requests.insert(request, Request { deadline, level, retry: false, state });
+            self.requests.insert(request, Request { deadline, level, retry: false, id, state });
         }
         if self.requests.contains_key(&request) {
             self.deadlines.insert((deadline, request));
@@ -161,26 +187,20 @@ impl Publisher {
         }
     }
 
+    /// Another host's copy of a forwarded event that is retried after a failover. The next batch depends on it,
+    /// which keeps the order of its publisher. Only own events are confirmed by peers, so other levels write a copy.
+    fn stored_elsewhere(&mut self, event: &Event, level: Level, log: &Log) -> Option<Dot> {
+        let key =
+            (level == Level::Local && event.has_derived_key()).then(|| event.scoped_key())??;
+        let dot = log.first_copy(&key).filter(|dot| dot.stream.life.epoch >= log.vector.floor())?;
+        self.owed.advance(dot.stream, dot.seq);
+        Some(dot)
+    }
+
     fn check(&self, event: &Event, level: Level, fx: &Fx<'_>) -> Result<(), PublishError> {
-        if let Some(copied) = &self.retired {
-            return Err(PublishError::KeyRetired { copied: copied.clone() });
-        }
-        if let Some((what, actual_bytes, bytes_max)) = event.oversize() {
-            return Err(PublishError::TooLarge { what, actual_bytes, bytes_max });
-        }
-        if event.topic.is_empty() {
-            return Err(PublishError::EmptyTopic);
-        }
-        match level {
-            Level::Replicated { count } if count > fx.config.replicas_max => {
-                let count_max = fx.config.replicas_max;
-                Err(PublishError::LevelTooHigh { actual: count, count_max })
-            }
-            _ if self.requests.len() >= fx.config.publish_waiting_max => {
-                let waiting_max = fx.config.publish_waiting_max;
-                Err(PublishError::QueueFull { waiting: self.requests.len(), waiting_max })
-            }
-            _ => Ok(()),
+        match &self.retired {
+            Some(copied) => Err(PublishError::KeyRetired { copied: copied.clone() }),
+            None => admit(event, level, self.requests.len(), fx),
         }
     }
 
@@ -427,6 +447,7 @@ impl Publisher {
         let Some(request) = self.requests.get(&id) else { return };
         let State::Confirming(dot, nodes) = &request.state else { return };
         let (dot, level, retry) = (*dot, request.level, request.retry);
+        let published = Published { dot, id: request.id.unwrap_or(dot), level, retry };
         // Forgotten meanwhile: it is nowhere, and a retry writes it again.
         if dot.stream.life.epoch < self.context.floor() {
             return;
@@ -437,8 +458,7 @@ impl Publisher {
         };
         if reached {
             self.remove(id);
-            let result = Ok(Published { dot, level, retry });
-            fx.out.push(Output::Published { request: id, result });
+            fx.out.push(Output::Published { request: id, result: Ok(published) });
         }
     }
 
@@ -554,6 +574,7 @@ mod tests {
                         key: None,
                         idempotency: None,
                         time_ms: 0,
+                        routing: Default::default(),
                     };
                     7
                 ],
@@ -584,6 +605,7 @@ mod tests {
             digest: Default::default(),
             bytes: 1,
             topics: Vec::new(),
+            channels: Vec::new(),
             keys: Vec::new(),
             idempotency: Vec::new(),
         };

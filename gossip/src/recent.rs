@@ -17,6 +17,14 @@ const BYTES_MAX: usize = 256 * 1024;
 /// Longer content is fetched whole.
 const ONE_BYTES_MAX: usize = 48 * 1024;
 
+/// Most bytes of patches that travel with an announcement. Every node gets them, whatever its channels are.
+const DELTA_BYTES_MAX: usize = 4 * 1024;
+/// Most bundles whose patches are kept until they are needed.
+const DELTAS_MAX: usize = 8;
+
+/// The digest of some content, that of its base, and the patch.
+type Part = (Digest, Digest, Bytes);
+
 /// What is remembered.
 #[derive(Debug, Default)]
 pub(crate) struct Recent {
@@ -29,6 +37,8 @@ pub(crate) struct Recent {
     last: Option<(Digest, Vec<BlobRef>)>,
     /// By content that is lacking, what it may be made from.
     bases: BTreeMap<Digest, Digest>,
+    /// The patches that accompany the newest bundles. Nobody has verified those from peers.
+    deltas: VecDeque<(Digest, Vec<Part>)>,
 }
 
 impl Recent {
@@ -74,6 +84,43 @@ impl Recent {
         self.made.retain(|digest, _| self.contents.contains_key(digest));
     }
 
+    /// A bundle was published here: prepares the patches for its announcement, if they are small.
+    pub(crate) fn published(&mut self, bundle: Digest, blobs: &[BlobRef]) {
+        let envelope = self.base(&bundle, true).map(|base| (bundle, base));
+        self.opened(bundle, blobs);
+        // Each part costs two digests, so many would not fit anyway.
+        if parts_bytes(self.bases.len(), 0) > DELTA_BYTES_MAX {
+            return;
+        }
+        let pairs = envelope.into_iter().chain(self.bases.clone());
+        let parts =
+            pairs.filter_map(|(digest, base)| Some((digest, base, self.patch(&base, &digest)?)));
+        let parts = parts.collect();
+        self.offered(bundle, parts);
+    }
+
+    /// Keeps the patches of a bundle that is about to be announced.
+    pub(crate) fn offered(&mut self, bundle: Digest, parts: Vec<Part>) {
+        let bytes = parts_bytes(parts.len(), parts.iter().map(|(.., patch)| patch.len()).sum());
+        if !parts.is_empty() && bytes <= DELTA_BYTES_MAX && self.delta(&bundle).is_none() {
+            self.deltas.truncate(DELTAS_MAX - 1);
+            self.deltas.push_front((bundle, parts));
+        }
+    }
+
+    /// The patches to send ahead of a bundle's head.
+    pub(crate) fn delta(&self, bundle: &Digest) -> Option<&[Part]> {
+        self.deltas.iter().find(|(known, _)| known == bundle).map(|(_, parts)| &parts[..])
+    }
+
+    /// Applies the patch that was offered for some content of a bundle, once. The caller verifies the result.
+    pub(crate) fn take_offered(&mut self, bundle: &Digest, blob: BlobRef) -> Option<Bytes> {
+        let (_, parts) = self.deltas.iter_mut().find(|(known, _)| known == bundle)?;
+        let (_, base, patch) =
+            parts.remove(parts.iter().position(|(digest, ..)| *digest == blob.digest)?);
+        self.apply(&base, &patch, blob.length_bytes)
+    }
+
     /// What content that is lacking may be made from, if that is here.
     pub(crate) fn base(&self, lacking: &Digest, is_envelope: bool) -> Option<Digest> {
         let last = self.last.as_ref().map(|(envelope, _)| envelope);
@@ -116,6 +163,10 @@ impl Recent {
     pub(crate) fn get(&self, digest: &Digest) -> Option<&Bytes> {
         self.contents.get(digest)
     }
+}
+
+fn parts_bytes(count: usize, patch_bytes: usize) -> usize {
+    count * 2 * size_of::<Digest>() + patch_bytes
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::present::JoinState;
 use cairn_merkle::Digest;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
@@ -18,7 +19,7 @@ use crate::id::{Dot, NodeId, Peer, Stream};
 use crate::input::Input;
 use crate::lives::Lives;
 use crate::log::Located;
-use crate::membership::Member;
+use crate::member::Member;
 use crate::notice::{Epoch, Notice};
 use crate::output::Output;
 use crate::recovered::Recovered;
@@ -119,9 +120,30 @@ impl Replica {
         members
     }
 
+    /// Another node, if it is alive.
+    pub fn member(&self, node: &NodeId) -> Option<&Member> {
+        self.core.membership.others().get(node)
+    }
+
+    /// How often a node's membership or status has changed, and which nodes changed after the first `since`
+    /// times. `None` if that is too long ago.
+    pub fn changes(&self, since: u64) -> (u64, Option<impl Iterator<Item = &NodeId>>) {
+        self.core.statuses.table.changes(since)
+    }
+
+    /// Since when a node is missing, if it is among [`Replica::down`].
+    pub fn down_since(&self, node: &NodeId) -> Option<Down> {
+        self.core.statuses.table.down_since(node)
+    }
+
     /// The number of members beside this node. O(1).
     pub fn others_count(&self) -> usize {
         self.core.membership.others().len()
+    }
+
+    /// The ids of the other members.
+    pub fn others(&self) -> impl Iterator<Item = NodeId> {
+        self.core.membership.others().keys().copied()
     }
 
     /// What a node said about itself last, as far as it reached this node.
@@ -132,7 +154,7 @@ impl Replica {
     /// What nodes said last that are missing, and since when they are down, also those that only others
     /// knew. A node that stays away for [`DOWN_KEPT`](crate::status::DOWN_KEPT) is forgotten.
     pub fn down(&self) -> Vec<(&NodeStatus, Down)> {
-        self.core.statuses.down().collect()
+        self.core.statuses.table.down().collect()
     }
 
     /// The peers we keep connections to, and whether each connection stands.
@@ -207,10 +229,14 @@ impl Replica {
         self.core.bundles.head_of(digest)
     }
 
-    /// Every event delivered here under this key, in this node's order: the first one won, the
-    /// others were suppressed. A consumer whose cursor holds any of them has seen the key.
-    pub fn key_dots(&self, key: &EventKey) -> &[Dot] {
-        self.core.log.key_dots(key)
+    /// Whether an event with this [scoped key](crate::Event::scoped_key) was delivered here.
+    pub fn knows_key(&self, key: &EventKey) -> bool {
+        self.core.log.knows_key(key)
+    }
+
+    /// The event that won such a key here, while it is in the log. Later copies were suppressed.
+    pub fn first_copy(&self, key: &EventKey) -> Option<Dot> {
+        self.core.log.first_copy(key)
     }
 
     /// Where the batch that holds this event stands in this node's log; `None` when it is not
@@ -261,9 +287,25 @@ impl Replica {
         own.map(|(place, _, count)| (place, count))
     }
 
-    /// Whether a peer told since the start which events there are, or nobody was there to tell it.
+    /// Whether this node knows which events the fleet has: a peer has told it, or it has none to ask.
     pub fn has_compared(&self) -> bool {
-        self.core.has_compared
+        self.core.present.is_known()
+    }
+
+    /// Whether this node has the events and the records that the fleet had when it started. Until then, what it does
+    /// not know may exist all the same.
+    pub fn is_synchronized(&self) -> bool {
+        let present = &self.core.present;
+        present.state(self.vector()) == JoinState::Current
+            && (present.has_records || self.others_count() == 0)
+    }
+
+    /// The events that the fleet is known to have, whether or not they have arrived here.
+    pub fn present(&self) -> VersionVector {
+        let mut present = self.vector().clone();
+        present.join(&self.ahead());
+        present.join(self.core.present.awaited());
+        present
     }
 
     /// Counters and gauges.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::element::Element;
+use crate::element::{Element, appended, is_default};
 use crate::id::NodeId;
 use crate::time::Time;
 
@@ -22,6 +22,9 @@ pub const STATUSES_MAX: usize = 32;
 /// hour, is a guess between an outage and a list of ghosts.
 pub const DOWN_KEPT: Duration = Duration::from_secs(3_600);
 
+/// The same for an ephemeral node, which is not expected back.
+pub const EPHEMERAL_DOWN_KEPT: Duration = Duration::from_secs(60);
+
 /// What a node said about itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeStatus {
@@ -33,6 +36,9 @@ pub struct NodeStatus {
     pub seq: u64,
     /// Opaque; at most [`STATUS_BYTES_MAX`].
     pub bytes: Bytes,
+    /// See [`crate::Config::is_ephemeral`]. Releases before 0.5 drop it.
+    #[serde(deserialize_with = "appended", skip_serializing_if = "is_default")]
+    pub is_ephemeral: bool,
 }
 
 impl Element for NodeStatus {

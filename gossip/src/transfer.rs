@@ -19,7 +19,7 @@ use crate::frame::{Body, CHUNK_BYTES_MAX};
 use crate::fx::{Done, Due, Fx};
 use crate::head::BlobRef;
 use crate::id::Peer;
-use crate::membership::Member;
+use crate::member::Member;
 use crate::output::{Class, Output, Write};
 use crate::recent::Recent;
 use crate::referral::Recipients;
@@ -143,6 +143,9 @@ impl Transfer {
         if self.fetches.contains_key(&blob.digest) || !self.has_room(fx) {
             return true;
         }
+        if self.take_offered(bundle.named.digest, blob, envelope, fx) {
+            return true;
+        }
         let Some(source) = self.source(bundle, &blob.digest, fx) else {
             bundle.starved = true;
             // Served wrongly by some, not at all by the rest: said once.
@@ -168,6 +171,31 @@ impl Transfer {
         let whole = fetch.is_whole();
         self.fetches.insert(blob.digest, fetch);
         debug_assert!(!whole || blob.length_bytes == 0, "only nothing is whole at once");
+        true
+    }
+
+    /// Makes content from a patch that came with its announcement. Relays cannot verify a patch, so nobody is
+    /// blamed for a wrong one: the content is then fetched as usual.
+    fn take_offered(
+        &mut self,
+        bundle: Digest,
+        blob: BlobRef,
+        envelope: bool,
+        fx: &mut Fx<'_>,
+    ) -> bool {
+        let digest = blob.digest;
+        match self.recent.take_offered(&bundle, blob) {
+            Some(bytes) if envelope => {
+                self.opening.insert(digest, (bytes.clone(), BTreeSet::new()));
+                fx.out.push(Output::OpenEnvelope { digest, bytes });
+            }
+            Some(bytes) if Digest::of(&bytes) == digest => {
+                self.recent.keep(digest, &bytes);
+                self.serve(digest, &bytes, fx);
+                fx.persist(vec![Write::Blob { digest, bytes }], Done::Blob(digest));
+            }
+            _ => return false,
+        }
         true
     }
 
@@ -294,7 +322,7 @@ impl Transfer {
         }
     }
 
-    /// Content was not what it should be. Whoever served it alone is at fault; when several did,
+    /// Content was not what it should be. Whoever served it alone is at fault; otherwise
     /// it is fetched again from one.
     fn blame(
         &mut self,
@@ -306,7 +334,7 @@ impl Transfer {
     ) {
         // Nobody else is told the same.
         self.recent.unmade(&digest);
-        if contributed.len() > 1 {
+        if contributed.len() != 1 {
             self.single.insert(digest);
             return;
         }

@@ -11,7 +11,8 @@ use std::time::Duration;
 use crate::address::Address;
 use crate::fx::{Due, Fx};
 use crate::id::{NodeId, Peer};
-use crate::membership::{Member, ring};
+use crate::member::Member;
+use crate::membership::ring;
 use crate::output::Output;
 use crate::time::Time;
 
@@ -56,7 +57,11 @@ impl View {
         let stays = |peer: &Peer, link: &Link| {
             members.get(&peer.node).is_some_and(|m| m.peer == *peer && m.addr == link.addr)
         };
-        self.round_trips.retain(|peer, _| members.get(&peer.node).is_some_and(|m| m.peer == *peer));
+        // Not at every change: in an autoscaled fleet there is one a second.
+        if self.round_trips.len() > members.len() {
+            self.round_trips
+                .retain(|peer, _| members.get(&peer.node).is_some_and(|m| m.peer == *peer));
+        }
         let gone: Vec<_> =
             self.peers.iter().filter(|(p, link)| !stays(p, link)).map(|(p, _)| *p).collect();
         for peer in gone {
@@ -101,12 +106,12 @@ impl View {
         }
         let (here, farthest) = self.too_far(own, members)?;
         let member = |peer: &Peer| members.get(&peer.node).filter(|member| member.peer == *peer);
-        let others = self.round_trips.iter().filter(|(peer, _)| !self.peers.contains_key(peer));
+        let others = self
+            .round_trips
+            .iter()
+            .filter(|(peer, there)| **there < here / 2 && !self.peers.contains_key(peer));
         let others = others.filter_map(|(peer, there)| Some((member(peer)?, *there)));
-        let (near, there) = others.min_by_key(|(_, there)| *there)?;
-        if here / 2 <= there {
-            return None;
-        }
+        let (near, _) = others.min_by_key(|(_, there)| *there)?;
         self.nearer_at = fx.now;
         self.drop_peer(farthest, fx);
         self.add(near, fx)

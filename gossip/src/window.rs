@@ -167,6 +167,7 @@ mod tests {
             key: None,
             idempotency: None,
             time_ms: 0,
+            routing: Default::default(),
         };
         let batch = Batch {
             stream: stream(n),

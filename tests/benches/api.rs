@@ -13,6 +13,7 @@ use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
 use cairn_ruleset::layout::MADE_FOR_AT;
+use cairn_tests::cpu::cpu_nanos;
 use cairn_tests::fleet::example;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -107,17 +108,6 @@ fn median(all: &mut [f64]) -> Option<f64> {
     all.get(all.len() / 2).copied()
 }
 
-/// Nanoseconds of processor that all threads of a process have had.
-fn processor(id: u32) -> Result<f64> {
-    let mut sum = 0.0;
-    for task in std::fs::read_dir(format!("/proc/{id}/task"))? {
-        // A thread may have ended since.
-        let Ok(text) = std::fs::read_to_string(task?.path().join("schedstat")) else { continue };
-        sum += text.split(' ').next().context("an empty schedstat")?.parse::<f64>()?;
-    }
-    Ok(sum)
-}
-
 impl Agent {
     fn start(binary: &Path) -> Result<Agent> {
         let home = tempfile::tempdir()?;
@@ -149,12 +139,12 @@ impl Agent {
         let (id, http, frames) = (self.dev.id(), &mut self.http, &mut self.frames);
         let mut seed = round * EVALUATIONS;
         let mut measure = |count: usize, ask: &mut dyn FnMut(usize) -> Result<()>| -> Result<f64> {
-            let before = processor(id)?;
+            let before = cpu_nanos(id)?;
             for _ in 0..EVALUATIONS / count {
                 ask(seed)?;
                 seed += count;
             }
-            Ok((processor(id)? - before) / EVALUATIONS as f64)
+            Ok((cpu_nanos(id)? - before) / EVALUATIONS as f64)
         };
         let socket = match frames {
             Some(frames) => Some(measure(BATCH, &mut |seed| frames.ask(seed))?),

@@ -73,6 +73,7 @@ async fn start(directory: &Path, trust: &Keyring, peers: &[AgentHandle]) -> Resu
 
 fn event() -> PublishEvent {
     PublishEvent {
+        channel: None,
         topic: "spawn".to_owned(),
         payload: Bytes::from(vec![b'7'; PAYLOAD_BYTES]),
         key: None,

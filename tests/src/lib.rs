@@ -14,6 +14,7 @@ pub mod agent;
 pub mod catalog;
 pub mod chaos;
 pub mod consumer;
+pub mod cpu;
 pub mod etcd;
 pub mod fleet;
 pub mod http;

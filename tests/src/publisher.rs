@@ -150,6 +150,7 @@ impl Lane {
             node: self.plan.node,
             attempt: self.attempt(number),
             dot,
+            id: dot,
             payload: payload_hash(payload),
             topic: TOPIC.to_owned(),
             key: None,

@@ -16,22 +16,25 @@ const RIVALS_SECTIONS: [&str; 3] = ["decide", "compile", SIM];
 const SPREAD: &str = "spread";
 
 /// Bench target and package.
-const BENCHES: [(&str, &str); 8] = [
+const BENCHES: [(&str, &str); 9] = [
     ("trie", "cairn-merkle"),
     ("eval", "cairn-sdk"),
     ("follow", "cairn-sdk"),
     ("lookup", "cairn-sdk"),
     ("api", "cairn-tests"),
+    ("events", "cairn-tests"),
     ("fleet", "cairn-tests"),
     ("catching_up", "cairn-tests"),
     ("large", "cairn-tests"),
 ];
 
 /// Name and xtask command of the runs that take minutes or more, and so run only by name.
-const LONG_RUNS: [(&str, &str); 4] = [
+const LONG_RUNS: [(&str, &str); 6] = [
     ("seeds", "sim --seeds 0..2000"),
     ("regions", "sim --spread"),
     ("month", "sim --seeds 1..2 --days 30"),
+    ("elastic", "sim --elastic"),
+    ("rollout", "sim --rollout"),
     ("agree", "agree --programs 20000"),
 ];
 
@@ -56,7 +59,11 @@ pub(crate) fn bench(names: &[String]) -> Result<(), String> {
     let is_named = |name: &str| names.iter().any(|wanted| wanted == name);
     for (name, package) in BENCHES {
         if names.is_empty() || is_named(name) {
-            record(name, cargo().args(["bench", "--locked", "-p", package, "--bench", name]))?;
+            let mut bench = cargo();
+            if name == "events" {
+                bench.env("CAIRN_NATS", tools::nats()?);
+            }
+            record(name, bench.args(["bench", "--locked", "-p", package, "--bench", name]))?;
         }
     }
     for (name, command) in LONG_RUNS {

@@ -11,16 +11,16 @@ use crate::history::{Happened, History, NodeIndex};
 pub fn check(history: &History, found: &mut Vec<Violation>) {
     let mut first: BTreeMap<(NodeIndex, u128), Dot> = BTreeMap::new();
     for entry in history.entries() {
-        let Happened::Published { node, attempt, dot, .. } = &entry.happened else {
+        let Happened::Published { node, attempt, id, .. } = &entry.happened else {
             continue;
         };
-        let known = *first.entry((*node, *attempt)).or_insert(*dot);
-        if known != *dot {
+        let known = *first.entry((*node, *attempt)).or_insert(*id);
+        if known != *id {
             found.push(Violation {
                 invariant: "I5",
                 at: entry.at,
                 message: format!(
-                    "node {node} answered attempt {attempt:032x} with {known} and then with {dot}"
+                    "node {node} answered attempt {attempt:032x} with {known} and then with {id}"
                 ),
             });
         }

@@ -21,6 +21,7 @@ pub mod i15_retries;
 pub mod i16_no_crash;
 pub mod i17_merkle_diff;
 pub mod i18_same_trace;
+pub mod i19_no_silent_stall;
 pub mod i1_no_duplicate;
 pub mod i2_no_loss;
 pub mod i3_causal;
@@ -41,7 +42,7 @@ use crate::timeline::Timeline;
 /// A broken promise.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// Which promise: `I1` to `I18`, or `C1` to `C8`.
+    /// Which promise: `I1` to `I19`, or `C1` to `C8`.
     pub invariant: &'static str,
     /// When it was broken, or when that was noticed.
     pub at: Time,
@@ -82,6 +83,7 @@ pub fn check(history: &History) -> Vec<Violation> {
     i13_memory::check(history, &mut found);
     i15_retries::check(history, &mut found);
     i16_no_crash::check(history, &mut found);
+    i19_no_silent_stall::check(history, &mut found);
     found
 }
 

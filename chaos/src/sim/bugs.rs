@@ -32,6 +32,8 @@ pub enum Bug {
     CausesAreLeftOut,
     LiePanics,
     UnseededChance,
+    ForwardWithoutKey,
+    PollsWaitForever,
 }
 
 /// How the simulation finds a bug.
@@ -74,7 +76,7 @@ const fn planted(
 }
 
 /// Every bug that can be put back. Those marked as real were in a release or in the tree.
-pub const BUGS: [Planted; 25] = [
+pub const BUGS: [Planted; 27] = [
     planted(
         Bug::DedupePerConnection,
         "dedupe_per_connection",
@@ -233,6 +235,20 @@ pub const BUGS: [Planted; 25] = [
         &["I3"],
         2,
     ),
+    planted(
+        Bug::ForwardWithoutKey,
+        "forward_without_key",
+        "an ephemeral node forwards a publish without its key, so a failover stores it twice",
+        &["I1", "I5"],
+        0,
+    ),
+    planted(
+        Bug::PollsWaitForever,
+        "polls_wait_forever",
+        "real: each poll restarts the wait for an event that was lost with its host",
+        &["I19"],
+        0,
+    ),
     planted(Bug::LiePanics, "lie_panics", "a forged frame ends the process", &["I16"], 4),
     Planted {
         shows: Shows::InASecondRun,
@@ -253,6 +269,7 @@ impl Bug {
             dedupe_per_connection: bug == Some(Bug::DedupePerConnection),
             seen_before_fsync: bug == Some(Bug::SeenBeforeFsync),
             accept_lower_generation: bug == Some(Bug::AcceptLowerGeneration),
+            forward_without_key: bug == Some(Bug::ForwardWithoutKey),
         }
     }
 
@@ -264,6 +281,7 @@ impl Bug {
             activate_before_verify: bug == Some(Bug::ActivateBeforeVerify),
             // Sessions would leave out what their node took twice.
             deliver_again: bug == Some(Bug::DedupePerConnection),
+            polls_wait_forever: bug == Some(Bug::PollsWaitForever),
         }
     }
 }

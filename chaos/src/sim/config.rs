@@ -10,7 +10,7 @@ use super::schedule::Fault;
 /// What to simulate. The seed decides everything else.
 #[derive(Clone, Debug)]
 pub struct SimConfig {
-    /// Nodes, 1 to 1,000.
+    /// Nodes, 1 to 10,000.
     pub nodes: u32,
     /// Virtual time with faults; up to [`SimConfig::settle_max`] follows without.
     pub duration: Duration,
@@ -18,6 +18,8 @@ pub struct SimConfig {
     pub settle_max: Duration,
     /// Days instead of minutes, and how long an epoch lasts then: see [`SimConfig::month`].
     pub epoch: Option<Duration>,
+    /// Whether all but the controllers are short-lived sidecars: see [`SimConfig::elastic`].
+    pub is_elastic: bool,
     /// Whether somebody leads, who signs epochs: without them nothing is ever forgotten.
     pub is_led: bool,
     /// Whether wall clocks jump.
@@ -38,6 +40,7 @@ impl Default for SimConfig {
             duration: Duration::from_secs(600),
             settle_max: Duration::from_secs(30),
             epoch: None,
+            is_elastic: false,
             is_led: true,
             clocks_jump: true,
             bug: None,
@@ -60,6 +63,21 @@ impl SimConfig {
             duration: Duration::from_secs(30 * DAY),
             settle_max: Duration::from_secs(3_600),
             epoch: Some(epoch),
+            ..SimConfig::default()
+        }
+    }
+
+    /// An autoscaled fleet of `nodes` on average. Three are controllers, which restart now and then. The others are
+    /// ephemeral, publish, and crash for good at a rate of 2,000 an hour. Probes, heartbeats and membership gossip are rarer
+    /// than in the agent, which shortens the run and keeps dead nodes in the views for longer.
+    #[must_use]
+    pub fn elastic(nodes: u32, duration: Duration) -> SimConfig {
+        SimConfig {
+            // A quarter of the addresses are vacant at any time.
+            nodes: nodes.max(8) * 4 / 3,
+            duration,
+            settle_max: Duration::from_secs(300),
+            is_elastic: true,
             ..SimConfig::default()
         }
     }
@@ -109,6 +127,8 @@ pub(crate) struct Faults {
     /// So many first nodes never lose theirs, and crash with all others only: an epoch ends when
     /// somebody remembers that it lasted long enough.
     pub(crate) steady: usize,
+    /// The nodes from this index on are ephemeral.
+    pub(crate) ephemeral_from: usize,
     /// How long a full disk stays full, and a machine without memory.
     pub(crate) short_for: Duration,
     pub(crate) publish_every: Duration,
@@ -162,6 +182,7 @@ impl Faults {
             away_max: Duration::ZERO,
             loses_disks: false,
             steady: 0,
+            ephemeral_from: usize::MAX,
             short_for: millis(chance, 1_000, 30_000),
             publish_every,
             because_percent: 30,
@@ -188,6 +209,9 @@ impl Faults {
             }
             2 => add(&[Fault::Rot, Fault::FullDisk, Fault::FailedSync, Fault::Starve]),
             _ => add(&[Fault::Flood, Fault::Lie, Fault::Clash, Fault::Forget]),
+        }
+        if chance.percent(30) {
+            faults.ephemeral_from = 3;
         }
         faults
     }
@@ -226,6 +250,7 @@ impl Faults {
             away_max: epoch * 7,
             loses_disks: true,
             steady: 3,
+            ephemeral_from: usize::MAX,
             short_for: seconds(30),
             publish_every: hours(6),
             because_percent: 3,
@@ -235,6 +260,29 @@ impl Faults {
             unread_percent: 0,
             view_max: 5,
             periods: Periods { membership: 100, pulse: 60, redial: 30 },
+        }
+    }
+
+    /// The faults of [`SimConfig::elastic`], for so many addresses.
+    pub(crate) fn elastic(nodes: u32) -> Faults {
+        let (minutes, replace) =
+            (|count: u64| Duration::from_secs(60 * count), Duration::from_millis(1_780));
+        Faults {
+            every: vec![
+                (Fault::Replace, replace),
+                (Fault::Crash, minutes(10)),
+                (Fault::CutLinks, minutes(1)),
+                (Fault::CutSession, minutes(1)),
+                (Fault::Look, minutes(5)),
+                (Fault::Lead, minutes(60)),
+            ],
+            down_for: replace * nodes / 4,
+            steady: 3,
+            ephemeral_from: 3,
+            publish_every: Duration::from_secs(20),
+            because_percent: 10,
+            periods: Periods { membership: 4, pulse: 4, redial: 4 },
+            ..Faults::regions()
         }
     }
 
@@ -255,6 +303,7 @@ impl Faults {
             away_max: Duration::ZERO,
             loses_disks: false,
             steady: 0,
+            ephemeral_from: usize::MAX,
             short_for: Duration::ZERO,
             publish_every: Duration::from_secs(DAY),
             because_percent: 0,

@@ -25,6 +25,10 @@ pub(crate) struct Consumer {
     done: VersionVector,
     ack_planned: bool,
     wake: u32,
+    /// Whether it ends each session after [`POLL`], until the faults are over.
+    polls: bool,
+    /// Whether this session has had no delivery.
+    is_empty: bool,
 }
 
 impl Consumer {
@@ -49,13 +53,20 @@ pub(crate) struct AckSent {
 
 /// How long a consumer waits for a session before it asks elsewhere.
 const PATIENCE: Duration = Duration::from_secs(12);
+/// The length of a long poll: shorter than any wait of a node.
+const POLL: Duration = Duration::from_secs(3);
 
 impl World {
     pub(super) fn add_consumers(&mut self) {
         let nodes = self.nodes.len();
         // A host that is replaced takes along what it was trusted with.
-        let trusting = if self.faults.loses_disks { 0 } else { nodes };
-        for index in 0..trusting + 2 {
+        let trusting = match (self.faults.loses_disks, self.config.is_elastic) {
+            (true, _) => 0,
+            (_, true) => self.faults.steady,
+            _ => nodes,
+        };
+        let has_poller = self.faults.loses_disks && self.config.epoch.is_none();
+        for index in 0..trusting + 2 + usize::from(has_poller) {
             let wanders = index >= trusting;
             // One looks only at some topics: the others count as delivered for it.
             let topics = match index {
@@ -73,6 +84,8 @@ impl World {
                 done: VersionVector::new(),
                 ack_planned: false,
                 wake: 0,
+                polls: index == trusting + 2,
+                is_empty: true,
             });
             let first = Duration::from_millis(self.chance.between(100, 3_000));
             self.wake_consumer_in(index, first);
@@ -88,6 +101,9 @@ impl World {
 
     /// Opens a session when there is none.
     pub(super) fn wake_consumer(&mut self, index: usize, wake: u32) {
+        if self.consumers[index].wake == wake && self.consumers[index].polls {
+            self.end_poll(index);
+        }
         let consumer = &self.consumers[index];
         if consumer.wake != wake || consumer.is_streaming() {
             return;
@@ -110,17 +126,51 @@ impl World {
         }
         consumer.opened = false;
         consumer.ack_planned = false;
+        consumer.is_empty = true;
+        let patience = if consumer.polls { POLL } else { PATIENCE };
         let presents = consumer.keeping == Keeping::WithEffect;
         let open = Input::Open {
             session,
             name: consumer.name.clone(),
             cursor: consumer.cursor.clone().filter(|_| presents),
             topics: consumer.topics.clone(),
+            channels: Vec::new(),
         };
         self.sessions.insert(session, index);
         self.trace.fold(self.now, 13, index as u64, session);
-        self.wake_consumer_in(index, PATIENCE);
+        self.wake_consumer_in(index, patience);
         self.handle(node, open);
+    }
+
+    fn end_poll(&mut self, index: usize) {
+        let consumer = &mut self.consumers[index];
+        consumer.polls = !self.calm;
+        let Some(session) = consumer.session.take() else { return };
+        let (node, is_empty) = (consumer.node, consumer.is_empty);
+        let agent = self.nodes[node].agent.as_ref();
+        let has_backlog = agent.is_some_and(|agent| !consumer.done.dominates(agent.delivered()));
+        if is_empty {
+            self.record(Happened::EmptyPage { consumer: index as u32, has_backlog });
+        }
+        self.sessions.remove(&session);
+        self.handle(node, Input::Close { session });
+    }
+
+    /// The polling consumer has received a last event from a host that is lost before it replicates it.
+    pub(super) fn strand_poller(&mut self, host: usize) {
+        let Some(index) = self.consumers.iter().position(|consumer| consumer.polls) else { return };
+        let Some(agent) = &self.nodes[host].agent else { return };
+        let (stream, consumer) = (agent.replica().stream(), &mut self.consumers[index]);
+        let seq = agent.delivered().get(&stream);
+        // It must have the host's earlier events, and the host must have begun its stream.
+        if seq > 0
+            && consumer.done.get(&stream) == seq
+            && agent.delivered().dominates(&consumer.done)
+        {
+            consumer.done.advance(stream, seq + 1);
+            consumer.cursor = Some(agent.replica().lives().cursor(&consumer.done));
+            self.lose_session(index);
+        }
     }
 
     pub(super) fn opened(&mut self, node: usize, session: SessionId, cursor: Cursor) {
@@ -155,6 +205,7 @@ impl World {
         };
         self.trace.say(self.now, || format!("session {session} of consumer {index}: {reason}"));
         if self.consumers[index].session == Some(session) {
+            self.record(Happened::SessionFailed { consumer: index as u32 });
             self.lose_session(index);
         }
     }
@@ -180,6 +231,7 @@ impl World {
         let Given { delivery, payload, topic, key } = given;
         consumer.done.advance(delivery.dot.stream, delivery.dot.seq);
         consumer.cursor = Some(delivery.cursor);
+        consumer.is_empty = false;
         let plan = !std::mem::replace(&mut consumer.ack_planned, true);
         self.last_progress = self.now;
         self.counts.delivered += 1;

@@ -90,6 +90,7 @@ pub(crate) struct Disk {
     envelopes: BTreeMap<Digest, Bytes>,
     blobs: BTreeMap<Digest, Bytes>,
     cursors: BTreeMap<String, Cursor>,
+    idle: BTreeMap<String, Duration>,
     activations: BTreeMap<String, Vec<ActivationRecord>>,
     in_flight: VecDeque<(Asked, Vec<Change>)>,
 }
@@ -229,6 +230,13 @@ impl Disk {
             Change::Agent(cairn_core::Write::Cursor { name, cursor }) => {
                 self.cursors.insert(name, cursor);
             }
+            Change::Agent(cairn_core::Write::Idle { name, idle }) => {
+                self.idle.insert(name, idle);
+            }
+            Change::Agent(cairn_core::Write::RemoveConsumer { name }) => {
+                self.cursors.remove(&name);
+                self.idle.remove(&name);
+            }
             Change::Agent(cairn_core::Write::Activations { channel, records }) => {
                 self.activations.insert(channel, records);
             }
@@ -300,6 +308,7 @@ impl Disk {
         cairn_core::Recovered {
             replica,
             cursors: self.cursors.clone(),
+            idle: self.idle.clone(),
             activations: self.activations.clone(),
         }
     }

@@ -29,6 +29,8 @@ impl World {
         let struck = match fault {
             Fault::CutLinks => self.cut_links(dice),
             Fault::Partition => self.partition(dice),
+            Fault::Crash if self.config.is_elastic => self.crash_controller(dice),
+            Fault::Replace if self.config.is_elastic => self.replace_sidecar(dice),
             Fault::Crash => self.crash_some(victim, dice),
             Fault::Replace => self.replace(victim),
             Fault::Snapshot => self.take_snapshot(victim),

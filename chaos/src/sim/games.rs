@@ -73,7 +73,7 @@ impl World {
     /// The machine failed, not the version: nothing is said of it, unless the channel has gone on.
     fn stage_again(&mut self, index: usize, channel: String, generation: u64, digest: Digest) {
         let node = &mut self.nodes[index];
-        let channels = node.agent.as_ref().map(|agent| agent.status().channels);
+        let channels = node.agent.as_ref().map(|agent| agent.channels());
         let candidates = channels.iter().flatten().filter_map(|known| known.candidate.as_ref());
         let wanted = (generation, digest);
         if !candidates.map(|one| (one.generation, one.digest)).any(|one| one == wanted) {

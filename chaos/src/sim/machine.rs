@@ -34,14 +34,16 @@ impl World {
     /// A disk is gone, and with it what only this host had. False when that must not be now: in the
     /// month hosts go whenever they like, because nothing else does.
     fn lose_disk(&mut self, index: usize) -> bool {
-        let is_month = self.config.epoch.is_some();
+        let is_month = self.config.epoch.is_some() || self.config.is_elastic;
         let is_bad_moment =
             self.network.is_split() || self.now.since(self.last_loss) < LOSSES_APART;
         if !self.nodes[index].is_up() || (is_bad_moment && !is_month) {
             return false;
         }
         self.last_loss = self.now;
+        self.strand_poller(index);
         self.crash(index);
+        self.end_game(index);
         self.record(Happened::Replaced { host: self.nodes[index].own.node });
         self.hosts += 1;
         true

@@ -20,6 +20,7 @@ mod consumer;
 pub mod control;
 mod coordinator;
 mod disk;
+mod ephemeral;
 mod fault;
 mod fleet;
 mod games;

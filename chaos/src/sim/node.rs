@@ -193,8 +193,17 @@ fn config(index: usize, count: usize, faults: &Faults, bug: Option<Bug>) -> cair
     gossip.seeds = seeds.filter(|seed| *seed != index).map(address).collect();
     gossip.active_view_max = faults.view_max;
     gossip.defects = Bug::in_gossip(bug);
-    if faults.regions {
-        return cairn_core::Config::new(gossip);
+    if index >= faults.ephemeral_from {
+        gossip = gossip.ephemeral();
+    }
+    if faults.regions && faults.ephemeral_from < count {
+        gossip.seeds =
+            (0..faults.ephemeral_from).filter(|seed| *seed != index).map(address).collect();
+        // These would be most of the work of a simulated day: every new node fetches the retained log, and every
+        // change is gossiped by itself.
+        gossip.log_events_max = 100;
+        gossip.swim_news_delay = Duration::from_secs(2);
+        gossip.pulse_after_change = Duration::from_secs(2);
     }
     let periods = faults.periods;
     gossip.probe_period *= periods.membership;
@@ -203,6 +212,9 @@ fn config(index: usize, count: usize, faults: &Faults, bug: Option<Bug>) -> cair
     gossip.swim_gossip_period *= periods.membership;
     gossip.pulse_period *= periods.pulse;
     gossip.redial_max *= periods.redial;
+    if faults.regions {
+        return cairn_core::Config::new(gossip);
+    }
     // No partition may make an event look lost. Only where disks are lost it may be, and then a run does
     // not last long enough for the usual patience.
     gossip.context_wait_max = match faults.loses_disks {
@@ -265,6 +277,7 @@ impl World {
             self.record(Happened::Switched { node: host, rule, order, off });
         }
         self.tell(index, cairn_gossip::Input::Start);
+        self.announce_hosts(index);
         // A life without an event leaves no trace.
         let soon = self.chance.around(Duration::from_secs(5));
         self.wake_publisher_in(index, soon);
@@ -307,5 +320,6 @@ impl World {
         self.hosts += 1;
         let key = node_key(self.seed, self.hosts);
         self.nodes[index].disk.retire_key(key);
+        self.end_game(index);
     }
 }

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use super::ephemeral::history_key;
 use bytes::Bytes;
 use cairn_gossip::{
     Cursor, Event, EventKey, Input, Level, Publish, PublishError, Published, Time, VersionVector,
@@ -44,6 +45,11 @@ pub(crate) struct Publisher {
 }
 
 impl Publisher {
+    /// Gives up the current event, unless it is a timer's.
+    pub(crate) fn abandon(&mut self) {
+        self.attempt.take_if(|attempt| attempt.event.key.is_none());
+    }
+
     pub(crate) fn is_idle(&self) -> bool {
         self.attempt.is_none() && self.keys.is_empty()
     }
@@ -101,8 +107,14 @@ impl World {
             let request = self.request();
             let payload = Bytes::from(self.chance.bytes(12_000));
             let time_ms = self.wall_ms(index);
-            let event =
-                Event { topic: "flood".to_owned(), payload, key: None, idempotency: None, time_ms };
+            let event = Event {
+                topic: "flood".to_owned(),
+                payload,
+                key: None,
+                idempotency: None,
+                time_ms,
+                routing: Default::default(),
+            };
             let publish = Publish {
                 request,
                 event,
@@ -126,7 +138,8 @@ impl World {
         }
         self.leave_late_keys(index);
         if self.publishers[index].attempt.is_none() {
-            if self.calm && self.publishers[index].keys.is_empty() {
+            let is_absent = self.is_ephemeral(index) && !self.nodes[index].is_up();
+            if (self.calm || is_absent) && self.publishers[index].keys.is_empty() {
                 return;
             }
             let attempt = self.new_attempt(index);
@@ -188,6 +201,7 @@ impl World {
                 key: key.map(timer),
                 idempotency: Some(id),
                 time_ms: self.wall_ms(index),
+                routing: Default::default(),
             },
             context,
             level,
@@ -246,6 +260,7 @@ impl World {
         let Some(index) = self.publishing.remove(&request) else {
             return;
         };
+        let is_forwarded = self.is_ephemeral(node);
         self.trace.say(self.now, || format!("publisher {index} at node {node}: {result:?}"));
         let publisher = &mut self.publishers[index];
         if publisher.request != request {
@@ -272,9 +287,10 @@ impl World {
             node: self.nodes[node].host,
             attempt: u128::from_le_bytes(attempt.id),
             dot: published.dot,
+            id: published.id,
             payload: hash_bytes(&attempt.event.payload),
             topic: attempt.event.topic.clone(),
-            key: attempt.event.key.clone(),
+            key: history_key(&attempt.event, is_forwarded),
             context: attempt.context.clone().unwrap_or_default().1,
         };
         self.last_progress = self.now;

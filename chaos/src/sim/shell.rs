@@ -5,6 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::ephemeral::history_key;
 use cairn_core::{Input, Output};
 use cairn_gossip::{Batch, Body, Class, Frame, Notice, Time, piece};
 
@@ -114,7 +115,7 @@ impl World {
                 let given = Given {
                     payload: hash_bytes(&event.payload),
                     topic: event.topic.clone(),
-                    key: event.key.clone(),
+                    key: history_key(event, event.routing.is_forwarded),
                     delivery,
                 };
                 // Fixed, so that deliveries of one session keep their order.

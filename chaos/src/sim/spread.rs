@@ -198,7 +198,14 @@ impl World {
     fn publish_one(&mut self, node: usize, payload_bytes: usize) {
         let payload = self.chance.bytes(payload_bytes).into();
         let (topic, time_ms) = ("spawn".to_owned(), self.wall_ms(node));
-        let event = Event { topic, payload, key: None, idempotency: None, time_ms };
+        let event = Event {
+            topic,
+            payload,
+            key: None,
+            idempotency: None,
+            time_ms,
+            routing: Default::default(),
+        };
         let publish = Publish {
             request: 0,
             event,

@@ -200,11 +200,18 @@ pub(super) struct World {
 impl World {
     pub(super) fn new(seed: u64, config: &SimConfig) -> World {
         let mut chance = Chance::new(seed, 1);
-        let faults = config.epoch.map_or_else(|| Faults::draw(&mut chance), Faults::month);
+        let faults = match config.epoch {
+            Some(epoch) => Faults::month(epoch),
+            None if config.is_elastic => Faults::elastic(config.nodes),
+            None => Faults::draw(&mut chance),
+        };
         let mut world = World::of(seed, config, faults, chance);
         for node in 0..world.nodes.len() {
             // Some nodes are late: the others must not need them.
-            let after = Duration::from_millis(world.chance.between(0, 2_000));
+            let is_sidecar = config.is_elastic && world.is_ephemeral(node);
+            let after = Duration::from_millis(
+                world.chance.between(0, if is_sidecar { 120_000 } else { 2_000 }),
+            );
             world.after(after, Happening::Restart { node });
         }
         world.add_clients();

@@ -20,6 +20,7 @@ fn published(attempt: u128, dot: Dot, context: &[Dot]) -> Happened {
         node: 0,
         attempt,
         dot,
+        id: dot,
         payload: dot.seq,
         topic: "t".to_owned(),
         key: None,
@@ -279,4 +280,13 @@ fn i17_and_i18_look_at_structures() {
     assert_eq!(found, []);
     i18_same_trace::check(1, 7, 8, Time::ZERO, &mut found);
     assert_eq!(found.len(), 1);
+}
+
+#[test]
+fn i19_only_empty_pages_for_five_minutes_despite_a_backlog() {
+    let pages = |count, has_backlog| vec![Happened::EmptyPage { consumer: 0, has_backlog }; count];
+    assert_eq!(broken(pages(302, true)), ["I19"]);
+    for sign_of_life in [vec![Happened::SessionFailed { consumer: 0 }], pages(1, false)] {
+        assert_eq!(broken([pages(290, true), sign_of_life, pages(290, true)].concat()), [""; 0]);
+    }
 }

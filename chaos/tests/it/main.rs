@@ -2,6 +2,7 @@
 //! again.
 
 mod control;
+mod elastic;
 mod invariants;
 mod month;
 mod planted;

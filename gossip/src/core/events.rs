@@ -48,6 +48,9 @@ impl Core {
             match came {
                 Came::First if repair => {
                     self.anti.repaired_by(peer, fx.now);
+                    if !relays {
+                        self.present.progressed(fx.now);
+                    }
                     self.trees.missed(origin, peer);
                 }
                 Came::First => self.trees.first(origin, peer),
@@ -175,11 +178,11 @@ impl Core {
         for (stream, seq) in former.into_iter().flat_map(|node| known.of(node)) {
             self.is_held(&Dot { stream: *stream, seq: *seq });
         }
-        self.has_compared |= page.through.is_none();
+
         let lacking = self.anti.summary(peer, (part, page), own.node, &self.log, fx);
         if lacking && reply {
-            let root = self.content.root();
-            self.anti.summarise(peer, root, &self.log, false, fx);
+            let ours = (self.content.root(), self.present.state(&self.log.vector));
+            self.anti.summarise(peer, ours, &self.log, false, fx);
         }
     }
 

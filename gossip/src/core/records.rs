@@ -1,7 +1,7 @@
 //! Channel and bundle handling in the core: records from peers and operators are merged and
 //! gossiped.
 
-use crate::membership::Member;
+use crate::member::Member;
 use cairn_merkle::Digest;
 
 use super::Core;
@@ -270,6 +270,7 @@ impl Core {
             fx.out.push(Output::BundleRejected { digest, reason: fault.to_string() });
             return;
         }
+        self.transfer.recent.published(digest, &blobs);
         self.bundles.added(&head, blobs);
         let is_news = self.bundles.head(head, Done::Head(digest, trace.clone()), fx);
         self.retain(fx);

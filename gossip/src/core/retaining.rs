@@ -196,6 +196,8 @@ impl Core {
         // Links that come and go prolong it no further.
         let is_over = fx.now.since(agreed.since.max(self.gaps.met)) >= doubt
             || fx.now.since(agreed.since) >= longest;
+        // Every new node in an old fleet has a gap, and a short-lived one cannot go without events for that long.
+        let is_over = is_over || fx.config.is_ephemeral;
         (is_sure || !goes_on && !is_own) && is_over
     }
 

@@ -89,9 +89,20 @@ impl Core {
         if let Some(from) = from {
             self.trees.first(origin, from);
         }
+        let delta = match record {
+            Record::Head(head) => self
+                .transfer
+                .recent
+                .delta(&head.bundle.digest)
+                .map(|parts| (head.bundle.digest, parts)),
+            _ => None,
+        };
         let mut news = None;
         for to in self.listeners().filter(|to| from != Some(*to)) {
             if self.wants(&to, &origin) {
+                if let Some((bundle, parts)) = delta {
+                    fx.send(to, Body::Delta { bundle, parts: parts.to_vec() }, Class::Directive);
+                }
                 let body = news.get_or_insert_with(|| news_of(origin, record)).clone();
                 fx.send_traced(to, body, Class::Directive, trace);
             }

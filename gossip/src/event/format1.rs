@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use serde::Deserialize;
 
-use crate::event::{Batch, Event};
+use crate::event::{Batch, Event, EventKey, Routing};
 use crate::fault::Fault;
 use crate::id::{Life, NodeId, Stream};
 use crate::signature::Signature;
@@ -41,7 +41,22 @@ struct OldBatch {
     first_seq: u64,
     lamport: u64,
     deps: OldVector,
-    events: Vec<Event>,
+    events: Vec<OldEvent>,
+}
+
+#[derive(Deserialize)]
+struct OldEvent {
+    topic: String,
+    payload: Bytes,
+    key: Option<EventKey>,
+    idempotency: Option<[u8; 16]>,
+    time_ms: u64,
+}
+
+impl From<OldEvent> for Event {
+    fn from(OldEvent { topic, payload, key, idempotency, time_ms }: OldEvent) -> Event {
+        Event { topic, payload, key, idempotency, time_ms, routing: Routing::default() }
+    }
 }
 
 /// A signed batch of format 1, as it lies in a log.
@@ -72,6 +87,7 @@ pub(crate) fn batch(body: &[u8]) -> Result<Batch, Fault> {
     let earlier = deps.of(stream.origin).rfind(|(earlier, _)| earlier.life < stream.life);
     let continues = earlier.map(|(earlier, seq)| (earlier.life, *seq));
     let continues = continues.filter(|_| old.first_seq == 1);
-    let (first_seq, lamport, events) = (old.first_seq, old.lamport, old.events);
+    let (first_seq, lamport) = (old.first_seq, old.lamport);
+    let events = old.events.into_iter().map(Event::from).collect();
     Ok(Batch { stream, first_seq, continues, lamport, deps, events })
 }

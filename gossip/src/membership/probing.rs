@@ -8,17 +8,47 @@
 //! A node whose own timers are late suspects only neighbours whose link is gone or that are silent for 14
 //! s, and sends pulses less often, so overload does not look like failure.
 
-use std::collections::BTreeSet;
+use std::ops::{Bound, RangeBounds as _};
 
-use foca::{Codec as _, Message, PostcardCodec, State, Timer};
+use foca::{Header, Message, State, Timer};
 
-use super::{Membership, ring, without_news};
-use crate::fx::Fx;
-use crate::id::Peer;
+use super::{LARGE_FLEET, Membership, encode, ring, send, without_news};
+use crate::fx::{Due, Fx};
+use crate::id::{NodeId, Peer};
 use crate::identity::Identity;
 use crate::time::Time;
 
 impl Membership {
+    /// Pings the next neighbour in place of foca's probe, if the fleet is large and all is calm: finding a neighbour
+    /// through foca takes a pass over the members. A ping that gets no answer returns the probing to foca.
+    pub(super) fn ping_neighbour(&mut self, timer: &Timer<Identity>, fx: &mut Fx<'_>) -> bool {
+        let is_large = self.roster.members.len() > LARGE_FLEET;
+        if !is_large || !matches!(timer, Timer::ProbeRandomMember(_)) {
+            return false;
+        }
+        let neighbours = ring(self.own.node, &self.roster.members);
+        let answers = |peer: &Peer| self.is_open(peer) && !self.unanswered.contains_key(peer);
+        let is_calm = self.foca.updates_backlog() == 0
+            && self.probed.is_none()
+            && self.unlisted.is_empty()
+            && self.roster.spare.is_empty()
+            && neighbours.iter().all(|neighbour| answers(&neighbour.peer));
+        let next = neighbours.get(self.pings_count % 2).filter(|_| is_calm);
+        let Some(dst) = next.and_then(|next| self.roster.identity(&next.peer)) else {
+            return false;
+        };
+        // The lowest incarnation changes nothing at the receiver, and foca ignores the answer.
+        let (src, message) = (self.foca.identity().clone(), Message::Ping(0));
+        let header = Header { src, src_incarnation: 0, dst: dst.clone(), message };
+        let Some(ping) = encode(&header, &[0, 0]) else { return false };
+        self.pings_count += 1;
+        self.unanswered.insert(dst.peer, fx.now);
+        send(dst, ping, fx);
+        let period = fx.config.probe_period;
+        fx.arm(period, Due::Swim(timer.clone(), fx.now.plus(period)));
+        true
+    }
+
     /// Lets foca choose again until its probe is worth sending. It has no hook for the choice, but a probe
     /// timer that comes early makes it drop the probe under way, suspect nobody and take the next member.
     pub(super) fn skip_probes(
@@ -30,7 +60,15 @@ impl Membership {
         use foca::Runtime as _;
 
         let neighbours: Vec<Peer> =
-            ring(self.own.node, &self.members).iter().map(|member| member.peer).collect();
+            ring(self.own.node, &self.roster.members).iter().map(|member| member.peer).collect();
+        // One that has missed a ping goes first.
+        let is_silent = |peer: &Peer| !self.is_open(peer) || self.unanswered.contains_key(peer);
+        let silent: Vec<Peer> = neighbours.iter().copied().filter(is_silent).collect();
+        let neighbours = if self.roster.members.len() > LARGE_FLEET && !silent.is_empty() {
+            silent
+        } else {
+            neighbours
+        };
         // The rest of this round and the next one have every member.
         for _ in 0..2 * self.foca.num_members() {
             let Some((to, ping)) = self.runtime.to_send() else { return };
@@ -41,6 +79,7 @@ impl Membership {
                 || wanted(&to.peer)
                 || without_news(&ping).is_none();
             if is_worth {
+                self.probed = Some(to.peer);
                 if self.open.contains_key(&to.peer) {
                     self.unanswered.entry(to.peer).or_insert(now);
                 }
@@ -57,17 +96,17 @@ impl Membership {
         }
     }
 
-    /// Compares with a peer's list of all members. Those that it lacks are probed: this node may have missed
-    /// that they are down, and nobody would tell it again.
-    pub(super) fn compare_lists(&mut self, peer: Peer, message: &Message<Identity>, list: &[u8]) {
-        // It begins with its length.
-        let (Message::Feed, Some(mut list)) = (message, list.get(2..)) else { return };
-        let mut unlisted: BTreeSet<Peer> = self.members.values().map(|one| one.peer).collect();
-        unlisted.remove(&peer);
-        while let Ok::<foca::Member<Identity>, _>(listed) = PostcardCodec.decode_member(&mut list) {
-            unlisted.remove(&listed.id().peer);
-        }
-        self.unlisted = unlisted;
+    /// Compares with a peer's list of the members in a range. Those that it lacks are probed: this node may have
+    /// missed that they are down, and nobody would tell it again.
+    pub(super) fn compare_lists(
+        &mut self,
+        peer: Peer,
+        range: (Bound<NodeId>, Bound<NodeId>),
+        listed: impl Iterator<Item = Peer>,
+    ) {
+        self.unlisted.retain(|earlier| !range.contains(&earlier.node));
+        self.unlisted.extend(self.roster.members.range(range).map(|(_, one)| one.peer));
+        listed.chain([peer]).for_each(|listed| _ = self.unlisted.remove(&listed));
     }
 
     /// A timer that is late by a good part of a probe's patience shows that this node is short of processor time
@@ -90,7 +129,8 @@ impl Membership {
         let Timer::SendIndirectProbe { probed_id: Identity { peer, .. }, .. } = timer else {
             return false;
         };
-        let is_neighbour = || ring(self.own.node, &self.members).iter().any(|n| n.peer == *peer);
+        let is_neighbour =
+            || ring(self.own.node, &self.roster.members).iter().any(|n| n.peer == *peer);
         let patience = fx.config.suspect_timeout.saturating_mul(2);
         let hangs = self.unanswered.get(peer).is_some_and(|since| fx.now.since(*since) > patience);
         self.is_starved(fx.now) && (self.open.contains_key(peer) && !hangs || !is_neighbour())

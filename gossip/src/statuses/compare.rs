@@ -1,45 +1,48 @@
 //! Anti-entropy for statuses: two nodes compare what they know, and the lagging one catches up.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bytes::Bytes;
+
+use super::table::{RANGES, Sums, range_of};
 use super::{Statuses, frames};
 use crate::changes::run;
 use crate::frame::Body;
 use crate::fx::Fx;
-use crate::id::{NodeId, Peer};
-use crate::membership::Member;
+use crate::id::Peer;
 use crate::output::Class;
 use crate::status::NodeStatus;
 use crate::time::Time;
 
 /// How long a peer may take to tell what it was asked for, before another one is.
 const ANSWERS_WITHIN: Duration = Duration::from_millis(500);
-
-/// Most runs in a [`Body::StatusKnown`] and a [`Body::StatusAsk`], so that they fit a frame. Of more the
-/// rest is not compared.
+/// Most runs in a [`Body::StatusKnown`], so that they fit a frame. The rest follow in others.
 const RUNS_MAX: usize = 4_096;
-
-/// SplitMix64's finaliser. One multiplication will not do: it distributes over the sum, and two nodes that are
-/// each one record ahead of the other would never find out.
-fn mix(z: u64) -> u64 {
-    let z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    z ^ (z >> 31)
-}
+/// Most runs that one [`Body::StatusAsk`] asks for. The rest are asked of other peers.
+const ASKED_MAX: usize = 1_024;
+/// From this many records on, the sums of ranges cost less than listing all runs at each difference.
+const RANGES_FROM: usize = 256;
 
 impl Statuses {
-    /// The records of this node and of those that live.
-    fn alive(&self, alive: &BTreeMap<NodeId, Member>) -> impl Iterator<Item = &NodeStatus> {
-        let own = (self.own.seq > 0).then_some(&self.own);
-        let known = self.known.iter().filter(|(node, _)| alive.contains_key(node));
-        own.into_iter().chain(known.map(|(_, known)| &known.status))
+    /// This node's record, once it has one.
+    fn own(&self) -> Option<&NodeStatus> {
+        Some(&self.own).filter(|own| own.seq > 0)
     }
 
-    /// Equal, but for chance, exactly when two nodes know the same records.
-    fn sum(&self, alive: &BTreeMap<NodeId, Member>) -> u64 {
-        let place = |one: &NodeStatus| (u64::from(run(&one.node, one.boot)) << 32) ^ one.seq;
-        self.alive(alive).map(place).map(mix).fold(0, u64::wrapping_add)
+    /// The records whose runs have this short name.
+    pub(super) fn of_run(&self, name: u32) -> impl Iterator<Item = &NodeStatus> + Clone {
+        self.table.of_run(name).chain(self.own().filter(|own| run(&own.node, own.boot) == name))
+    }
+
+    /// The sum of the live nodes' records, and of each range. Two nodes have the same, but for chance, exactly when
+    /// they know the same records.
+    fn sums(&self) -> (u64, [[u8; 4]; RANGES]) {
+        let mut sums: Sums = self.table.sums;
+        self.own().into_iter().for_each(|own| sums.add(own));
+        (
+            sums.0.into_iter().fold(0, u64::wrapping_add),
+            sums.0.map(|sum| (sum as u32).to_le_bytes()),
+        )
     }
 
     /// Whether nothing is about to be told: then a difference is one.
@@ -48,34 +51,44 @@ impl Statuses {
     }
 
     /// Sends the sum of what is known.
-    pub(crate) fn compare(&self, to: Peer, alive: &BTreeMap<NodeId, Member>, fx: &mut Fx<'_>) {
-        fx.send(to, Body::StatusSum(self.sum(alive)), Class::Bulk);
+    pub(crate) fn compare(&self, to: Peer, fx: &mut Fx<'_>) {
+        let (sum, ranges) = self.sums();
+        let ranges = if self.table.len() < RANGES_FROM { &[] } else { ranges.as_flattened() };
+        fx.send(to, Body::StatusSum { sum, ranges: Bytes::copy_from_slice(ranges) }, Class::Bulk);
     }
 
     /// A peer's sum: whoever sees a difference says what it has.
-    pub(crate) fn compared(
-        &self,
-        peer: Peer,
-        sum: u64,
-        alive: &BTreeMap<NodeId, Member>,
-        fx: &mut Fx<'_>,
-    ) {
-        if sum == self.sum(alive) {
+    pub(crate) fn compared(&self, peer: Peer, sum: u64, ranges: &[u8], fx: &mut Fx<'_>) {
+        let ((own_sum, ours), (theirs, _)) = (self.sums(), ranges.as_chunks());
+        if sum == own_sum {
             return;
         }
-        let places = self.alive(alive).map(|status| (run(&status.node, status.boot), status.seq));
-        fx.send(peer, Body::StatusKnown(places.take(RUNS_MAX).collect()), Class::Bulk);
+        let differing = (0..RANGES).filter(|range| theirs.get(*range) != ours.get(*range));
+        let records = differing.flat_map(|range| {
+            let own = self.own().filter(|own| range_of(run(&own.node, own.boot)) == range);
+            self.table.alive_in(range).chain(own)
+        });
+        let mut places: Vec<_> =
+            records.map(|status| (run(&status.node, status.boot), status.seq)).collect();
+        places.sort_unstable();
+        // An empty list says that the peer's own record is missing.
+        for part in places.chunks(RUNS_MAX).chain(places.is_empty().then_some(&[][..])) {
+            fx.send(peer, Body::StatusKnown(part.to_vec()), Class::Bulk);
+        }
     }
 
-    /// A peer says which records it has: we ask for those that we lack. It is told our own if it lacks that:
+    /// A peer says which records it has: we ask for those that we lack. It is told our own unless it lists that:
     /// perhaps nobody else has it, and few would ever ask here.
     pub(crate) fn others_know(&mut self, peer: Peer, places: &[(u32, u64)], fx: &mut Fx<'_>) {
-        let runs = self.runs();
-        let lacks = |(run, seq): &&(u32, u64)| {
-            let known = runs.get(run).and_then(|node| self.of(node));
-            known.is_none_or(|status| status.node != self.own.node && status.seq < *seq)
+        let lacks = |same: &&[(u32, u64)]| {
+            let known = same.iter().take(1).flat_map(|(run, _)| self.of_run(*run));
+            let is_older = |one: &NodeStatus| {
+                one.node != self.own.node && same.iter().any(|(_, seq)| one.seq < *seq)
+            };
+            known.clone().count() < same.len() || known.clone().any(is_older)
         };
-        let lacking: Vec<u32> = places.iter().filter(lacks).map(|(run, _)| *run).collect();
+        let lacking = places.chunk_by(|one, other| one.0 == other.0).filter(lacks);
+        let lacking: Vec<u32> = lacking.filter_map(|same| Some(same.first()?.0)).collect();
         self.ask(peer, lacking, fx);
         let own = (run(&self.own.node, self.own.boot), self.own.seq);
         if self.own.seq > 0 && self.is_quiet(fx.now) && !places.contains(&own) {
@@ -84,13 +97,15 @@ impl Statuses {
     }
 
     /// Asks a peer for whole records, unless another one was asked a moment ago.
-    pub(super) fn ask(&mut self, peer: Peer, mut runs: Vec<u32>, fx: &mut Fx<'_>) {
-        let now = fx.now;
+    pub(super) fn ask(&mut self, peer: Peer, runs: Vec<u32>, fx: &mut Fx<'_>) {
+        let (now, asked_max) = (fx.now, fx.config.members_max);
         self.asked.retain(|_, at| now.since(*at) < ANSWERS_WITHIN);
-        runs.retain(|run| {
-            let is_new = self.asked.len() < RUNS_MAX && !self.asked.contains_key(run);
-            is_new && self.asked.insert(*run, now).is_none()
-        });
+        let is_new = |run: &u32| {
+            self.asked.len() < asked_max
+                && !self.asked.contains_key(run)
+                && self.asked.insert(*run, now).is_none()
+        };
+        let runs: Vec<u32> = runs.into_iter().filter(is_new).take(ASKED_MAX).collect();
         if !runs.is_empty() {
             fx.send(peer, Body::StatusAsk(runs), Class::Bulk);
         }
@@ -98,18 +113,9 @@ impl Statuses {
 
     /// A peer asks for whole records.
     pub(crate) fn asked_for(&self, peer: Peer, asked: &[u32], fx: &mut Fx<'_>) {
-        let runs = self.runs();
-        let nodes = asked.iter().take(RUNS_MAX).filter_map(|run| runs.get(run));
-        let statuses: Vec<NodeStatus> = nodes.filter_map(|node| self.of(node)).cloned().collect();
-        for part in frames(statuses, |status| status) {
+        let statuses = asked.iter().take(RUNS_MAX).flat_map(|run| self.of_run(*run));
+        for part in frames(statuses.cloned().collect(), |status| status) {
             fx.send(peer, Body::Status(part), Class::Bulk);
         }
-    }
-
-    /// The nodes whose records are known, by the short names of their runs.
-    pub(super) fn runs(&self) -> BTreeMap<u32, NodeId> {
-        let known = self.known.values().map(|known| &known.status);
-        let all = known.chain((self.own.seq > 0).then_some(&self.own));
-        all.map(|status| (run(&status.node, status.boot), status.node)).collect()
     }
 }

@@ -12,7 +12,7 @@ use crate::changes::{Change, Sayings, Shared};
 use crate::frame::Body;
 use crate::fx::Fx;
 use crate::id::{NodeId, Peer};
-use crate::membership::Member;
+use crate::member::Member;
 use crate::output::Class;
 use crate::status::{NodeStatus, STATUS_BYTES_MAX};
 
@@ -127,14 +127,14 @@ impl Statuses {
         if let Some(long) = news.iter().find(|status| status.bytes.len() > STATUS_BYTES_MAX) {
             return fx.fault(peer, over("node status bytes", long.bytes.len(), STATUS_BYTES_MAX));
         }
-        let (runs, mut shared, mut lacking) = (self.runs(), Shared::default(), Vec::new());
+        let (mut shared, mut lacking) = (Shared::default(), Vec::new());
         for change in &changes {
-            let old = runs.get(&change.run).and_then(|node| self.of(node));
-            if old.is_none_or(|old| old.seq < change.seq) {
-                match old.and_then(|old| change.apply(old, &shared)) {
-                    Some(new) => news.push(new),
-                    None => lacking.push(change.run),
-                }
+            let mut known = self.of_run(change.run);
+            match known.clone().find_map(|old| change.apply(old, &shared)) {
+                Some(new) => news.push(new),
+                None if known.clone().next().is_some()
+                    && known.all(|old| old.seq >= change.seq) => {}
+                None => lacking.push(change.run),
             }
             shared.add(&change.patch);
         }

@@ -4,9 +4,12 @@
 use std::fmt::Debug;
 
 use bytes::Bytes;
+use cairn_gossip::JoinState;
+use cairn_gossip::Routing;
 use cairn_gossip::changes::{Change, Sayings};
 use cairn_gossip::directive::Quarantined;
 use cairn_gossip::event::format1::OldSignedBatch;
+use cairn_gossip::frame::{Forward, Outcome};
 use cairn_gossip::frame::{KINDS, Record, VectorPage};
 use cairn_gossip::notice::Signed;
 use cairn_gossip::part::Part;
@@ -53,6 +56,7 @@ fn events() -> Vec<Event> {
         key: None,
         idempotency: Some([7; 16]),
         time_ms: 1_790_000_000_000,
+        routing: Default::default(),
     };
     let timer = Event {
         topic: "timer".into(),
@@ -60,6 +64,7 @@ fn events() -> Vec<Event> {
         key: Some(EventKey { scope: "night_hunt".into(), n: 1_790_000_060_000 }),
         idempotency: None,
         time_ms: 0,
+        routing: Default::default(),
     };
     vec![spawn, timer]
 }
@@ -266,6 +271,7 @@ fn frames_of_protocols_2_to_4() {
         boot: peer.boot,
         seq,
         bytes: bytes.into(),
+        is_ephemeral: false,
     };
     let change = Change {
         run: 7,
@@ -296,11 +302,26 @@ fn frames_of_protocols_2_to_4() {
     let summary =
         cairn_merkle::Summary::Leaves { prefix: Prefix::ROOT, entries: vec![(root, digest)] };
     let dropped = Dropped { stream: stream(0xaa, 5, peer.boot), seq: 900, parent: None };
+    let routing = Routing { channel: Some("hunt/prod".into()), is_forwarded: true };
+    let forward = Forward {
+        requests: vec![300],
+        events: vec![Event { routing, ..events().remove(0) }],
+        context: Some(Cursor::from(&entries)),
+        replicas: 1,
+        timeout_ms: 9_500,
+    };
+    let stored = Outcome::Stored { dot: Dot { stream: dropped.stream, seq: 17 }, retry: true };
     let frames = [
         Body::Hello(hello),
         Body::Swim(bytes_sent.clone()),
-        Body::Pulse { root, vector: digest },
-        Body::Summary { part: Part { nth: 1, of: 3 }, root, page, reply: true },
+        Body::Pulse { root, vector: digest, state: JoinState::Current },
+        Body::Summary {
+            part: Part { nth: 1, of: 3 },
+            root,
+            page: page.clone(),
+            reply: true,
+            state: JoinState::Current,
+        },
         Body::Events { batches: vec![batch], repair: true, ack: false },
         Body::Channel(channel.clone()),
         Body::TrieAsk { root, prefixes: vec![Prefix::ROOT] },
@@ -328,7 +349,7 @@ fn frames_of_protocols_2_to_4() {
         Body::PatchAsk { digest, base: Digest([4; 32]) },
         Body::Patch { digest, patch: bytes_sent },
         Body::Changes(sayings.clone()),
-        Body::StatusSum(1 << 60),
+        Body::StatusSum { sum: 1 << 60, ranges: Bytes::new() },
         Body::StatusKnown(vec![(7, 12), (8, 300)]),
         Body::StatusAsk(vec![7, 8]),
         Body::Status(vec![status(2, "two")]),
@@ -339,6 +360,20 @@ fn frames_of_protocols_2_to_4() {
         Body::Referral { digest, peer },
         Body::Question { id: 300, body: "ask".into() },
         Body::Reply { id: 300, body: "say".into() },
+        Body::Forward(forward),
+        Body::Forwarded(vec![
+            (300, stored),
+            (301, Outcome::Refused("full".into())),
+            (302, Outcome::Unconfirmed("late".into())),
+        ]),
+        Body::MembersAsk,
+        Body::Members { after: Some(origin), through: None, list: "list".into() },
+        Body::Delta { bundle: digest, parts: vec![(digest, root, "patch".into())] },
+        // Fields that release 0.5 appends to earlier kinds.
+        Body::Pulse { root, vector: digest, state: JoinState::CatchingUp },
+        Body::Summary { part: Part::WHOLE, root, page, reply: true, state: JoinState::CatchingUp },
+        Body::StatusSum { sum: 1 << 60, ranges: "sums".into() },
+        Body::Status(vec![NodeStatus { is_ephemeral: true, ..status(2, "two") }]),
     ];
     let written = frames.iter().map(|body| hex(&Frame::new(body.clone()).encode().unwrap()));
     let written: Vec<String> = written.collect();
@@ -349,7 +384,7 @@ fn frames_of_protocols_2_to_4() {
     ];
     let samples: Vec<&str> = samples.into_iter().flat_map(str::lines).collect();
     assert_eq!(written, samples, "\n{}", written.join("\n"));
-    assert_eq!(frames.len(), usize::from(KINDS), "one of each");
+    assert_eq!(frames.len(), usize::from(KINDS) + 4, "one of each, and the appended fields");
     for (sample, body) in samples.iter().zip(frames) {
         let read = Frame::decode(&mut bytes(sample)[4..]).unwrap();
         assert_eq!(read, Some(Frame::new(body)));

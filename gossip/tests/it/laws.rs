@@ -3,6 +3,7 @@
 
 use crate::net::{Net, addr, bundle, directive, event, sign, stranger};
 use bytes::Bytes;
+use cairn_gossip::JoinState;
 use cairn_gossip::frame::{FRAME_BYTES_MAX, KINDS, Record, VectorPage, body_length, pack_events};
 use cairn_gossip::part::Part;
 use cairn_gossip::{
@@ -83,8 +84,13 @@ fn body() -> impl Strategy<Value = Body> {
     prop_oneof![
         hello,
         content(100).prop_map(Body::Swim),
-        (digest(), digest()).prop_map(|(root, vector)| Body::Pulse { root, vector }),
+        (digest(), digest()).prop_map(|(root, vector)| Body::Pulse {
+            root,
+            vector,
+            state: JoinState::CatchingUp
+        }),
         (digest(), page, any::<bool>()).prop_map(|(root, page, reply)| Body::Summary {
+            state: JoinState::CatchingUp,
             part: Part { nth: 1, of: 3 },
             root,
             page,
@@ -139,7 +145,7 @@ fn news() -> impl Strategy<Value = Body> {
         }),
         (digest(), digest()).prop_map(|(digest, base)| Body::PatchAsk { digest, base }),
         (digest(), content(100)).prop_map(|(digest, patch)| Body::Patch { digest, patch }),
-        any::<u64>().prop_map(Body::StatusSum),
+        any::<u64>().prop_map(|sum| Body::StatusSum { sum, ranges: Bytes::from_static(&[1; 4]) }),
         places.prop_map(Body::StatusKnown),
         proptest::collection::vec(any::<u32>(), 0..50).prop_map(Body::StatusAsk),
     ]

@@ -271,7 +271,7 @@ fn one_copy_of_a_key_is_shown() {
     });
     for node in net.nodes.values() {
         assert_eq!(node.shown.len(), 1);
-        assert_eq!(node.replica.key_dots(&fired.key.clone().unwrap())[0], node.shown[0]);
+        assert_eq!(node.replica.first_copy(&fired.key.clone().unwrap()), Some(node.shown[0]));
     }
 }
 

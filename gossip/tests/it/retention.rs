@@ -226,6 +226,9 @@ fn events_of_a_node_that_was_alone_for_too_long_are_set_aside() {
 #[test]
 fn who_joins_knows_what_there_is_before_it_has_it() {
     let mut net = joined(|config| config.epoch_wait = Duration::from_secs(1));
+    net.until(10_000, "all settle", |net| {
+        net.nodes.values().all(|node| node.replica.has_compared())
+    });
     let large = Event { payload: vec![1; 16_000].into(), ..event("t") };
     for request in 0..100 {
         net.publish(1, request, large.clone(), Level::Local);

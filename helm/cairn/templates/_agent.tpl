@@ -60,6 +60,9 @@ The agent's container and volumes. Each template takes the chart's context and t
 - {name: CAIRN_LABELS, value: {{ join "," . | quote }}}
 {{- end }}
 {{- if not (include "cairn.agent.isController" .) }}
+{{- if eq (index . 1) "sidecar" }}
+- {name: CAIRN_EPHEMERAL, value: "true"}
+{{- end }}
 {{- else if not $etcd.endpoints }}
 - {name: CAIRN_EMBEDDED, value: "true"}
 {{- else }}

@@ -5,8 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
+use axum::http::header::{ACCEPT, CONNECTION};
+use axum::http::{Request, StatusCode};
+use axum::response::{IntoResponse as _, Response};
 use axum::serve::Listener;
 use cairn_agent::descriptors;
+use cairn_types::problem::Problem;
 use hyper::server::conn::http1;
 use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -15,7 +19,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 
-use crate::idle::{Answer, Busy, Connections, USAGE};
+use crate::idle::{Answer, Busy, Connections, Held, USAGE};
+use crate::wait;
 
 /// Bounds of one socket.
 #[derive(Clone, Copy, Debug)]
@@ -24,14 +29,29 @@ pub(super) struct Limits {
     /// or waits when all are used: games and tools of one machine need some dozens, and a program that
     /// leaks connections must not take the agent's file descriptors.
     pub(super) count_max: usize,
+    /// Streams and long polls at once. One more is refused.
+    pub(super) held_max: usize,
     /// How long a connection may take to say what it wants, also between two requests. One that
     /// says nothing is closed.
     pub(super) header_timeout: Duration,
 }
 
+impl Limits {
+    /// How many requests may be waiting for this one to be served; `None` if it does not wait. A publish is usually
+    /// short, but can wait for other nodes, so it leaves a few connections to health probes.
+    fn of<B>(&self, request: &Request<B>) -> Option<usize> {
+        let spare = self.count_max.saturating_sub(self.held_max).div_ceil(4);
+        match is_held(request) {
+            true => Some(self.held_max),
+            false => request.uri().path().starts_with("/v1/events").then(|| self.count_max - spare),
+        }
+    }
+}
+
 impl Default for Limits {
     fn default() -> Limits {
-        Limits { count_max: descriptors::share(1_024), header_timeout: Duration::from_secs(60) }
+        let count_max = descriptors::share(1_280);
+        Limits { count_max, held_max: count_max * 4 / 5, header_timeout: Duration::from_secs(60) }
     }
 }
 
@@ -85,9 +105,20 @@ pub(super) async fn answer(
 ) {
     let usage = USAGE.get();
     let (routes, used) = (TowerToHyperService::new(routes), usage.clone());
-    let answered = service_fn(move |request| {
-        let (_busy, answer) = (Busy::new(used.clone()), routes.call(request));
-        async move { Ok::<_, Infallible>(answer.await?.map(|body| Answer { body, _busy })) }
+    let answered = service_fn(move |request: Request<_>| {
+        let _busy = Busy::new(used.clone());
+        let held_max = limits.of(&request);
+        let (_held, answer) = match held_max.map(|held_max| Held::take(&used, held_max)) {
+            Some(None) => (None, None),
+            held => (held.flatten(), Some(routes.call(request))),
+        };
+        async move {
+            let response = match answer {
+                Some(answer) => answer.await?,
+                None => overloaded(held_max.unwrap_or_default()),
+            };
+            Ok::<_, Infallible>(response.map(|body| Answer { body, _busy, _held }))
+        }
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
@@ -116,6 +147,30 @@ pub(super) async fn answer(
     if let Some(next) = usage.next() {
         next.await;
     }
+}
+
+/// Whether a request asks for a stream, or may be held until something changes.
+fn is_held<B>(request: &Request<B>) -> bool {
+    let accept = request.headers().get(ACCEPT).and_then(|accept| accept.to_str().ok());
+    let mut waits = request
+        .uri()
+        .query()
+        .unwrap_or_default()
+        .split('&')
+        .filter_map(|pair| pair.strip_prefix("wait="));
+    accept.is_some_and(|accept| accept.contains("text/event-stream"))
+        || waits.any(|wait| wait::parse(Some(wait)) != Ok(Duration::ZERO))
+}
+
+fn overloaded(held_max: usize) -> Response {
+    let problem = Problem::of(
+        StatusCode::SERVICE_UNAVAILABLE,
+        "too-many-streams",
+        "too many streams, long polls and publishes are open",
+    )
+    .detail(format!("the limit of {held_max} on this listener is reached"))
+    .hint("close unused streams, or retry");
+    ([(CONNECTION, "close")], problem).into_response()
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! `/v1/consumers/NAME/ack`: acknowledges all events up to a cursor.
+//! `/v1/consumers`: lists and deletes consumers, and acknowledges their events.
 
 use axum::Json;
 use axum::body::Body;
@@ -6,12 +6,40 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use cairn_agent::agent::ConsumeError;
+use cairn_core::ConsumerError;
 use cairn_types::body::{BODY_BYTES_MAX, from_json};
-use cairn_types::events::{Ack, Acked};
+use cairn_types::events::{Ack, Acked, Consumers, Deleted};
 use cairn_types::problem::Problem;
 use cairn_types::query::Path;
 
 use crate::{Api, body, cursor};
+
+/// The consumers whose cursors this agent stores.
+///
+/// # Errors
+/// 503 when the agent stops.
+pub async fn list(State(api): State<Api>) -> Result<Json<Consumers>, Problem> {
+    api.agent.consumers().await.map(Json).map_err(Problem::stopped)
+}
+
+/// Forgets a consumer and ends its session; answers once that is fsynced.
+///
+/// # Errors
+/// 404 for an unknown name.
+pub async fn delete(
+    State(api): State<Api>,
+    Path(name): Path<String>,
+) -> Result<Json<Deleted>, Problem> {
+    match api.agent.delete_consumer(&name).await {
+        Ok(()) => Ok(Json(Deleted { deleted: name })),
+        Err(ConsumeError::Refused {
+            reason: reason @ ConsumerError::UnknownConsumer { .. },
+            ..
+        }) => Err(Problem::missing("unknown-consumer", "unknown consumer", reason.to_string())
+            .hint("names are per agent; GET /v1/consumers lists them")),
+        Err(error) => Err(refused(error)),
+    }
+}
 
 /// Moves the stored cursor; answers once that is fsynced. It never moves back.
 ///
@@ -33,7 +61,15 @@ pub async fn ack(
 /// A consumer's error as a problem.
 pub fn refused(error: ConsumeError) -> Problem {
     let (status, code) = match &error {
-        ConsumeError::Refused { .. } => (StatusCode::BAD_REQUEST, "consumer-refused"),
+        ConsumeError::Refused { reason, .. } => match reason {
+            ConsumerError::NotSynchronized | ConsumerError::TooManySessions { .. } => {
+                (StatusCode::SERVICE_UNAVAILABLE, "unavailable")
+            }
+            ConsumerError::CursorFromLaterEpoch { .. } => {
+                (StatusCode::CONFLICT, "cursor-from-later-epoch")
+            }
+            _ => (StatusCode::BAD_REQUEST, "consumer-refused"),
+        },
         ConsumeError::DiskFull { .. } => (StatusCode::INSUFFICIENT_STORAGE, "disk-full"),
         ConsumeError::Stopped(_) => (StatusCode::SERVICE_UNAVAILABLE, "stopped"),
     };

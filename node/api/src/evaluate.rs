@@ -2,12 +2,12 @@
 
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::HeaderMap;
 use axum::response::Response;
-use cairn_runtime::live::EvalRequest;
 use cairn_runtime::live::json::refused;
+use cairn_runtime::live::{EvalRequest, Evaluated};
 use cairn_types::body::{BODY_BYTES_MAX, from_json};
-use cairn_types::evaluate::{Answer, Batch, Outcome, REQUESTS_COUNT_MAX, answered};
+use cairn_types::evaluate::{Answer, Batch, answered};
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
 use serde::Deserialize;
@@ -40,21 +40,12 @@ pub async fn evaluate(
 ) -> Result<Response, Problem> {
     let bytes = body::read(&headers, body, BODY_BYTES_MAX).await?;
     let batch: Batch = from_json(&bytes)?;
-    let count = batch.requests.len();
-    if count > REQUESTS_COUNT_MAX {
-        return Err(Problem::of(
-            StatusCode::PAYLOAD_TOO_LARGE,
-            "too-many",
-            "the batch has too many requests",
-        )
-        .detail(format!("{count} requests, limit {REQUESTS_COUNT_MAX}"))
-        .hint("split the batch")
-        .field("requests"));
-    }
+    let given = batch.requests.items("requests")?;
+    let count = given.len();
     let live = api.live(which.channel())?;
-    let mut all: Vec<Option<Result<Outcome, Problem>>> = (0..count).map(|_| None).collect();
+    let mut all: Vec<Option<Result<_, Problem>>> = (0..count).map(|_| None).collect();
     let (mut requests, mut places) = (Vec::with_capacity(count), Vec::with_capacity(count));
-    for ((index, request), answer) in batch.requests.into_iter().enumerate().zip(&mut all) {
+    for ((index, request), answer) in given.into_iter().enumerate().zip(&mut all) {
         match EvalRequest::try_from(request) {
             Ok(request) => {
                 requests.push(request);
@@ -67,7 +58,7 @@ pub async fn evaluate(
         }
     }
     for (index, result) in places.into_iter().zip(live.evaluate(&requests)) {
-        let result = result.map(Outcome::from).map_err(|error| {
+        let result = result.map(Evaluated::into_body::<&str>).map_err(|error| {
             let problem = refused(&error);
             let field = problem.place.field.as_deref().unwrap_or_default();
             let place = format!("requests[{index}]{field}");

@@ -1,7 +1,7 @@
 //! Idle connections. At the connection limit, the one that has been idle longest is evicted for a new one.
 
 use std::pin::Pin;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 
@@ -23,6 +23,8 @@ tokio::task_local! {
 struct Order {
     next: AtomicU64,
     fell_silent: Notify,
+    /// The streams and long polls that are open.
+    held_count: AtomicUsize,
 }
 
 /// What a connection does once it speaks no HTTP any more.
@@ -69,7 +71,10 @@ pub(super) struct Connections {
 impl Connections {
     pub(super) fn new() -> Connections {
         let (next, fell_silent) = (AtomicU64::new(BUSY + 1), Notify::new());
-        Connections { open: Vec::new(), order: Arc::new(Order { next, fell_silent }) }
+        Connections {
+            open: Vec::new(),
+            order: Arc::new(Order { next, fell_silent, held_count: AtomicUsize::new(0) }),
+        }
     }
 
     /// One more; it is silent until it asks something.
@@ -113,10 +118,29 @@ impl Drop for Busy {
     }
 }
 
+/// The place of a stream or a long poll. They have fewer than there are connections, so that short requests are
+/// always served.
+pub(super) struct Held(Arc<Order>);
+
+impl Held {
+    /// `None` if `count_max` are taken on this listener.
+    pub(super) fn take(usage: &Usage, count_max: usize) -> Option<Held> {
+        let before = usage.order.held_count.fetch_add(1, Ordering::Relaxed);
+        Some(Held(usage.order.clone())).filter(|_| before < count_max)
+    }
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        self.0.held_count.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
 /// The body of an answer.
 pub(super) struct Answer {
     pub(super) body: Body,
     pub(super) _busy: Busy,
+    pub(super) _held: Option<Held>,
 }
 
 impl hyper::body::Body for Answer {

@@ -37,6 +37,7 @@ pub mod metrics;
 pub mod ofrep;
 pub mod openapi;
 pub mod params;
+pub mod publish;
 mod remote;
 pub mod roll;
 pub mod routes;
@@ -56,6 +57,7 @@ use std::sync::Arc;
 
 use axum::http::StatusCode;
 use cairn_agent::agent::AgentHandle;
+use cairn_agent::agent::EventChannel;
 use cairn_runtime::live::Live;
 use cairn_types::problem::Problem;
 use cairn_types::suggest;
@@ -112,6 +114,32 @@ impl Api {
         let status = self.agent.status().await.map_err(Problem::stopped)?;
         let has_record = self.agent.channel_record(name).await.map_err(Problem::stopped)?.is_some();
         if has_record || status.fleet_channels().contains(name) { Ok(name) } else { served }
+    }
+
+    /// Checks a channel of events: this agent serves it, or the fleet has a record of it.
+    ///
+    /// # Errors
+    /// 404 otherwise: with a mistyped name, events would reach nobody. 503 while the agent cannot know.
+    pub async fn check_event_channel(&self, name: &str) -> Result<EventChannel, Problem> {
+        let (served, known) = (
+            self.agent.channels(),
+            self.agent.event_channel(name).await.map_err(Problem::stopped)?,
+        );
+        if known.has_record || served.iter().any(|channel| channel == name) {
+            return Ok(known);
+        }
+        if !known.is_synchronized {
+            let title = "this agent does not know the fleet's channels yet";
+            return Err(Problem::of(StatusCode::SERVICE_UNAVAILABLE, "unavailable", title)
+                .hint("retry; if this persists, check the agent's seeds"));
+        }
+        let shown: String = name.chars().take(128).collect();
+        Err(Problem::missing(
+            "unknown-channel",
+            "this agent does not know the channel",
+            format!("channel `{shown}`"),
+        )
+        .hint(suggest::hint(name, served.iter().map(String::as_str))))
     }
 
     /// What answers reads on a channel.

@@ -255,7 +255,7 @@ fn of_rule(live: &Live, key: &str, at: &Circumstances) -> Result<Flag, Failure> 
     let evaluated = match is_off {
         true => Evaluated {
             fired: Vec::new(),
-            off: vec![name.to_owned()],
+            off: vec![name],
             outcomes: Vec::new(),
             pity: PityMap::new(),
             unknown_pity: Vec::new(),
@@ -307,7 +307,7 @@ fn flags(live: &Live, scope: &Scope, at: &Circumstances) -> Vec<Flag> {
             if image.param_index(name).is_some() || live.content().param(name).is_some() {
                 continue;
             }
-            let has = |names: &[String]| names.iter().any(|known| known == name);
+            let has = |names: &[&str]| names.contains(&name);
             let fires = has(&evaluated.fired);
             let (reason, variant) = reason(has(&evaluated.off), fires);
             let (key, value) = (name.to_owned(), Decided::Fired(fires));

@@ -15,7 +15,9 @@ use crate::connections::{self, Limits};
 
 /// Connections at once. [`Limits`] allows more: the rest is for this machine, whatever comes from
 /// outside.
-const COUNT_MAX: usize = 768;
+const COUNT_MAX: usize = 896;
+/// Streams and long polls on the listener, beyond which one from outside is refused.
+const HELD_MAX: usize = 768;
 
 /// How long a handshake may take.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -54,6 +56,7 @@ impl Remote {
         let Ok(_place) = self.places.try_acquire() else {
             return self.metrics.api_refused("connections-too-many");
         };
+        let limits = Limits { held_max: limits.held_max.min(HELD_MAX), ..limits };
         if let Ok(true) = tokio::time::timeout(HANDSHAKE_TIMEOUT, speaks_plainly(&io)).await {
             self.metrics.api_refused("no-tls");
             let routes = Router::new().fallback(async || wants_tls());

@@ -10,11 +10,11 @@ use cairn_types::body::BODY_BYTES_MAX;
 use cairn_types::problem::Problem;
 use cairn_types::suggest;
 
-use self::Method::{Get, Post, Put};
+use self::Method::{Delete, Get, Post, Put};
 use crate::{
     Api, aside, bundle, bundles, channels, consumers, evaluate, events, files, heads, health, keys,
-    kills, metrics, ofrep, openapi, params, roll, ruleset, signals, socket, status, surveys,
-    tables, trace, versions,
+    kills, metrics, ofrep, openapi, params, publish, roll, ruleset, signals, socket, status,
+    surveys, tables, trace, versions,
 };
 
 /// One method on one path.
@@ -37,6 +37,8 @@ pub enum Method {
     Post,
     /// `PUT`.
     Put,
+    /// `DELETE`.
+    Delete,
 }
 
 const ANYONE: Option<TokenRole> = None;
@@ -59,9 +61,12 @@ pub static ROUTES: &[Route] = &[
     route(Get, "/v1/socket", READER, |method| on(method, socket::open)),
     route(Post, "/v1/roll", READER, |method| on(method, roll::roll)),
     route(Get, "/v1/events", READER, |method| on(method, events::consume)),
-    route(Post, "/v1/events", PUBLISHER, |method| on(method, events::publish)),
+    route(Post, "/v1/events", PUBLISHER, |method| on(method, publish::one)),
+    route(Post, "/v1/events/batch", PUBLISHER, |method| on(method, publish::batch)),
     route(Get, "/v1/events/aside", READER, |method| on(method, aside::list)),
     route(Post, "/v1/events/aside", PUBLISHER, |method| on(method, aside::decide)),
+    route(Get, "/v1/consumers", READER, |method| on(method, consumers::list)),
+    route(Delete, "/v1/consumers/{name}", READER, |method| on(method, consumers::delete)),
     route(Post, "/v1/consumers/{name}/ack", READER, |method| on(method, consumers::ack)),
     route(Get, "/v1/bundle", READER, |method| on(method, bundle::read)),
     route(Put, "/v1/bundles", PUBLISHER, |method| on(method, bundles::upload)),
@@ -114,6 +119,7 @@ impl Method {
             Get => "GET",
             Post => "POST",
             Put => "PUT",
+            Delete => "DELETE",
         }
     }
 
@@ -122,6 +128,7 @@ impl Method {
             Get => MethodFilter::GET,
             Post => MethodFilter::POST,
             Put => MethodFilter::PUT,
+            Delete => MethodFilter::DELETE,
         }
     }
 }

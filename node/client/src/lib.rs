@@ -99,6 +99,14 @@ impl Client {
         self.send(Method::GET, path, &[], Bytes::new()).await?.decode()
     }
 
+    /// `DELETE`, decoded from JSON.
+    ///
+    /// # Errors
+    /// As [`Client::read`].
+    pub async fn delete<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
+        self.send(Method::DELETE, path, &[], Bytes::new()).await?.decode()
+    }
+
     /// `POST` of JSON, decoded from JSON.
     ///
     /// # Errors

@@ -67,8 +67,9 @@ fn in_steps(rollout: &Rollout, progress: Option<&Progress>, placed: &[Placed]) -
         0 => "Failing nodes allowed: 0.".to_owned(),
         count => format!("Failing nodes allowed: {count}."),
     };
+    let points = if rollout.refused_max == 100 { "point" } else { "points" };
     let refused = format!(
-        "A node's evaluation error rate may rise by {} percentage points.",
+        "A node's evaluation error rate may rise by {} percentage {points}.",
         Share(rollout.refused_max)
     );
     let p99 = rollout.p99_us_max.map(|max_us| {

@@ -184,7 +184,7 @@ impl Tracker {
     }
 
     fn reports<'a>(&'a self, fleet: &'a Fleet) -> impl Iterator<Item = &'a Stored> {
-        let others = fleet.staying().filter_map(|member| member.report.as_ref()?.stored.as_ref());
+        let others = fleet.notable_reports().filter_map(|(_, report)| report.stored.as_ref());
         self.own.iter().chain(others)
     }
 

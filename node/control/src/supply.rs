@@ -111,6 +111,11 @@ impl Supply {
         self.is_fetching
     }
 
+    /// Whether a search has outlasted its first rounds.
+    pub(crate) fn needs_more_suppliers(&self) -> bool {
+        self.searches.values().any(|search| search.rounds > 2)
+    }
+
     /// When the next round of asking is due.
     pub(crate) fn next_round(&self) -> Option<Time> {
         self.searches.values().map(|search| search.next_round).min()

@@ -134,14 +134,22 @@ pub struct Panel {
 
 impl Panel {
     /// Takes nodes from every version and zone in turn, so that a single canary is among them. Those whose games
-    /// are known to evaluate come first.
-    pub(crate) fn choose(fleet: &Fleet, own: (NodeId, &Report), channel: &str) -> Panel {
+    /// are known to evaluate come first. Nodes that serve `excluded` are left out.
+    pub(crate) fn choose(
+        fleet: &Fleet,
+        own: (NodeId, &Report),
+        channel: &str,
+        excluded: Option<Digest>,
+    ) -> Panel {
         let others = fleet
             .staying()
             .filter_map(|one| Some((one.node, one.report.as_deref()?, one.live.clone())));
         let (mut turns, mut nodes) = (BTreeMap::new(), Vec::new());
         for (node, report, route) in others.chain([(own.0, own.1, None)]) {
             let Some(served) = report.served(channel) else { continue };
+            if excluded.is_some() && served.active_digest == excluded {
+                continue;
+            }
             let is_used = report.usage.iter().any(|usage| usage.channel == channel);
             if is_used || !report.no_games {
                 let turn = turns.entry((is_used, served.active_digest, &report.zone)).or_insert(0);

@@ -1,6 +1,7 @@
 //! The agent's core as one plain struct: a replica, the consumers and the channels.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use cairn_gossip::{
     BundleRef, Cursor, Directive, NodeId, Replica, Sign, Time, Verify, VersionVector, Who,
@@ -9,10 +10,11 @@ use cairn_gossip::{
 use crate::activation::Activation;
 use crate::config::Config;
 use crate::consumer::{Consumers, Open};
+use crate::error::ConsumerError;
 use crate::input::Input;
-use crate::log::Log;
+use crate::log::{Filter, Log};
 use crate::output::Output;
-use crate::status::{ActivationRecord, ChannelStatus, ConsumerStatus, Status};
+use crate::status::{ActivationRecord, ChannelStatus, ConsumerStatus};
 
 /// What an agent starts from: a pure function of what is on disk.
 #[derive(Clone, Debug)]
@@ -21,12 +23,14 @@ pub struct Recovered {
     pub replica: cairn_gossip::Recovered,
     /// The last [`Write::Cursor`](crate::Write::Cursor) of each consumer.
     pub cursors: BTreeMap<String, Cursor>,
+    /// The last [`Write::Idle`](crate::Write::Idle) of each consumer that has one.
+    pub idle: BTreeMap<String, Duration>,
     /// The last [`Write::Activations`](crate::Write::Activations) of each channel.
     pub activations: BTreeMap<String, Vec<ActivationRecord>>,
 }
 
-/// New consumers that wait at most for what a peer tells. More start from what is known here.
-const EARLY_MAX: usize = 256;
+/// Most new consumers that wait for this node to learn the fleet's present. More are told to retry.
+const EARLY_MAX: usize = 1_024;
 
 /// An agent without I/O: give it what happened, do what it says.
 pub struct Agent {
@@ -35,8 +39,9 @@ pub struct Agent {
     activation: Activation,
     log: Log,
     /// New consumers that came before anybody told what there is: they start from now, once that is
-    /// known.
-    early: Vec<Open>,
+    /// known. Each has a deadline.
+    early: Vec<(Open, Time)>,
+    join_wait_max: Duration,
     /// The newest epoch that was in force here.
     epoch: u32,
     /// The newest directive of each channel on disk, until the start.
@@ -61,18 +66,10 @@ impl Agent {
         recovered: Recovered,
         seed: u64,
     ) -> Agent {
-        let Recovered { replica, cursors, activations } = recovered;
+        let Recovered { replica, cursors, idle, activations } = recovered;
         let mut log = Log::new(replica.log.paging());
         replica.dropped.iter().for_each(|life| log.skip(life));
-        let dropped = replica.dropped_keys.iter().flat_map(|(_, batch)| &batch.keys);
-        let mut keys: BTreeSet<_> = dropped.map(|(_, key)| key.clone()).collect();
-        for (local, header) in (replica.log_first..).zip(replica.log.iter()) {
-            log.push_header(local, &header, &mut keys);
-            let is_own = header.stream.origin == replica.node;
-            if is_own && header.first_seq == 1 && replica.held.is_some_and(|held| local >= held) {
-                log.lives.began_alone(header.stream, local);
-            }
-        }
+        let (headers, first, held) = (replica.log.clone(), replica.log_first, replica.held);
         let stored: BTreeSet<_> = replica
             .bundles
             .iter()
@@ -91,7 +88,8 @@ impl Agent {
         let node = NodeId::of_key(&sign.key());
         let mut agent = Agent {
             recovered: directives.collect(),
-            consumers: Consumers::new(&config, cursors),
+            consumers: Consumers::new(&config, cursors, &idle),
+            join_wait_max: config.join_wait_max,
             activation: Activation::new(&config, node, activations, stored),
             replica: Replica::new(config.gossip, verify, sign, replica, seed),
             log,
@@ -101,6 +99,15 @@ impl Agent {
             scratch: Vec::new(),
             made: Vec::new(),
         };
+        for (local, header) in (first..).zip(headers.iter()) {
+            agent.log.push_header(local, &header, |key| agent.replica.first_copy(key));
+            if header.stream.origin == node
+                && header.first_seq == 1
+                && held.is_some_and(|held| local >= held)
+            {
+                agent.log.lives.began_alone(header.stream, local);
+            }
+        }
         agent.log.raise(agent.replica.vector().floor());
         agent.epoch = agent.replica.epoch(Time::ZERO).0.number;
         agent
@@ -125,7 +132,7 @@ impl Agent {
         // Now is the cluster's: this node may still be catching up with it.
         let newest = || {
             let mut newest = log.delivered().clone();
-            newest.join(&replica.ahead());
+            newest.join(&replica.present());
             let mut cursor = Cursor::from(&log.lives.short(&newest));
             log.lives.name_alone(&mut cursor);
             cursor
@@ -137,29 +144,36 @@ impl Agent {
     ///
     /// Never blocks, reads no clock and does no I/O. `now` never goes back.
     pub fn handle(&mut self, input: Input, now: Time, out: &mut Vec<Output>) {
-        self.consumers.at(now);
+        self.consumers.at(now, self.replica.stream().life.epoch, self.replica.is_synchronized());
         match input {
             Input::Gossip(input) => self.gossip(input, now, out),
             Input::Timer => {
-                self.armed = None;
-                self.consumers.expire(self.epoch, &self.log, out);
+                self.armed.take_if(|at| *at <= now);
+                for (Open { session, .. }, _) in
+                    self.early.extract_if(.., |(_, deadline)| *deadline <= now)
+                {
+                    out.push(Output::Closed { session, reason: ConsumerError::NotSynchronized });
+                }
+                self.consumers.expire(&self.log, out);
                 self.consumers.walk(&self.log, out);
             }
-            Input::Open { session, name, cursor, topics } => {
-                let is_new = cursor.is_none() && !self.consumers.knows(&name);
-                let open = Open { session, name, cursor, topics };
-                if is_new && !self.replica.has_compared() && self.early.len() < EARLY_MAX {
-                    self.early.push(open);
-                } else {
+            Input::Open { session, name, cursor, topics, channels } => {
+                let open = Open { session, name, cursor, filter: Filter { topics, channels } };
+                if !self.consumers.needs_peer(&open, self.replica.has_compared()) {
                     self.open(open, out);
+                } else if self.early.len() < EARLY_MAX {
+                    self.early.push((open, now.plus(self.join_wait_max)));
+                } else {
+                    out.push(Output::Closed { session, reason: ConsumerError::NotSynchronized });
                 }
             }
+            Input::Delete { request, name } => self.consumers.delete(request, name, out),
             Input::Ack { request, name, cursor } => {
                 self.consumers.ack(request, &name, &cursor, &self.log, out)
             }
             Input::Close { session } => {
-                self.early.retain(|open| open.session != session);
-                self.consumers.close(session);
+                self.early.retain(|(open, _)| open.session != session);
+                self.consumers.close(session, out);
             }
             Input::Persisted { ticket } => {
                 if !self.consumers.persisted(ticket, &self.log, out) {
@@ -179,7 +193,8 @@ impl Agent {
                 self.activation.failed(&channel, generation, fault, out)
             }
         }
-        if let Some(at) = self.consumers.wakes_at()
+        let early = self.early.first().map(|(_, deadline)| *deadline);
+        if let Some(at) = self.consumers.wakes_at().into_iter().chain(early).min()
             && self.armed.is_none_or(|armed| at < armed)
         {
             self.armed = Some(at);
@@ -190,6 +205,7 @@ impl Agent {
     fn gossip(&mut self, input: cairn_gossip::Input, now: Time, out: &mut Vec<Output>) {
         match &input {
             cairn_gossip::Input::Start => {
+                self.consumers.start();
                 self.activation.start(out);
                 for (directive, digest) in std::mem::take(&mut self.recovered) {
                     self.activation.heard(&directive, digest, out);
@@ -202,6 +218,7 @@ impl Agent {
         }
         let mut told = std::mem::take(&mut self.scratch);
         self.replica.handle(input, now, &mut told);
+        self.consumers.at(now, self.replica.stream().life.epoch, self.replica.is_synchronized());
         let mut log_changed = false;
         // What the replica says comes before what the agent makes of it, so that a shell knows a
         // directive and its trace before it is asked to stage.
@@ -209,7 +226,7 @@ impl Agent {
         for output in told.drain(..) {
             match &output {
                 cairn_gossip::Output::Delivered { local, batch, suppressed, .. } => {
-                    self.log.push(*local, batch, suppressed);
+                    self.log.push(*local, batch, suppressed, |key| self.replica.first_copy(key));
                     if batch.first_seq == 1 && batch.stream.origin == self.replica.own().node {
                         self.log.lives.began_alone(batch.stream, *local);
                     }
@@ -252,9 +269,10 @@ impl Agent {
         if self.raise(now, out) || log_changed {
             self.consumers.pump(&self.log, out);
         }
-        if !self.early.is_empty() && self.replica.has_compared() {
-            std::mem::take(&mut self.early).into_iter().for_each(|open| self.open(open, out));
-        }
+        let has_compared = self.replica.has_compared();
+        let ready =
+            self.early.extract_if(.., |(open, _)| !self.consumers.needs_peer(open, has_compared));
+        ready.collect::<Vec<_>>().into_iter().for_each(|(open, _)| self.open(open, out));
     }
 
     /// The replica has something written: what goes live with it is written with it.
@@ -292,7 +310,7 @@ impl Agent {
         &self.replica
     }
 
-    /// Whether a consumer of this name was ever here.
+    /// Whether a cursor is stored under this name.
     #[must_use]
     pub fn knows_consumer(&self, name: &str) -> bool {
         self.consumers.knows(name)
@@ -310,25 +328,26 @@ impl Agent {
         self.activation.status()
     }
 
-    /// A snapshot for people. Linear in channels, consumers and streams.
+    /// How many consumer names there are, and may be.
     #[must_use]
-    pub fn status(&self) -> Status {
+    pub fn consumers_count(&self) -> (usize, usize) {
+        self.consumers.count()
+    }
+
+    /// Every consumer, in order of names. Linear in consumers times streams.
+    #[must_use]
+    pub fn consumers(&self, now: Time) -> Vec<ConsumerStatus> {
         let delivered = self.log.delivered();
         let behind = |cursor: &Cursor| {
             let seen = self.log.seen(cursor).unwrap_or_else(|_| delivered.clone());
             delivered.missing_from(&seen).iter().map(|range| range.last - range.first + 1).sum()
         };
-        let consumers = self.consumers.iter().map(|(name, cursor, connected)| ConsumerStatus {
+        let consumers = self.consumers.iter(now).map(|(name, cursor, idle)| ConsumerStatus {
             name: name.to_owned(),
             behind_count: behind(cursor),
-            cursor: cursor.clone(),
-            connected,
+            connected: idle.is_none(),
+            idle_ms: idle.unwrap_or_default().as_millis() as u64,
         });
-        Status {
-            root: self.replica.root(),
-            vector: self.replica.vector().clone(),
-            channels: self.activation.status(),
-            consumers: consumers.collect(),
-        }
+        consumers.collect()
     }
 }

@@ -27,9 +27,13 @@ pub struct Config {
     /// [`ConsumerError::TooManySessions`](crate::ConsumerError::TooManySessions).
     pub sessions_max: usize,
     /// Named consumers whose cursors are kept. One more is refused with
-    /// [`ConsumerError::TooManyConsumers`](crate::ConsumerError::TooManyConsumers); cursors are
-    /// never dropped by age, because a dropped one would lose events silently.
+    /// [`ConsumerError::TooManyConsumers`](crate::ConsumerError::TooManyConsumers).
     pub consumers_max: usize,
+    /// For how much of this node's running time an unused name is kept. A consumer that returns later is told
+    /// that it is new.
+    pub consumer_idle_max: Duration,
+    /// How long a new consumer waits for this node to learn the fleet's present, before it is told to retry.
+    pub join_wait_max: Duration,
     /// Acks of one consumer that wait for a cursor write. One more is refused with
     /// [`ConsumerError::TooManyAcks`](crate::ConsumerError::TooManyAcks) and may be sent again.
     pub acks_waiting_max: usize,
@@ -60,11 +64,13 @@ impl Config {
             labels: Vec::new(),
             has_games: true,
             unacked_max: 256,
-            sessions_max: 1_024,
+            sessions_max: 4_096,
             consumers_max: 4_096,
+            consumer_idle_max: Duration::from_secs(7 * 24 * 3_600),
+            join_wait_max: Duration::from_secs(10),
             acks_waiting_max: 1_024,
             cursor_wait_max: Duration::from_secs(30),
-            cursor_lost_after: Duration::from_secs(120),
+            cursor_lost_after: Duration::from_secs(150),
             versions_kept: 3,
             defects: Defects::default(),
         }
@@ -83,4 +89,6 @@ pub struct Defects {
     pub activate_before_verify: bool,
     /// Believes that no event arrives twice while a session runs.
     pub deliver_again: bool,
+    /// Starts the clock for lost events only when one session has waited in vain, which no short poll does.
+    pub polls_wait_forever: bool,
 }

@@ -5,57 +5,24 @@
 //! caught up:
 //! - the predecessors of stream incarnations that the cursor names and that have not started on this node;
 //! - whether the consumer has received another event with the same key on another node.
+//!
+//! Those waits are bounded (I19). The node remembers since when each event is awaited, across sessions, and then
+//! counts it as lost with its host.
 
-use std::collections::{BTreeMap, VecDeque};
+mod session;
+
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cairn_gossip::{Absent, Cursor, Dot, Stream, Time, VersionVector};
+use cairn_gossip::{Absent, Cursor, Stream, Time, VersionVector};
 
-use crate::config::Config;
+use self::session::{Phase, Session};
+use crate::config::{Config, Defects};
 use crate::cursor::{Cursors, Waiting};
 use crate::error::ConsumerError;
 use crate::input::{NAME_BYTES_MAX, SessionId, TOPICS_MAX, Ticket};
-use crate::log::Log;
-use crate::output::{Delivery, Gap, Output};
-
-/// How many events a session looks at in one go. Who wants few topics and has much to catch up with is
-/// looked after again at once, and others in between.
-const WALK_MAX: usize = 8_192;
-
-#[derive(Debug)]
-struct Session {
-    name: String,
-    topics: Vec<String>,
-    /// Up to where the consumer has been given everything that it is to be given.
-    cursor: Cursor,
-    phase: Phase,
-    /// Since when it waits for this node to catch up, if it does.
-    waits: Option<Time>,
-    /// What the consumer has seen elsewhere and this node does not have.
-    ahead: VersionVector,
-    /// The same as `cursor`, once streaming.
-    seen: VersionVector,
-    /// What it has acked in this session, from where it resumed; once streaming.
-    acked: VersionVector,
-    /// Next place in the local order.
-    position: usize,
-    /// There is more to look at: see [`WALK_MAX`].
-    walks: bool,
-    unacked: VecDeque<Dot>,
-    /// [`Log::losses`] up to which it is known that the consumer missed nothing more.
-    losses: u64,
-    /// See [`Defects::deliver_again`](crate::Defects::deliver_again): from where on it believes that.
-    blind_from: Option<usize>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Phase {
-    /// A new consumer's first cursor is on its way to the disk.
-    Opening,
-    /// The cursor names lives that have not begun here.
-    Behind,
-    Streaming,
-}
+use crate::log::{Filter, Log};
+use crate::output::Output;
 
 /// A consumer asks for events: see [`Input::Open`](crate::Input::Open).
 #[derive(Debug)]
@@ -63,7 +30,7 @@ pub(crate) struct Open {
     pub(crate) session: SessionId,
     pub(crate) name: String,
     pub(crate) cursor: Option<Cursor>,
-    pub(crate) topics: Vec<String>,
+    pub(crate) filter: Filter,
 }
 
 /// All sessions and cursors of this node.
@@ -73,44 +40,65 @@ pub(crate) struct Consumers {
     by_name: BTreeMap<String, SessionId>,
     cursors: Cursors,
     now: Time,
-    tickets: u64,
+    /// The newest epoch that this node has heard of.
+    epoch: u32,
+    /// See [`Replica::is_synchronized`](cairn_gossip::Replica::is_synchronized).
+    is_synchronized: bool,
     unacked_max: usize,
     sessions_max: usize,
     cursor_wait_max: Duration,
     cursor_lost_after: Duration,
-    /// Events that sessions waited for in vain.
+    /// Events that sessions wait for.
     absent: Absent,
-    delivers_again: bool,
+    defects: Defects,
 }
 
 impl Consumers {
-    pub(crate) fn new(config: &Config, stored: BTreeMap<String, Cursor>) -> Consumers {
+    pub(crate) fn new(
+        config: &Config,
+        stored: BTreeMap<String, Cursor>,
+        idle: &BTreeMap<String, Duration>,
+    ) -> Consumers {
         Consumers {
             sessions: BTreeMap::new(),
             by_name: BTreeMap::new(),
-            cursors: Cursors::new(
-                stored,
-                config.consumers_max,
-                config.acks_waiting_max,
-                config.defects,
-            ),
+            cursors: Cursors::new(config, stored, idle),
             now: Time::ZERO,
-            tickets: 0,
+            epoch: 0,
+            is_synchronized: false,
             unacked_max: config.unacked_max.max(1),
             sessions_max: config.sessions_max,
             cursor_wait_max: config.cursor_wait_max,
             cursor_lost_after: config.cursor_lost_after,
             absent: Absent::default(),
-            delivers_again: config.defects.deliver_again,
+            defects: config.defects,
         }
     }
 
-    /// The time of what is asked next.
-    pub(crate) fn at(&mut self, now: Time) {
-        self.now = now;
+    /// The time and the replica's state for what is asked next.
+    pub(crate) fn at(&mut self, now: Time, epoch: u32, is_synchronized: bool) {
+        (self.now, self.epoch, self.is_synchronized) = (now, epoch, is_synchronized);
     }
 
-    /// Whether a consumer of this name was ever here.
+    /// The node starts.
+    pub(crate) fn start(&mut self) {
+        self.cursors.start(self.now);
+    }
+
+    /// How many names there are, and may be.
+    pub(crate) fn count(&self) -> (usize, usize) {
+        self.cursors.count()
+    }
+
+    /// Whether a peer must first tell where this session starts, or which epoch it is.
+    pub(crate) fn needs_peer(&self, open: &Open, has_compared: bool) -> bool {
+        match &open.cursor {
+            Some(cursor) => cursor.floor() > self.epoch && !self.is_synchronized,
+            None => !has_compared && !self.knows(&open.name),
+        }
+    }
+
+    /// Whether a cursor is stored under this name.
     pub(crate) fn knows(&self, name: &str) -> bool {
         self.cursors.get(name).is_some()
     }
@@ -123,39 +111,26 @@ impl Consumers {
         log: &Log,
         out: &mut Vec<Output>,
     ) {
-        let Open { session, name, cursor: presented, topics } = open;
-        if let Err(reason) = self.admit(session, &name, &topics) {
-            out.push(Output::Closed { session, reason });
-            return;
-        }
+        let Open { session, name, cursor: presented, filter } = open;
+        let stored = self.cursors.get(&name).cloned();
+        let is_new = stored.is_none();
+        let from = presented.or(stored).unwrap_or_else(newest);
+        let admitted =
+            self.admit(session, &name, &filter.topics).and_then(|()| self.usable(from, log));
+        let from = match admitted {
+            Ok(from) => from,
+            Err(reason) => return out.push(Output::Closed { session, reason }),
+        };
         if let Some(older) = self.by_name.get(&name).copied() {
             self.end(older, ConsumerError::Superseded { name: name.clone() }, out);
         }
-        let stored = self.cursors.get(&name).cloned();
-        let is_new = stored.is_none();
-        let from = self.without_lost(presented.or(stored).unwrap_or_else(newest), log);
+        self.cursors.touch(&name, self.now, out);
         self.by_name.insert(name.clone(), session);
-        self.sessions.insert(
-            session,
-            Session {
-                name: name.clone(),
-                topics,
-                cursor: from.clone(),
-                phase: Phase::Behind,
-                waits: None,
-                ahead: VersionVector::new(),
-                seen: VersionVector::new(),
-                acked: VersionVector::new(),
-                position: log.start(),
-                walks: false,
-                unacked: VecDeque::new(),
-                losses: 0,
-                blind_from: self.delivers_again.then_some(usize::MAX),
-            },
-        );
+        let opened =
+            Session::new(name.clone(), filter, from.clone(), log, self.defects.deliver_again);
+        self.sessions.insert(session, opened);
         if !is_new {
-            self.opened(session, log, out);
-            return self.leave_out_lost(session, log, out);
+            return self.opened(session, log, out);
         }
         // The first cursor must survive a crash too: without it, a consumer that has acked
         // nothing yet would start at a later "now" and lose what was published in between.
@@ -163,9 +138,11 @@ impl Consumers {
             opened.phase = Phase::Opening;
         }
         let waiting = Waiting::Open(session);
-        let written = self.cursors.advance(&name, from, waiting, &mut self.tickets, out);
+        let written = self.cursors.advance(&name, from, waiting, out);
         if let Err(reason) = written {
             self.end(session, reason, out);
+        } else {
+            self.cursors.touch(&name, self.now, out);
         }
     }
 
@@ -229,7 +206,8 @@ impl Consumers {
         };
         at.join(&cursor);
         let short = log.lives.cursor(&at);
-        self.cursors.advance(name, short, Waiting::Ack(request), &mut self.tickets, out)?;
+        self.cursors.advance(name, short, Waiting::Ack(request), out)?;
+        self.cursors.touch(name, self.now, out);
         if let Some(session) = session {
             if let Some(open) = self.sessions.get_mut(&session) {
                 open.unacked.retain(|dot| !at.contains(dot));
@@ -246,23 +224,38 @@ impl Consumers {
         Ok(())
     }
 
+    /// See [`Input::Delete`](crate::Input::Delete).
+    pub(crate) fn delete(&mut self, request: u64, name: String, out: &mut Vec<Output>) {
+        if !self.knows(&name) {
+            return out.push(Output::Acked {
+                request,
+                result: Err(ConsumerError::UnknownConsumer { name }),
+            });
+        }
+        if let Some(session) = self.by_name.get(&name).copied() {
+            self.end(session, ConsumerError::Deleted { name: name.clone() }, out);
+        }
+        self.cursors.remove(&name, Some(Waiting::Ack(request)), out);
+    }
+
     /// See [`Input::Close`](crate::Input::Close).
-    pub(crate) fn close(&mut self, session: SessionId) {
+    pub(crate) fn close(&mut self, session: SessionId, out: &mut Vec<Output>) {
         if let Some(closed) = self.sessions.remove(&session)
             && self.by_name.get(&closed.name) == Some(&session)
         {
             self.by_name.remove(&closed.name);
+            self.cursors.touch(&closed.name, self.now, out);
         }
     }
 
     fn end(&mut self, session: SessionId, reason: ConsumerError, out: &mut Vec<Output>) {
-        self.close(session);
+        self.close(session, out);
         out.push(Output::Closed { session, reason });
     }
 
     /// A transaction is durable. False when it was not one of ours.
     pub(crate) fn persisted(&mut self, ticket: Ticket, log: &Log, out: &mut Vec<Output>) -> bool {
-        let Some(told) = self.cursors.persisted(ticket, &mut self.tickets, out) else {
+        let Some(told) = self.cursors.persisted(ticket, out) else {
             return false;
         };
         for waiting in told {
@@ -285,85 +278,82 @@ impl Consumers {
     /// A session stands: its consumer hears where it is, and what it missed.
     fn opened(&mut self, id: SessionId, log: &Log, out: &mut Vec<Output>) {
         let Some(session) = self.sessions.get_mut(&id) else { return };
-        let gap = session.resume(log).unwrap_or(None);
-        out.push(Output::Opened { session: id, cursor: session.cursor.clone(), gap });
+        session.open(log);
+        self.leave_out_lost(id);
         self.pump_one(id, log, out);
     }
 
     /// What a cursor has seen, once everything that it names has begun here or is lost for good.
     fn seen(&self, cursor: &Cursor, log: &Log) -> Result<VersionVector, ConsumerError> {
-        let seen = log.seen(cursor);
-        let seen = seen.or_else(|_| log.seen(&self.without_lost(cursor.clone(), log)));
-        seen.map_err(|streams| ConsumerError::CursorAhead { streams })
+        log.seen(&self.usable(cursor.clone(), log)?)
+            .map_err(|streams| ConsumerError::CursorAhead { streams })
     }
 
     /// A cursor without the lives that were lost with their node before they began here.
-    fn without_lost(&self, mut cursor: Cursor, log: &Log) -> Cursor {
-        let patience = (self.now, self.cursor_lost_after);
+    ///
+    /// Nothing of a later epoch counts as lost: either this node is partitioned, or the cursor is from before the
+    /// fleet was rebuilt, and its floor would hide the new fleet's events.
+    fn usable(&self, mut cursor: Cursor, log: &Log) -> Result<Cursor, ConsumerError> {
+        let (patience, mut cursor_epoch) = ((self.now, self.cursor_lost_after), cursor.floor());
         for (place, seq) in log.unknown(&cursor) {
             if self.absent.is_lost(&place, seq, patience) {
+                // To cut what is still on its way would replay that publisher's history.
+                if !self.is_synchronized {
+                    return Err(ConsumerError::NotSynchronized);
+                }
+                cursor_epoch = cursor_epoch.max(place.0);
                 cursor.cut(&place, 0);
             }
         }
-        cursor
+        match cursor_epoch > self.epoch {
+            true if !self.is_synchronized => Err(ConsumerError::NotSynchronized),
+            true => Err(ConsumerError::CursorFromLaterEpoch { cursor_epoch, epoch: self.epoch }),
+            false => Ok(cursor),
+        }
     }
 
     /// What is lost for good holds nobody up.
-    fn leave_out_lost(&mut self, id: SessionId, log: &Log, out: &mut Vec<Output>) {
-        let patience = (self.now, self.cursor_lost_after);
-        let lost = |entry: (&Stream, &u64)| {
-            let (place, seq) = place(entry);
-            self.absent.is_lost(&place, seq, patience)
+    fn leave_out_lost(&mut self, id: SessionId) {
+        let Some(session) = self.sessions.get_mut(&id) else { return };
+        let is_awaited = |entry: &(&Stream, &u64)| {
+            let (place, seq) = place(*entry);
+            !self.absent.is_lost(&place, seq, (self.now, self.cursor_lost_after))
         };
-        if let Some(session) = self.sessions.get_mut(&id)
-            && !session.ahead.is_empty()
-            && session.ahead.iter().all(lost)
-        {
-            session.ahead = VersionVector::new();
-            self.pump_one(id, log, out);
-        }
+        session.ahead =
+            session.ahead.iter().filter(is_awaited).map(|(stream, seq)| (*stream, *seq)).collect();
     }
 
     /// The local order changed: every session that may is given more.
     pub(crate) fn pump(&mut self, log: &Log, out: &mut Vec<Output>) {
-        let (mut overtaken, unacked_max, now) = (Vec::new(), self.unacked_max, self.now);
-        for (id, session) in &mut self.sessions {
-            let pumped = session.pump(*id, unacked_max, log, now, out);
-            overtaken.extend(pumped.is_err().then_some(*id));
-        }
-        overtaken.into_iter().for_each(|id| self.overtaken(id, out));
+        let all: Vec<SessionId> = self.sessions.keys().copied().collect();
+        all.into_iter().for_each(|id| self.pump_one(id, log, out));
     }
 
     fn pump_one(&mut self, id: SessionId, log: &Log, out: &mut Vec<Output>) {
-        if let Some(session) = self.sessions.get_mut(&id)
-            && session.pump(id, self.unacked_max, log, self.now, out).is_err()
-        {
-            self.overtaken(id, out);
-        }
-    }
-
-    /// The consumer is told what it missed when it comes back.
-    fn overtaken(&mut self, id: SessionId, out: &mut Vec<Output>) {
-        if let Some(session) = self.sessions.get(&id) {
+        let Some(session) = self.sessions.get_mut(&id) else { return };
+        if session.pump(id, self.unacked_max, log, self.now, out).is_err() {
+            // The consumer is told what it missed when it comes back.
             let name = session.name.clone();
             self.end(id, ConsumerError::Overtaken { name }, out);
+        } else if session.waits == Some(self.now) && !self.defects.polls_wait_forever {
+            self.absent.note(log.lacking(&session.cursor), self.now);
         }
     }
 
-    /// Ends sessions that waited too long for this node to catch up: another one may have. `epoch` is the
-    /// present one: nothing of a later one can be lost.
-    pub(crate) fn expire(&mut self, epoch: u32, log: &Log, out: &mut Vec<Output>) {
+    /// Expires unused names, and ends sessions that waited too long for this node to catch up: another one may have.
+    pub(crate) fn expire(&mut self, log: &Log, out: &mut Vec<Output>) {
+        self.cursors.sweep(|name| self.by_name.contains_key(name), self.now, out);
         let late = |since: Time| self.now.since(since) >= self.cursor_wait_max;
-        let late: Vec<SessionId> = (self.sessions.iter())
-            .filter_map(|(id, session)| session.waits.filter(|since| late(*since)).map(|_| *id))
-            .collect();
-        for id in late {
-            self.leave_out_lost(id, log, out);
-            let waiting = self.sessions.get(&id).filter(|session| session.waits.is_some());
-            let Some(session) = waiting else { continue };
-            let unknown = log.unknown(&session.cursor);
-            let lacking = unknown.into_iter().chain(session.ahead.iter().map(place));
-            self.absent.note(lacking.filter(|((at, _), _)| *at <= epoch), self.now);
+        let late = self.sessions.iter().filter(|(_, session)| session.waits.is_some_and(late));
+        for id in late.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.leave_out_lost(id);
+            self.pump_one(id, log, out);
+            let Some(session) = self.sessions.get(&id).filter(|session| session.waits.is_some())
+            else {
+                continue;
+            };
+            // An ack from another node may have added some meanwhile.
+            self.absent.note(log.lacking(&session.cursor), self.now);
             let streams = log.seen(&session.cursor).err().unwrap_or(session.ahead.len());
             self.end(id, ConsumerError::CursorAhead { streams }, out);
         }
@@ -382,7 +372,11 @@ impl Consumers {
             return Some(self.now);
         }
         let first = self.sessions.values().filter_map(|session| session.waits).min();
-        first.map(|since| since.plus(self.cursor_wait_max))
+        first
+            .map(|since| since.plus(self.cursor_wait_max))
+            .into_iter()
+            .chain(self.cursors.next_sweep())
+            .min()
     }
 
     /// Lives of epochs below `floor` are forgotten; all of them count as seen. `log` still has them,
@@ -392,7 +386,7 @@ impl Consumers {
             let old = log.delivered().iter().filter(|(stream, _)| stream.life.epoch < floor);
             let old: VersionVector = old.map(|(stream, seq)| (*stream, *seq)).collect();
             let has_all = |at: &Cursor| log.seen(at).is_ok_and(|seen| seen.dominates(&old));
-            self.cursors.raise(floor, has_all, &mut self.tickets, out);
+            self.cursors.raise(floor, has_all, out);
         }
         self.absent.forget(floor);
         for session in self.sessions.values_mut() {
@@ -403,111 +397,15 @@ impl Consumers {
         }
     }
 
-    /// Every consumer with its cursor and whether it has a session.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, &Cursor, bool)> {
-        self.cursors.iter().map(|(name, cursor)| (name, cursor, self.by_name.contains_key(name)))
-    }
-}
-
-/// Events that a session had not given yet were dropped.
-struct Overtaken;
-
-impl Session {
-    /// Streams from where the consumer is, once everything that its cursor names has begun here. Returns
-    /// what the consumer missed: from now on that counts as seen.
-    fn resume(&mut self, log: &Log) -> Result<Option<Gap>, usize> {
-        let mut seen = log.seen(&self.cursor)?;
-        let gap = log.missed(&self.cursor, &seen);
-        if gap.is_some() {
-            seen.join(log.gone());
-            seen.raise(log.delivered().floor());
-        }
-        self.cursor = log.lives.cursor(&seen);
-        self.ahead = seen.delta_from(log.delivered());
-        self.acked = seen.clone();
-        if self.blind_from.is_none() {
-            self.position = log.first_unseen(&seen);
-        }
-        self.seen = seen;
-        self.phase = Phase::Streaming;
-        self.losses = log.losses();
-        self.blind_from = self.blind_from.map(|_| log.end());
-        Ok(gap)
-    }
-
-    /// Whether this node still lacks something that the consumer has seen elsewhere.
-    fn is_ahead(&mut self, log: &Log) -> bool {
-        if log.delivered().dominates(&self.ahead) {
-            self.ahead = VersionVector::new();
-        }
-        !self.ahead.is_empty()
-    }
-
-    fn pump(
-        &mut self,
-        id: SessionId,
-        unacked_max: usize,
-        log: &Log,
+    /// Every consumer with its cursor and its idle time, which is `None` while it has a session.
+    pub(crate) fn iter(
+        &self,
         now: Time,
-        out: &mut Vec<Output>,
-    ) -> Result<(), Overtaken> {
-        let waits = self.waits.take().unwrap_or(now);
-        match self.phase {
-            Phase::Opening => return Ok(()),
-            Phase::Behind => match self.resume(log) {
-                Ok(None) => {}
-                // It was opened before anybody could say so.
-                Ok(Some(_)) => return Err(Overtaken),
-                Err(_) => {
-                    self.waits = Some(waits);
-                    return Ok(());
-                }
-            },
-            Phase::Streaming if self.losses != log.losses() => {
-                if !self.seen.dominates(log.gone()) {
-                    return Err(Overtaken);
-                }
-                self.losses = log.losses();
-            }
-            Phase::Streaming => {}
-        }
-        self.position = self.position.max(log.start());
-        let pause = self.position.saturating_add(WALK_MAX);
-        self.walks = false;
-        while self.unacked.len() < unacked_max
-            && let Some(item) = log.item(self.position)
-        {
-            if self.position == pause {
-                self.walks = true;
-                break;
-            }
-            if item.may_have_copies() && !self.seen.contains(&item.dot) && self.is_ahead(log) {
-                self.waits = Some(waits);
-                break;
-            }
-            self.position += 1;
-            let is_blind = self.blind_from.is_some_and(|from| self.position > from);
-            if self.seen.contains(&item.dot) && !is_blind {
-                continue;
-            }
-            let concerned = log.concerns(&item, &self.topics, &self.seen);
-            self.seen.advance(item.dot.stream, item.dot.seq);
-            log.lives.pass(&mut self.cursor, &self.seen, &item.dot);
-            if !concerned {
-                continue;
-            }
-            self.unacked.push_back(item.dot);
-            out.push(Output::Deliver {
-                session: id,
-                delivery: Delivery {
-                    local: item.local,
-                    index: item.index,
-                    dot: item.dot,
-                    cursor: self.cursor.clone(),
-                },
-            });
-        }
-        Ok(())
+    ) -> impl Iterator<Item = (&str, &Cursor, Option<Duration>)> {
+        let all = self.cursors.iter(now);
+        all.map(|(name, cursor, idle)| {
+            (name, cursor, (!self.by_name.contains_key(name)).then_some(idle))
+        })
     }
 }
 

@@ -51,6 +51,23 @@ pub enum ConsumerError {
         /// How many streams are behind here.
         streams: usize,
     },
+    /// The cursor is from an epoch that this node has not reached. Taken as it is, it would hide new events.
+    #[error("the cursor is from epoch {cursor_epoch}, but this node is in epoch {epoch}")]
+    CursorFromLaterEpoch {
+        /// The cursor's.
+        cursor_epoch: u32,
+        /// This node's.
+        epoch: u32,
+    },
+    /// This node does not know yet which events the fleet has, so it cannot tell where to start.
+    #[error("this node has not yet synchronized its event log with a peer")]
+    NotSynchronized,
+    /// The consumer was deleted while its session was open.
+    #[error("consumer `{name}` was deleted")]
+    Deleted {
+        /// The name.
+        name: String,
+    },
     /// Events that the consumer had not taken yet were dropped.
     #[error("events expired before consumer `{name}` received them")]
     Overtaken {
@@ -81,9 +98,21 @@ impl ConsumerError {
                 "request fewer topics, or omit the list to receive all"
             }
             ConsumerError::TooManySessions { .. } => "close sessions that are no longer used",
-            ConsumerError::TooManyConsumers { .. } => "reuse an existing consumer name",
+            ConsumerError::TooManyConsumers { .. } => {
+                "reuse a name, delete unused ones with DELETE /v1/consumers/NAME, or lower --keep-consumers"
+            }
+            ConsumerError::CursorFromLaterEpoch { .. } => {
+                "if this node is partitioned, use another; if the fleet was rebuilt, discard the cursor, and delete \
+                 the consumer with DELETE /v1/consumers/NAME"
+            }
+            ConsumerError::NotSynchronized => {
+                "retry; if this persists, start this agent's seeds, or remove dead ones from --seed"
+            }
+            ConsumerError::Deleted { .. } => "open it again to start from now",
             ConsumerError::TooManyAcks { .. } => "ack the newest cursor only, then retry",
-            ConsumerError::UnknownConsumer { .. } => "open a session before acking",
+            ConsumerError::UnknownConsumer { .. } => {
+                "GET /v1/events?consumer=NAME creates it; GET /v1/consumers lists the names"
+            }
             ConsumerError::CursorAhead { .. } => {
                 "retry, or use a node that has caught up; without a cursor the session resumes \
                  from the position stored on this node, or from now"

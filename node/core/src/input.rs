@@ -36,6 +36,8 @@ pub enum Input {
         cursor: Option<Cursor>,
         /// Topics it wants; empty means all. Others count as delivered.
         topics: Vec<String>,
+        /// Channels whose events it wants, besides those of the whole fleet; empty means all.
+        channels: Vec<String>,
     },
     /// A consumer is done with everything up to `cursor`. Answered by
     /// [`Output::Acked`](crate::Output::Acked) after the cursor's fsync.
@@ -46,6 +48,13 @@ pub enum Input {
         name: String,
         /// A cursor that came with a delivery.
         cursor: Cursor,
+    },
+    /// Forgets a consumer and ends its session. Answered by [`Output::Acked`](crate::Output::Acked) after the fsync.
+    Delete {
+        /// The shell's number for the answer.
+        request: u64,
+        /// The consumer.
+        name: String,
     },
     /// The session's connection is gone. Not answered.
     Close {

@@ -33,4 +33,4 @@ pub use config::Defects;
 pub use error::ConsumerError;
 pub use input::{Input, NAME_BYTES_MAX, SessionId, StageFault, TOPICS_MAX, Ticket};
 pub use output::{Delivery, Gap, Output, Write};
-pub use status::{ActivationRecord, ChannelStatus, ConsumerStatus, Pointers, Rejection, Status};
+pub use status::{ActivationRecord, ChannelStatus, ConsumerStatus, Pointers, Rejection};

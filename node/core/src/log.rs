@@ -1,7 +1,6 @@
 //! The node's causal local order of events, without payloads. Sessions iterate over it.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::BTreeMap;
 
 use cairn_gossip::{
     Batch, BatchHeader, Cursor, Dot, Dropped, EventKey, Lives, Paged, Paging, Places, VersionVector,
@@ -19,7 +18,8 @@ pub(crate) struct Item {
     pub(crate) index: u32,
     pub(crate) dot: Dot,
     topic: u32,
-    key: Option<u32>,
+    channel: Option<u32>,
+    has_key: bool,
     /// Another copy of its key was delivered here before it.
     suppressed: bool,
 }
@@ -27,11 +27,19 @@ pub(crate) struct Item {
 impl Item {
     /// Whether somebody may have published the same elsewhere, under its key.
     pub(crate) fn may_have_copies(&self) -> bool {
-        self.key.is_some() && !self.suppressed
+        self.has_key && !self.suppressed
     }
 }
 
-/// Every delivered event in local order, its topic and its key.
+/// Which events a session wants. An empty list admits all.
+#[derive(Debug)]
+pub(crate) struct Filter {
+    pub(crate) topics: Vec<String>,
+    /// Events without a channel always pass.
+    pub(crate) channels: Vec<String>,
+}
+
+/// Every delivered event in local order, with its topic and its channel.
 #[derive(Debug)]
 pub(crate) struct Log {
     /// Place of the first item.
@@ -41,13 +49,11 @@ pub(crate) struct Log {
     /// Everything that was ever in `items`, as a vector.
     delivered: VersionVector,
     pub(crate) lives: Lives,
-    topics: Vec<String>,
-    topic_ids: BTreeMap<String, u32>,
-    key_ids: BTreeMap<Arc<EventKey>, u32>,
-    /// By key: what it is, and every copy in `items`.
-    copies: BTreeMap<u32, (Arc<EventKey>, Vec<Dot>)>,
-    /// How many keys there ever were.
-    keys: u32,
+    /// The names of topics and channels.
+    names: Vec<String>,
+    name_ids: BTreeMap<String, u32>,
+    /// By event in `items` that won its key: the copies that were suppressed. Most have none, and no entry.
+    copies: BTreeMap<Dot, Vec<Dot>>,
     /// Up to where events of streams are known and not here any more.
     gone: VersionVector,
     /// How often that changed.
@@ -62,98 +68,94 @@ impl Log {
             places: Places::new(paging.clone()),
             delivered: VersionVector::new(),
             lives: Lives::default(),
-            topics: Vec::new(),
-            topic_ids: BTreeMap::new(),
-            key_ids: BTreeMap::new(),
+            names: Vec::new(),
+            name_ids: BTreeMap::new(),
             copies: BTreeMap::new(),
-            keys: 0,
             gone: VersionVector::new(),
             losses: 0,
         }
     }
 
     /// Adds a batch at the end of the order. `suppressed` tells, event by event, whether another
-    /// copy of its key came first. O(events × log n).
-    pub(crate) fn push(&mut self, local: u64, batch: &Batch, suppressed: &[bool]) {
+    /// copy of its key came first, and `first_copy` which one. O(events × log n).
+    pub(crate) fn push(
+        &mut self,
+        local: u64,
+        batch: &Batch,
+        suppressed: &[bool],
+        first_copy: impl Fn(&EventKey) -> Option<Dot>,
+    ) {
         // Forgotten while it was written: it keeps its place and counts as seen.
         let is_old = batch.stream.life.epoch < self.delivered.floor();
         if batch.first_seq == 1 && !is_old {
             self.lives.began(batch.stream, batch.parent());
         }
         for (index, event) in batch.events.iter().enumerate() {
-            let dot = batch.dot(index);
-            let topic = self.topic_id(&event.topic);
-            let key = event.key.as_ref().filter(|_| !is_old).map(|key| self.copy(key, dot));
-            self.append(Item {
+            let item = Item {
                 local,
                 index: index as u32,
-                dot,
-                topic,
-                key,
+                dot: batch.dot(index),
+                topic: self.name_id(&event.topic),
+                channel: event.routing.channel.as_ref().map(|channel| self.name_id(channel)),
+                has_key: event.key.is_some() && !is_old,
                 suppressed: suppressed.get(index).copied().unwrap_or(false),
-            });
+            };
+            let key = (item.has_key && item.suppressed).then(|| event.scoped_key()).flatten();
+            self.append(item, key.and_then(|key| first_copy(&key)));
         }
     }
 
     /// Adds a batch that was delivered before a restart. The order is the same, so the same copy
-    /// of a key wins: the first. `known` are the keys before it.
+    /// of a key wins: the first.
     pub(crate) fn push_header(
         &mut self,
         local: u64,
         header: &BatchHeader,
-        known: &mut BTreeSet<EventKey>,
+        first_copy: impl Fn(&EventKey) -> Option<Dot>,
     ) {
         if header.first_seq == 1 {
             self.lives.began(header.stream, header.parent);
         }
-        let mut keys = header.keys.iter().peekable();
+        let (mut keys, mut channels) =
+            (header.keys.iter().peekable(), header.channels.iter().peekable());
         for (index, topic) in (0_u32..).zip(&header.topics) {
             let dot = Dot {
                 stream: header.stream,
                 seq: header.first_seq.saturating_add(u64::from(index)),
             };
-            let key = keys.next_if(|(at, _)| *at == index).map(|(_, key)| key);
-            let suppressed = key.is_some_and(|key| !known.insert(key.clone()));
+            let first = keys.next_if(|(at, _)| *at == index).map(|(_, key)| first_copy(key));
             let item = Item {
                 local,
                 index,
                 dot,
-                topic: self.topic_id(topic),
-                key: key.map(|key| self.copy(key, dot)),
-                suppressed,
+                topic: self.name_id(topic),
+                channel: channels
+                    .next_if(|(at, _)| *at == index)
+                    .map(|(_, name)| self.name_id(name)),
+                has_key: first.is_some(),
+                suppressed: first.is_some_and(|first| first != Some(dot)),
             };
-            self.append(item);
+            self.append(item, first.flatten());
         }
     }
 
-    fn append(&mut self, item: Item) {
+    fn append(&mut self, item: Item, first_copy: Option<Dot>) {
+        if let Some(first) = first_copy.filter(|_| item.suppressed) {
+            self.copies.entry(first).or_default().push(item.dot);
+        }
         self.places.push(item.dot, self.end() as u64);
         self.items.push(item);
         self.delivered.advance(item.dot.stream, item.dot.seq);
     }
 
-    fn topic_id(&mut self, topic: &str) -> u32 {
-        if let Some(id) = self.topic_ids.get(topic) {
+    fn name_id(&mut self, name: &str) -> u32 {
+        if let Some(id) = self.name_ids.get(name) {
             return *id;
         }
-        let id = self.topics.len() as u32;
-        self.topics.push(topic.to_owned());
-        self.topic_ids.insert(topic.to_owned(), id);
+        let id = self.names.len() as u32;
+        self.names.push(name.to_owned());
+        self.name_ids.insert(name.to_owned(), id);
         id
-    }
-
-    fn copy(&mut self, key: &EventKey, dot: Dot) -> u32 {
-        if let Some((id, (_, dots))) =
-            self.key_ids.get(key).and_then(|id| Some((*id, self.copies.get_mut(id)?)))
-        {
-            dots.push(dot);
-            return id;
-        }
-        self.keys = self.keys.wrapping_add(1);
-        let key = Arc::new(key.clone());
-        self.key_ids.insert(key.clone(), self.keys);
-        self.copies.insert(self.keys, (key, vec![dot]));
-        self.keys
     }
 
     /// Drops the batches before place `first` of the local order.
@@ -162,18 +164,9 @@ impl Log {
             self.start += 1;
             self.places.drop_oldest(&old.dot.stream);
             self.gone.advance(old.dot.stream, old.dot.seq);
-            old.key.into_iter().for_each(|key| self.forget_copy(key, &old.dot));
+            self.copies.remove(&old.dot);
         }
         self.losses += 1;
-    }
-
-    fn forget_copy(&mut self, id: u32, dot: &Dot) {
-        let Some((key, dots)) = self.copies.get_mut(&id) else { return };
-        dots.retain(|copy| copy != dot);
-        if dots.is_empty() {
-            self.key_ids.remove(key);
-            self.copies.remove(&id);
-        }
     }
 
     /// Events that are not here count as delivered: they were dropped, or nobody has them.
@@ -216,17 +209,20 @@ impl Log {
         self.lives.unknown(cursor, self.delivered.floor())
     }
 
+    /// The entries of a cursor that stand for more than is here.
+    pub(crate) fn lacking(&self, cursor: &Cursor) -> Vec<((u32, u64), u64)> {
+        self.lives.lacking(cursor, &self.delivered)
+    }
+
     /// Lives of epochs below `floor` are forgotten; all of them count as delivered.
     pub(crate) fn raise(&mut self, floor: u32) {
         self.delivered.raise(floor);
         self.lives.forget(floor);
         self.gone.raise(floor);
-        self.copies.retain(|_, (_, dots)| {
-            dots.retain(|dot| dot.stream.life.epoch >= floor);
-            !dots.is_empty()
+        self.copies.retain(|first, copies| {
+            copies.retain(|dot| dot.stream.life.epoch >= floor);
+            first.stream.life.epoch >= floor && !copies.is_empty()
         });
-        let copies = &self.copies;
-        self.key_ids.retain(|_, id| copies.contains_key(id));
     }
 
     /// The event at a place in the order.
@@ -258,23 +254,21 @@ impl Log {
         &self.delivered
     }
 
-    /// Whether a consumer that has seen `seen` and asked for `topics` is given this event.
+    /// Whether a consumer that has seen `seen` is given this event.
     ///
     /// Not when another copy of its key won here, nor when the consumer has seen another copy
     /// elsewhere: then `seen` holds that copy's dot.
-    pub(crate) fn concerns(&self, item: &Item, topics: &[String], seen: &VersionVector) -> bool {
-        if item.suppressed {
-            return false;
-        }
-        if !topics.is_empty()
-            && let Some(topic) = self.topics.get(item.topic as usize)
-            && !topics.contains(topic)
-        {
-            return false;
-        }
-        let copies = item.key.and_then(|key| self.copies.get(&key));
-        !copies.is_some_and(|(_, copies)| {
-            copies.iter().any(|copy| *copy != item.dot && seen.contains(copy))
-        })
+    pub(crate) fn concerns(&self, item: &Item, filter: &Filter, seen: &VersionVector) -> bool {
+        let admits = |wanted: &[String], id: u32| {
+            wanted.is_empty()
+                || self.names.get(id as usize).is_none_or(|name| wanted.contains(name))
+        };
+        !item.suppressed
+            && admits(&filter.topics, item.topic)
+            && item.channel.is_none_or(|channel| admits(&filter.channels, channel))
+            && !self
+                .copies
+                .get(&item.dot)
+                .is_some_and(|copies| copies.iter().any(|copy| seen.contains(copy)))
     }
 }

@@ -1,5 +1,7 @@
 //! The effects that the agent's core requests from its shell.
 
+use std::time::Duration;
+
 use cairn_gossip::{Cursor, Dot, Time};
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
@@ -53,7 +55,7 @@ pub enum Output {
         /// What.
         delivery: Delivery,
     },
-    /// The answer to an ack, after the cursor's fsync.
+    /// The answer to an ack or a deletion, after the cursor's fsync.
     Acked {
         /// As asked.
         request: u64,
@@ -119,6 +121,18 @@ pub enum Write {
         name: String,
         /// Where it is.
         cursor: Cursor,
+    },
+    /// How long a consumer has been unused; replaces the older figure.
+    Idle {
+        /// Whose.
+        name: String,
+        /// In this node's running time. Zero removes the figure.
+        idle: Duration,
+    },
+    /// Removes a consumer's cursor and its idle time.
+    RemoveConsumer {
+        /// Whose.
+        name: String,
     },
     /// The versions that a channel keeps; replaces the older list.
     Activations {

@@ -1,23 +1,9 @@
 //! The status that the agent's core reports.
 
-use cairn_gossip::{Cursor, VersionVector};
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
 use crate::input::StageFault;
-
-/// A snapshot of the core.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Status {
-    /// Digest of everything replicated but events.
-    pub root: Digest,
-    /// Events that are durable here.
-    pub vector: VersionVector,
-    /// Every channel of this node, in order of names.
-    pub channels: Vec<ChannelStatus>,
-    /// Every consumer that this node keeps a cursor for, in order of names.
-    pub consumers: Vec<ConsumerStatus>,
-}
 
 /// Where a channel is.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,12 +38,13 @@ pub struct Rejection {
 pub struct ConsumerStatus {
     /// Its name.
     pub name: String,
-    /// Up to where it has acked.
-    pub cursor: Cursor,
+
     /// Events delivered at this node that it has not acked, whatever their topics.
     pub behind_count: u64,
     /// Whether it has a session here.
     pub connected: bool,
+    /// For how much of this node's running time it has been unused.
+    pub idle_ms: u64,
 }
 
 /// One version that was live on a channel of this node.

@@ -1,8 +1,13 @@
 //! `cairn events`: publishes and follows cluster events, and handles dead-lettered ones.
 
+use std::time::Duration;
+
 use cairn_client::escape;
 use cairn_types::aside::{self, Decided, Decision};
-use cairn_types::events::{self, Accepted, Ack, Acked, Delivered, Key, Polled, parse_level};
+use cairn_types::duration;
+use cairn_types::events::{
+    self, Accepted, Ack, Acked, Consumers, Deleted, Delivered, Key, Polled, parse_level,
+};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::text::words;
@@ -15,6 +20,7 @@ use crate::output::{self, Format};
 const EXAMPLES: &str = "Examples:
   cairn events publish dragon.spawn '{\"zone\":\"crypt\"}'  # publish an event
   cairn events tail --consumer shard-7 --ack            # follow and acknowledge events
+  cairn events consumers                                # list the agent's consumers
   cairn events aside                                    # list dead-lettered events";
 const PUBLISH_EXAMPLES: &str = "Examples:
   # publish an event
@@ -25,6 +31,9 @@ const TAIL_EXAMPLES: &str = "Examples:
   cairn events tail --consumer shard-7                  # start at the stored cursor, or now
   cairn events tail --consumer shard-7 --ack --count 1  # acknowledge one event and exit";
 
+const CONSUMERS_EXAMPLES: &str = "Examples:
+  cairn events consumers                   # list them
+  cairn events consumers --delete match-7  # delete one, with its cursor";
 const ASIDE_EXAMPLES: &str = "Examples:
   cairn events aside            # list dead-lettered events
   cairn events aside --publish  # republish them to every consumer
@@ -42,6 +51,7 @@ pub struct Args {
 enum Action {
     Publish(Publish),
     Tail(Tail),
+    Consumers(Names),
     Aside(Aside),
 }
 
@@ -53,6 +63,9 @@ struct Publish {
     topic: String,
     /// Payload, as JSON
     payload: String,
+    /// Deliver it only to consumers of this channel [default: the whole fleet]
+    #[arg(long, value_name = "RULESET/NAME")]
+    channel: Option<String>,
     /// Deduplication key, as SCOPE:NUMBER; events with the same key are delivered once
     #[arg(long, value_name = "SCOPE:N", value_parser = parse_key)]
     key: Option<(String, u64)>,
@@ -79,12 +92,26 @@ struct Tail {
     /// Comma-separated topics to follow [default: all]
     #[arg(long, value_name = "TOPICS", default_value = "")]
     topics: String,
+    /// Comma-separated channels to follow, besides events for the whole fleet [default: those that the agent serves]
+    #[arg(long, value_name = "CHANNELS")]
+    channel: Option<String>,
     /// Advance the stored cursor after each event
     #[arg(long)]
     ack: bool,
     /// Exit after this many events
     #[arg(long, value_name = "N")]
     count: Option<u64>,
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+/// List or delete the consumers whose cursors an agent stores
+#[derive(Debug, clap::Args)]
+#[command(before_help = CONSUMERS_EXAMPLES)]
+struct Names {
+    /// Delete this consumer and end its session
+    #[arg(long, value_name = "NAME")]
+    delete: Option<String>,
     #[command(flatten)]
     node: NodeArgs,
 }
@@ -114,6 +141,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     match &args.action {
         Action::Publish(publish) => publish_one(publish, format).await,
         Action::Tail(tail) => follow(tail, format).await,
+        Action::Consumers(names) => consumers(names, format).await,
         Action::Aside(aside) => decide(aside, format).await,
     }
 }
@@ -126,6 +154,7 @@ async fn publish_one(args: &Publish, format: Format) -> Result<Exit, Failure> {
     parse_level(&args.level).map_err(Failure::usage)?;
     let body = encoded(&events::Publish {
         topic: args.topic.clone(),
+        channel: args.channel.clone(),
         payload: Some(payload),
         key: args.key.clone().map(|(scope, n)| Key { scope, n }),
         level: Some(args.level.clone()),
@@ -145,6 +174,35 @@ async fn publish_one(args: &Publish, format: Format) -> Result<Exit, Failure> {
             if accepted.repeated { " (duplicate: it was already published)" } else { "" },
             accepted.level
         )),
+    }
+    Ok(Exit::Ok)
+}
+
+async fn consumers(args: &Names, format: Format) -> Result<Exit, Failure> {
+    let client = args.node.client()?;
+    if let Some(name) = &args.delete {
+        let done: Deleted = client.delete(&format!("/v1/consumers/{}", escape(name))).await?;
+        match format {
+            Format::Json => output::json(&done)?,
+            Format::Table => output::line(&format!("consumer {} deleted", words(&done.deleted))),
+        }
+        return Ok(Exit::Ok);
+    }
+    let all: Consumers = client.read("/v1/consumers").await?;
+    let rows = all.consumers.iter().map(|one| {
+        let idle = duration::show(Duration::from_secs(one.idle_ms / 1_000));
+        vec![
+            words(&one.name).into_owned(),
+            one.behind_count.to_string(),
+            if one.connected { "connected".to_owned() } else { idle },
+        ]
+    });
+    match format {
+        Format::Json => output::json(&all)?,
+        Format::Table if all.consumers.is_empty() => output::line("no consumers"),
+        Format::Table => {
+            output::line(&output::table(&["CONSUMER", "BEHIND", "IDLE"], &rows.collect::<Vec<_>>()))
+        }
     }
     Ok(Exit::Ok)
 }
@@ -206,11 +264,21 @@ async fn follow(args: &Tail, format: Format) -> Result<Exit, Failure> {
             escape(&args.consumer),
             escape(&args.topics)
         );
+        if let Some(channels) = &args.channel {
+            path.push_str("&channel=");
+            path.push_str(&escape(channels));
+        }
         if let Some(cursor) = &cursor {
             path.push_str("&cursor=");
             path.push_str(&escape(cursor));
         }
         let polled: Polled<Box<RawValue>> = client.read(&path).await?;
+        if polled.new_consumer {
+            output::note(&format!(
+                "this agent had no stored cursor for `{}`: it is a new consumer",
+                args.consumer
+            ));
+        }
         if let Some(gap) = polled.gap {
             output::note(&match gap.events {
                 Some(events) => {

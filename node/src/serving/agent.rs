@@ -108,6 +108,10 @@ pub struct Args {
     /// Declare that no game reads from this agent, which excludes it from canaries; ignored with --files
     #[arg(long, env = "CAIRN_NO_GAMES", value_parser = clap::builder::BoolishValueParser::new())]
     no_games: bool,
+    /// Declare that this agent's disk ends with it, as a sidecar's does: it forwards events to a controller
+    /// instead of opening an event stream. Not for controllers
+    #[arg(long, env = "CAIRN_EPHEMERAL", value_parser = clap::builder::BoolishValueParser::new())]
+    ephemeral: bool,
     /// Keep no sample of games' inputs, which leaves this node out of `cairn preview`
     #[arg(long, env = "CAIRN_NO_SAMPLING", value_parser = clap::builder::BoolishValueParser::new())]
     no_sampling: bool,
@@ -131,6 +135,9 @@ pub struct Args {
     #[arg(long, env = "CAIRN_KEEP_EVENTS", value_name = "DURATION", default_value = "3d",
           value_parser = kept)]
     keep_events: Duration,
+    /// How long an unused consumer name and its cursor are kept, at least 1m
+    #[arg(long, env = "CAIRN_KEEP_CONSUMERS", value_name = "DURATION", default_value = "7d", value_parser = consumers_kept)]
+    keep_consumers: Duration,
     /// Maximum size of the event log; the oldest events are deleted first
     #[arg(long, env = "CAIRN_EVENT_LOG", value_name = "SIZE", default_value = "1GiB",
           value_parser = log_size)]
@@ -321,6 +328,13 @@ fn kept(text: &str) -> Result<Duration, String> {
     }
 }
 
+fn consumers_kept(text: &str) -> Result<Duration, String> {
+    let kept = duration::parse(text)?;
+    (kept >= Duration::from_secs(60))
+        .then_some(kept)
+        .ok_or_else(|| format!("`{text}` is too short: the minimum is 1m"))
+}
+
 fn log_size(text: &str) -> Result<u64, String> {
     let bytes = size::parse(text)?;
     match bytes >= LOG_BYTES_MIN {
@@ -424,8 +438,18 @@ pub fn check(args: &Args, settings: &Settings) -> Result<Checked, Failure> {
         ("--api-key (CAIRN_API_KEY)", args.api_key.is_some()),
     ])?;
     let credentials = CredentialFiles { secret, pki, cluster: trust.cluster() };
-    let coordinator = args.coordinator.choose(settings)?;
+    let coordinator =
+        args.coordinator.choose(settings).map_err(|failure| match args.ephemeral {
+            true => {
+                failure.hint("an --ephemeral agent needs --seed with the address of a controller")
+            }
+            false => failure,
+        })?;
     let is_controller = !matches!(coordinator, coordinator::Choice::None);
+    if args.ephemeral && is_controller {
+        return Err(Failure::usage("a controller cannot be --ephemeral (CAIRN_EPHEMERAL)")
+            .hint("controllers store the events of ephemeral agents: remove --ephemeral, or use --seed instead of --etcd or --embedded"));
+    }
     let controller_file =
         is_controller.then(|| trust_dir.join(directory::key_file(Role::Controller)));
     let controller = controller_file.as_deref().and_then(controller);
@@ -478,12 +502,14 @@ fn agent_config(args: Args, settings: &Settings, defects: Defects) -> Result<Age
         channels,
         has_games: !args.no_games || files.is_some(),
         is_sampling: !args.no_sampling,
+        is_ephemeral: args.ephemeral,
         games: args.games,
         files,
         code_cache: None,
         compile: Compile::default(),
         limits: Limits {
             log_age_max: args.keep_events,
+            consumer_idle_max: args.keep_consumers,
             log_bytes_max: args.event_log,
             etcd_budget_bytes: args.coordinator.etcd_budget,
             ..Limits::default()

@@ -118,8 +118,12 @@ impl Store {
             bundles,
             blobs,
         };
-        let recovery =
-            Recovered { replica, cursors: recorded.cursors, activations: recorded.activations };
+        let recovery = Recovered {
+            replica,
+            cursors: recorded.cursors,
+            idle: recorded.idle,
+            activations: recorded.activations,
+        };
         let inner = Inner { dir, journal, swap, spared: Mutex::default() };
         Ok((Store { inner: Arc::new(inner) }, recovery))
     }

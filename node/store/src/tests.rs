@@ -57,6 +57,7 @@ impl Opened {
             key: None,
             idempotency: None,
             time_ms: 0,
+            routing: Default::default(),
         };
         let deps = VersionVector::new();
         let (continues, events) = (None, vec![event; 2]);
@@ -541,4 +542,29 @@ fn a_channels_history_is_longer_than_its_record_and_has_an_end() {
     let oldest = Directive::decode(&history.last().unwrap().body).unwrap();
     assert_eq!(oldest.generation, 11);
     assert!(opened.store.history("hunt/pro").unwrap().is_empty());
+}
+
+#[test]
+fn idle_times_are_stored_until_their_consumer_is_used_or_removed() {
+    use cairn_core::Write::{Cursor as Stored, Idle, RemoveConsumer};
+    let dir = tempfile::tempdir().unwrap();
+    let (state, day) = (dir.path().join("state"), std::time::Duration::from_secs(86_400));
+    let opened = open(&state).unwrap();
+    for name in ["idle", "removed", "used"].map(str::to_owned) {
+        opened.write(
+            vec![],
+            vec![Stored { name: name.clone(), cursor: Cursor::new() }, Idle { name, idle: day }],
+        );
+    }
+    opened.write(
+        vec![],
+        vec![
+            RemoveConsumer { name: "removed".into() },
+            Idle { name: "used".into(), idle: Default::default() },
+        ],
+    );
+    drop(opened);
+    let found = open(&state).unwrap().recovered;
+    assert_eq!(found.cursors.keys().collect::<Vec<_>>(), ["idle", "used"]);
+    assert_eq!(found.idle, [("idle".to_owned(), day)].into());
 }

@@ -226,6 +226,8 @@ impl Inner {
                 for write in &one.core {
                     match write {
                         cairn_core::Write::Cursor { name, cursor } => tx.cursor(name, cursor)?,
+                        cairn_core::Write::Idle { name, idle } => tx.idle(name, *idle)?,
+                        cairn_core::Write::RemoveConsumer { name } => tx.remove_consumer(name)?,
                         cairn_core::Write::Activations { channel, records } => {
                             tx.activations(channel, records)?;
                         }

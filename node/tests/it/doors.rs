@@ -99,7 +99,7 @@ impl Doors {
         let answer = self.live.evaluate(&[request]).pop().unwrap().unwrap();
         let coins = answer.outcomes.iter().flat_map(|outcome| &outcome.payload);
         let coins = coins.map(|(_, value)| value.to_string().parse().unwrap()).collect();
-        (answer.fired, coins)
+        (answer.fired.into_iter().map(str::to_owned).collect(), coins)
     }
 
     fn by_sdk(&mut self, asked: &Asked, generated: bool) -> Answer {

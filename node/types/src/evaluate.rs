@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
+use crate::bounded::Bounded;
 use crate::number::{Whole, Wholes, by_name};
 use crate::problem::Problem;
 use crate::served::Served;
@@ -18,8 +19,8 @@ pub const REQUESTS_COUNT_MAX: usize = 1_024;
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Batch {
-    /// At most [`REQUESTS_COUNT_MAX`] evaluations.
-    pub requests: Vec<Request>,
+    /// The evaluations.
+    pub requests: Bounded<Request, REQUESTS_COUNT_MAX>,
 }
 
 /// One evaluation, as a client asks for it.
@@ -69,9 +70,9 @@ pub struct Answer<R = Answered> {
 /// What becomes of one evaluation of several.
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
-pub enum Answered {
+pub enum Answered<O = Outcome> {
     /// It was made.
-    Outcome(Box<Outcome>),
+    Outcome(O),
     /// It was refused.
     Refused(Refusal),
 }
@@ -88,29 +89,30 @@ pub struct Refusal {
 /// # Errors
 /// The first problem where every request has one, as has the only request of most batches: then there
 /// is nothing to answer.
-pub fn answered(all: Vec<Result<Outcome, Problem>>) -> Result<Vec<Answered>, Problem> {
+pub fn answered<O>(all: Vec<Result<O, Problem>>) -> Result<Vec<Answered<O>>, Problem> {
     if all.iter().all(Result::is_err)
         && let Some(Err(first)) = all.first()
     {
         return Err(first.clone());
     }
     let each = all.into_iter().map(|one| match one {
-        Ok(outcome) => Answered::Outcome(Box::new(outcome)),
+        Ok(outcome) => Answered::Outcome(outcome),
         Err(error) => Answered::Refused(Refusal { error }),
     });
     Ok(each.collect())
 }
 
 /// The outcome of one evaluation. A client reads payloads (`P`) as raw JSON, which keeps every digit.
+/// The agent borrows the names (`S`) from the version.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Outcome<P = BTreeMap<String, Shown>> {
+pub struct Outcome<P = BTreeMap<String, Shown>, S = String> {
     /// Names of the rules that fired, in declared order.
-    pub fired: Vec<String>,
+    pub fired: Vec<S>,
     /// Names of the rules that were asked for and are switched off.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub off: Vec<String>,
+    #[serde(default = "Vec::new", skip_serializing_if = "Vec::is_empty")]
+    pub off: Vec<S>,
     /// What those that fired emit.
-    pub outcomes: Vec<Emitted<P>>,
+    pub outcomes: Vec<Emitted<P, S>>,
     /// What the player has missed now.
     #[serde(default, skip_serializing_if = "PityMap::is_empty")]
     pub pity: PityMap,
@@ -121,11 +123,11 @@ pub struct Outcome<P = BTreeMap<String, Shown>> {
 
 /// One outcome of a rule that fired.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Emitted<P> {
+pub struct Emitted<P, S = String> {
     /// The rule.
-    pub rule: String,
+    pub rule: S,
     /// The name of its `emit` block.
-    pub name: String,
+    pub name: S,
     /// `caller` or `cluster`.
     pub audience: Cow<'static, str>,
     /// The items that dropped.

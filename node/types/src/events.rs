@@ -1,9 +1,14 @@
 //! `/v1/events` and `/v1/consumers`: publishing, consuming and acknowledging events.
 
-use cairn_core::Gap;
+use cairn_core::{ConsumerStatus, Gap};
 use cairn_gossip::Level;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
+
+use crate::bounded::Bounded;
+
+/// Most events in a [`PublishBatch`].
+pub const BATCH_COUNT_MAX: usize = 256;
 
 /// Body of a publish.
 #[derive(Debug, Serialize, Deserialize)]
@@ -11,6 +16,9 @@ use serde_json::value::RawValue;
 pub struct Publish {
     /// The topic that consumers filter by.
     pub topic: String,
+    /// Only consumers of this channel receive it; without one, all do.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub channel: Option<String>,
     /// Any JSON, kept byte for byte.
     pub payload: Option<Box<RawValue>>,
     /// Deduplicates the event across agents.
@@ -21,6 +29,61 @@ pub struct Publish {
     pub timeout_ms: Option<u64>,
     /// The publisher's cursor, if the event depends on what it has read.
     pub cursor: Option<String>,
+}
+
+/// Body of `POST /v1/events/batch`. Level, timeout and cursor are those of [`Publish`], for all events.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PublishBatch {
+    /// The events, in order.
+    pub events: Bounded<BatchEvent, BATCH_COUNT_MAX>,
+    /// See [`Publish::level`].
+    pub level: Option<String>,
+    /// See [`Publish::timeout_ms`].
+    pub timeout_ms: Option<u64>,
+    /// See [`Publish::cursor`].
+    pub cursor: Option<String>,
+}
+
+/// One event of a batch.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct BatchEvent {
+    /// See [`Publish::topic`].
+    pub topic: String,
+    /// See [`Publish::channel`].
+    pub channel: Option<String>,
+    /// See [`Publish::payload`].
+    pub payload: Option<Box<RawValue>>,
+    /// See [`Publish::key`].
+    pub key: Option<Key>,
+}
+
+/// An accepted batch.
+#[derive(Debug, Serialize)]
+pub struct AcceptedBatch {
+    /// The id of each event, in order.
+    pub ids: Vec<String>,
+    /// The level that was reached.
+    pub level: String,
+    /// Whether an earlier attempt had stored all of them.
+    pub repeated: bool,
+}
+
+/// The response to `GET /v1/consumers`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Consumers {
+    /// The names for which this agent stores a cursor, in order.
+    pub consumers: Vec<ConsumerStatus>,
+    /// How many there may be.
+    pub limit: usize,
+}
+
+/// The response to the deletion of a consumer.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Deleted {
+    /// Its name.
+    pub deleted: String,
 }
 
 /// Names one thing that must happen once, however many agents announce it.
@@ -36,7 +99,7 @@ pub struct Key {
 /// An accepted event.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Accepted {
-    /// `origin-incarnation-seq`.
+    /// Opaque, and the same for every consumer.
     pub id: String,
     /// The level that was reached.
     pub level: String,
@@ -54,6 +117,9 @@ pub struct Polled<E = Delivered> {
     /// What the consumer missed, because it was away for longer than events are kept.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gap: Option<Gap>,
+    /// This agent had no cursor under the consumer's name.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub new_consumer: bool,
 }
 
 /// One delivered event.
@@ -63,6 +129,9 @@ pub struct Delivered {
     pub id: String,
     /// Its topic.
     pub topic: String,
+    /// Its channel, unless it is for the whole fleet.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub channel: Option<String>,
     /// Its payload, if that is JSON.
     pub payload: Option<Box<RawValue>>,
     /// Any other payload.

@@ -19,6 +19,7 @@
 pub mod aside;
 pub mod blocker;
 pub mod body;
+pub mod bounded;
 pub mod channels;
 pub mod clock;
 pub mod deflate;

@@ -17,8 +17,8 @@ impl<'de, T: FromStr> Deserialize<'de> for Whole<T> {
         let raw = Box::<RawValue>::deserialize(deserializer)?;
         let text = raw.get();
         let quoted = text.strip_prefix('"').and_then(|text| text.strip_suffix('"'));
-        let plain = quoted.map(str::to_owned).or_else(|| plain(text));
-        let whole = plain.and_then(|text| without_zeros(&text).parse().ok());
+        let parse = |text: &str| without_zeros(text).parse().ok();
+        let whole = parse(quoted.unwrap_or(text)).or_else(|| parse(&plain(text)?));
         whole.map(Whole).ok_or_else(|| {
             let shown: String = text.chars().take(64).collect();
             D::Error::custom(format!("{shown} is not a whole number in the allowed range"))

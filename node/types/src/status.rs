@@ -25,6 +25,9 @@ pub struct Status {
     /// Whether it is a controller: it has a coordinator in its settings.
     #[serde(default = "yes")]
     pub controller: bool,
+    /// Whether it forwards its events to a controller.
+    #[serde(default)]
+    pub ephemeral: bool,
     /// The id of its fleet; absent until the fleet's first release.
     pub fleet: Option<String>,
     /// Why a seed, or a node that dials this one, is refused as part of another fleet.
@@ -449,6 +452,12 @@ pub struct LogStatus {
     pub streams: usize,
     /// How many there may be: one more publisher is refused.
     pub streams_max: usize,
+    /// Consumer names with a stored cursor.
+    #[serde(default)]
+    pub consumers: usize,
+    /// How many there may be: one more is refused.
+    #[serde(default)]
+    pub consumers_max: usize,
     /// Events that this node took while it was alone for longer than anything is kept: they wait for
     /// somebody to decide.
     pub set_aside: u64,

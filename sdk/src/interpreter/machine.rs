@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use cairn_bundle::layout::{CTX_OFFSET, MEMORY_BYTES, OUT_OFFSET};
+use memmap2::MmapMut;
 
 use super::op::{REGISTERS, Register, What};
 use super::translate::Module;
@@ -24,28 +25,37 @@ pub(crate) enum Trap {
     },
 }
 
-type Registers = [u64; REGISTERS];
+type Registers = [[u8; 8]; REGISTERS];
+
+const REGISTERS_BYTES: usize = size_of::<Registers>();
 
 /// One fragment, ready to run on one thread: 1 MiB of memory and half a MiB of registers, of which
 /// the system hands out only the pages that are touched.
 #[derive(Debug)]
 pub(crate) struct Machine {
     module: Arc<Module>,
-    registers: Box<Registers>,
-    memory: Box<[u8]>,
+    /// The registers, then the memory. It is a mapping of its own, because an allocator that reuses freed
+    /// memory has to zero it, which makes all of it resident.
+    pages: MmapMut,
     /// Where open calls go on; its capacity is the module's depth.
     returns: Vec<u32>,
 }
 
 impl Machine {
-    /// `None` when memory for the registers is not to be had in one piece.
+    /// `None` when the system refuses the mapping.
     pub(crate) fn new(module: Arc<Module>) -> Option<Machine> {
-        let registers = vec![0u64; REGISTERS].into_boxed_slice();
-        let mut registers: Box<Registers> = registers.try_into().ok()?;
-        registers.get_mut(..module.constants.len())?.copy_from_slice(&module.constants);
-        let memory = vec![0u8; MEMORY_BYTES as usize].into_boxed_slice();
+        let mut pages = MmapMut::map_anon(REGISTERS_BYTES + MEMORY_BYTES as usize).ok()?;
+        // Adjacent mappings would otherwise be backed by huge pages. A kernel without those refuses the advice.
+        #[cfg(target_os = "linux")]
+        let _ = pages.advise(memmap2::Advice::NoHugePage);
+        let (registers, _) = pages[..REGISTERS_BYTES].as_chunks_mut();
+        for (register, constant) in
+            registers.get_mut(..module.constants.len())?.iter_mut().zip(&module.constants)
+        {
+            *register = constant.to_ne_bytes();
+        }
         let returns = Vec::with_capacity(module.depth);
-        Some(Machine { module, registers, memory, returns })
+        Some(Machine { module, pages, returns })
     }
 
     /// How many operations the module has.
@@ -56,11 +66,11 @@ impl Machine {
 
     #[inline]
     pub(crate) fn memory(&self) -> &[u8] {
-        &self.memory
+        &self.pages[REGISTERS_BYTES..]
     }
 
     pub(crate) fn memory_mut(&mut self) -> &mut [u8] {
-        &mut self.memory
+        &mut self.pages[REGISTERS_BYTES..]
     }
 
     /// Copies a context to its place, calls [`Machine::eval`] and hands out so many bytes of the
@@ -70,11 +80,11 @@ impl Machine {
     /// See [`Trap`].
     pub(crate) fn eval_on(&mut self, context: &[u8], out_bytes: usize) -> Result<&mut [u8], Trap> {
         let (start, out) = (CTX_OFFSET as usize, OUT_OFFSET as usize);
-        if let Some(target) = self.memory.get_mut(start..start + context.len()) {
+        if let Some(target) = self.memory_mut().get_mut(start..start + context.len()) {
             target.copy_from_slice(context);
         }
         self.eval()?;
-        Ok(self.memory.get_mut(out..out + out_bytes).unwrap_or_default())
+        Ok(self.memory_mut().get_mut(out..out + out_bytes).unwrap_or_default())
     }
 
     /// Calls `eval` on the context and the output at their usual places. Does not allocate; ends
@@ -83,12 +93,18 @@ impl Machine {
     /// # Errors
     /// See [`Trap`]; memory holds what was written until then.
     pub(crate) fn eval(&mut self) -> Result<(), Trap> {
-        let Machine { module, registers, memory, returns } = self;
+        let Machine { module, pages, returns } = self;
+        let (registers, memory) = pages.split_at_mut(REGISTERS_BYTES);
+        let Some(registers) = registers.as_chunks_mut().0.first_chunk_mut::<REGISTERS>() else {
+            return Err(Trap::OutOfBounds { address: 0 });
+        };
         let ops = &*module.ops;
         returns.clear();
         let mut at = module.entry as usize;
         // An index is 16 bits wide and the file has 2¹⁶ registers: these are never out of bounds.
-        let get = |registers: &Registers, index: Register| registers[usize::from(index)];
+        let get = |registers: &Registers, index: Register| {
+            u64::from_ne_bytes(registers[usize::from(index)])
+        };
         while let Some(op) = ops.get(at) {
             at += 1;
             let (a, b, c) = (get(registers, op.a), get(registers, op.b), get(registers, op.c));
@@ -146,7 +162,7 @@ impl Machine {
                     continue;
                 }
             };
-            registers[usize::from(op.to)] = value;
+            registers[usize::from(op.to)] = value.to_ne_bytes();
         }
         Ok(())
     }

@@ -3,4 +3,5 @@
 //! It depends on no other Cairn crate, so the tests of every crate can use it.
 
 pub mod deadline;
+pub mod descriptors;
 pub mod signal;

@@ -8,6 +8,7 @@ mod dropped;
 mod durability;
 mod etcd_cluster;
 mod etcd_down;
+mod events;
 mod exactly_once;
 mod files;
 mod games;

@@ -5,6 +5,7 @@
 )]
 
 mod control;
+mod scale;
 
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,6 +17,8 @@ const USAGE: &str = "\
 usage: sim --seed N [options]          replay one seed and tell everything that happens
        sim --seeds A..B [options]      judge many seeds; a failure is told with as little as it needs
        sim --spread [--nodes N]        how fast news crosses 500 nodes in three regions, and its cost
+       sim --elastic [--nodes N]       a day (or --minutes) on 200 nodes, with 2,000 replaced sidecars an hour
+       sim --rollout [--nodes N]       a staged rollout and a rollback on 5,000 nodes
        sim --bugs                      find every bug of the table again, and print it
 options:
   --control       simulate the control plane (by default up to 8 nodes, for 3 minutes);
@@ -37,6 +40,8 @@ const HUNT_SEEDS_MAX: u64 = 1_000;
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Task {
     Judge,
+    Elastic,
+    Rollout,
     Spread,
     Hunt,
 }
@@ -76,12 +81,14 @@ fn options() -> Result<Options, String> {
     let mut arguments = std::env::args().skip(1);
     while let Some(argument) = arguments.next() {
         match argument.as_str() {
-            "--spread" | "--days" | "--only" if options.is_control => {
+            "--spread" | "--elastic" | "--rollout" | "--days" | "--only" if options.is_control => {
                 return Err(format!("{argument} cannot be combined with --control"));
             }
             "--control" => {}
             "--quiet" => options.is_quiet = true,
             "--spread" => options.task = Task::Spread,
+            "--elastic" => options.task = Task::Elastic,
+            "--rollout" => options.task = Task::Rollout,
             "--bugs" => options.task = Task::Hunt,
             "--help" => return Err(String::new()),
             _ => {
@@ -122,7 +129,7 @@ fn option(
             *seeds = Some((number(first)?, number(end)?));
         }
         "--jobs" => options.jobs = number(value)?.clamp(1, 256),
-        "--nodes" => options.nodes = Some(number(value)?.clamp(1, 1_000) as u32),
+        "--nodes" => options.nodes = Some(number(value)?.clamp(1, 10_000) as u32),
         "--minutes" => {
             options.config.duration = Duration::from_secs(number(value)? * 60);
             options.duration = Some(options.config.duration);
@@ -217,6 +224,8 @@ fn main() -> ExitCode {
             ExitCode::SUCCESS
         }
         Task::Hunt => hunt(&options),
+        Task::Elastic => scale::elastic(&options),
+        Task::Rollout => scale::rollout(&options),
     }
 }
 

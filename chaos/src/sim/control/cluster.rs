@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
+use crate::sim::config::Faults;
 use cairn_gossip::Time;
 use cairn_merkle::Digest;
 
@@ -33,8 +34,8 @@ const CALM_PERIOD: Duration = Duration::from_secs(60);
 pub(super) enum Event {
     /// The agent in a slot starts.
     Start(usize),
-    /// Something happens to a process, if it still runs.
-    At(ProcessId, Local),
+    /// Something happens to the process in a slot, if it still runs.
+    At(usize, ProcessId, Local),
     /// A proposal takes its next step.
     Proposal(Box<InFlight>),
     /// The command with this number polls its agent.
@@ -126,13 +127,27 @@ pub(super) struct Cluster {
 impl Cluster {
     pub(super) fn new(seed: u64, config: &Config) -> Cluster {
         let mut chance = Chance::new(seed, 31);
+        let mut cluster = Cluster::vacant(seed, config, faults::environment(&mut chance), chance);
+        (0..(cluster.slots().len() * 3).div_ceil(4)).for_each(|slot| cluster.scale_out(slot));
+        cluster.schedule_faults();
+        cluster.after(Duration::from_secs(3), Event::Work);
+        cluster.after(Duration::from_secs(3), Event::Check);
+        cluster
+    }
+
+    /// A cluster without machines, faults or workload.
+    pub(super) fn vacant(
+        seed: u64,
+        config: &Config,
+        environment: Faults,
+        mut chance: Chance,
+    ) -> Cluster {
         let nodes = config.nodes_max.max(1) + 1;
         let sizes = SimConfig { nodes, ..SimConfig::default() };
-        let mut world =
-            World::of(seed, &sizes, faults::environment(&mut chance), Chance::new(seed, 1));
+        let mut world = World::of(seed, &sizes, environment, Chance::new(seed, 1));
         world.tap = Some(Default::default());
         world.ignores_fleets = config.bug == Some(Bug::HandshakeIgnoresFleet);
-        let mut cluster = Cluster {
+        Cluster {
             world,
             config: config.clone(),
             queue: Queue::new(),
@@ -149,21 +164,12 @@ impl Cluster {
             clients: BTreeMap::new(),
             observer: Observer::new(seed, config.verbose),
             chance,
-        };
-        (0..(cluster.slots().len() * 3).div_ceil(4)).for_each(|slot| cluster.scale_out(slot));
-        cluster.schedule_faults();
-        cluster.after(Duration::from_secs(3), Event::Work);
-        cluster.after(Duration::from_secs(3), Event::Check);
-        cluster
+        }
     }
 
     pub(super) fn run(mut self) -> Report {
         let end = Time::ZERO.plus(self.config.duration + CALM_PERIOD);
         while !self.world.done && self.world.now < end && self.step() {
-            while let Some((slot, tapped)) = self.world.tap.as_mut().and_then(|tap| tap.pop_front())
-            {
-                self.tapped(slot, tapped);
-            }
             self.observe();
         }
         let mut violations = self.world.violations;
@@ -174,8 +180,16 @@ impl Cluster {
         Report { seed: self.world.seed, violations, trace_hash, coverage, timeline }
     }
 
-    /// Runs the next event of the world or of the control plane. False if there is none.
-    fn step(&mut self) -> bool {
+    /// Runs the next event of the world or of the control plane, and what follows from it. False if there is none.
+    pub(super) fn step(&mut self) -> bool {
+        let has_run = self.next_event();
+        while let Some((slot, tapped)) = self.world.tap.as_mut().and_then(|tap| tap.pop_front()) {
+            self.tapped(slot, tapped);
+        }
+        has_run
+    }
+
+    fn next_event(&mut self) -> bool {
         if self.world.queue.next_at().is_some_and(|at| Some(at) <= self.queue.next_at()) {
             return self.world.step();
         }
@@ -183,8 +197,8 @@ impl Cluster {
         self.world.now = at;
         match event {
             Event::Start(slot) => self.start(slot),
-            Event::At(process, event) => {
-                if let Some(slot) = self.slot_of(process) {
+            Event::At(slot, process, event) => {
+                if self.processes[slot].as_ref().is_some_and(|one| one.id() == process) {
                     self.local(slot, event);
                 }
             }
@@ -230,7 +244,7 @@ impl Cluster {
     /// Schedules an event for the process in a slot.
     pub(super) fn after_at(&mut self, delay: Duration, slot: usize, event: Local) {
         if let Some(process) = self.processes[slot].as_ref().map(Process::id) {
-            self.after(delay, Event::At(process, event));
+            self.after(delay, Event::At(slot, process, event));
         }
     }
 

@@ -38,11 +38,16 @@ impl Cluster {
 
     /// Puts a machine with a new identity and an empty disk into a vacant slot.
     pub(super) fn provision(&mut self, slot: usize, is_controller: bool) {
+        self.machines[slot] = Some(self.draw_machine(is_controller));
+        self.start_on_new_disk(slot);
+    }
+
+    pub(super) fn draw_machine(&mut self, is_controller: bool) -> Machine {
         let chance = &mut self.chance;
         let always = CHANNELS[chance.below(CHANNELS.len())];
         let channels = CHANNELS.into_iter().filter(|name| *name == always || chance.percent(75));
         let channels = channels.map(str::to_owned).collect();
-        self.machines[slot] = Some(Machine {
+        Machine {
             channels,
             zone: ZONES[chance.below(ZONES.len())],
             labels: chance.percent(30).then(|| LABEL.to_owned()).into_iter().collect(),
@@ -54,8 +59,7 @@ impl Cluster {
             history: BTreeMap::new(),
             has_failed: BTreeSet::new(),
             kills_seen: BTreeSet::new(),
-        });
-        self.start_on_new_disk(slot);
+        }
     }
 
     /// Gives the machine in a slot an empty disk, and starts its agent soon.
@@ -73,6 +77,9 @@ impl Cluster {
         let (Some(machine), None) = (&self.machines[slot], &self.processes[slot]) else { return };
         let (now, name) = (self.world.now, self.name(slot));
         let mut gossip = cairn_gossip::Config::new(address(slot));
+        if self.world.is_ephemeral(slot) {
+            gossip = gossip.ephemeral();
+        }
         gossip.active_view_max = self.world.faults.view_max;
         gossip.bundles_newest_max = self.newest_max;
         gossip.fetch_only = (!machine.is_controller).then(|| machine.channels.clone());
@@ -128,7 +135,12 @@ impl Cluster {
         self.log(line);
         self.world.tell(slot, Input::Start);
         self.world.tell(slot, Input::Notice(keys.notice()));
-        self.announce_seeds();
+        match self.world.faults.ephemeral_from {
+            usize::MAX => self.announce_seeds(),
+            controllers => {
+                self.world.tell(slot, Input::Seeds((0..controllers).map(address).collect()))
+            }
+        }
         self.refresh_keys(slot);
         self.refresh_kills(slot);
         let reads_registry = self.is_controller(slot) && self.identify(slot, false).is_ok();

@@ -15,6 +15,7 @@ mod foreign;
 mod games;
 mod inspection;
 mod keys;
+mod large;
 mod lifecycle;
 mod losses;
 mod observer;
@@ -30,6 +31,7 @@ use std::fmt;
 use std::time::Duration;
 
 pub use self::bugs::{BUGS, Bug, Planted};
+pub use self::large::{Stage, large};
 use crate::invariant::{self, Violation};
 use crate::timeline::Timeline;
 

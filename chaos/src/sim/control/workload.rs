@@ -99,7 +99,7 @@ impl Cluster {
 
     /// Runs a command at an agent, or at a controller if the agent refers to one.
     /// A new version is published first.
-    fn submit(&mut self, slot: usize, request: Request) {
+    pub(super) fn submit(&mut self, slot: usize, request: Request) {
         let serves = self.machines[slot]
             .iter()
             .flat_map(|one| &one.channels)

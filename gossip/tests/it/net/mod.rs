@@ -462,7 +462,14 @@ impl Net {
 
 pub(crate) fn event(topic: &str) -> Event {
     let payload = Bytes::from_static(b"payload");
-    Event { topic: topic.to_owned(), payload, key: None, idempotency: None, time_ms: 0 }
+    Event {
+        topic: topic.to_owned(),
+        payload,
+        key: None,
+        idempotency: None,
+        time_ms: 0,
+        routing: Default::default(),
+    }
 }
 
 pub(crate) fn bundle_digest(envelope: &[u8]) -> Digest {

@@ -103,6 +103,7 @@ pub(super) fn events(batch: Batch) -> impl Iterator<Item = (Dot, GossipEvent)> {
 pub(super) fn again(dot: Dot, event: GossipEvent) -> PublishEvent {
     PublishEvent {
         topic: event.topic,
+        channel: event.routing.channel,
         payload: event.payload,
         key: event.key,
         idempotency: Some(format!("set aside {dot}")),

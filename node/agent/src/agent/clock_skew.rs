@@ -55,8 +55,7 @@ impl Clocks {
             return false;
         }
         self.told_at = now;
-        let members = replica.members();
-        self.started_ms.retain(|node, _| members.iter().any(|member| member.peer.node == *node));
+        self.started_ms.retain(|node, _| replica.member(node).is_some());
         true
     }
 }

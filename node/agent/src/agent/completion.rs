@@ -26,7 +26,7 @@ pub(crate) enum Completion {
     /// An envelope from a peer was verified.
     EnvelopeOpened { digest: Digest, result: Result<Vec<BlobRef>, String> },
     /// The nodes in the coordinator's registry when this one started.
-    Registry(Vec<NodeRecord>),
+    Registry(Option<Vec<NodeRecord>>),
     /// Writing a record back to the coordinator has ended.
     WrittenBack { channel: String, expected: Option<Revision> },
     /// The revision of a channel's value at the coordinator that is no record.

@@ -32,6 +32,8 @@ pub struct AgentConfig {
     pub labels: Vec<String>,
     /// Whether games read from it. An agent without games is never a canary.
     pub has_games: bool,
+    /// Whether its disk ends with it, so that it forwards its events to a controller. A controller is never ephemeral.
+    pub is_ephemeral: bool,
     /// Whether it keeps a sample of its games' inputs for previews.
     pub is_sampling: bool,
     /// Address for gossip; elsewhere than on loopback it takes a secret of the cluster or a
@@ -100,6 +102,7 @@ impl AgentConfig {
             scope: Scope::default(),
             labels: Vec::new(),
             has_games: true,
+            is_ephemeral: false,
             is_sampling: true,
             gossip_listen: SocketAddr::from(([127, 0, 0, 1], 0)),
             gossip_advertise: None,
@@ -151,13 +154,15 @@ pub struct Limits {
     pub etcd_budget_bytes: u64,
     /// How old events become there.
     pub log_age_max: Duration,
+    /// How long an unused consumer name is kept.
+    pub consumer_idle_max: Duration,
     /// Bytes queued for one peer over all classes. A peer beyond it is disconnected and catches
     /// up by anti-entropy.
     pub peer_queue_bytes_max: usize,
     /// Bytes queued for all peers together. Beyond it those that have not read everything are
     /// disconnected and catch up by anti-entropy.
     pub queue_bytes_max: usize,
-    /// Links to peers at once. One more is refused.
+    /// Links to peers at once. One more is refused. A controller has one for each ephemeral agent that publishes.
     pub links_count_max: usize,
     /// Silence on a link before it is closed. Members probe every second or two,
     /// so this many seconds of silence mean a dead peer or a stranger.
@@ -183,9 +188,10 @@ impl Default for Limits {
             log_bytes_max: 1 << 30,
             etcd_budget_bytes: cairn_control::archive::content::BUDGET_BYTES,
             log_age_max: Duration::from_secs(3 * 24 * 3_600),
+            consumer_idle_max: Duration::from_secs(7 * 24 * 3_600),
             peer_queue_bytes_max: 8 << 20,
             queue_bytes_max: 128 << 20,
-            links_count_max: 1_024,
+            links_count_max: 16_384,
             idle_timeout: Duration::from_secs(60),
             connect_timeout: Duration::from_secs(3),
             deliveries_count_max: 256,

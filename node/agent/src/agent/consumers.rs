@@ -31,7 +31,7 @@ pub(super) struct Consumers {
     store: Store,
     batches: Batches,
     sessions: BTreeMap<SessionId, Session>,
-    /// Acks that wait for their cursor's write, with the consumer's name.
+    /// Acks and deletions that wait for their write, with the consumer's name.
     acks: BTreeMap<u64, (String, AckReply)>,
     /// The last id of a session or an ack.
     last_id: u64,
@@ -62,11 +62,10 @@ impl Consumers {
         core: &Agent,
         fx: &mut Fx,
     ) {
-        let ConsumeRequest { name, cursor, topics } = request;
+        let ConsumeRequest { name, cursor, topics, channels } = request;
+        let is_new = !core.knows_consumer(&name);
         // A new one begins with a write.
-        if !core.knows_consumer(&name)
-            && let Err(full) = self.store.room_for_record()
-        {
+        if is_new && let Err(full) = self.store.room_for_record() {
             let _ = reply.send(Err(ConsumeError::DiskFull { reason: full.to_string() }));
             return;
         }
@@ -77,6 +76,7 @@ impl Consumers {
             name: name.clone(),
             cursor: Default::default(),
             gap: None,
+            is_new,
             deliveries: receiver,
             session,
             is_replaced: is_replaced.clone(),
@@ -85,7 +85,7 @@ impl Consumers {
         let opening = Some((reply, consumer));
         self.sessions
             .insert(session, Session { name: name.clone(), is_replaced, deliveries, opening });
-        fx.input(Input::Open { session, name, cursor, topics });
+        fx.input(Input::Open { session, name, cursor, topics, channels });
     }
 
     pub(super) fn opened(&mut self, session: SessionId, cursor: Cursor, gap: Option<Gap>) {
@@ -124,6 +124,12 @@ impl Consumers {
         let request = self.next_id();
         self.acks.insert(request, (name.clone(), reply));
         fx.input(Input::Ack { request, name, cursor });
+    }
+
+    pub(super) fn delete(&mut self, name: String, reply: AckReply, fx: &mut Fx) {
+        let request = self.next_id();
+        self.acks.insert(request, (name.clone(), reply));
+        fx.input(Input::Delete { request, name });
     }
 
     pub(super) fn acked(&mut self, request: u64, result: Result<(), ConsumerError>) {
@@ -201,5 +207,5 @@ impl Consumers {
 }
 
 fn refused(name: &str, reason: &ConsumerError) -> ConsumeError {
-    ConsumeError::Refused { name: name.to_owned(), reason: reason.to_string(), hint: reason.hint() }
+    ConsumeError::Refused { name: name.to_owned(), reason: reason.clone() }
 }

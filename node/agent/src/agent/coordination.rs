@@ -107,7 +107,7 @@ impl Coordination {
             let nodes = nodes
                 .await
                 .inspect_err(|error| tracing::info!(%error, "cannot read the node registry"));
-            Some(Completion::Registry(nodes.unwrap_or_default()))
+            Some(Completion::Registry(nodes.ok()))
         });
     }
 
@@ -117,12 +117,17 @@ impl Coordination {
             _ if node.id == self.own.id => {}
             Ok(addr) => {
                 self.seeds.insert(node.id, addr);
-                fx.input(Input::Seeds(self.seeds.values().cloned().collect()));
+                self.announce_seeds(fx);
             }
             Err(error) => {
                 tracing::warn!(node.addr, %error, "registered node has an invalid address; skipped")
             }
         }
+    }
+
+    /// Tells the core the registry's nodes. An empty list counts too: it says that there is no peer to wait for.
+    pub(super) fn announce_seeds(&self, fx: &mut Fx) {
+        fx.input(Input::Seeds(self.seeds.values().cloned().collect()));
     }
 
     /// Remembers some peers for the next start, if this node is a controller.
@@ -220,6 +225,7 @@ impl Coordination {
             }
             WatchEvent::Synced { restored } => {
                 control.coordinator(election::Event::Synced);
+                self.announce_seeds(fx);
                 if restored {
                     tracing::warn!(
                         "coordinator revision went backwards; writing the fleet's newer state \
@@ -253,6 +259,7 @@ impl Coordination {
             WatchEvent::Node(node) => self.registered(&node, fx),
             WatchEvent::NodeGone { id } => {
                 self.seeds.remove(&id);
+                self.announce_seeds(fx);
             }
             WatchEvent::Version(record) => {
                 // Only a head that matches its record is worth verifying.

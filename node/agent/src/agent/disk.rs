@@ -112,6 +112,10 @@ impl Disk {
         self.in_flight_count == 0
     }
 
+    pub(super) fn takes_events(&self) -> bool {
+        self.full.is_none() && !self.is_low
+    }
+
     pub(super) fn is_low(&self) -> bool {
         self.is_low
     }

@@ -179,6 +179,14 @@ pub enum PublishError {
         /// The hint for the operator.
         hint: &'static str,
     },
+    /// The event cannot be taken at the moment. Nothing was stored, and a retry may succeed.
+    #[error("event refused: {reason}")]
+    Unavailable {
+        /// Why.
+        reason: String,
+        /// The hint for the operator.
+        hint: &'static str,
+    },
     /// The disk is full. Nothing was stored.
     #[error("event refused: {reason}")]
     DiskFull {
@@ -210,6 +218,29 @@ pub enum PublishError {
     Stopped(#[from] Stopped),
 }
 
+impl From<cairn_gossip::PublishError> for PublishError {
+    fn from(error: cairn_gossip::PublishError) -> PublishError {
+        use cairn_gossip::PublishError as Core;
+        let (reason, hint) = (error.to_string(), error.hint());
+        match error {
+            Core::TooLarge { what, actual_bytes, bytes_max } => {
+                PublishError::Limit { what, actual: actual_bytes as u64, limit: bytes_max as u64 }
+            }
+            Core::LogFull { bytes, bytes_max, .. } => {
+                PublishError::LogFull { actual_bytes: bytes, limit_bytes: bytes_max }
+            }
+            Core::Timeout { .. } | Core::Unanswered { .. } => PublishError::Unconfirmed { reason },
+            Core::ContextAhead { .. }
+            | Core::QueueFull { .. }
+            | Core::KeyRetired { .. }
+            | Core::NoHost { .. } => PublishError::Unavailable { reason, hint },
+            Core::EmptyTopic | Core::StreamLimit { .. } | Core::LevelTooHigh { .. } => {
+                PublishError::Refused { reason, hint }
+            }
+        }
+    }
+}
+
 impl PublishError {
     /// The hint for the operator.
     pub fn hint(&self) -> Option<&'static str> {
@@ -219,7 +250,9 @@ impl PublishError {
             | PublishError::Stopped(_) => {
                 Some("retry with the same idempotency key: a retry returns the original event id")
             }
-            PublishError::Refused { hint, .. } => Some(hint),
+            PublishError::Refused { hint, .. } | PublishError::Unavailable { hint, .. } => {
+                Some(hint)
+            }
             PublishError::DiskFull { .. } => Some(DISK_FULL_HINT),
             PublishError::LogFull { .. } => Some(
                 "publish more slowly, or raise --event-log; the oldest events are evicted \
@@ -241,9 +274,7 @@ pub enum ConsumeError {
         /// Whose.
         name: String,
         /// Why.
-        reason: String,
-        /// The hint for the operator.
-        hint: &'static str,
+        reason: cairn_core::ConsumerError,
     },
     /// The disk is full. Cursors stay where they are.
     #[error("cursor refused: {reason}")]
@@ -260,7 +291,7 @@ impl ConsumeError {
     /// The hint for the operator.
     pub fn hint(&self) -> Option<&'static str> {
         match self {
-            ConsumeError::Refused { hint, .. } => Some(hint),
+            ConsumeError::Refused { reason, .. } => Some(reason.hint()),
             ConsumeError::DiskFull { .. } => Some(DISK_FULL_HINT),
             ConsumeError::Stopped(_) => Some("restart the agent; the stored cursor is safe"),
         }

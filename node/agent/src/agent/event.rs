@@ -1,6 +1,7 @@
 //! Events that callers and the coordinator send to the event loop.
 
 use cairn_control::survey::{Panel, Question, Reply};
+use cairn_types::events::Consumers;
 
 use cairn_control::archive::identity::Foreign;
 use cairn_control::{Snapshot, durability};
@@ -61,9 +62,9 @@ pub(crate) struct Opened {
 /// What a handle asks of the loop. A dropped answer means that the agent stopped.
 pub(crate) enum Request {
     Publish {
-        event: PublishEvent,
+        events: Vec<PublishEvent>,
         trace: Option<String>,
-        reply: oneshot::Sender<Result<Published, PublishError>>,
+        reply: oneshot::Sender<Result<Vec<Published>, PublishError>>,
     },
     Consume {
         request: ConsumeRequest,
@@ -72,6 +73,13 @@ pub(crate) enum Request {
     Ack {
         name: String,
         cursor: Cursor,
+        reply: oneshot::Sender<Result<(), ConsumeError>>,
+    },
+    Consumers {
+        reply: oneshot::Sender<Consumers>,
+    },
+    DeleteConsumer {
+        name: String,
         reply: oneshot::Sender<Result<(), ConsumeError>>,
     },
     AddBundle {
@@ -122,6 +130,10 @@ pub(crate) enum Request {
     Copies {
         digest: Digest,
         reply: oneshot::Sender<Result<Vec<String>, usize>>,
+    },
+    EventChannel {
+        channel: String,
+        reply: oneshot::Sender<super::EventChannel>,
     },
     KnownKeys {
         keys: Vec<EventKey>,

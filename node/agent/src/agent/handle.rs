@@ -17,6 +17,7 @@ use cairn_runtime::live::{Live, LiveTable};
 use cairn_store::Store;
 use cairn_trust::identity::Verifier;
 use cairn_types::channels::Progress;
+use cairn_types::events::Consumers;
 
 use cairn_types::keys::KeysRenewed;
 use cairn_types::kills::KillStatus;
@@ -40,6 +41,9 @@ use crate::telemetry::Metrics;
 
 /// How long a request for history waits for etcd before it is answered from this node's disk alone.
 const HISTORY_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How long after its timeout a publish waits for the core's answer, which says why it failed.
+const PUBLISH_GRACE: Duration = Duration::from_secs(1);
 
 /// A running agent. Cheap to clone; the agent stops when [`AgentHandle::shutdown`] is called or
 /// the last handle is dropped.
@@ -170,21 +174,29 @@ impl AgentHandle {
     /// After [`PublishError::Timeout`] and [`PublishError::Stopped`] the outcome is unknown: retry
     /// with the same idempotency key. After the others nothing was stored.
     pub async fn publish_event(&self, event: PublishEvent) -> Result<Published, PublishError> {
-        event.check()?;
-        let room = self.store().room_for(event.payload.len());
+        let published = self.publish_events(vec![event]).await?.pop();
+        published.ok_or_else(|| self.stopped().into())
+    }
+
+    /// Publishes events in order, with one write. Returns once all are durable.
+    ///
+    /// # Errors
+    /// As [`AgentHandle::publish_event`], for all of them together.
+    pub async fn publish_events(
+        &self,
+        events: Vec<PublishEvent>,
+    ) -> Result<Vec<Published>, PublishError> {
+        let Some(first) = events.first() else { return Ok(Vec::new()) };
+        events.iter().try_for_each(PublishEvent::check)?;
+        let room = self.store().room_for(events.iter().map(|event| event.payload.len()).sum());
         room.map_err(|full| PublishError::DiskFull { reason: full.to_string() })?;
-        let timeout = event.timeout;
-        let span = tracing::info_span!("publish", topic = event.topic);
+        let timeout = first.timeout;
+        let span = tracing::info_span!("publish", topic = first.topic);
         let trace = crate::telemetry::carried(&span);
-        let (reply, answer) = oneshot::channel();
-        let asked = async {
-            self.send(Request::Publish { event, trace, reply }).await?;
-            answer.await.map_err(|_| PublishError::Stopped(self.stopped()))?
-        };
-        match tokio::time::timeout(timeout, asked).await {
-            Ok(result) => result,
-            Err(_) => Err(PublishError::Timeout { timeout }),
-        }
+        let asked = self.ask(|reply| Request::Publish { events, trace, reply });
+        tokio::time::timeout(timeout + PUBLISH_GRACE, asked)
+            .await
+            .map_err(|_| PublishError::Timeout { timeout })??
     }
 
     /// An event by its id, as it was published; none when this node does not keep it any more.
@@ -196,8 +208,23 @@ impl AgentHandle {
     }
 
     /// Start or resume consuming under a name. A running session of that name ends.
-    pub async fn consume(&self, request: ConsumeRequest) -> Result<Consumer, ConsumeError> {
+    pub async fn consume(&self, mut request: ConsumeRequest) -> Result<Consumer, ConsumeError> {
+        if request.channels.is_empty() {
+            request.channels = self.channels().to_vec();
+        }
         self.ask(|reply| Request::Consume { request, reply }).await?
+    }
+
+    /// The consumers whose cursors this agent stores.
+    pub async fn consumers(&self) -> Result<Consumers, Stopped> {
+        self.ask(|reply| Request::Consumers { reply }).await
+    }
+
+    /// Forgets a consumer and ends its session. Returns once that is fsynced.
+    pub async fn delete_consumer(&self, name: &str) -> Result<(), ConsumeError> {
+        let room = self.store().room_for_record();
+        room.map_err(|full| ConsumeError::DiskFull { reason: full.to_string() })?;
+        self.ask(|reply| Request::DeleteConsumer { name: name.to_owned(), reply }).await?
     }
 
     /// Advance a consumer's stored cursor. Returns once that is fsynced; it never moves back.
@@ -205,6 +232,11 @@ impl AgentHandle {
         let room = self.store().room_for_record();
         room.map_err(|full| ConsumeError::DiskFull { reason: full.to_string() })?;
         self.ask(|reply| Request::Ack { name: name.to_owned(), cursor, reply }).await?
+    }
+
+    /// Whether clients may name a channel of events.
+    pub async fn event_channel(&self, channel: &str) -> Result<super::EventChannel, Stopped> {
+        self.ask(|reply| Request::EventChannel { channel: channel.to_owned(), reply }).await
     }
 
     /// The newest record of a channel that this node knows, whoever told it.

@@ -89,7 +89,8 @@ pub use files::FilesConfig;
 pub use handle::AgentHandle;
 pub use intake::Intake;
 pub use request::{
-    ConsumeRequest, Consumer, Delivery, IDEMPOTENCY_BYTES_MAX, PublishEvent, Published,
+    ConsumeRequest, Consumer, Delivery, EventChannel, IDEMPOTENCY_BYTES_MAX, PublishEvent,
+    Published,
 };
 pub use survey_requests::SurveyError;
 pub(crate) use timer_channels::{Timed, TimedChannels};

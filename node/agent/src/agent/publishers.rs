@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use cairn_gossip::{Event, Input, Publish};
+use cairn_gossip::{Event, Input, Publish, Routing};
+use cairn_trust::identity::idempotency;
 use cairn_types::clock::wall_ms;
 use tokio::sync::oneshot;
 
@@ -10,38 +11,44 @@ use super::error::PublishError;
 use super::fx::Fx;
 use super::request::{PublishEvent, Published};
 
-type Reply = oneshot::Sender<Result<Published, PublishError>>;
+type Reply = oneshot::Sender<Result<Vec<Published>, PublishError>>;
 
-/// See the [module](self).
+/// One caller's events, which have consecutive request numbers.
+struct Call {
+    results: Vec<Option<Result<Published, PublishError>>>,
+    missing_count: usize,
+    reply: Reply,
+}
+
+/// See the [module](self). The core answers every request, and limits how many wait.
+#[derive(Default)]
 pub(super) struct Publishers {
-    waiting: BTreeMap<u64, Reply>,
-    last_request: u64,
-    /// From this many waiting callers on, those that gave up are removed.
-    requests_count_max: usize,
+    /// By the request number of the first event.
+    waiting: BTreeMap<u64, Call>,
+    next_request: u64,
 }
 
 impl Publishers {
-    pub(super) fn new(requests_count_max: usize) -> Publishers {
-        Publishers { waiting: BTreeMap::new(), last_request: 0, requests_count_max }
-    }
-
+    /// Publishes one or more events.
     pub(super) fn publish(
         &mut self,
-        event: PublishEvent,
-        trace: Option<String>,
+        events: Vec<PublishEvent>,
+        mut trace: Option<String>,
         reply: Reply,
         fx: &mut Fx,
     ) {
-        if self.waiting.len() >= self.requests_count_max {
-            self.waiting.retain(|_, reply| !reply.is_closed());
-        }
-        self.last_request += 1;
-        let request = self.last_request;
-        self.waiting.insert(request, reply);
-        let PublishEvent { topic, payload, key, idempotency, context, level, timeout } = event;
-        let idempotency = idempotency.as_deref().map(cairn_trust::identity::idempotency);
-        let event = Event { topic, payload, key, idempotency, time_ms: wall_ms() };
-        fx.input(Input::Publish(Publish { request, event, context, level, timeout, trace }));
+        let (first, count, time_ms) = (self.next_request, events.len(), wall_ms());
+        self.next_request += count as u64;
+        self.waiting
+            .insert(first, Call { results: vec![None; count], missing_count: count, reply });
+        let publish = |(request, one): (u64, PublishEvent)| {
+            let PublishEvent { topic, channel, payload, key, context, level, timeout, .. } = one;
+            let idempotency = one.idempotency.as_deref().map(idempotency);
+            let routing = Routing { channel, is_forwarded: false };
+            let event = Event { topic, payload, key, idempotency, time_ms, routing };
+            Publish { request, event, context, level, timeout, trace: trace.take() }
+        };
+        fx.input(Input::PublishAll((first..).zip(events).map(publish).collect()));
     }
 
     pub(super) fn published(
@@ -49,13 +56,21 @@ impl Publishers {
         request: u64,
         result: Result<cairn_gossip::Published, cairn_gossip::PublishError>,
     ) {
-        if let Some(reply) = self.waiting.remove(&request) {
-            let published = result.map(|done| Published {
-                dot: done.dot,
-                level: done.level,
-                repeated: done.retry,
-            });
-            let _ = reply.send(published.map_err(|error| publish_error(&error)));
+        let Some((&first, call)) = self.waiting.range_mut(..=request).next_back() else { return };
+        let Some(slot @ None) = call.results.get_mut((request - first) as usize) else { return };
+        let published = result.map(|done| Published {
+            dot: done.dot,
+            id: done.id,
+            level: done.level,
+            repeated: done.retry,
+        });
+        *slot = Some(published.map_err(PublishError::from));
+        call.missing_count -= 1;
+        if call.missing_count == 0
+            && let Some(Call { results, reply, .. }) = self.waiting.remove(&first)
+        {
+            // The caller may have given up.
+            let _ = reply.send(combine(results.into_iter().flatten().collect()));
         }
     }
 
@@ -65,16 +80,16 @@ impl Publishers {
     }
 }
 
-fn publish_error(error: &cairn_gossip::PublishError) -> PublishError {
-    use cairn_gossip::PublishError as Core;
-    match error {
-        Core::TooLarge { what, actual_bytes, bytes_max } => {
-            PublishError::Limit { what, actual: *actual_bytes as u64, limit: *bytes_max as u64 }
-        }
-        Core::LogFull { bytes, bytes_max, .. } => {
-            PublishError::LogFull { actual_bytes: *bytes, limit_bytes: *bytes_max }
-        }
-        Core::Timeout { .. } => PublishError::Unconfirmed { reason: error.to_string() },
-        other => PublishError::Refused { reason: other.to_string(), hint: other.hint() },
-    }
+/// All events, or one error. It says that nothing was stored only if that holds for every event.
+fn combine(results: Vec<Result<Published, PublishError>>) -> Result<Vec<Published>, PublishError> {
+    let may_be_stored =
+        |result: &&Result<_, _>| matches!(result, Ok(_) | Err(PublishError::Unconfirmed { .. }));
+    let (stored, count) = (results.iter().filter(may_be_stored).count(), results.len());
+    results.into_iter().collect::<Result<_, _>>().map_err(|error| match error {
+        PublishError::Unconfirmed { .. } => error,
+        _ if stored == 0 => error,
+        _ => PublishError::Unconfirmed {
+            reason: format!("up to {stored} of {count} events are stored; {error}"),
+        },
+    })
 }

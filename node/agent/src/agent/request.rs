@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_core::Gap;
+use cairn_gossip::event::{PAYLOAD_BYTES_MAX, SCOPE_BYTES_MAX, TOPIC_BYTES_MAX};
 use cairn_gossip::{Cursor, Dot, Event, EventKey, Level};
 use tokio::sync::mpsc;
 
@@ -16,11 +17,24 @@ use super::error::{ConsumeError, PublishError};
 /// Most bytes of an idempotency key.
 pub const IDEMPOTENCY_BYTES_MAX: usize = 256;
 
+/// What decides whether clients may name a channel of events.
+#[derive(Debug, Clone)]
+pub struct EventChannel {
+    /// Whether this node has a record of it.
+    pub has_record: bool,
+    /// Whether this node would have one if the fleet did.
+    pub is_synchronized: bool,
+    /// The members that would deliver its events to every consumer.
+    pub older_agents: Option<String>,
+}
+
 /// A cluster event to publish here.
 #[derive(Debug, Clone)]
 pub struct PublishEvent {
     /// What consumers filter by: 1 to 128 bytes.
     pub topic: String,
+    /// Only consumers of this channel receive it; without one, all do.
+    pub channel: Option<String>,
     /// Opaque bytes, at most 16 KiB.
     pub payload: Bytes,
     /// Deduplicates across origins: the first copy delivered at a node wins there.
@@ -37,21 +51,43 @@ pub struct PublishEvent {
 
 impl PublishEvent {
     /// What is wrong with an event whatever the agent's state is.
-    pub(super) fn check(&self) -> Result<(), PublishError> {
-        let bytes = self.idempotency.as_ref().map_or(0, String::len);
-        if bytes > IDEMPOTENCY_BYTES_MAX {
-            let (what, limit) = ("idempotency key bytes", IDEMPOTENCY_BYTES_MAX as u64);
-            return Err(PublishError::Limit { what, actual: bytes as u64, limit });
+    ///
+    /// # Errors
+    /// The first limit that it exceeds.
+    pub fn check(&self) -> Result<(), PublishError> {
+        let scope = self.key.as_ref().map_or(0, |key| key.scope.len());
+        for (what, actual, limit) in [
+            (
+                "idempotency key bytes",
+                self.idempotency.as_ref().map_or(0, String::len),
+                IDEMPOTENCY_BYTES_MAX,
+            ),
+            ("payload", self.payload.len(), PAYLOAD_BYTES_MAX),
+            ("topic", self.topic.len(), TOPIC_BYTES_MAX),
+            ("key scope", scope, SCOPE_BYTES_MAX),
+        ] {
+            if actual > limit {
+                return Err(PublishError::Limit {
+                    what,
+                    actual: actual as u64,
+                    limit: limit as u64,
+                });
+            }
         }
-        Ok(())
+        match self.topic.is_empty() {
+            true => Err(cairn_gossip::PublishError::EmptyTopic.into()),
+            false => Ok(()),
+        }
     }
 }
 
 /// An accepted event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Published {
-    /// The event's id.
+    /// Where it is in the log.
     pub dot: Dot,
+    /// The id that clients see: see [`Event::id`].
+    pub id: Dot,
     /// The level that was reached: the one that was asked for, never a weaker one.
     pub level: Level,
     /// Whether this was a retry, answered with the id of the first call.
@@ -69,12 +105,14 @@ pub struct ConsumeRequest {
     pub cursor: Option<Cursor>,
     /// Exact topics; others count as delivered. Empty means all.
     pub topics: Vec<String>,
+    /// The channels whose events it wants, besides those of the whole fleet. Empty means those that this agent serves.
+    pub channels: Vec<String>,
 }
 
 /// One event for one consumer.
 #[derive(Debug, Clone)]
 pub struct Delivery {
-    /// The event's id: for opaque side effects, the idempotency key.
+    /// Where it is in the log. [`Event::id`] makes its id from this.
     pub dot: Dot,
     /// The event.
     pub event: Event,
@@ -87,6 +125,7 @@ pub struct Consumer {
     pub(crate) name: String,
     pub(crate) cursor: Cursor,
     pub(crate) gap: Option<Gap>,
+    pub(crate) is_new: bool,
     pub(crate) deliveries: mpsc::Receiver<Delivery>,
     pub(crate) session: cairn_core::SessionId,
     /// Set before the session ends because another one took the name.
@@ -108,6 +147,11 @@ impl Consumer {
     /// What it missed before that, because it was away for longer than events are kept.
     pub fn gap(&self) -> Option<Gap> {
         self.gap
+    }
+
+    /// Whether this agent had no cursor under its name.
+    pub fn is_new(&self) -> bool {
+        self.is_new
     }
 
     /// The next event. `None` when the session ended: replaced by another, or the agent stopped.

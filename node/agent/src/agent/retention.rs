@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_gossip::{Replica, STREAMS_MAX, Time};
+use cairn_core::Agent;
+use cairn_gossip::{STREAMS_MAX, Time};
 use cairn_store::{Store, StoreError};
 use cairn_types::status::LogStatus;
 use tokio::sync::oneshot;
@@ -23,6 +24,7 @@ const YOUNG: Duration = Duration::from_secs(600);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Trouble {
     Streams,
+    Consumers,
     SetAside,
     Short,
 }
@@ -32,6 +34,9 @@ impl Trouble {
     fn of(log: &LogStatus) -> Option<Trouble> {
         if log.streams >= log.streams_max / 4 * 3 {
             return Some(Trouble::Streams);
+        }
+        if log.consumers > 0 && log.consumers >= log.consumers_max / 4 * 3 {
+            return Some(Trouble::Consumers);
         }
         if log.set_aside > 0 {
             return Some(Trouble::SetAside);
@@ -44,8 +49,13 @@ impl Trouble {
             Trouble::Streams => format!(
                 "{} of {} event streams are in use, and new publishers are refused at the limit: \
                  install controller.key on every controller so that the leader can expire old \
-                 streams",
+                 streams, and run short-lived agents with --ephemeral",
                 log.streams, log.streams_max
+            ),
+            Trouble::Consumers => format!(
+                "{} of {} consumer names are in use, and new ones are refused at the limit: reuse names, delete them \
+                 with `cairn events consumers --delete NAME`, or lower --keep-consumers",
+                log.consumers, log.consumers_max
             ),
             Trouble::SetAside => format!(
                 "{} events that this agent accepted while it was partitioned for days are \
@@ -91,7 +101,8 @@ impl Retention {
         self.delivered_count
     }
 
-    pub(super) fn status(&self, replica: &Replica, now: Time) -> LogStatus {
+    pub(super) fn status(&self, core: &Agent, now: Time) -> LogStatus {
+        let (replica, (consumers, consumers_max)) = (core.replica(), core.consumers_count());
         let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         let mut status = LogStatus {
             events: replica.log_events(),
@@ -101,6 +112,8 @@ impl Retention {
             age_max_ms: millis(replica.config().log_age_max),
             streams: replica.vector().len(),
             streams_max: STREAMS_MAX,
+            consumers,
+            consumers_max,
             set_aside: self.set_aside,
             short: replica.log_is_short(),
             problem: None,
@@ -112,12 +125,12 @@ impl Retention {
     /// Says what is wrong with the log, once.
     pub(super) fn poll(
         &mut self,
-        replica: &Replica,
+        core: &Agent,
         disk: &Disk,
         publishers: &mut Publishers,
         fx: &mut Fx,
     ) {
-        let status = self.status(replica, fx.now());
+        let status = self.status(core, fx.now());
         let trouble = Trouble::of(&status);
         if trouble != std::mem::replace(&mut self.warned, trouble)
             && let Some(problem) = &status.problem
@@ -125,9 +138,9 @@ impl Retention {
             tracing::warn!("{problem}");
         }
         self.metrics.log((status.bytes, status.bytes_max), status.age_ms);
-        self.metrics.events(status.streams, status.set_aside);
+        self.metrics.events(status.streams, status.consumers, status.set_aside);
         if disk.is_idle() && std::mem::take(&mut self.again) {
-            self.publish_again(replica.own().boot, publishers, fx);
+            self.publish_again(core.replica().own().boot, publishers, fx);
         }
     }
 
@@ -150,18 +163,17 @@ impl Retention {
             Err(error) => return tracing::error!(%error, "cannot read dead-lettered events"),
         };
         for (key, batch) in aside.into_iter().filter(|(_, b)| b.stream.life.boot == boot) {
-            let mut answers = Vec::new();
-            for (dot, event) in events(batch) {
-                let (reply, answer) = oneshot::channel();
-                publishers.publish(again(dot, event), None, reply, fx);
-                answers.push(answer);
-            }
+            let (reply, answer) = oneshot::channel();
+            publishers.publish(
+                events(batch).map(|(dot, event)| again(dot, event)).collect(),
+                None,
+                reply,
+                fx,
+            );
             let (store, internal) = (self.store.clone(), fx.completions());
             fx.tasks().spawn(async move {
-                for answer in answers {
-                    if !matches!(answer.await, Ok(Ok(_))) {
-                        return;
-                    }
+                if !matches!(answer.await, Ok(Ok(_))) {
+                    return;
                 }
                 let left = off_loop(store, move |store| {
                     store.remove_aside(key)?;

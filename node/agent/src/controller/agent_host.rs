@@ -25,7 +25,7 @@ use super::versions::{Version, Versions};
 use crate::agent::{AgentHandle, PublishError, PublishEvent, Timed, TimedChannels};
 
 /// For one event to become durable here.
-const PUBLISH_TIMEOUT: Duration = Duration::from_secs(5);
+const PUBLISH_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// See the [module](self).
 pub(super) struct AgentHost {
@@ -121,12 +121,12 @@ fn broadcasts(live: &Live, instant: &Instant) -> Result<Vec<Broadcast>, String> 
         if outcome.audience != Audience::Cluster {
             continue;
         }
-        let index = seen.entry((&outcome.rule, &outcome.name)).or_default();
-        let key = key(instant, &outcome.rule, &outcome.name, *index);
+        let index = seen.entry((outcome.rule, outcome.name)).or_default();
+        let key = key(instant, outcome.rule, outcome.name, *index);
         *index += 1;
         let payload = Payload {
-            rule: &outcome.rule,
-            name: &outcome.name,
+            rule: outcome.rule,
+            name: outcome.name,
             timer: &instant.timer,
             instant_ms: instant.at_ms,
             version: live.version(),
@@ -138,12 +138,12 @@ fn broadcasts(live: &Live, instant: &Instant) -> Result<Vec<Broadcast>, String> 
             payload: outcome
                 .payload
                 .iter()
-                .map(|(name, value)| (name.as_str(), Shown(value.clone())))
+                .map(|(name, value)| (*name, Shown(value.clone())))
                 .collect(),
         };
         let payload = serde_json::to_vec(&payload).map_err(|error| error.to_string())?;
-        let (topic, payload) = (outcome.name.clone(), Bytes::from(payload));
-        broadcasts.push(Broadcast { topic, payload, key });
+        let (topic, payload) = (outcome.name.to_owned(), Bytes::from(payload));
+        broadcasts.push(Broadcast { topic, channel: instant.channel.clone(), payload, key });
     }
     Ok(broadcasts)
 }
@@ -241,6 +241,7 @@ impl Host for AgentHost {
             let key = broadcast.key;
             let event = PublishEvent {
                 topic: broadcast.topic,
+                channel: Some(broadcast.channel),
                 payload: broadcast.payload,
                 // A retry of ours whose first attempt went through gets that one's id.
                 idempotency: Some(format!("{}@{}", key.scope, key.n)),

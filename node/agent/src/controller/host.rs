@@ -13,6 +13,8 @@ use super::timers::{Instant, Skipped, View};
 pub struct Broadcast {
     /// The outcome's name: the event's topic.
     pub topic: String,
+    /// The channel whose timer it is.
+    pub channel: String,
     /// Canonical: equal instants give equal bytes.
     pub payload: Bytes,
     /// Suppresses what another node publishes of the same instant.

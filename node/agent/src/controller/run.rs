@@ -226,6 +226,10 @@ impl<H: Host> Run<H> {
         self.retry = None;
         if let Some(timers) = &mut self.timers {
             timers.done();
+            // Working through a long queue is no pause.
+            if let (at, Some(at_ms)) = self.looked {
+                timers.running(at_ms.saturating_add_unsigned(at.elapsed().as_millis() as u64));
+            }
             if timers.next().is_none() {
                 return self.look().await;
             }

@@ -87,7 +87,12 @@ impl Host for Fake {
         instant: &'a Instant,
     ) -> BoxFuture<'a, Result<Vec<Broadcast>, String>> {
         let key = key(instant, "rule", "spawn", 0);
-        let broadcast = Broadcast { topic: "spawn".to_owned(), payload: Bytes::new(), key };
+        let broadcast = Broadcast {
+            channel: "hunt/prod".to_owned(),
+            topic: "spawn".to_owned(),
+            payload: Bytes::new(),
+            key,
+        };
         async { Ok(vec![broadcast]) }.boxed()
     }
 

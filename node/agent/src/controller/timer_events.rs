@@ -1,6 +1,7 @@
 //! The events that one firing of a timer publishes. Pure: equal instants give equal bytes on every node.
 
 use cairn_gossip::EventKey;
+use cairn_gossip::event::TIMER_SCOPE;
 use cairn_merkle::Digest;
 
 use super::timers::Instant;
@@ -25,12 +26,12 @@ pub fn seed(digest: &Digest, timer: &str, at_ms: i64) -> u64 {
 #[must_use]
 pub fn key(instant: &Instant, rule: &str, name: &str, index: usize) -> EventKey {
     let Instant { channel, timer, at_ms, .. } = instant;
-    let mut scope = format!("timer/{channel}/{timer}/{rule}/{name}");
+    let mut scope = format!("{TIMER_SCOPE}{channel}/{timer}/{rule}/{name}");
     if index > 0 {
         scope = format!("{scope}/{index}");
     }
     if scope.len() > SCOPE_BYTES_MAX {
-        scope = format!("timer/{}", Digest::of(scope.as_bytes()));
+        scope = format!("{TIMER_SCOPE}{}", Digest::of(scope.as_bytes()));
     }
     EventKey { scope, n: u64::try_from(*at_ms).unwrap_or(0) }
 }

@@ -54,7 +54,7 @@ pub struct Limits {
     /// known for at least four.
     pub late_ms_max: i64,
     /// How far the clock may go on between two looks at it, in milliseconds. Beyond it nobody led
-    /// meanwhile. Default 60,000: a busy controller looks more often.
+    /// meanwhile. Default 5,000: a controller looks twice a second, and a publish waits 4 s at most.
     pub pause_ms_max: i64,
 }
 
@@ -65,7 +65,7 @@ impl Default for Limits {
             late_per_channel_max: 240,
             hold_ms_max: 10_000,
             late_ms_max: 3 * 24 * 3_600_000,
-            pause_ms_max: 60_000,
+            pause_ms_max: 5_000,
         }
     }
 }
@@ -264,13 +264,18 @@ impl Timers {
         }
     }
 
-    /// Looks at the clock, and asks for what is due once everything before it is done. Appends what is
-    /// left out. Returns when the next instant is.
-    pub fn tick(&mut self, now_ms: i64, skipped: &mut Vec<Skipped>) -> Option<i64> {
+    /// The leader is running at this time. After a long silence, there was no leader until now.
+    pub fn running(&mut self, now_ms: i64) {
         if now_ms.saturating_sub(self.now_ms) > self.limits.pause_ms_max {
             self.led_since_ms = now_ms;
         }
         self.now_ms = now_ms;
+    }
+
+    /// Looks at the clock, and asks for what is due once everything before it is done. Appends what is
+    /// left out. Returns when the next instant is.
+    pub fn tick(&mut self, now_ms: i64, skipped: &mut Vec<Skipped>) -> Option<i64> {
+        self.running(now_ms);
         if self.queue.is_empty() {
             let mut due = Vec::new();
             for (name, channel) in &mut self.channels {

@@ -241,7 +241,7 @@ fn a_clock_that_jumps_ahead_leaves_a_time_in_which_nobody_led() {
     let fired = leader.drain(awake);
     assert!(fired.len() == 10 && fired.iter().all(|(_, timer)| timer == "late"), "{fired:?}");
     assert_eq!(leader.skipped.iter().map(|skipped| skipped.count).sum::<usize>(), 10);
-    assert_eq!(leader.drain(awake + 60_000).len(), 2);
+    assert_eq!((1..=60).map(|second| leader.drain(awake + second * 1_000).len()).sum::<usize>(), 2);
 }
 
 #[test]

@@ -30,18 +30,28 @@ pub(super) async fn dial(
     let mut found: Vec<SocketAddr> = found.map_err(late)?.map_err(failed)?.collect();
     // One name may stand for the whole fleet: not everybody begins with the same node.
     found.shuffle(&mut rand::rng());
-    let mut outcome = Err(LinkError::NoAddress { addr: addr.clone() });
+    let (mut other, mut failures) = (None, Vec::new());
     for at in found.into_iter().take(TRIED_MAX) {
         match one(greeter, at).await {
             Ok(greeted) if wanted(&greeted.peer.node) => return Ok(greeted),
-            Ok(other) => outcome = Ok(other),
-            Err(error) if matches!(outcome, Err(LinkError::NoAddress { .. })) => {
-                outcome = Err(error);
-            }
-            Err(_) => {}
+            Ok(greeted) => other = Some((at, greeted)),
+            Err(error) => failures.push((at, error)),
         }
     }
-    outcome
+    // A node that finds only itself is alone, unless the name stands for further hosts. An address of the other IP
+    // version is probably its own.
+    let own = NodeId::of_key(&greeter.hello.key);
+    failures.retain(|(failed, _)| {
+        other.as_ref().is_none_or(|(at, greeted)| {
+            greeted.peer.node == own && at.is_ipv4() == failed.is_ipv4()
+        })
+    });
+    match failures.into_iter().next() {
+        Some((_, error)) => Err(error),
+        None => other
+            .map(|(_, greeted)| greeted)
+            .ok_or_else(|| LinkError::NoAddress { addr: addr.clone() }),
+    }
 }
 
 async fn one(greeter: &Greeter, at: SocketAddr) -> Result<Greeted, LinkError> {

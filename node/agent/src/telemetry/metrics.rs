@@ -46,6 +46,7 @@ pub struct Metrics {
     log_bytes_max: Gauge,
     log_age_seconds: Gauge,
     event_streams: Gauge,
+    consumers: Gauge,
     events_set_aside: Gauge,
     members: Gauge,
     divergence_seconds: Gauge<f64, AtomicU64>,
@@ -120,6 +121,7 @@ impl Metrics {
             log_bytes_max: Gauge::default(),
             log_age_seconds: Gauge::default(),
             event_streams: Gauge::default(),
+            consumers: Gauge::default(),
             events_set_aside: Gauge::default(),
             members: Gauge::default(),
             divergence_seconds: Gauge::default(),
@@ -219,6 +221,11 @@ impl Metrics {
             "event_streams",
             "Known event streams, one per start of each publisher; at most 16,384",
             m.event_streams.clone(),
+        );
+        registry.register(
+            "consumers",
+            "Consumer names with a stored cursor; at most 4,096",
+            m.consumers.clone(),
         );
         registry.register(
             "events_set_aside",
@@ -409,7 +416,8 @@ impl Metrics {
     }
 
     /// Event streams that are known, and events that were set aside.
-    pub fn events(&self, streams: usize, set_aside: u64) {
+    pub fn events(&self, streams: usize, consumers: usize, set_aside: u64) {
+        self.consumers.set(gauge(consumers as u64));
         self.event_streams.set(gauge(streams as u64));
         self.events_set_aside.set(gauge(set_aside));
     }

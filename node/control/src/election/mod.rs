@@ -119,15 +119,14 @@ impl Election {
 
     /// Decides whether this node watches and runs for leader. `None` while it is still joining.
     pub(crate) fn decide(&mut self, fleet: &Fleet, has_key: bool, now: Time) -> Option<Standing> {
-        let all_reported = fleet.live().all(|member| member.report.is_some());
+        let all_reported = fleet.notable().all(|member| member.report.is_some());
         let has_joined = all_reported && fleet.live().next().is_some();
         if self.joining.is_some_and(|until| !has_joined && now < until) {
             return None;
         }
         self.joining = None;
         // A stopped member stays live until it is declared down, but no longer watches or leads.
-        let reports =
-            || fleet.staying().filter_map(|member| Some((member.node, member.report.as_deref()?)));
+        let reports = || fleet.notable_reports().map(|(member, report)| (member.node, report));
         let sights = |level: u8| -> Vec<(NodeId, Sight)> {
             let reports = reports().filter(|(_, report)| report.level >= level);
             reports

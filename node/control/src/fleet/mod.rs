@@ -3,11 +3,10 @@
 mod lag;
 pub(crate) mod members;
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_gossip::status::Down;
-use cairn_gossip::{Address, Input, NodeId, NodeStatus, Peer, Replica};
+use cairn_gossip::{Address, Input, NodeId, Peer, Replica};
 use cairn_merkle::Digest;
 
 pub(crate) use self::lag::Lag;
@@ -25,7 +24,9 @@ pub(crate) struct Member {
     pub(crate) live: Option<(Peer, Address)>,
     pub(crate) down: Option<Down>,
     /// `None` until its current run has reported.
-    pub(crate) report: Option<Arc<Report>>,
+    pub(crate) report: Option<Box<Report>>,
+    /// Whether it is gone for good once it is down.
+    pub(crate) is_ephemeral: bool,
     /// The run and sequence number of `report`.
     version: Option<(u64, u64)>,
 }
@@ -53,46 +54,164 @@ impl Member {
         Some(Input::Locate { digest, peer, addr })
     }
 
+    /// Whether decisions at rest depend on it: see [`Fleet::notable`].
+    fn is_notable(&self) -> bool {
+        self.live.is_some()
+            && self.report.as_ref().is_none_or(|report| {
+                report.sight.is_some() || !report.keyless || report.level < LEVEL_EXTENDED
+            })
+    }
+
+    /// The highest generation that it has used of each of its channels.
+    fn used(&self) -> impl Iterator<Item = (&str, u64)> {
+        let channels = self.report.iter().flat_map(|report| &report.channels);
+        channels.map(|served| {
+            (served.channel.as_str(), served.generation.max(served.active_generation))
+        })
+    }
+
     /// Whether it has announced its shutdown.
     pub(crate) fn leaves(&self) -> bool {
         self.report.as_ref().is_some_and(|report| report.leaves)
     }
 }
 
-/// A snapshot of the replica's membership: live nodes first, each group in order of ids.
+/// The replica's membership. It follows the replica's changes, and indexes what is read every second, so that a node
+/// at rest does no work per member.
 #[derive(Debug, Default)]
-pub(crate) struct Fleet(Vec<Member>);
+pub(crate) struct Fleet {
+    members: BTreeMap<NodeId, Member>,
+    notable: BTreeSet<NodeId>,
+    /// The members that run a release before 0.5.
+    older: BTreeSet<NodeId>,
+    /// By channel: how many members have used each generation last.
+    used: BTreeMap<String, BTreeMap<u64, usize>>,
+    /// How many of the replica's changes it includes.
+    changes_count: u64,
+    /// Whether it omits the ephemeral members: see [`Fleet::lazy`].
+    is_partial: bool,
+}
 
 impl Fleet {
-    /// Takes a new snapshot. Only changed reports are decoded.
+    /// A fleet that omits the ephemeral members until the first [`Fleet::refresh`]. They are never notable, and most
+    /// sidecars are never asked about their thousands of siblings.
+    pub(crate) fn lazy() -> Fleet {
+        Fleet { is_partial: true, ..Fleet::default() }
+    }
+
+    pub(crate) fn is_partial(&self) -> bool {
+        self.is_partial
+    }
+
+    /// Brings all members up to date.
     pub(crate) fn refresh(&mut self, replica: &Replica) {
-        let mut known: BTreeMap<NodeId, Member> =
-            self.0.drain(..).map(|member| (member.node, member)).collect();
-        let mut member = |node, status: Option<&NodeStatus>, live, down| {
-            let version = status.map(|status| (status.boot, status.seq));
-            let report = match known.remove(&node) {
-                Some(known) if known.version == version => known.report,
-                _ => status.and_then(|status| Report::decode(&status.bytes)).map(Arc::new),
-            };
-            Member { node, live, down, report, version }
-        };
-        let own = replica.own().node;
-        for live in replica.members().into_iter().filter(|live| live.peer.node != own) {
-            let status =
-                replica.status(&live.peer.node).filter(|status| status.boot >= live.peer.boot);
-            self.0.push(member(live.peer.node, status, Some((live.peer, live.addr)), None));
+        if std::mem::take(&mut self.is_partial) {
+            self.update_all(replica);
         }
-        for (status, down) in replica.down() {
-            self.0.push(member(status.node, Some(status), None, Some(down)));
+        self.follow(replica);
+    }
+
+    /// Takes over what has changed. Only changed reports are decoded.
+    pub(crate) fn follow(&mut self, replica: &Replica) {
+        let (count, changed) = replica.changes(self.changes_count);
+        self.changes_count = count;
+        match changed {
+            Some(changed) => changed.for_each(|node| self.update(replica, *node)),
+            None => self.update_all(replica),
         }
     }
 
+    fn update_all(&mut self, replica: &Replica) {
+        let down = replica.down().into_iter().map(|(status, _)| status.node);
+        let nodes: Vec<NodeId> =
+            self.members.keys().copied().chain(down).chain(replica.others()).collect();
+        nodes.into_iter().for_each(|node| self.update(replica, node));
+    }
+
+    fn update(&mut self, replica: &Replica, node: NodeId) {
+        let known = self.remove(&node);
+        if self.is_partial && replica.status(&node).is_some_and(|status| status.is_ephemeral) {
+            return;
+        }
+        let live = replica.member(&node).map(|member| (member.peer, member.addr.clone()));
+        let down = replica.down_since(&node);
+        if live.is_none() && down.is_none() {
+            return;
+        }
+        let status = replica
+            .status(&node)
+            .filter(|status| live.as_ref().is_none_or(|(peer, _)| status.boot >= peer.boot));
+        let version = status.map(|status| (status.boot, status.seq));
+        let report = match known {
+            Some(known) if known.version == version => known.report,
+            _ => status.and_then(|status| Report::decode(&status.bytes)).map(Box::new),
+        };
+        let is_ephemeral = status.is_some_and(|status| status.is_ephemeral);
+        let member = Member { node, live, down, report, is_ephemeral, version };
+        self.notable.extend(member.is_notable().then_some(node));
+        self.older.extend(
+            member.report.as_ref().filter(|report| report.level < LEVEL_CONTENT).map(|_| node),
+        );
+        for (channel, generation) in member.used() {
+            *self.used.entry(channel.to_owned()).or_default().entry(generation).or_default() += 1;
+        }
+        self.members.insert(node, member);
+    }
+
+    fn remove(&mut self, node: &NodeId) -> Option<Member> {
+        let member = self.members.remove(node)?;
+        self.notable.remove(node);
+        self.older.remove(node);
+        for (channel, generation) in member.used() {
+            let Some(counts) = self.used.get_mut(channel) else { continue };
+            counts.entry(generation).and_modify(|count| *count -= 1);
+            counts.retain(|_, count| *count > 0);
+            if counts.is_empty() {
+                self.used.remove(channel);
+            }
+        }
+        Some(member)
+    }
+
+    /// The live members, then those that are down; each group in order of ids.
     pub(crate) fn all(&self) -> impl Iterator<Item = &Member> {
-        self.0.iter()
+        self.live().chain(self.members.values().filter(|member| member.live.is_none()))
     }
 
     pub(crate) fn live(&self) -> impl Iterator<Item = &Member> {
-        self.all().filter(|member| member.live.is_some())
+        self.members.values().filter(|member| member.live.is_some())
+    }
+
+    /// The few live members that are controllers, have not reported, or run a release before 0.2.
+    pub(crate) fn notable(&self) -> impl Iterator<Item = &Member> {
+        self.notable.iter().filter_map(|node| self.members.get(node))
+    }
+
+    /// The reports of those that are not shutting down.
+    pub(crate) fn notable_reports(&self) -> impl Iterator<Item = (&Member, &Report)> {
+        self.notable()
+            .filter(|member| !member.leaves())
+            .filter_map(|member| Some((member, member.report.as_deref()?)))
+    }
+
+    /// The controllers that take the events of ephemeral nodes; see [`Input::Hosts`].
+    pub(crate) fn hosts(&self) -> Option<Vec<cairn_gossip::Member>> {
+        let controllers = || self.notable_reports().filter(|(member, _)| member.is_controller());
+        let current = || controllers().filter(|(_, report)| report.level >= LEVEL_CONTENT);
+        let able = current()
+            .filter(|(_, report)| !report.disk_full)
+            .filter_map(|(member, _)| member.live.clone());
+        let are_all_older = controllers().next().is_some() && current().next().is_none();
+        (!are_all_older)
+            .then(|| able.map(|(peer, addr)| cairn_gossip::Member { peer, addr }).collect())
+    }
+
+    /// Whether some member has used a higher generation of a channel.
+    pub(crate) fn has_used_above(&self, channel: &str, generation: u64) -> bool {
+        self.used
+            .get(channel)
+            .and_then(BTreeMap::last_key_value)
+            .is_some_and(|(highest, _)| *highest > generation)
     }
 
     /// The live members that are not shutting down.
@@ -109,16 +228,15 @@ impl Fleet {
 
     /// The staying members that run a release before 0.2.
     pub(crate) fn outdated(&self) -> impl Iterator<Item = &Member> {
-        self.staying().filter(|member| {
-            member.report.as_ref().is_some_and(|report| report.level < LEVEL_EXTENDED)
-        })
+        self.notable_reports()
+            .filter(|(_, report)| report.level < LEVEL_EXTENDED)
+            .map(|(member, _)| member)
     }
 
     /// The staying members that run a release before 0.5.
     pub(crate) fn before_0_5(&self) -> impl Iterator<Item = &Member> {
-        self.staying().filter(|member| {
-            member.report.as_ref().is_some_and(|report| report.level < LEVEL_CONTENT)
-        })
+        let older = self.older.iter().filter_map(|node| self.members.get(node));
+        older.filter(|member| member.live.is_some() && !member.leaves())
     }
 
     /// The members that serve a channel, or may, and run a release before 0.5.

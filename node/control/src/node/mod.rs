@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cairn_core::Agent;
-use cairn_gossip::{ChannelRecord, Epoch, Input, NodeId, Time};
+use cairn_gossip::{ChannelRecord, Epoch, Input, Member, NodeId, Time};
 use cairn_merkle::Digest;
 use cairn_types::status::ChannelStatus;
 use cairn_types::traffic::Usage;
@@ -22,7 +22,7 @@ use crate::kill::{Kill, Kills, Register};
 use crate::report::{LEVEL, Report, Served, count_pause};
 use crate::rollout::{Decision, Gatekeeper, Leader, Rollouts};
 use crate::supply::Supply;
-use crate::survey::Panel;
+use crate::survey::{Panel, Question, Topic};
 use crate::{channel, epoch};
 
 /// The period of [`Control::poll`] when nothing happens.
@@ -111,6 +111,8 @@ pub struct Control {
     anonymous_since: Option<Time>,
     /// For each channel, since when some node has been ahead of its record.
     ahead_since: BTreeMap<String, Time>,
+    /// The last [`Input::Hosts`].
+    hosts: Option<Vec<Member>>,
     next_poll: Time,
 }
 
@@ -122,7 +124,7 @@ impl Control {
         Control {
             election: Election::new(profile.node, profile.role != NodeRole::Agent, now),
             profile,
-            fleet: Fleet::default(),
+            fleet: Fleet::lazy(),
             own: Report::default(),
             gatekeeper: Gatekeeper::default(),
             rollouts: Rollouts::default(),
@@ -135,6 +137,7 @@ impl Control {
             games_due: Time::ZERO,
             anonymous_since: None,
             ahead_since: BTreeMap::new(),
+            hosts: Some(Vec::new()),
             next_poll: now,
         }
     }
@@ -172,7 +175,10 @@ impl Control {
     /// Runs the periodic decisions: the election, gates, bake times, expiring kills and epochs.
     pub fn poll(&mut self, core: &Agent, host: &dyn Host, now: Time) -> Vec<Effect> {
         let (mut effects, facts, replica) = (Vec::new(), host.facts(), core.replica());
-        self.fleet.refresh(replica);
+        match replica.config().is_ephemeral && !self.supply.needs_more_suppliers() {
+            true => self.fleet.follow(replica),
+            false => self.fleet.refresh(replica),
+        }
         let watched = self.election.watches();
         let standing = self.election.decide(&self.fleet, facts.has_controller_key, now);
         if self.election.watches() != watched {
@@ -184,7 +190,18 @@ impl Control {
             effects.push(Effect::Stand(standing));
         }
         effects.extend(self.report(core, host, now));
-        self.rollouts.observe(replica, &self.fleet, &self.own, self.profile.defects, now);
+        if let Some(hosts) = replica
+            .config()
+            .is_ephemeral
+            .then(|| self.fleet.hosts())
+            .filter(|hosts| *hosts != self.hosts)
+        {
+            self.hosts.clone_from(&hosts);
+            effects.push(Effect::Gossip(Input::Hosts(hosts)));
+        }
+        if !self.fleet.is_partial() {
+            self.rollouts.observe(replica, &self.fleet, &self.own, self.profile.defects, now);
+        }
         self.track_generations(core, now);
         effects.extend(self.search(core, host, now));
         effects.extend(self.found_fleet(replica, &facts, now));
@@ -208,7 +225,12 @@ impl Control {
         }
         let period = match () {
             () if self.election.is_joining() => JOINING_PERIOD,
-            () if !self.rollouts.is_empty() || self.supply.is_fetching() => ROLLOUT_PERIOD,
+            () if !self.rollouts.is_empty()
+                || !self.own.rollouts.is_empty()
+                || self.supply.is_fetching() =>
+            {
+                ROLLOUT_PERIOD
+            }
             () => IDLE_PERIOD,
         };
         self.next_poll = self
@@ -302,10 +324,17 @@ impl Control {
         all.filter(|usage| !usage.games.is_empty() || !usage.triggers.is_empty()).collect()
     }
 
-    /// Chooses the nodes to ask about the games of a channel.
-    pub fn panel(&mut self, core: &Agent, channel: &str) -> Panel {
+    /// Chooses the nodes to ask about the games of a channel. During a staged rollout a preview compares with the
+    /// baseline, so it leaves out the canaries.
+    pub fn panel(&mut self, core: &Agent, question: &Question) -> Panel {
         self.fleet.refresh(core.replica());
-        Panel::choose(&self.fleet, (self.profile.node, &self.own), channel)
+        let is_preview = matches!(question.topic, Topic::Preview(_));
+        let staged = core
+            .replica()
+            .directive(&question.channel)
+            .filter(|one| is_preview && one.rollout.is_some());
+        let excluded = staged.map(|directive| directive.target.digest);
+        Panel::choose(&self.fleet, (self.profile.node, &self.own), &question.channel, excluded)
     }
 
     fn encode(&self, mut report: Report) -> Vec<u8> {
@@ -340,6 +369,12 @@ impl Control {
     fn observe(&mut self, core: &Agent, now: Time) {
         self.fleet.refresh(core.replica());
         self.rollouts.observe(core.replica(), &self.fleet, &self.own, self.profile.defects, now);
+    }
+
+    /// The names of the members that ignore the channels of events, as of the last poll, if there are any.
+    pub fn ignoring_channels(&self) -> Option<String> {
+        let older: Vec<String> = self.fleet.before_0_5().map(|member| member.name()).collect();
+        (!older.is_empty()).then(|| crate::report::names(&older))
     }
 
     /// Whether other nodes are known, and all have announced their shutdown.

@@ -94,6 +94,9 @@ impl Control {
     fn ahead(&self, core: &Agent, channel: &str) -> Vec<String> {
         let generation = core.replica().generation(channel);
         let own = (self.active_generation(channel) > generation).then(|| self.own.name.clone());
+        if !self.fleet.has_used_above(channel, generation) {
+            return own.into_iter().collect();
+        }
         let others = self
             .generations(core, channel)
             .filter(|(member, used)| *used > generation && member.live.is_some());

@@ -292,6 +292,16 @@ impl Tracked {
                 }
             }
         }
+        // The record of an ephemeral node expires within a minute, and the node does not come back.
+        for member in fleet.all().filter(|member| member.is_ephemeral) {
+            if let Some((down, report)) = member.down.zip(member.report.as_deref())
+                && self.died_as_canary(directive, report, down, now)
+            {
+                self.failures
+                    .entry(member.node)
+                    .or_insert_with(|| (member.name(), "it went down (node.down)".to_owned()));
+            }
+        }
         let participant = |node, name, report: Option<&Report>, stage| Participant {
             node,
             name,

@@ -1,10 +1,11 @@
 //! Tests of the delivery guarantees, on a synthetic local order.
 
 use bytes::Bytes;
-use cairn_gossip::{Batch, Dropped, Event, EventKey, Life, Lives, NodeId, Stream};
+use cairn_gossip::{Batch, Dot, Dropped, Event, EventKey, Life, Lives, NodeId, Stream};
 
+use super::session::WALK_MAX;
 use super::*;
-use crate::output::Write;
+use crate::output::{Gap, Write};
 
 fn stream(origin: u8) -> Stream {
     Stream { origin: NodeId([origin; 16]), life: Life { epoch: 0, boot: 1 } }
@@ -24,9 +25,11 @@ fn cursor(entries: &[(u8, u64)]) -> Cursor {
 struct Bench {
     log: Log,
     next_local: u64,
+    first_copies: BTreeMap<u64, Dot>,
     consumers: Consumers,
     out: Vec<Output>,
     now: Time,
+    is_synchronized: bool,
 }
 
 impl Bench {
@@ -39,9 +42,11 @@ impl Bench {
         Bench {
             log: Log::new(&cairn_gossip::Paging::default()),
             next_local: 0,
-            consumers: Consumers::new(&config, stored.collect()),
+            first_copies: BTreeMap::new(),
+            consumers: Consumers::new(&config, stored.collect(), &BTreeMap::new()),
             out: Vec::new(),
             now: Time::ZERO,
+            is_synchronized: true,
         }
     }
 
@@ -59,9 +64,13 @@ impl Bench {
                 key: key.map(|n| EventKey { scope: "timer".to_owned(), n }),
                 idempotency: None,
                 time_ms: 0,
+                routing: Default::default(),
             }],
         };
-        self.log.push(self.next_local, &batch, &[suppressed]);
+        key.into_iter().for_each(|key| _ = self.first_copies.entry(key).or_insert(dot));
+        self.log.push(self.next_local, &batch, &[suppressed], |key| {
+            self.first_copies.get(&key.n).copied()
+        });
         self.next_local += 1;
         self.consumers.pump(&self.log, &mut self.out);
     }
@@ -86,8 +95,13 @@ impl Bench {
         let topics = topics.iter().map(|topic| (*topic).to_owned()).collect();
         let (log, out) = (&self.log, &mut self.out);
         let newest = || Cursor::from(&log.lives.short(log.delivered()));
-        let open = Open { session, name: name.to_owned(), cursor, topics };
-        self.consumers.at(self.now);
+        let open = Open {
+            session,
+            name: name.to_owned(),
+            cursor,
+            filter: Filter { topics, channels: Vec::new() },
+        };
+        self.consumers.at(self.now, self.log.delivered().floor(), self.is_synchronized);
         self.consumers.open(open, newest, log, out);
     }
 
@@ -96,14 +110,14 @@ impl Bench {
     }
 
     fn close(&mut self, session: SessionId) {
-        self.consumers.close(session);
+        self.consumers.close(session, &mut self.out);
     }
 
     /// Time goes on until somebody has waited long enough.
     fn expire(&mut self) {
         self.now = self.consumers.wakes_at().unwrap();
-        self.consumers.at(self.now);
-        self.consumers.expire(0, &self.log, &mut self.out);
+        self.consumers.at(self.now, self.log.delivered().floor(), self.is_synchronized);
+        self.consumers.expire(&self.log, &mut self.out);
     }
 
     fn persisted(&mut self, ticket: u64) {
@@ -223,7 +237,7 @@ fn deliveries_alone_move_no_stored_cursor() {
     let mut bench = Bench::new(&[("a", Cursor::new())]);
     bench.events(1, 1..=2);
     bench.open(7, "a", None);
-    bench.consumers.close(7);
+    bench.close(7);
     bench.told();
     bench.open(8, "a", None);
     assert_eq!(bench.told(), ["opened 8", "8 gets 1/1", "8 gets 1/2"]);
@@ -256,11 +270,11 @@ fn a_long_log_is_looked_at_in_parts_and_only_where_it_is_new() {
     assert_eq!(bench.told(), ["opened 7", "7 gets 2/1"]);
     assert_ne!(bench.consumers.wakes_at(), Some(bench.now));
     bench.open_topics(8, "a", None, &["spawn"]);
-    assert_eq!(bench.told(), ["opened 8"]);
+    assert_eq!(bench.told(), [""; 0], "a poll would end on an empty page");
     assert_eq!(bench.consumers.wakes_at(), Some(bench.now));
     bench.consumers.walk(&bench.log, &mut bench.out);
-    assert_eq!(bench.told(), ["8 gets 2/1"]);
-    assert_eq!(bench.consumers.wakes_at(), None);
+    assert_eq!(bench.told(), ["opened 8", "8 gets 2/1"]);
+    assert_ne!(bench.consumers.wakes_at(), Some(bench.now));
 }
 
 #[test]
@@ -324,7 +338,7 @@ fn a_key_waits_until_its_copies_are_known() {
     bench.event(dot(1, 2), "timer", Some(9), true);
     bench.event(dot(2, 2), "spawn", None, false);
     assert_eq!(bench.told(), ["7 gets 2/2"]);
-    assert_eq!(bench.consumers.wakes_at(), None);
+    assert_eq!(bench.consumers.wakes_at(), bench.consumers.cursors.next_sweep());
     // An event that is lost for good holds nobody up for ever.
     bench.ack(50, "a", cursor(&[(1, 3), (2, 2)]));
     bench.event(dot(3, 2), "timer", Some(10), false);
@@ -361,9 +375,15 @@ fn a_life_that_was_lost_before_it_began_here_ends_no_consumer() {
     bench.expire();
     assert_eq!(bench.told(), ["closed 7: CursorAhead", "closed 8: CursorAhead"]);
     bench.now = bench.now.plus(Duration::from_secs(120));
+    // While the node catches up, both may yet turn out to be right.
+    bench.is_synchronized = false;
     bench.open(9, "a", None);
     bench.open(10, "b", None);
-    assert_eq!(bench.told(), ["opened 9", "9 gets 1/1", "opened 10"]);
+    assert_eq!(bench.told(), ["closed 9: NotSynchronized", "closed 10: NotSynchronized"]);
+    bench.is_synchronized = true;
+    bench.open(9, "a", None);
+    bench.open(10, "b", None);
+    assert_eq!(bench.told(), ["opened 9", "9 gets 1/1", "closed 10: CursorFromLaterEpoch"]);
     bench.close(9);
     bench.ack(50, "a", cursor(&[(1, 1)]));
     assert_eq!(bench.told(), ["write 1 at 1"], "also without a session");
@@ -422,11 +442,11 @@ fn waiting_for_an_unknown_cursor_ends() {
     let mut bench = Bench::new(&[("a", Cursor::new())]);
     bench.open(7, "a", Some(cursor(&[(9, 1)])));
     bench.told();
-    bench.consumers.expire(0, &bench.log, &mut bench.out);
+    bench.consumers.expire(&bench.log, &mut bench.out);
     assert_eq!(bench.told(), [""; 0]);
     bench.expire();
     assert_eq!(bench.told(), ["closed 7: CursorAhead"]);
-    assert_eq!(bench.consumers.wakes_at(), None);
+    assert_eq!(bench.consumers.wakes_at(), bench.consumers.cursors.next_sweep());
 }
 
 #[test]
@@ -445,7 +465,7 @@ fn a_second_session_takes_the_place_of_the_first() {
     bench.open(8, "a", None);
     assert_eq!(bench.told(), ["opened 7", "closed 7: Superseded", "opened 8"]);
     // The late news that the first connection broke must not end the second.
-    bench.consumers.close(7);
+    bench.close(7);
     bench.events(1, 1..=1);
     assert_eq!(bench.told(), ["8 gets 1/1"]);
 }
@@ -468,10 +488,97 @@ fn limits_hold() {
         bench.told(),
         ["opened 4", "closed 4: SessionInUse", "opened 5", "closed 6: TooManySessions"]
     );
-    bench.consumers.close(5);
+    bench.close(5);
     bench.open(7, "c", None);
-    bench.consumers.close(7);
+    bench.close(7);
     bench.told();
     bench.open(8, "d", None);
     assert_eq!(bench.told(), ["closed 8: TooManyConsumers"]);
+}
+
+#[test]
+fn short_polls_add_up_to_the_wait_for_lost_events() {
+    // Of a stream that has begun here, and of one that never has.
+    for lost in [cursor(&[(1, 2)]), cursor(&[(1, 1), (3, 1)])] {
+        let mut bench = Bench::new(&[("a", Cursor::new())]);
+        bench.events(1, 1..=1);
+        bench.event(dot(2, 1), "timer", Some(9), false);
+        let mut poll = |seconds: u64| {
+            bench.now = Time::from_millis(seconds * 1_000);
+            bench.open(7, "a", Some(lost.clone()));
+            bench.close(7);
+            bench.out.drain(..).any(|output| matches!(output, Output::Deliver { .. }))
+        };
+        assert_eq!([1, 60, 150, 151].map(&mut poll), [false, false, false, true]);
+    }
+}
+
+#[test]
+fn a_cursor_of_an_earlier_fleet_is_refused() {
+    let later = Stream { life: Life { epoch: 3, boot: 1 }, ..stream(4) };
+    let mut old = Cursor::from(&[(later, 5)].into_iter().collect::<VersionVector>());
+    let mut bench = Bench::new(&[("a", Cursor::new())]);
+    bench.events(1, 1..=1);
+    bench.open(7, "a", Some(old.clone()));
+    bench.close(7);
+    assert_eq!(bench.told(), ["opened 7"], "this node may be about to hear of the epoch");
+    bench.now = Time::from_millis(150_000);
+    bench.open(8, "a", Some(old.clone()));
+    assert_eq!(bench.told(), ["closed 8: CursorFromLaterEpoch"]);
+
+    // A floor would hide every event, so there is nothing to wait for.
+    old.raise(4);
+    bench.open(9, "a", Some(old.clone()));
+    bench.ack(50, "a", old);
+    assert_eq!(
+        bench.told(),
+        ["closed 9: CursorFromLaterEpoch", "refused 50: CursorFromLaterEpoch"]
+    );
+}
+
+#[test]
+fn unused_names_expire_and_their_idle_time_outlives_a_restart() {
+    let hours = |hours: u64| Duration::from_secs(hours * 3_600);
+    let config = Config::new(cairn_gossip::Config::new("127.0.0.1:1".parse().unwrap()));
+    let names = ["back", "gone", "open"].map(str::to_owned);
+    let (stored, idle) =
+        (names.clone().map(|name| (name, Cursor::new())), names.map(|name| (name, hours(166))));
+    let mut bench = Bench {
+        consumers: Consumers::new(&config, stored.into(), &idle.into()),
+        ..Bench::new(&[])
+    };
+    let idle = |name: &str, idle| Write::Idle { name: name.to_owned(), idle };
+    let written = |bench: &mut Bench| -> Vec<Write> {
+        let writes =
+            |output| if let Output::Persist { writes, .. } = output { writes } else { Vec::new() };
+        bench.out.drain(..).flat_map(writes).collect()
+    };
+    bench.open(7, "open", None);
+    assert_eq!(written(&mut bench), [idle("open", Duration::ZERO)]);
+    bench.expire();
+    assert_eq!(written(&mut bench), [idle("back", hours(167)), idle("gone", hours(167))]);
+    bench.ack(50, "back", Cursor::new());
+    assert_eq!(written(&mut bench).last(), Some(&idle("back", Duration::ZERO)));
+    bench.expire();
+    assert_eq!(
+        written(&mut bench),
+        [idle("back", hours(1)), Write::RemoveConsumer { name: "gone".to_owned() }]
+    );
+    assert_eq!(
+        ["back", "gone", "open"].map(|name| bench.consumers.knows(name)),
+        [true, false, true]
+    );
+}
+
+#[test]
+fn a_deletion_ends_the_session_and_follows_the_write_in_flight() {
+    let mut bench = Bench::new(&[("a", Cursor::new())]);
+    bench.open(7, "a", None);
+    bench.ack(50, "a", Cursor::new());
+    bench.consumers.delete(51, "a".to_owned(), &mut bench.out);
+    assert_eq!(bench.told(), ["opened 7", "write 1 at 0", "closed 7: Deleted"]);
+    bench.persisted(1);
+    assert_eq!(bench.told(), [r#"[RemoveConsumer { name: "a" }]"#, "acked 50"]);
+    bench.persisted(2);
+    assert_eq!((bench.told(), bench.consumers.count().0), (vec!["acked 51".to_owned()], 0));
 }

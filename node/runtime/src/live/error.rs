@@ -1,5 +1,7 @@
 //! The errors of evaluations and rolls.
 
+use std::cell::Cell;
+
 use cairn_bundle::limits::MISSES_MAX;
 use cairn_bundle::pity::PityError;
 use cairn_sdk::{ScopeError, Value};
@@ -9,6 +11,23 @@ use thiserror::Error;
 
 /// Mistakes of one request that its refusal tells; the rest is counted.
 const SHOWN_MAX: usize = 8;
+
+/// How many unknown names of one batch get a suggestion. Each is compared with every known name.
+const HINTS_MAX: usize = 32;
+
+/// The suggestions that a batch has used.
+#[derive(Debug, Default)]
+pub(super) struct Hints(Cell<usize>);
+
+impl Hints {
+    /// Computes a suggestion, unless the batch has used them all.
+    pub(super) fn suggest(&self, hint: impl FnOnce() -> String) -> String {
+        match self.0.replace(self.0.get() + 1) {
+            ..HINTS_MAX => hint(),
+            _ => "GET /v1/ruleset lists the names".to_owned(),
+        }
+    }
+}
 
 /// One request of a batch was refused; the others are answered.
 #[derive(Debug, Error)]
@@ -47,6 +66,7 @@ impl EvalError {
 
     /// A name that this version does not have, and the ones that it has.
     pub(super) fn unknown<'a>(
+        hints: &Hints,
         code: &'static str,
         what: &str,
         name: &str,
@@ -54,17 +74,18 @@ impl EvalError {
     ) -> EvalError {
         let shown: String = name.chars().take(128).collect();
         let mut error = EvalError::new(code, format!("no {what} `{shown}` in this version"));
-        error.hint = Some(suggest::hint(name, known));
+        error.hint = Some(hints.suggest(|| suggest::hint(name, known)));
         error
     }
 
     /// The same with the name that was probably meant, or the ones that there are.
     pub(super) fn meant<'a>(
         mut self,
+        hints: &Hints,
         name: &str,
         known: impl IntoIterator<Item = &'a str> + Clone,
     ) -> EvalError {
-        self.hint = Some(suggest::hint(name, known));
+        self.hint = Some(hints.suggest(|| suggest::hint(name, known)));
         self
     }
 

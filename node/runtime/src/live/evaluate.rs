@@ -10,7 +10,7 @@ use cairn_types::evaluate::PityMap;
 use cairn_types::number::without_zeros;
 
 use super::Live;
-use super::error::EvalError;
+use super::error::{EvalError, Hints};
 use super::pity::UnknownPity;
 use super::place::Place;
 use super::roll::Rolled;
@@ -54,13 +54,13 @@ pub struct EvalRequest {
 
 /// What an evaluation decided.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Evaluated {
+pub struct Evaluated<'a> {
     /// Rules that fired, in order.
-    pub fired: Vec<String>,
+    pub fired: Vec<&'a str>,
     /// Rules that were asked for and are switched off.
-    pub off: Vec<String>,
+    pub off: Vec<&'a str>,
     /// What those that fired emit.
-    pub outcomes: Vec<Outcome>,
+    pub outcomes: Vec<Outcome<'a>>,
     /// What the player has missed now, for the caller to keep.
     pub pity: PityMap,
     /// What was given of misses that this version does not know.
@@ -69,32 +69,41 @@ pub struct Evaluated {
 
 /// One outcome of a rule that fired.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Outcome {
+pub struct Outcome<'a> {
     /// The rule.
-    pub rule: String,
+    pub rule: &'a str,
     /// The outcome's label.
-    pub name: String,
+    pub name: &'a str,
     /// Who gets it.
     pub audience: Audience,
     /// What fell, when the outcome rolls a table.
     pub loot: Vec<Rolled>,
     /// Its payload, in declared order.
-    pub payload: Vec<(String, Value)>,
+    pub payload: Vec<(&'a str, Value)>,
+}
+
+/// What the requests of one batch on one version share.
+#[derive(Default)]
+pub(super) struct Scratch {
+    outcome: cairn_sdk::Outcome,
+    /// The last request's context. It also caches which timers are active.
+    context: Option<(On, Context)>,
+    hints: Hints,
 }
 
 impl Live {
     /// Evaluate a batch on one version. One answer per request, in order.
-    pub fn evaluate(&self, requests: &[EvalRequest]) -> Vec<Result<Evaluated, EvalError>> {
+    pub fn evaluate(&self, requests: &[EvalRequest]) -> Vec<Result<Evaluated<'_>, EvalError>> {
         let began = std::time::Instant::now();
         // Place by place: a sandbox moves once for each, however they are mixed.
         let mut order: Vec<usize> = (0..requests.len()).collect();
         order.sort_by_key(|at| requests.get(*at).map(|request| &request.place));
         let answered = self.counting(self.home(), |evaluator| {
-            let mut outcome = cairn_sdk::Outcome::new();
+            let mut scratch = Scratch::default();
             let mut answers: Vec<_> = requests.iter().map(|_| None).collect();
             for at in order {
                 if let (Some(one), Some(answer)) = (requests.get(at), answers.get_mut(at)) {
-                    *answer = Some(self.evaluate_one(one, evaluator, &mut outcome));
+                    *answer = Some(self.evaluate_one(one, evaluator, &mut scratch));
                 }
             }
             answers
@@ -118,20 +127,35 @@ impl Live {
         &self,
         request: &EvalRequest,
         evaluator: &mut Evaluator,
-        outcome: &mut cairn_sdk::Outcome,
-    ) -> Result<Evaluated, EvalError> {
-        let on = self.asked_for(request)?;
-        let (mut pity, unknown_pity) = self.pity(&request.pity)?;
-        let context = self.context(on, request)?;
+        Scratch { outcome, context, hints }: &mut Scratch,
+    ) -> Result<Evaluated<'_>, EvalError> {
+        let on = self.asked_for(hints, request)?;
+        let (mut pity, unknown_pity) = self.pity(hints, &request.pity)?;
+        let context = match context {
+            Some((last, context)) if *last == on => {
+                context.clear();
+                context
+            }
+            other => &mut other.insert((on, self.new_context(on)?)).1,
+        };
+        self.fill(hints, (on, context), request, &|_| true)?;
         let scope = self.scope(&request.place)?;
         evaluator.relocate(&scope);
-        evaluator.eval(&context, outcome).map_err(|error| EvalError::from_sdk(&error))?;
+        evaluator.eval(context, outcome).map_err(|error| EvalError::from_sdk(&error))?;
         let version = self.loaded.version();
-        let wanted = |rule: &str| request.rule.as_deref().is_none_or(|wanted| wanted == rule);
-        let fired = outcome.fired(version).filter(|rule| wanted(rule)).map(str::to_owned).collect();
-        let off = outcome.off(version).filter(|rule| wanted(rule)).map(str::to_owned).collect();
+        // Names are borrowed from the version, because `outcome` is reused for the next request.
+        let wanted = |(fragment, rule): (u16, u16)| {
+            let rule =
+                version.fragments().get(usize::from(fragment))?.rules.get(usize::from(rule))?;
+            request.rule.as_ref().is_none_or(|wanted| *wanted == rule.name).then_some(rule)
+        };
+        let [fired, off] = [outcome.fired_raw(), outcome.off_raw()]
+            .map(|rules| rules.iter().filter_map(|at| Some(wanted(*at)?.name.as_str())).collect());
         let mut outcomes = Vec::new();
-        for emitted in outcome.emitted(version).filter(|emitted| wanted(emitted.rule)) {
+        for emitted in outcome.emitted(version) {
+            let (fragment, rule, index) = emitted.place;
+            let Some(rule) = wanted((fragment, rule)) else { continue };
+            let Some(declared) = rule.outcomes.get(usize::from(index)) else { continue };
             let mut drops = Vec::new();
             if let Some(loot) = &emitted.loot {
                 let rolled = version.roll_request(loot, &mut pity, &mut drops);
@@ -139,11 +163,13 @@ impl Live {
                 drops.iter().for_each(|drop| self.count_drop(drop));
             }
             outcomes.push(Outcome {
-                rule: emitted.rule.to_owned(),
-                name: emitted.name.to_owned(),
+                rule: &rule.name,
+                name: &declared.name,
                 audience: emitted.audience,
                 loot: drops.iter().map(Rolled::of).collect(),
-                payload: emitted.payload().map(|(name, value)| (name.to_owned(), value)).collect(),
+                payload: (declared.payload.iter().zip(emitted.payload()))
+                    .map(|(field, (_, value))| (field.name.as_str(), value))
+                    .collect(),
             });
         }
         let pity = self.kept(&pity, &request.pity);
@@ -151,7 +177,7 @@ impl Live {
     }
 
     /// The trigger or timer that a request is about.
-    fn asked_for(&self, request: &EvalRequest) -> Result<On, EvalError> {
+    fn asked_for(&self, hints: &Hints, request: &EvalRequest) -> Result<On, EvalError> {
         let version = self.loaded.version();
         let of_rule = match &request.rule {
             None => None,
@@ -163,7 +189,7 @@ impl Live {
                 let found = rules.clone().find(|(_, rule)| rule.name == *name);
                 let (meta, _) = found.ok_or_else(|| {
                     let known = rules.map(|(_, rule)| rule.name.as_str());
-                    EvalError::unknown("unknown-rule", "rule", name, known).at(".rule")
+                    EvalError::unknown(hints, "unknown-rule", "rule", name, known).at(".rule")
                 })?;
                 Some(meta.on)
             }
@@ -171,7 +197,7 @@ impl Live {
         let Some(name) = &request.trigger else {
             return of_rule.ok_or_else(EvalError::nothing_asked);
         };
-        self.trigger(name)
+        self.trigger(hints, name)
     }
 
     /// A trigger by name. A timer's rules are asked for as `timer.<name>`, as they are written.
@@ -182,51 +208,65 @@ impl Live {
         }
     }
 
-    pub(super) fn trigger(&self, name: &str) -> Result<On, EvalError> {
+    pub(super) fn trigger(&self, hints: &Hints, name: &str) -> Result<On, EvalError> {
         let image = self.image();
         self.on(name).ok_or_else(|| {
             let triggers = 0..u16::try_from(image.trigger_count()).unwrap_or(u16::MAX);
             let known = triggers.filter_map(|at| image.trigger(at)).map(|trigger| trigger.name);
-            EvalError::unknown("unknown-trigger", "trigger", name, known).at(".trigger")
+            EvalError::unknown(hints, "unknown-trigger", "trigger", name, known).at(".trigger")
         })
     }
 
-    pub(crate) fn context(&self, on: On, request: &EvalRequest) -> Result<Context, EvalError> {
-        self.context_reading(on, request, &|_| true)
+    fn new_context(&self, on: On) -> Result<Context, EvalError> {
+        Context::new(self.loaded.version(), on).map_err(|error| EvalError::from_sdk(&error))
     }
 
-    /// The same where fields that are not read may be left out: they have their least value then.
+    /// A request's context. Fields that are not read may be left out: they have their least value then.
     pub fn context_reading(
         &self,
         on: On,
         request: &EvalRequest,
         reads: &dyn Fn(u16) -> bool,
     ) -> Result<Context, EvalError> {
+        let mut context = self.new_context(on)?;
+        self.fill(&Hints::default(), (on, &mut context), request, reads)?;
+        Ok(context)
+    }
+
+    fn fill(
+        &self,
+        hints: &Hints,
+        (on, context): (On, &mut Context),
+        request: &EvalRequest,
+        reads: &dyn Fn(u16) -> bool,
+    ) -> Result<(), EvalError> {
         let from_sdk = |error: cairn_sdk::Error| EvalError::from_sdk(&error);
-        let (version, image) = (self.loaded.version(), self.image());
-        let mut context = Context::new(version, on).map_err(from_sdk)?;
+        let image = self.image();
         context.seed(request.seed).player(request.player);
         // All of them: whoever mends a context by hand sees every mistake of it at once.
         let mut wrong = Vec::new();
+        let fields: Vec<_> = match on {
+            On::Trigger(index) => image.fields(index).zip(0_u16..).collect(),
+            On::Timer(_) => Vec::new(),
+        };
+        let mut known_count = 0;
         for (name, given) in &request.context {
-            let Ok((field, slot)) = context.field(name) else {
-                let known = match on {
-                    On::Trigger(index) => image.fields(index).map(|field| field.name).collect(),
-                    On::Timer(_) => Vec::new(),
-                };
+            let Some((field, index)) = fields.iter().find(|(field, _)| field.name == name) else {
+                let known = fields.iter().map(|(field, _)| field.name);
                 wrong.push(
-                    EvalError::unknown("unknown-field", "field", name, known)
+                    EvalError::unknown(hints, "unknown-field", "field", name, known)
                         .at(format!(".context.{name}")),
                 );
                 continue;
             };
-            let set = self.raw(name, &slot, given);
-            let set = set.and_then(|raw| context.set(field, raw).map(drop).map_err(from_sdk));
+            known_count += 1;
+            let set = self.raw(hints, name, &field.slot, given);
+            let set = set.and_then(|raw| context.set(*index, raw).map(drop).map_err(from_sdk));
             wrong.extend(set.err());
         }
-        if let On::Trigger(index) = on {
+        if known_count < fields.len() {
             let mut missing = Vec::new();
-            for (field, slot) in image.fields(index).zip(0..) {
+            for (field, slot) in fields {
                 match request.context.contains_key(field.name) {
                     true => {}
                     false if reads(slot) => missing.push(field.name),
@@ -245,7 +285,7 @@ impl Live {
             context.rate_named(name, count).map_err(|_| {
                 let counters = 0..u16::try_from(image.counter_count()).unwrap_or(u16::MAX);
                 let known = counters.filter_map(|at| image.counter_limit(at)).map(|(name, _)| name);
-                EvalError::unknown("unknown-counter", "counter", name, known)
+                EvalError::unknown(hints, "unknown-counter", "counter", name, known)
                     .at(format!(".counters.{name}"))
             })?;
         }
@@ -253,18 +293,18 @@ impl Live {
             context.active_named(name, *active).map_err(|_| {
                 let timers = 0..u16::try_from(image.timer_count()).unwrap_or(u16::MAX);
                 let known = timers.filter_map(|at| image.timer_name(at));
-                EvalError::unknown("unknown-timer", "timer", name, known)
+                EvalError::unknown(hints, "unknown-timer", "timer", name, known)
                     .at(format!(".active.{name}"))
             })?;
         }
         // Last: schedules are asked for the timers that were left out.
         let now_ms = request.now_ms.unwrap_or_else(wall_ms);
         context.now_ms(now_ms).map_err(|error| EvalError::from_sdk(&error).at(".now_ms"))?;
-        Ok(context)
+        Ok(())
     }
 
     /// A caller's value in its field's representation, within its range.
-    fn raw(&self, name: &str, slot: &Slot, given: &Given) -> Result<i64, EvalError> {
+    fn raw(&self, hints: &Hints, name: &str, slot: &Slot, given: &Given) -> Result<i64, EvalError> {
         let at = |error: EvalError| error.at(format!(".context.{name}"));
         let wanted = match slot.ty {
             Type::Bool => "true or false",
@@ -306,7 +346,7 @@ impl Live {
             match slot.ty {
                 Type::Enum(of) => {
                     let known: Vec<&str> = self.image().enum_values(of).collect();
-                    refused.meant(text, known)
+                    refused.meant(hints, text, known)
                 }
                 _ => refused,
             }

@@ -24,6 +24,21 @@ pub fn given(raw: &RawValue) -> Result<Given, String> {
     }
 }
 
+/// As [`given`], but reuses the text of a plain number, or of a string without escapes.
+pub(super) fn take_given(raw: Box<RawValue>) -> Result<Given, String> {
+    let text = raw.get();
+    if text.bytes().all(|byte| byte.is_ascii_digit() || matches!(byte, b'-' | b'.')) {
+        Ok(Given::Number(Box::<str>::from(raw).into()))
+    } else if text.starts_with('"') && !text.contains('\\') {
+        let mut text = String::from(Box::<str>::from(raw));
+        text.pop();
+        text.remove(0);
+        Ok(Given::Text(text))
+    } else {
+        given(&raw)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -14,7 +14,7 @@ use cairn_types::served::Served;
 use cairn_types::value::Shown;
 use serde_json::value::RawValue;
 
-use super::given::given;
+use super::given::{given, take_given};
 use super::{
     EvalError, EvalRequest, Evaluated, Given, LeftOut, Live, Place, RollRequest, Spoils,
     UnknownPity,
@@ -44,7 +44,7 @@ impl TryFrom<evaluate::Request> for EvalRequest {
         Ok(EvalRequest {
             trigger: body.trigger,
             rule: body.rule,
-            context: fields("context", &body.context)?,
+            context: take_fields(body.context)?,
             seed: body.seed.0,
             player: body.player.0,
             place: Place { zone: body.zone, shard: body.shard },
@@ -56,11 +56,18 @@ impl TryFrom<evaluate::Request> for EvalRequest {
     }
 }
 
-impl From<Evaluated> for Outcome {
-    fn from(evaluated: Evaluated) -> Outcome {
-        let outcomes = evaluated.outcomes.into_iter().map(|outcome| Emitted {
-            rule: outcome.rule,
-            name: outcome.name,
+impl From<Evaluated<'_>> for Outcome {
+    fn from(evaluated: Evaluated<'_>) -> Outcome {
+        evaluated.into_body()
+    }
+}
+
+impl<'a> Evaluated<'a> {
+    /// The outcome in a response, with names of type `S`.
+    pub fn into_body<S: From<&'a str> + Ord>(self) -> Outcome<BTreeMap<S, Shown>, S> {
+        let outcomes = self.outcomes.into_iter().map(|outcome| Emitted {
+            rule: outcome.rule.into(),
+            name: outcome.name.into(),
             audience: match outcome.audience {
                 Audience::Caller => "caller".into(),
                 Audience::Cluster => "cluster".into(),
@@ -73,11 +80,13 @@ impl From<Evaluated> for Outcome {
             payload: outcome
                 .payload
                 .into_iter()
-                .map(|(name, value)| (name, Shown(value)))
+                .map(|(name, value)| (name.into(), Shown(value)))
                 .collect(),
         });
-        let unknown_pity = evaluated.unknown_pity.into_iter().map(Unknown::from).collect();
-        let (fired, off, pity) = (evaluated.fired, evaluated.off, evaluated.pity);
+        let unknown_pity = self.unknown_pity.into_iter().map(Unknown::from).collect();
+        let [fired, off] =
+            [self.fired, self.off].map(|names| names.into_iter().map(S::from).collect());
+        let pity = self.pity;
         Outcome { fired, off, outcomes: outcomes.collect(), pity, unknown_pity }
     }
 }
@@ -96,6 +105,16 @@ pub fn fields(
             Err(reason) => Err((format!("{of}.{name}"), reason)),
         })
         .collect()
+}
+
+/// As [`fields`] for a request's context, without copying it.
+fn take_fields(raw: BTreeMap<String, Box<RawValue>>) -> Result<BTreeMap<String, Given>, BadValue> {
+    let mut fields = BTreeMap::new();
+    for (name, raw) in raw {
+        let value = take_given(raw).map_err(|reason| (format!("context.{name}"), reason))?;
+        fields.insert(name, value);
+    }
+    Ok(fields)
 }
 
 /// An evaluation's error as a problem; its field is relative to the request.

@@ -217,12 +217,9 @@ rule "dragon" {
             let trigger = Some(trigger.to_owned());
             let request = EvalRequest { trigger, now_ms: Some(0), ..EvalRequest::default() };
             let evaluated = live.evaluate(&[request]).pop().unwrap().unwrap();
-            (evaluated.fired, evaluated.off)
+            (evaluated.fired.join(" "), evaluated.off.join(" "))
         };
-        let of = |fired: &[&str], off: &[&str]| {
-            let owned = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
-            (owned(fired), owned(off))
-        };
+        let of = |fired: &[&str], off: &[&str]| (fired.join(" "), off.join(" "));
         // Both share the sandboxes of the version.
         for _ in 0..2 {
             assert_eq!(fired(&on, "kill"), of(&["drop", "cheer"], &[]));

@@ -8,7 +8,7 @@ use cairn_types::evaluate::PityMap;
 use cairn_types::suggest;
 
 use super::Live;
-use super::error::EvalError;
+use super::error::{EvalError, Hints};
 
 /// Names that an answer lists of those that the version does not know.
 const UNKNOWN_COUNT_SHOWN: usize = 16;
@@ -28,7 +28,11 @@ pub struct UnknownPity {
 impl Live {
     /// Takes over what a caller keeps, and says what this version does not know of it, the first
     /// few by name; what is left out has missed nothing.
-    pub(super) fn pity(&self, given: &PityMap) -> Result<(Pity, Vec<UnknownPity>), EvalError> {
+    pub(super) fn pity(
+        &self,
+        hints: &Hints,
+        given: &PityMap,
+    ) -> Result<(Pity, Vec<UnknownPity>), EvalError> {
         let version = self.loaded.version();
         let mut pity = Pity::new(version);
         if given.is_empty() {
@@ -44,15 +48,15 @@ impl Live {
         if unknown.is_empty() {
             return Ok((pity, Vec::new()));
         }
-        let known = self.pities();
+        let known = std::cell::LazyCell::new(|| self.pities());
         let named = unknown.into_iter().take(UNKNOWN_COUNT_SHOWN);
         let named = named.map(|(table, entry, _)| UnknownPity {
             table: table.to_owned(),
             entry: entry.to_owned(),
-            hint: match known.get(table) {
+            hint: hints.suggest(|| match known.get(table) {
                 Some(entries) => suggest::hint(entry, entries.iter().copied()),
                 None => suggest::hint(table, known.keys().copied()),
-            },
+            }),
         });
         Ok((pity, named.collect()))
     }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use super::evaluate::Scratch;
 use cairn_sdk::report::{Field, Input};
 use cairn_types::preview::{Pair, Totals, TriggerTotals};
 use cairn_types::traffic::add;
@@ -53,14 +54,15 @@ impl Live {
 fn compare(live: &Live, candidate: &Live, sample: &[Arc<[u8]>]) -> cairn_sdk::Result<Totals> {
     live.loaded.with(live.home(), live.kills(), |before| {
         candidate.loaded.with(live.home(), live.kills(), |after| {
-            let (began, mut outcome) = (Instant::now(), cairn_sdk::Outcome::new());
+            let began = Instant::now();
+            let (mut on_live, mut on_candidate) = (Scratch::default(), Scratch::default());
             let mut totals = Totals::default();
             let in_time = sample.iter().take_while(|_| began.elapsed() < BUDGET);
             for input in in_time.filter_map(|bytes| Input::decode(bytes)) {
                 let (trigger, request) = (input.trigger.clone(), request(input));
                 // It was sampled under an earlier version.
-                let Ok(was) = live.evaluate_one(&request, before, &mut outcome) else { continue };
-                let is = candidate.evaluate_one(&request, after, &mut outcome);
+                let Ok(was) = live.evaluate_one(&request, before, &mut on_live) else { continue };
+                let is = candidate.evaluate_one(&request, after, &mut on_candidate);
                 count(totals.triggers.entry(trigger).or_default(), was, is);
             }
             totals
@@ -87,7 +89,11 @@ fn request(input: Input) -> EvalRequest {
     }
 }
 
-fn count(totals: &mut TriggerTotals, mut was: Evaluated, is: Result<Evaluated, EvalError>) {
+fn count<'a>(
+    totals: &mut TriggerTotals,
+    mut was: Evaluated<'a>,
+    is: Result<Evaluated<'a>, EvalError>,
+) {
     totals.inputs += 1;
     let mut is = match is {
         Ok(is) => is,
@@ -98,19 +104,22 @@ fn count(totals: &mut TriggerTotals, mut was: Evaluated, is: Result<Evaluated, E
     };
     // Moving a rule to another file changes the order, but no decision.
     for one in [&mut was, &mut is] {
-        one.fired.sort();
-        one.outcomes.sort_by(|a, b| a.rule.cmp(&b.rule));
+        one.fired.sort_unstable();
+        one.outcomes.sort_by(|a, b| a.rule.cmp(b.rule));
     }
     totals.differing += u64::from((&was.fired, &was.outcomes) != (&is.fired, &is.outcomes));
-    count_names(&mut totals.rules, [&was, &is].map(|one| one.fired.iter().collect()));
-    let items = [&was, &is]
-        .map(|one| one.outcomes.iter().flat_map(|one| &one.loot).map(|one| &one.item).collect());
+    count_names(&mut totals.rules, [&was, &is].map(|one| one.fired.iter().copied().collect()));
+    let items = [&was, &is].map(|one| {
+        one.outcomes.iter().flat_map(|one| &one.loot).map(|one| one.item.as_str()).collect()
+    });
     count_names(&mut totals.items, items);
 }
 
-fn count_names(counts: &mut BTreeMap<String, Pair>, [live, candidate]: [BTreeSet<&String>; 2]) {
-    live.into_iter().for_each(|name| counts.entry(name.clone()).or_default().live += 1);
-    candidate.into_iter().for_each(|name| counts.entry(name.clone()).or_default().candidate += 1);
+fn count_names(counts: &mut BTreeMap<String, Pair>, [live, candidate]: [BTreeSet<&str>; 2]) {
+    live.into_iter().for_each(|name| counts.entry(name.to_owned()).or_default().live += 1);
+    candidate
+        .into_iter()
+        .for_each(|name| counts.entry(name.to_owned()).or_default().candidate += 1);
 }
 
 /// Why an input is refused. An error's message may quote the input, which must not leave this host.

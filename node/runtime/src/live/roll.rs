@@ -9,7 +9,7 @@ use cairn_sdk::Kills;
 use cairn_types::evaluate::PityMap;
 
 use super::Live;
-use super::error::EvalError;
+use super::error::{EvalError, Hints};
 use super::evaluate::{EvalRequest, Given};
 use super::pity::UnknownPity;
 use super::place::Place;
@@ -102,9 +102,16 @@ impl Live {
             let names = tables.filter_map(|at| image.table(at)).map(|table| table.name);
             let known: Vec<&str> = image.table_ids().chain(names).collect();
             let name = &request.table;
-            return Err(EvalError::unknown("unknown-table", "loot table", name, known).at(".table"));
+            return Err(EvalError::unknown(
+                &Hints::default(),
+                "unknown-table",
+                "loot table",
+                name,
+                known,
+            )
+            .at(".table"));
         };
-        let (mut pity, unknown_pity) = self.pity(&request.pity)?;
+        let (mut pity, unknown_pity) = self.pity(&Hints::default(), &request.pity)?;
         let mut drops = Vec::new();
         let eligible = self.eligible(&EvalRequest {
             trigger: request.trigger.clone(),
@@ -131,7 +138,11 @@ impl Live {
         drops.iter().for_each(|drop| self.count_drop(drop));
         let loot = drops.iter().map(Rolled::of).collect();
         let left_out = self.left_out(table.index, &eligible);
-        let on = request.trigger.as_deref().map(|trigger| self.trigger(trigger)).transpose()?;
+        let on = request
+            .trigger
+            .as_deref()
+            .map(|trigger| self.trigger(&Hints::default(), trigger))
+            .transpose()?;
         let off = self.off_of_table(table.index, on);
         Ok(Spoils { loot, pity: self.kept(&pity, &request.pity), unknown_pity, left_out, off })
     }
@@ -213,7 +224,7 @@ impl Live {
         reads: &dyn Fn(u16) -> bool,
     ) -> Result<BTreeMap<u16, u64>, EvalError> {
         let version = self.loaded.version();
-        let on = self.trigger(trigger)?;
+        let on = self.trigger(&Hints::default(), trigger)?;
         let context = self.context_reading(on, asked, reads)?;
         let from_sdk = |error: cairn_sdk::Error| EvalError::from_sdk(&error);
         let bytes = context.bytes().map_err(from_sdk)?;

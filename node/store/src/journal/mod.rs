@@ -33,6 +33,8 @@ const CHANNELS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("channel
 const NOTICES: TableDefinition<'_, (u8, &str), &[u8]> = TableDefinition::new("notices");
 pub(crate) const HEADS: TableDefinition<'_, &[u8; 32], &[u8]> = TableDefinition::new("heads");
 const CURSORS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("cursors");
+/// For how many seconds consumers have been unused. Releases before 0.5 ignore the table.
+const IDLE: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("consumers_idle_s");
 const ACTIVATIONS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("activations");
 
 /// The directives of each channel that this node heard, by generation. Nothing is decided by them.
@@ -48,6 +50,7 @@ pub(crate) struct Recorded {
     pub(crate) notices: Vec<Notice>,
     pub(crate) heads: Vec<BundleHead>,
     pub(crate) cursors: BTreeMap<String, Cursor>,
+    pub(crate) idle: BTreeMap<String, Duration>,
     pub(crate) activations: BTreeMap<String, Vec<ActivationRecord>>,
 }
 
@@ -100,6 +103,7 @@ impl Journal {
         tx.open_table(NOTICES).map_err(StoreError::database("open notices"))?;
         tx.open_table(HEADS).map_err(StoreError::database("open heads"))?;
         tx.open_table(CURSORS).map_err(StoreError::database("open cursors"))?;
+        tx.open_table(IDLE).map_err(StoreError::database("open idle times"))?;
         tx.open_table(ACTIVATIONS).map_err(StoreError::database("open activations"))?;
         tx.open_table(HISTORY).map_err(StoreError::database("open history"))?;
         versions::begin(&tx)?;
@@ -154,6 +158,9 @@ impl Journal {
             cursors.extend(cursor.map(|cursor| (key.value().to_owned(), cursor)));
         }
         let (dropped, dropped_keys) = self.dropped()?;
+        let idle = all("consumers_idle_s", &texts("open idle times", IDLE)?)?;
+        let idle =
+            idle.into_iter().map(|(name, seconds)| (name, Duration::from_secs(seconds))).collect();
         Ok(Recorded {
             meta,
             log,
@@ -163,6 +170,7 @@ impl Journal {
             notices,
             heads,
             cursors,
+            idle,
             activations: all("activations", &texts("open activations", ACTIVATIONS)?)?,
         })
     }
@@ -346,6 +354,28 @@ impl Writing<'_> {
         let mut table =
             self.tx.open_table(CURSORS).map_err(StoreError::database("open cursors"))?;
         table.insert(name, value.as_slice()).map_err(StoreError::database("write cursors"))?;
+        Ok(())
+    }
+
+    pub(crate) fn idle(&mut self, name: &str, idle: Duration) -> Result<(), StoreError> {
+        match idle.as_secs() {
+            0 => self.remove(IDLE, name),
+            seconds => self.text(IDLE, "consumers_idle_s", name, &seconds),
+        }
+    }
+
+    pub(crate) fn remove_consumer(&mut self, name: &str) -> Result<(), StoreError> {
+        self.remove(CURSORS, name)?;
+        self.remove(IDLE, name)
+    }
+
+    fn remove(
+        &mut self,
+        table: TableDefinition<'_, &'static str, &'static [u8]>,
+        key: &str,
+    ) -> Result<(), StoreError> {
+        let mut table = self.tx.open_table(table).map_err(StoreError::database("open a table"))?;
+        table.remove(key).map_err(StoreError::database("write a table"))?;
         Ok(())
     }
 

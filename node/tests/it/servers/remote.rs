@@ -120,6 +120,9 @@ async fn each_role_reaches_its_routes_and_no_other() {
         ("GET", "/openapi.json", "reader"),
         ("GET", "/v1/events", "reader"),
         ("POST", "/v1/events", "publisher"),
+        ("POST", "/v1/events/batch", "publisher"),
+        ("GET", "/v1/consumers", "reader"),
+        ("DELETE", "/v1/consumers/game", "reader"),
         ("POST", "/v1/consumers/game/ack", "reader"),
         ("GET", "/v1/bundle", "reader"),
         ("PUT", "/v1/bundles", "publisher"),
@@ -148,7 +151,7 @@ async fn each_role_reaches_its_routes_and_no_other() {
         }
     }
     let figures = ask("GET", "/metrics", Some(&reader)).await;
-    assert!(figures.contains("cairn_api_refused_total{reason=\"token-missing\"} 35"), "{figures}");
+    assert!(figures.contains("cairn_api_refused_total{reason=\"token-missing\"} 38"), "{figures}");
 
     // The command line needs the cluster's secret and a token, and nothing else.
     let [dir, other] = [dir, home.path().join("other")];

@@ -438,6 +438,7 @@ mod tests {
             key: None,
             idempotency: None,
             time_ms: 0,
+            routing: Default::default(),
         };
         let deps = VersionVector::new();
         let (first_seq, lamport, events) = (1, 1, vec![event]);

@@ -98,6 +98,12 @@ fn without_controllers_agents_use_etcd_unless_they_have_seeds() {
     let etcd = ETCD.replace("etcd.e", "cairn.etcd.e").replace("etcd.s", "cairn.etcd.s");
     assert!(uses_etcd(&game_with(Helm::Four, &etcd)));
     assert!(!uses_etcd(&game_with(Helm::Four, &format!("{etcd},{SEEDS}"))));
+    // A controller must keep a stream of its own.
+    assert!(
+        !game_with(Helm::Four, &etcd).contains("CAIRN_EPHEMERAL")
+            && !all.contains("CAIRN_EPHEMERAL")
+    );
+    assert!(game_with(Helm::Four, SEEDS).contains("CAIRN_EPHEMERAL"));
 }
 
 #[test]

@@ -4,6 +4,7 @@
 
 mod cluster;
 mod disks;
+mod events;
 mod load;
 mod transfer;
 

@@ -4,6 +4,7 @@ use cairn_control::election;
 use cairn_coordinator::{Leadership, WatchEvent};
 use cairn_gossip::{BundleHead, Input, Notice};
 use cairn_trust::timer_checkpoint::Handled;
+use cairn_types::events::Consumers;
 
 use super::EventLoop;
 use crate::agent::archive::Archiver;
@@ -51,16 +52,26 @@ impl EventLoop {
         let (replica, now) = (core.replica(), fx.now());
         // A caller that has given up has dropped its receiver, so failed replies are ignored.
         match request {
-            Request::Publish { event, trace, reply } => {
-                io.publishers.publish(event, trace, reply, fx)
+            Request::Publish { events, trace, reply } => {
+                io.publishers.publish(events, trace, reply, fx)
             }
             Request::Consume { request, reply } => io.consumers.open(request, reply, core, fx),
             Request::Ack { name, cursor, reply } => io.consumers.ack(name, cursor, reply, fx),
+            Request::Consumers { reply } => drop(reply.send(Consumers {
+                consumers: core.consumers(now),
+                limit: core.consumers_count().1,
+            })),
+            Request::DeleteConsumer { name, reply } => io.consumers.delete(name, reply, fx),
             Request::Event { dot, reply } => drop(reply.send(io.consumers.event(replica, &dot))),
+            Request::EventChannel { channel, reply } => {
+                drop(reply.send(crate::agent::EventChannel {
+                    has_record: replica.channel(&channel).is_some(),
+                    is_synchronized: replica.is_synchronized(),
+                    older_agents: control.ignoring_channels(),
+                }))
+            }
             Request::KnownKeys { keys, reply } => {
-                drop(
-                    reply.send(keys.iter().map(|key| !replica.key_dots(key).is_empty()).collect()),
-                );
+                drop(reply.send(keys.iter().map(|key| replica.knows_key(key)).collect()));
             }
             Request::AddBundle { upload, reply } => {
                 io.uploads.add(*upload, reply, replica, &mut io.disk, fx)
@@ -136,7 +147,7 @@ impl EventLoop {
                 drop(reply.send(renewed));
             }
             Request::Survey { question, reply } => {
-                let panel = control.panel(core, &question.channel);
+                let panel = control.panel(core, &question);
                 drop(reply.send(io.surveys.open(&question, panel, replica, &mut io.peers, fx)));
             }
             Request::Status { reply } => drop(reply.send(self.status())),
@@ -188,7 +199,10 @@ impl EventLoop {
                 fx.input(Input::EnvelopeOpened { digest, result })
             }
             Completion::Registry(nodes) => {
-                nodes.iter().for_each(|node| io.coordination.registered(node, fx));
+                if let Some(nodes) = nodes {
+                    nodes.iter().for_each(|node| io.coordination.registered(node, fx));
+                    io.coordination.announce_seeds(fx);
+                }
                 if !io.coordination.has_seeds() && replica.config().seeds.is_empty() {
                     control.coordinator(election::Event::Alone);
                 }

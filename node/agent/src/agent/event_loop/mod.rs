@@ -139,7 +139,7 @@ impl EventLoop {
         io.surveys.poll(self.core.replica(), &mut io.peers, fx);
         io.coordination.remember_peers(self.core.replica());
         io.disk.check_space(fx);
-        io.retention.poll(self.core.replica(), &io.disk, &mut io.publishers, fx);
+        io.retention.poll(&self.core, &io.disk, &mut io.publishers, fx);
         if now >= self.control.next_poll() {
             let effects = self.control.poll(&self.core, &self.io, now);
             effects.into_iter().for_each(|effect| self.apply(effect));
@@ -240,7 +240,10 @@ impl EventLoop {
     }
 
     fn received(&mut self, from: Peer, mut frame: Frame) {
-        if self.io.disk.leaves_with_peer(&frame.body) {
+        // The silence makes an ephemeral agent try the next controller.
+        let refuses = matches!(frame.body, Body::Forward(_))
+            && (self.drain.is_some() || !self.io.disk.takes_events());
+        if refuses || self.io.disk.leaves_with_peer(&frame.body) {
             return;
         }
         let (io, fx) = (&mut self.io, &mut self.fx);

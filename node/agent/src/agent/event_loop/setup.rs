@@ -146,7 +146,7 @@ pub(in crate::agent) fn launch(
         disk: Disk::new(store.clone(), writer, metrics.clone(), limits.persists_count_max),
         peers: Peers::new(links, fleet, credentials, store.clone(), limits.reads_count_max),
         consumers: Consumers::new(store.clone(), limits.deliveries_count_max),
-        publishers: Publishers::new(limits.requests_count_max),
+        publishers: Publishers::default(),
         retention,
         uploads: Uploads::default(),
         proposals: Proposals::default(),
@@ -281,7 +281,9 @@ fn core_config(config: &AgentConfig, advertised: Address) -> cairn_core::Config 
     gossip.log_bytes_max = config.limits.log_bytes_max;
     gossip.log_age_max = config.limits.log_age_max;
     gossip.defects = config.defects.gossip;
-    let mut core = cairn_core::Config::new(gossip);
+    let mut core =
+        cairn_core::Config::new(if config.is_ephemeral { gossip.ephemeral() } else { gossip });
+    core.consumer_idle_max = config.limits.consumer_idle_max;
     core.channels = config.channels.clone();
     core.zone = config.scope.zone.clone();
     core.labels = config.labels.clone();

@@ -9,7 +9,7 @@ use crate::telemetry::NodeState;
 impl EventLoop {
     pub(super) fn status(&mut self) -> Status {
         let (replica, now) = (self.core.replica(), self.fx.now());
-        let (stats, log) = (replica.stats(), self.io.retention.status(replica, now));
+        let (stats, log) = (replica.stats(), self.io.retention.status(&self.core, now));
         let base = Status {
             gossip: self.shared.gossip.to_string(),
             origin: self.shared.node.to_string(),
@@ -29,6 +29,7 @@ impl EventLoop {
             log_bytes: log.bytes,
             log_bytes_max: log.bytes_max,
             log,
+            ephemeral: replica.config().is_ephemeral,
             uptime_ms: now.as_millis(),
             ..Status::default()
         };
@@ -144,8 +145,8 @@ impl EventLoop {
     }
 }
 
-/// Whether this node has the events that the others have. Consumers that are new start from now in
-/// either case.
+/// Whether this node has the events that the others have. New consumers wait until it has
+/// synchronized, and start from the fleet's present even while it catches up.
 fn events_check(replica: &Replica) -> Check {
     let missing = replica.ahead().missing_from(replica.vector());
     let behind = missing.iter().map(|range| range.last - range.first + 1);

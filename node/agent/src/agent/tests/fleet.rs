@@ -252,6 +252,7 @@ pub(super) async fn active(agent: &AgentHandle, generation: u64) {
 
 pub(super) fn event(topic: &str, payload: &str) -> PublishEvent {
     PublishEvent {
+        channel: None,
         topic: topic.to_owned(),
         payload: Bytes::copy_from_slice(payload.as_bytes()),
         key: None,
@@ -263,7 +264,12 @@ pub(super) fn event(topic: &str, payload: &str) -> PublishEvent {
 }
 
 pub(super) async fn consumer(agent: &AgentHandle, name: &str) -> Consumer {
-    let request = ConsumeRequest { name: name.to_owned(), cursor: None, topics: Vec::new() };
+    let request = ConsumeRequest {
+        channels: Vec::new(),
+        name: name.to_owned(),
+        cursor: None,
+        topics: Vec::new(),
+    };
     agent.consume(request).await.unwrap()
 }
 

@@ -91,6 +91,7 @@ async fn a_stored_cursor_outlives_the_agent() {
     assert_eq!(next(&mut session).await.event.payload, "3");
     // A cursor that the client presents wins over the stored one.
     let request = ConsumeRequest {
+        channels: Vec::new(),
         name: "game".to_owned(),
         cursor: Some(deliveries[2].cursor.clone()),
         topics: Vec::new(),

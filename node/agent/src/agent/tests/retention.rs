@@ -72,7 +72,10 @@ async fn in_a_later_epoch(fleet: &Fleet, first: &AgentHandle) -> (AgentHandle, C
     let config = config(&fleet.keys, &path, fleet.coordinator.clone(), &[first]);
     let agent = crate::agent::start(config).await.unwrap();
     let (name, cursor) = ("all".to_owned(), Some(Cursor::new()));
-    let all = agent.consume(ConsumeRequest { name, cursor, topics: Vec::new() }).await.unwrap();
+    let all = agent
+        .consume(ConsumeRequest { channels: Vec::new(), name, cursor, topics: Vec::new() })
+        .await
+        .unwrap();
     (agent, all)
 }
 

@@ -1,0 +1,169 @@
+//! A staged rollout and a rollback on a large fleet of sidecars, without faults.
+//!
+//! A timeline of thousands of nodes would not fit into memory, so each result is compared with what the nodes serve.
+
+use std::fmt;
+use std::time::Duration;
+
+use cairn_control::command::plan;
+use cairn_gossip::{BundleRef, Step, Time};
+use cairn_types::exit::Exit;
+
+use super::client::{Intent, Request};
+use super::cluster::{Cluster, Event};
+use super::keys::Holder;
+use super::{CHANNELS, Config};
+use crate::sim::chance::Chance;
+use crate::sim::config::Faults;
+
+const CONTROLLERS: usize = 3;
+const CHANNEL: &str = CHANNELS[1];
+/// How long it takes until every sidecar has started.
+const RAMP: Duration = Duration::from_secs(20);
+/// How long any stage may take.
+const STAGE_MAX: Duration = Duration::from_secs(180);
+const BAKE: Duration = Duration::from_secs(5);
+
+/// A completed stage of [`large`].
+#[derive(Clone, Debug)]
+pub struct Stage {
+    /// Which.
+    pub name: &'static str,
+    /// Its virtual duration.
+    pub took: Duration,
+    /// The bytes that a node sent during it, on average.
+    pub sent_bytes: u64,
+}
+
+impl fmt::Display for Stage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{} | {:.1} s, {} kB sent per node",
+            self.name,
+            self.took.as_secs_f64(),
+            self.sent_bytes / 1_000
+        )
+    }
+}
+
+/// Starts a fleet in three regions, releases a version, rolls another out in steps of 1 % and 25 %, and rolls back.
+/// `completed` is called after each stage.
+///
+/// # Errors
+/// A stage failed or timed out, or a command reported a success that was false.
+pub fn large(seed: u64, nodes: u32, completed: &mut dyn FnMut(Stage)) -> Result<(), String> {
+    let config = Config { nodes_max: nodes.max(CONTROLLERS as u32 + 1), ..Config::default() };
+    let environment = Faults { ephemeral_from: CONTROLLERS, ..Faults::regions() };
+    let mut cluster = Cluster::vacant(seed, &config, environment, Chance::new(seed, 31));
+    (cluster.budget_bytes, cluster.newest_max) = (u64::MAX, 16);
+    cluster.slots().for_each(|slot| cluster.add_machine(slot));
+    let pace = plan::pace(vec![Step::Part(100), Step::Part(2_500)], BAKE)
+        .map_err(|failure| failure.message)?;
+    let [first, second] =
+        [(); 2].map(|()| cluster.versions.build(CHANNEL, None, &mut cluster.chance));
+
+    let release = Intent::Release { target: first.clone(), pace: None, watch: false };
+    cluster.run_until("controllers", |cluster| cluster.world.now > Time::from_millis(3_000))?;
+    cluster.command("first release", release, &first)?;
+    for slot in cluster.slots().skip(CONTROLLERS) {
+        let delay = cluster.chance.duration((Duration::ZERO, RAMP));
+        cluster.after(delay, Event::Start(slot));
+    }
+    completed(
+        cluster.run_until("all have joined", |cluster| {
+            cluster.has_joined() && cluster.serves(&first)
+        })?,
+    );
+    let rollout = Intent::Release { target: second.clone(), pace: Some(pace), watch: true };
+    completed(cluster.command("staged rollout", rollout, &second)?);
+    completed(cluster.command(
+        "rollback",
+        Intent::Rollback { to: None, break_glass: false },
+        &first,
+    )?);
+    Ok(())
+}
+
+impl Cluster {
+    /// Adds a controller, which starts at once, or a sidecar.
+    fn add_machine(&mut self, slot: usize) {
+        let is_controller = slot < CONTROLLERS;
+        let mut machine = self.draw_machine(is_controller);
+        (machine.channels, machine.has_games) = (vec![CHANNEL.to_owned()], !is_controller);
+        machine.controller_key = is_controller.then(|| self.keys.key(Holder::Controller));
+        self.machines[slot] = Some(machine);
+        if is_controller {
+            self.start(slot);
+        }
+    }
+
+    /// Whether every node knows every other one, and the controllers have everyone's report.
+    fn has_joined(&mut self) -> bool {
+        let count = self.slots().len();
+        let mut agents = self.world.nodes[..count].iter().map(|node| node.agent.as_ref());
+        agents.all(|agent| agent.is_some_and(|agent| agent.replica().members().len() == count))
+            && (0..CONTROLLERS).all(|slot| {
+                let members =
+                    self.node(slot).map(|mut node| node.status().members).unwrap_or_default();
+                members.iter().filter(|member| member.alive && !member.channels.is_empty()).count()
+                    == count - 1
+            })
+    }
+
+    /// Whether every running node serves a version.
+    fn serves(&self, version: &BundleRef) -> bool {
+        let mut serving =
+            self.processes.iter().flatten().map(|process| process.host.serving.get(CHANNEL));
+        serving.all(|record| record.is_some_and(|record| record.digest == version.digest))
+    }
+
+    /// Runs a command at a controller. When it exits, every node must serve `expected`.
+    fn command(
+        &mut self,
+        name: &'static str,
+        intent: Intent,
+        expected: &BundleRef,
+    ) -> Result<Stage, String> {
+        let before = self.observer.timeline.commands.len();
+        self.submit(0, Request { holder: Holder::Admin, channel: CHANNEL, intent });
+        let stage =
+            self.run_until(name, |cluster| cluster.observer.timeline.commands.len() > before)?;
+        match self.observer.timeline.commands.last() {
+            Some(command) if command.exit != Exit::Ok => Err(format!("{name}: {command}")),
+            _ if !self.serves(expected) => {
+                Err(format!("{name} succeeded before every node served {}", expected.version))
+            }
+            _ => Ok(stage),
+        }
+    }
+
+    fn run_until(
+        &mut self,
+        name: &'static str,
+        holds: impl Fn(&mut Cluster) -> bool,
+    ) -> Result<Stage, String> {
+        let sent = |cluster: &Cluster| {
+            cluster.world.network.traffic.kinds.iter().map(|(_, bytes)| bytes).sum::<u64>()
+        };
+        let (began, sent_before) = (self.world.now, sent(self));
+        while !holds(self) {
+            let (pause, commands) = (
+                self.world.now.plus(Duration::from_secs(1)),
+                self.observer.timeline.commands.len(),
+            );
+            while self.world.now < pause
+                && self.observer.timeline.commands.len() == commands
+                && self.step()
+            {}
+            if let Some(violation) = self.world.violations.first() {
+                return Err(format!("{name}: {violation}"));
+            }
+            if self.world.done || self.world.now.since(began) > STAGE_MAX {
+                return Err(format!("{name}: not done after {:?}", self.world.now.since(began)));
+            }
+        }
+        let sent_bytes = (sent(self) - sent_before) / self.slots().len() as u64;
+        Ok(Stage { name, took: self.world.now.since(began), sent_bytes })
+    }
+}

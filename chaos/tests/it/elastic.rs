@@ -1,0 +1,25 @@
+//! Scaled-down forms of `cargo xtask sim --elastic` and `--rollout`.
+
+use std::time::Duration;
+
+use cairn_chaos::sim::{SimConfig, control, run};
+
+#[test]
+fn replaced_sidecars_publish_exactly_once_and_leave_no_streams() {
+    let report = run(1, &SimConfig::elastic(30, Duration::from_secs(1_200)));
+    assert!(report.violations.is_empty(), "{report}");
+    let (counts, largest) = (report.counts, report.largest);
+    assert!(counts.replaced >= 600 && counts.published >= 600, "{counts}");
+    assert!(counts.crashes > counts.replaced, "no controller has crashed: {counts}");
+    assert_eq!(counts.refused, 0);
+    // One stream for each start of a controller.
+    assert!(largest.vector as u64 <= 3 + counts.crashes - counts.replaced, "{largest:?}");
+    assert!(largest.cursor_bytes < 100 && largest.members < 200, "{largest:?}");
+}
+
+#[test]
+fn a_fleet_of_sidecars_completes_a_staged_rollout_and_a_rollback() {
+    let mut stages = Vec::new();
+    control::large(1, 150, &mut |stage| stages.push(stage.name)).expect("every stage completes");
+    assert_eq!(stages, ["all have joined", "staged rollout", "rollback"]);
+}

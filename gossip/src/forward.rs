@@ -1,0 +1,331 @@
+//! Publishing from an ephemeral node.
+//!
+//! A stream of its own would outlive the node by days, in every vector and cursor. So the node forwards its events
+//! to a long-lived *host*, which publishes them in its stream; see [`guests`].
+//!
+//! The node keeps one host until that one disconnects, refuses or falls silent, and then resends what is
+//! unconfirmed to the next. Two hosts may therefore store one event. Every forwarded event has a key, so that
+//! consumers receive one copy, and an [id](crate::Event::id) that all copies share. Events that follow a failover
+//! depend on those that the previous host confirmed, which keeps the node's order.
+
+pub(crate) mod guests;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::cursor::Cursor;
+use crate::event::Event;
+use crate::frame::{Body, EVENTS_BYTES_MAX, Forward, Frame, Outcome};
+use crate::fx::{Due, Fx};
+use crate::id::Peer;
+use crate::input::{Level, Publish};
+use crate::member::Member;
+use crate::membership::Membership;
+use crate::output::{Class, Output, PublishError, Published};
+use crate::publish::admit;
+use crate::time::Time;
+use crate::vector::VersionVector;
+
+/// How often waiting publishes are checked, and the pause after a failure.
+const TICK: Duration = Duration::from_millis(250);
+/// How long a host may be silent, though asked at every tick, before the next one is tried.
+const SILENCE_MAX: Duration = Duration::from_secs(2);
+/// How long a publish that no host has waits for one. It covers a start, and one silent host.
+const UNSENT_MAX: Duration = Duration::from_secs(3);
+/// Most bytes of a publisher's cursor: with the largest event, it must fit a frame.
+const CONTEXT_BYTES_MAX: usize = 32 * 1024;
+
+/// A publish that no host has confirmed.
+#[derive(Debug)]
+struct Pending {
+    publish: Publish,
+    began: Time,
+    deadline: Time,
+    /// While the current host has it: the confirmed events that it was sent to follow.
+    sent_after: Option<VersionVector>,
+    /// An earlier attempt has an unknown outcome.
+    may_be_stored: bool,
+}
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(crate) struct Forwarder {
+    own: Peer,
+    /// See [`crate::Input::Hosts`].
+    hosts: Option<Vec<Member>>,
+    host: Option<Member>,
+    /// When the host last answered, or got a request while it owed no answer.
+    heard: Time,
+    /// Nothing is sent before this time.
+    paused_until: Time,
+    /// Why the last attempt failed.
+    failure: Option<String>,
+    /// By request, which is the order of publishing.
+    pending: BTreeMap<u64, Pending>,
+    /// The newest events that hosts have confirmed.
+    confirmed: VersionVector,
+    /// The last request of a full frame. The next frame waits for its outcome: the host could refuse one and accept
+    /// the other, which would reorder a batch.
+    barrier: Option<u64>,
+    is_armed: bool,
+}
+
+impl Forwarder {
+    pub(crate) fn new(own: Peer) -> Forwarder {
+        Forwarder {
+            own,
+            hosts: Some(Vec::new()),
+            host: None,
+            heard: Time::ZERO,
+            paused_until: Time::ZERO,
+            failure: None,
+            pending: BTreeMap::new(),
+            confirmed: VersionVector::new(),
+            barrier: None,
+            is_armed: false,
+        }
+    }
+
+    /// Takes a publish. Returns it if this node has to publish it itself.
+    pub(crate) fn publish(&mut self, mut publish: Publish, fx: &mut Fx<'_>) -> Option<Publish> {
+        let (request, has_key) = (publish.request, publish.event.key.is_some());
+        let unique = [self.own.boot.to_le_bytes(), request.to_le_bytes(), [0; 8]].concat();
+        publish.event.stamp(self.own.node, &unique);
+        publish.event.key.take_if(|_| fx.config.defects.forward_without_key && !has_key);
+        if self.hosts.is_none() {
+            return Some(publish);
+        }
+        let checked = match encoded_bytes(&publish.context) {
+            actual_bytes if actual_bytes > CONTEXT_BYTES_MAX => Err(PublishError::TooLarge {
+                what: "cursor",
+                actual_bytes,
+                bytes_max: CONTEXT_BYTES_MAX,
+            }),
+            _ => admit(&publish.event, publish.level, self.pending.len(), fx),
+        };
+        if let Err(error) = checked {
+            fx.out.push(Output::Published { request, result: Err(error) });
+            return None;
+        }
+        if self.pending.is_empty() {
+            self.heard = fx.now;
+        }
+        let deadline = fx.now.plus(publish.timeout.min(fx.config.publish_timeout_max));
+        let pending =
+            Pending { publish, began: fx.now, deadline, sent_after: None, may_be_stored: false };
+        self.pending.insert(request, pending);
+        None
+    }
+
+    /// Replaces the hosts. Returns the publishes that this node has to publish itself from now on.
+    pub(crate) fn set_hosts(
+        &mut self,
+        hosts: Option<Vec<Member>>,
+        fx: &mut Fx<'_>,
+    ) -> Vec<Publish> {
+        self.hosts = hosts;
+        let hosts = self.hosts.as_deref().unwrap_or_default();
+        if self.host.as_ref().is_none_or(|host| !hosts.contains(host)) {
+            let host = hosts.get(fx.pick(hosts.len())).cloned();
+            self.switch(host, fx.now);
+        }
+        let own = self.pending.extract_if(.., |_, _| self.hosts.is_none());
+        own.map(|(_, one)| Publish { timeout: one.deadline.since(fx.now), ..one.publish }).collect()
+    }
+
+    fn switch(&mut self, host: Option<Member>, now: Time) {
+        (self.host, self.heard) = (host, now);
+        for pending in self.pending.values_mut() {
+            pending.may_be_stored |= pending.sent_after.take().is_some();
+        }
+    }
+
+    /// Moves to the next host, after a pause.
+    fn fail_over(&mut self, failure: &str, now: Time) {
+        let Some(failed) = self.host.take() else { return };
+        self.failure = Some(format!("the controller at {} {failure}", failed.addr));
+        let hosts = self.hosts.as_deref().unwrap_or_default();
+        let next =
+            hosts.iter().cycle().take(2 * hosts.len()).skip_while(|host| **host != failed).nth(1);
+        self.switch(next.cloned(), now);
+        self.paused_until = now.plus(TICK / 2);
+    }
+
+    fn is_at_barrier(&self) -> bool {
+        self.barrier
+            .and_then(|request| self.pending.get(&request))
+            .is_some_and(|one| one.sent_after.is_some())
+    }
+
+    fn is_host(&self, peer: Peer) -> bool {
+        self.host.as_ref().is_some_and(|host| host.peer == peer)
+    }
+
+    /// A link has ended, or could not be opened. An idle one may.
+    pub(crate) fn disconnected(&mut self, peer: Peer, now: Time) {
+        if self.is_host(peer) && !self.pending.is_empty() {
+            self.fail_over("is unreachable", now);
+        }
+    }
+
+    /// A host has answered. An event that an earlier host has stored counts too.
+    pub(crate) fn answered(&mut self, from: Peer, outcomes: Vec<(u64, Outcome)>, fx: &mut Fx<'_>) {
+        let (is_host, mut failure) = (self.is_host(from), None);
+        if is_host {
+            self.heard = fx.now;
+        }
+        for (request, outcome) in outcomes {
+            let Some(pending) = self.pending.get_mut(&request) else { continue };
+            match outcome {
+                Outcome::Stored { dot, retry } => {
+                    if let Some(implied) = pending.sent_after.as_ref().filter(|_| is_host && !retry)
+                    {
+                        self.confirmed = self.confirmed.delta_from(implied);
+                    }
+                    self.confirmed.advance(dot.stream, dot.seq);
+                    // What this node has resent is no retry to its client.
+                    let retry = retry && !pending.may_be_stored;
+                    let Publish { event, level, .. } = &pending.publish;
+                    let result = Ok(Published { dot, id: event.id(dot), level: *level, retry });
+                    self.pending.remove(&request);
+                    fx.out.push(Output::Published { request, result });
+                }
+                _ if !is_host || pending.sent_after.is_none() => {}
+                Outcome::Refused(reason) => {
+                    pending.sent_after = None;
+                    failure = Some(format!("refuses it: {reason}"));
+                }
+                Outcome::Unconfirmed(reason) => failure = Some(format!("answers: {reason}")),
+            }
+        }
+        if let Some(failure) = failure {
+            self.fail_over(&failure, fx.now);
+        }
+    }
+
+    /// Expires publishes, and checks that the host is alive.
+    pub(crate) fn tick(&mut self, fx: &mut Fx<'_>) {
+        self.is_armed = false;
+        let now = fx.now;
+        if !self.pending.is_empty() && now.since(self.heard) >= SILENCE_MAX {
+            self.fail_over("does not answer", now);
+        }
+        let is_unknown = |one: &Pending| one.may_be_stored || one.sent_after.is_some();
+        let is_queued = self.is_at_barrier();
+        let is_over = |one: &Pending| {
+            now >= one.deadline
+                || !is_unknown(one) && !is_queued && now.since(one.began) >= UNSENT_MAX
+        };
+        for (request, pending) in self.pending.extract_if(.., |_, one| is_over(one)) {
+            let reason = match (&self.host, &self.failure) {
+                (None, _) => "no live controller is known".to_owned(),
+                (Some(_), Some(failure)) => failure.clone(),
+                (Some(host), None) => format!("the controller at {} has not answered", host.addr),
+            };
+            let error = match is_unknown(&pending) {
+                true => PublishError::Unanswered { reason },
+                false => PublishError::NoHost { reason },
+            };
+            fx.out.push(Output::Published { request, result: Err(error) });
+        }
+        if !self.pending.is_empty() && now.since(self.heard) >= TICK {
+            self.send(Forward::default(), None, fx);
+        }
+    }
+
+    /// Sends what the host does not have yet. Events go only over a link that stands, so that one which never left
+    /// is known not to be stored.
+    pub(crate) fn flush(&mut self, membership: &Membership, floor: u32, fx: &mut Fx<'_>) {
+        let Some((_, last)) = self.pending.last_key_value() else {
+            self.failure = None;
+            return;
+        };
+        let has_unsent = last.sent_after.is_none() && !self.is_at_barrier();
+        let is_first = !std::mem::replace(&mut self.is_armed, true);
+        if is_first {
+            fx.arm(TICK, Due::Forward);
+        }
+        let Some(host) = self.host.as_ref().filter(|_| has_unsent && fx.now >= self.paused_until)
+        else {
+            return;
+        };
+        if membership.is_open(&host.peer) {
+            self.confirmed.raise(floor);
+            self.send_unsent(host.peer, fx);
+        } else if is_first {
+            // This dials it.
+            self.send(Forward::default(), None, fx);
+        }
+    }
+
+    fn send_unsent(&mut self, host: Peer, fx: &mut Fx<'_>) {
+        // The host's own stream is in order anyway.
+        let others = self
+            .confirmed
+            .iter()
+            .filter(|(stream, _)| Peer { node: stream.origin, boot: stream.life.boot } != host);
+        let after: VersionVector = others.map(|(stream, seq)| (*stream, *seq)).collect();
+        let (mut frames, mut bytes) = (Vec::<(Forward, Option<String>)>::new(), 0);
+        for (request, pending) in
+            self.pending.iter_mut().filter(|(_, one)| one.sent_after.is_none())
+        {
+            let next = settings(pending, &after, fx.now);
+            let Publish { event, trace, .. } = &pending.publish;
+            let is_alike = |last: &Forward| {
+                (&last.context, last.replicas, last.timeout_ms)
+                    == (&next.context, next.replicas, next.timeout_ms)
+            };
+            match frames.last().filter(|(last, _)| is_alike(last)) {
+                Some((last, _)) if bytes + frame_bytes(event) > EVENTS_BYTES_MAX => {
+                    self.barrier = last.requests.last().copied();
+                    break;
+                }
+                Some(_) => {}
+                None => {
+                    bytes = encoded_bytes(&next.context);
+                    frames.push((next, trace.clone()));
+                }
+            }
+            pending.sent_after = Some(after.clone());
+            if let Some((last, _)) = frames.last_mut() {
+                bytes += frame_bytes(event);
+                last.requests.push(*request);
+                last.events.push(event.clone());
+            }
+        }
+        frames.into_iter().for_each(|(forward, trace)| self.send(forward, trace, fx));
+    }
+
+    fn send(&self, forward: Forward, trace: Option<String>, fx: &mut Fx<'_>) {
+        let Some(Member { peer, addr }) = self.host.clone() else { return };
+        let frame = Frame { trace, body: Body::Forward(forward) };
+        fx.out.push(Output::Send { to: peer, at: Some(addr), frame, class: Class::Event });
+    }
+}
+
+/// A frame without events, with the context, level and timeout of a publish.
+fn settings(pending: &Pending, after: &VersionVector, now: Time) -> Forward {
+    let mut context = pending.publish.context.clone();
+    for (stream, seq) in after.iter() {
+        context.get_or_insert_default().advance(stream, *seq);
+    }
+    let replicas = match pending.publish.level {
+        Level::Local => 0,
+        Level::Replicated { count } => count,
+    };
+    // Shorter than ours, so that the host's reason arrives in time.
+    let left = pending.deadline.since(now);
+    let timeout = left - (left / 4).min(TICK * 2);
+    Forward { context, replicas, timeout_ms: timeout.as_millis() as u32, ..Forward::default() }
+}
+
+/// An upper bound of what an event and its request add to a frame.
+fn frame_bytes(event: &Event) -> usize {
+    event.encoded_bytes_max() + 16
+}
+
+fn encoded_bytes(context: &Option<Cursor>) -> usize {
+    context
+        .as_ref()
+        .map_or(0, |context| postcard::to_stdvec(context).map_or(0, |bytes| bytes.len()))
+}

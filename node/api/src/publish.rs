@@ -1,0 +1,237 @@
+//! `POST /v1/events` and `/v1/events/batch`: publishes events.
+
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::Response;
+use bytes::Bytes;
+use cairn_agent::agent::{IDEMPOTENCY_BYTES_MAX, PublishError, PublishEvent, Published};
+use cairn_gossip::{Cursor, Event, EventKey, Level};
+use cairn_types::body::{BODY_BYTES_MAX, from_json};
+use cairn_types::events::{
+    Accepted, AcceptedBatch, BatchEvent, Publish, PublishBatch, parse_level, show_level,
+};
+use cairn_types::problem::Problem;
+use serde::Serialize;
+
+use crate::{Api, body, cursor};
+
+/// How long a publish waits for its level when the client names no time.
+const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
+/// Longest that a publish waits.
+const PUBLISH_TIMEOUT_MAX: Duration = Duration::from_secs(60);
+const IDEMPOTENCY_KEY: &str = "idempotency-key";
+/// Most bytes of a batch's idempotency key: each event's index and the count are appended to it.
+const BATCH_KEY_BYTES_MAX: usize = IDEMPOTENCY_BYTES_MAX - 8;
+
+/// What the events of one request share.
+struct Settings {
+    level: Level,
+    timeout: Duration,
+    context: Option<Cursor>,
+    idempotency: Option<String>,
+}
+
+impl Settings {
+    fn parse(
+        headers: &HeaderMap,
+        level: Option<&str>,
+        timeout_ms: Option<u64>,
+        cursor: Option<&str>,
+    ) -> Result<Settings, Problem> {
+        let level = parse_level(level.unwrap_or("local")).map_err(|reason| {
+            Problem::bad("bad-level", "unknown durability level", reason).field("level")
+        })?;
+        let idempotency =
+            headers.get(IDEMPOTENCY_KEY).map(|value| value.to_str().map(str::to_owned)).transpose();
+        let idempotency = idempotency.map_err(|_| {
+            Problem::bad("bad-key", "invalid idempotency key", "use printable ASCII")
+        })?;
+        let timeout =
+            timeout_ms.map_or(PUBLISH_TIMEOUT, Duration::from_millis).min(PUBLISH_TIMEOUT_MAX);
+        Ok(Settings {
+            level,
+            timeout,
+            context: cursor.map(cursor::decode).transpose()?,
+            idempotency,
+        })
+    }
+
+    fn event(
+        &self,
+        BatchEvent { topic, channel, payload, key }: BatchEvent,
+        idempotency: Option<String>,
+    ) -> PublishEvent {
+        PublishEvent {
+            topic,
+            channel,
+            payload: payload
+                .map_or_else(Bytes::new, |raw| String::from(Box::<str>::from(raw)).into()),
+            key: key.map(|key| EventKey { scope: key.scope, n: key.n }),
+            idempotency,
+            context: self.context.clone(),
+            level: self.level,
+            timeout: self.timeout,
+        }
+    }
+}
+
+/// Publishes one event. Returns once it is as durable as was asked: 201 the first time, 200 for a retry with the
+/// same `Idempotency-Key`.
+///
+/// # Errors
+/// 503 if it was not stored and may be retried; 504 if the outcome is unknown.
+pub async fn one(
+    State(api): State<Api>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Response, Problem> {
+    let Publish { topic, channel, payload, key, level, timeout_ms, cursor } =
+        from_json(&body::read(&headers, body, BODY_BYTES_MAX).await?)?;
+    let settings = Settings::parse(&headers, level.as_deref(), timeout_ms, cursor.as_deref())?;
+    if let Some(channel) = &channel {
+        check_channel(&api, channel).await.map_err(|problem| problem.field("channel"))?;
+    }
+    let event =
+        settings.event(BatchEvent { topic, channel, payload, key }, settings.idempotency.clone());
+    let published = api.agent.publish_event(event.clone()).await.map_err(refused)?;
+    check_retry(&api, &event, &published).await?;
+    let Published { id, level, repeated, .. } = published;
+    Ok(accepted(&Accepted { id: id.to_string(), level: show_level(level), repeated }, repeated))
+}
+
+/// Publishes several events in order, with one write. An invalid one refuses them all.
+///
+/// # Errors
+/// As [`one`]. After a 504 some may be stored, and a retry with the same key stores the others.
+pub async fn batch(
+    State(api): State<Api>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Response, Problem> {
+    let PublishBatch { events, level, timeout_ms, cursor } =
+        from_json(&body::read(&headers, body, BODY_BYTES_MAX).await?)?;
+    let settings = Settings::parse(&headers, level.as_deref(), timeout_ms, cursor.as_deref())?;
+    if let Some(long) = settings.idempotency.as_ref().filter(|key| key.len() > BATCH_KEY_BYTES_MAX)
+    {
+        return Err(Problem::too_large(
+            "the idempotency key",
+            Some(long.len() as u64),
+            BATCH_KEY_BYTES_MAX as u64,
+        ));
+    }
+    let (events, mut all) = (events.items("events")?, Vec::new());
+    let count = events.len();
+    for (index, event) in events.into_iter().enumerate() {
+        // No header holds a NUL, so this is not the key of a single event. Without the count, a longer batch under a
+        // used key would be refused for its first events and publish the others.
+
+        let event = settings.event(
+            event,
+            settings.idempotency.as_ref().map(|key| format!("{key}\0{index}/{count}")),
+        );
+        event.check().map_err(|error| refused(error).field(format!("events[{index}]")))?;
+        let is_checked =
+            all.last().is_some_and(|last: &PublishEvent| last.channel == event.channel);
+        if let Some(channel) = event.channel.as_ref().filter(|_| !is_checked) {
+            let checked = check_channel(&api, channel).await;
+            checked.map_err(|problem| problem.field(format!("events[{index}].channel")))?;
+        }
+        all.push(event);
+    }
+    let retried = if settings.idempotency.is_some() { all.clone() } else { Vec::new() };
+    let published = api.agent.publish_events(all).await.map_err(refused)?;
+    for (index, (event, published)) in retried.iter().zip(&published).enumerate() {
+        check_retry(&api, event, published)
+            .await
+            .map_err(|problem| problem.field(format!("events[{index}]")))?;
+    }
+    let repeated = !published.is_empty() && published.iter().all(|one| one.repeated);
+    let ids = published.iter().map(|one| one.id.to_string()).collect();
+    Ok(accepted(&AcceptedBatch { ids, level: show_level(settings.level), repeated }, repeated))
+}
+
+async fn check_channel(api: &Api, channel: &str) -> Result<(), Problem> {
+    let Some(older) = api.check_event_channel(channel).await?.older_agents else { return Ok(()) };
+    Err(Problem::of(
+        StatusCode::CONFLICT,
+        "agents-outdated",
+        "some agents would deliver the event to every channel",
+    )
+    .detail(format!("they run a release before 0.5: {older}"))
+    .hint("upgrade them, or publish without a channel"))
+}
+
+fn accepted(answer: &impl Serialize, is_repeated: bool) -> Response {
+    let mut response = body::answer(answer);
+    *response.status_mut() = if is_repeated { StatusCode::OK } else { StatusCode::CREATED };
+    response
+}
+
+/// Refuses a retry that differs from the first attempt. One that this agent does not hold cannot be compared.
+async fn check_retry(
+    api: &Api,
+    retry: &PublishEvent,
+    published: &Published,
+) -> Result<(), Problem> {
+    if !published.repeated {
+        return Ok(());
+    }
+    let differs = |first: &Event| {
+        (&first.topic, &first.routing.channel, first.own_key())
+            != (&retry.topic, &retry.channel, retry.key.as_ref())
+            || !is_same(&first.payload, &retry.payload)
+    };
+    let first = api.agent.event(published.dot).await.map_err(Problem::stopped)?;
+    first
+        .filter(differs)
+        .map_or(Ok(()), |first| Err(reused(&published.id.to_string(), &first.topic)))
+}
+
+/// Whether two payloads say the same: a client may write the fields of a retry in another order.
+fn is_same(one: &[u8], other: &[u8]) -> bool {
+    let read = |bytes: &[u8]| serde_json::from_slice::<serde_json::Value>(bytes).ok();
+    one == other || read(one).is_some_and(|one| Some(one) == read(other))
+}
+
+fn reused(first: &str, topic: &str) -> Problem {
+    let title = "the idempotency key belongs to another event";
+    Problem::of(StatusCode::UNPROCESSABLE_ENTITY, "key-reused", title)
+        .detail(format!(
+            "the key was used for event {first} on `{topic}`; this event was not published"
+        ))
+        .hint("use a unique key for each event, and reuse it only for retries of that event")
+}
+
+fn refused(error: PublishError) -> Problem {
+    let (status, code) = match &error {
+        PublishError::Limit { .. } => (StatusCode::PAYLOAD_TOO_LARGE, "too-large"),
+        PublishError::Refused { .. } => (StatusCode::BAD_REQUEST, "event-refused"),
+        PublishError::Unavailable { .. } => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
+        PublishError::DiskFull { .. } => (StatusCode::INSUFFICIENT_STORAGE, "disk-full"),
+        PublishError::LogFull { .. } => (StatusCode::TOO_MANY_REQUESTS, "log-full"),
+        PublishError::Timeout { .. } | PublishError::Unconfirmed { .. } => {
+            (StatusCode::GATEWAY_TIMEOUT, "outcome-unknown")
+        }
+        PublishError::Stopped(_) => (StatusCode::SERVICE_UNAVAILABLE, "stopped"),
+    };
+    let mut problem = Problem::of(status, code, "the event was not confirmed");
+    problem.hint = error.hint().map(str::to_owned);
+    problem.detail(error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_retry_may_write_its_payload_in_another_way() {
+        assert!(is_same(b"", b"") && is_same(b"\xff", b"\xff"));
+        assert!(is_same(br#"{"a":1,"b":[2]}"#, br#"{ "b": [2], "a": 1 }"#));
+        for other in [&br#"{"a":2,"b":[2]}"#[..], b"", b"\xff"] {
+            assert!(!is_same(br#"{"a":1,"b":[2]}"#, other));
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! Agents with `--ephemeral` publish through controllers.
+
+use anyhow::Result;
+use cairn_harness::deadline;
+use serde_json::json;
+
+use crate::control::fixture::{Cluster, PROD, Role};
+
+const SIDECAR: usize = 2;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn publishes_survive_the_loss_of_either_controller_and_are_delivered_once() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = Cluster::embedded().await?;
+    for _ in 0..SIDECAR {
+        cluster.add(Role::Controller, &[PROD], &[]).await?;
+    }
+    cluster.add(Role::SeedsOnly, &[PROD], &["--ephemeral"]).await?;
+    cluster.subscribe(SIDECAR, "game").await?;
+    let publish = async |cluster: &Cluster, payload: &str| {
+        // Replicated, so that no event waits for one that only a killed controller has.
+        let event = json!({"topic": "t", "payload": payload, "level": "replicated:1"});
+        cluster.post(SIDECAR, "/v1/events", Some(payload), &event).await
+    };
+
+    let id = publish(&cluster, "first").await?.ok()?["id"].clone();
+    for controller in 0..SIDECAR {
+        cluster.agent(controller).kill().await?;
+        assert_eq!(publish(&cluster, "first").await?.ok()?["id"], id);
+        publish(&cluster, &format!("without-{controller}")).await?.ok()?;
+        cluster.start(controller).await?;
+    }
+
+    for controller in 0..SIDECAR {
+        cluster.stop(controller).await?;
+    }
+    let refused = publish(&cluster, "last").await?;
+    assert_eq!(refused.status, 503, "{}", refused.json()?);
+    assert!(refused.headers.contains_key("retry-after"));
+    for controller in 0..SIDECAR {
+        cluster.start(controller).await?;
+    }
+    publish(&cluster, "last").await?.ok()?;
+
+    assert_eq!(
+        cluster.payloads(SIDECAR, "game").await?,
+        json!(["first", "without-0", "without-1", "last"])
+    );
+    let status = cluster.status(SIDECAR).await?;
+    let own = status["node"].as_str().expect("a status has the node's id");
+    assert!(!status["vector"].to_string().contains(&own[..8]), "it has a stream: {status}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_batch_that_needs_many_frames_arrives_whole_and_in_order() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = Cluster::of(1).await?;
+    cluster.add(Role::SeedsOnly, &[PROD], &["--ephemeral"]).await?;
+    cluster.subscribe(0, "game").await?;
+    let payloads = (0..60).map(|n| format!("{n:>9000}")).chain(["last".to_owned()]);
+    let payloads: Vec<String> = payloads.collect();
+    let events: Vec<_> =
+        payloads.iter().map(|payload| json!({"topic": "t", "payload": payload})).collect();
+    cluster.post(1, "/v1/events/batch", None, &json!({"events": events})).await?.ok()?;
+    assert!(cluster.payloads(0, "game").await? == json!(payloads), "the payloads differ");
+    Ok(())
+}

@@ -1,0 +1,68 @@
+//! Batches, and the channels of events.
+
+use anyhow::{Result, ensure};
+use cairn_harness::deadline;
+use serde_json::{Value, json};
+
+use crate::control::fixture::{Cluster, PROD, eventually, items};
+
+fn batch(payloads: &[&str]) -> Value {
+    json!({"events": payloads.iter().map(|payload| json!({"topic": "t", "payload": payload})).collect::<Value>()})
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_batch_is_stored_once_and_in_order_or_refused_as_a_whole() -> Result<()> {
+    let _serial = deadline::lock();
+    let cluster = Cluster::of(1).await?;
+    cluster.subscribe(0, "game").await?;
+    let post = async |key, body| cluster.post(0, "/v1/events/batch", key, &body).await;
+
+    let first = post(Some("k"), batch(&["a", "b", "c"])).await?;
+    let retry = post(Some("k"), batch(&["a", "b", "c"])).await?;
+    assert_eq!((first.status, retry.status), (201, 200));
+    assert_eq!(first.json()?["ids"], retry.json()?["ids"]);
+    assert_eq!(post(Some("k"), batch(&["a", "x", "c"])).await?.status, 422);
+
+    let oversized = post(None, batch(&["fits", &"x".repeat(20_000)])).await?;
+    assert_eq!((oversized.status, &oversized.json()?["field"]), (413, &json!("events[1]")));
+    assert_eq!(post(None, batch(&["x"; 257])).await?.status, 413);
+
+    cluster.emit(0, "last").await?;
+    let events = cluster.receive(0, "game", |event| event["payload"] == "last").await?;
+    let field = |name: &str| events.iter().map(|event| event[name].clone()).collect::<Vec<_>>();
+    assert_eq!(field("payload"), ["a", "b", "c", "last"]);
+    assert_eq!(field("id")[..3], *items(&first.json()?["ids"]));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_event_of_a_channel_reaches_only_its_consumers() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = Cluster::embedded().await?;
+    cluster.add_agent(&[PROD, "hunt/staging"], &[]).await?;
+    cluster.add_agent(&[PROD], &[]).await?;
+    let consumers = [
+        (0, "both", json!(["hunt/staging", PROD, "last"])),
+        (0, "one&channel=hunt/staging", json!(["hunt/staging", "last"])),
+        (1, "production", json!([PROD, "last"])),
+    ];
+    for (agent, query, _) in &consumers {
+        cluster.subscribe(*agent, query).await?;
+    }
+    for (channel, status) in [("hunt/staging", 201), (PROD, 201), ("hunt/porod", 404)] {
+        // Each channel has event keys of its own.
+        let event = json!({"topic": "t", "channel": channel, "payload": channel, "key": {"scope": "s", "n": 1}});
+        // Until the agent has compared records with its peer, an unknown channel gets 503.
+        eventually(async || {
+            let answer = cluster.post(0, "/v1/events", None, &event).await?;
+            ensure!(answer.status == status, "{channel}: {}", answer.json()?);
+            Ok(())
+        })
+        .await?;
+    }
+    cluster.emit(0, "last").await?;
+    for (agent, query, expected) in consumers {
+        assert_eq!(cluster.payloads(agent, query).await?, expected, "{query}");
+    }
+    Ok(())
+}

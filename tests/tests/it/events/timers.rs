@@ -1,0 +1,93 @@
+//! The broadcasts of timers, and the leader's memory.
+
+use std::fmt::Write as _;
+use std::fs;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use cairn_harness::deadline;
+use cairn_harness::signal::{self, Signal};
+use serde_json::{Value, json};
+
+use crate::control::fixture::{Cluster, PROD};
+
+const STAGING: &str = "hunt/staging";
+const TIMER: &str = "timer \"beat\" { every = \"1s\" }
+rule \"tick\" {\n  on = timer.beat\n  broadcast \"tick\" {}\n}\n";
+
+/// Releases a version with a timer that fires every second, and with the rules in `more`.
+async fn release_timer(cluster: &Cluster, channel: &str, more: &str) -> Result<()> {
+    let folder = cluster.write_rules("hunt", "1.0.0", &[])?;
+    fs::write(cluster.path(&folder).join("timer.rules.hcl"), [TIMER, more].concat())?;
+    cluster.cli(0)?.ok(&format!("publish {folder} --version 1.0.0")).await?;
+    cluster.release(channel, "1.0.0").await
+}
+
+fn instant_ms(event: &Value) -> u64 {
+    event["payload"]["instant_ms"].as_u64().expect("a broadcast has its instant")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_timer_of_staging_does_not_reach_production() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = Cluster::embedded().await?;
+    cluster.add_agent(&[STAGING], &[]).await?;
+    cluster.add_agent(&[PROD], &[]).await?;
+    for agent in 0..2 {
+        cluster.subscribe(agent, "game").await?;
+    }
+    release_timer(&cluster, STAGING, "").await?;
+    assert_eq!(cluster.receive(0, "game", |_| true).await?[0]["channel"], STAGING);
+    cluster.emit(0, "last").await?;
+    assert_eq!(cluster.payloads(1, "game").await?, json!(["last"]));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn instants_that_pass_during_a_pause_are_skipped() -> Result<()> {
+    const PAUSE: Duration = Duration::from_secs(8);
+    let _serial = deadline::lock();
+    let mut cluster = Cluster::of(1).await?;
+    cluster.subscribe(0, "game").await?;
+    release_timer(&cluster, PROD, "").await?;
+    let first_ms = instant_ms(&cluster.receive(0, "game", |_| true).await?[0]);
+
+    let process = cluster.agent(0).process().context("the agent runs")?;
+    signal::send(process, Signal::STOP)?;
+    // The length of the pause is the test's input.
+    tokio::time::sleep(PAUSE).await;
+    signal::send(process, Signal::CONT)?;
+
+    let resumed_ms = first_ms + PAUSE.as_secs() * 1_000;
+    let events = cluster.receive(0, "game", |event| instant_ms(event) > resumed_ms).await?;
+    let instants: Vec<u64> = events.iter().map(instant_ms).collect();
+    assert!(instants.windows(2).any(|pair| pair[1] - pair[0] >= 4_000), "{instants:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_leader_needs_no_megabyte_per_fragment() -> Result<()> {
+    const FRAGMENTS: u64 = 300;
+    let _serial = deadline::lock();
+    let mut cluster = Cluster::of(1).await?;
+    cluster.subscribe(0, "game").await?;
+    let status = format!("/proc/{}/status", cluster.agent(0).process().context("the agent runs")?);
+    let anonymous_mib = || -> Result<u64> {
+        let text = fs::read_to_string(&status)?;
+        let line = text.lines().find(|line| line.starts_with("RssAnon:")).context("no RssAnon")?;
+        Ok(line.split_whitespace().nth(1).context("no size")?.parse::<u64>()? / 1024)
+    };
+    let (before, mut rules) = (anonymous_mib()?, String::new());
+    // Each trigger's rules are one fragment.
+    for n in 0..FRAGMENTS {
+        writeln!(
+            rules,
+            "trigger \"t{n}\" {{ fields = {{}} }}\nrule \"r{n}\" {{\n  on = t{n}\n  emit \"e\" {{}}\n}}"
+        )?;
+    }
+    release_timer(&cluster, PROD, &rules).await?;
+    cluster.receive(0, "game", |_| true).await?;
+    let grown = anonymous_mib()?.saturating_sub(before);
+    assert!(grown < FRAGMENTS / 2, "{FRAGMENTS} fragments took {grown} MiB");
+    Ok(())
+}
