@@ -378,8 +378,13 @@ impl Core {
         let Frame { trace, body } = frame;
         let trace = trace.as_deref();
         // A peer sends the epoch, if there is one, before its digests.
-        if let Body::Pulse { root, state, .. } | Body::Summary { root, state, .. } = &body {
+        if let Body::Pulse { .. } | Body::Summary { .. } = &body {
             self.publisher.release();
+        }
+        // The summary that answers a pulse only echoes our root.
+        if let Body::Pulse { root, state, .. } | Body::Summary { root, state, reply: false, .. } =
+            &body
+        {
             self.present.has_records |=
                 *state == JoinState::Current && *root == self.content.root();
         }

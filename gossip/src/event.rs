@@ -345,6 +345,19 @@ mod tests {
         SignedBatch { format: BATCH_FORMAT, body, key: [0; 32], signature }
     }
 
+    /// Deduplication across an upgrade depends on these bytes.
+    #[test]
+    fn a_forwarded_event_keeps_its_stored_form_id_and_key() {
+        let mut batch = batch(1, 2);
+        let event = &mut batch.events[0];
+        (event.key, event.routing.channel) = (None, Some("hunt/prod".into()));
+        event.stamp(NodeId([2; 16]), &[]);
+        let (id, key) = (event.forwarded_id().unwrap(), event.scoped_key().unwrap());
+        let written = format!("{:x}\n{id}\n{:?} {}\n", batch.encode().unwrap(), key.scope, key.n);
+        assert_eq!(written, include_str!("../tests/it/frozen/forwarded-event.txt"));
+        assert_eq!(read(&batch), Ok(batch));
+    }
+
     #[test]
     fn form_is_checked_at_the_edge() {
         let good = batch(2, 10);

@@ -30,7 +30,10 @@ impl Core {
             !fx.config.seeds_follow || self.membership.has_learned_seeds() || has_history;
         let has_all_seeds = knows_seeds && !self.membership.misses_seeds(fx);
         let is_alone = has_all_seeds && open.is_empty() && self.membership.others().is_empty();
-        if is_alone || self.present.has_heard_all(open.iter().copied(), has_all_seeds, fx.now) {
+        // Ephemeral nodes that reach only each other are partitioned from a fleet; they do not start one.
+        let is_new_fleet = !fx.config.is_ephemeral
+            && self.present.has_heard_all(open.iter().copied(), has_all_seeds, fx.now);
+        if is_alone || is_new_fleet {
             return self.present.settle(self.anti.ahead(&self.log));
         }
         open.into_iter().for_each(|peer| self.pulse(peer, fx));

@@ -127,7 +127,6 @@ pub async fn batch(
     for (index, event) in events.into_iter().enumerate() {
         // No header holds a NUL, so this is not the key of a single event. Without the count, a longer batch under a
         // used key would be refused for its first events and publish the others.
-
         let event = settings.event(
             event,
             settings.idempotency.as_ref().map(|key| format!("{key}\0{index}/{count}")),

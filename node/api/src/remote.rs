@@ -56,7 +56,11 @@ impl Remote {
         let Ok(_place) = self.places.try_acquire() else {
             return self.metrics.api_refused("connections-too-many");
         };
-        let limits = Limits { held_max: limits.held_max.min(HELD_MAX), ..limits };
+        let limits = Limits {
+            count_max: limits.count_max.min(COUNT_MAX),
+            held_max: limits.held_max.min(HELD_MAX),
+            ..limits
+        };
         if let Ok(true) = tokio::time::timeout(HANDSHAKE_TIMEOUT, speaks_plainly(&io)).await {
             self.metrics.api_refused("no-tls");
             let routes = Router::new().fallback(async || wants_tls());

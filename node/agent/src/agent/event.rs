@@ -135,6 +135,9 @@ pub(crate) enum Request {
         channel: String,
         reply: oneshot::Sender<super::EventChannel>,
     },
+    StandIn {
+        reply: oneshot::Sender<bool>,
+    },
     KnownKeys {
         keys: Vec<EventKey>,
         reply: oneshot::Sender<Vec<bool>>,

@@ -234,6 +234,11 @@ impl AgentHandle {
         self.ask(|reply| Request::Ack { name: name.to_owned(), cursor, reply }).await?
     }
 
+    /// Whether this node fires the timers while no leader is elected.
+    pub async fn is_stand_in(&self) -> Result<bool, Stopped> {
+        self.ask(|reply| Request::StandIn { reply }).await
+    }
+
     /// Whether clients may name a channel of events.
     pub async fn event_channel(&self, channel: &str) -> Result<super::EventChannel, Stopped> {
         self.ask(|reply| Request::EventChannel { channel: channel.to_owned(), reply }).await

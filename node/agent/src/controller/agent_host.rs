@@ -203,15 +203,7 @@ impl Host for AgentHost {
     }
 
     fn is_lowest(&self) -> BoxFuture<'_, bool> {
-        async move {
-            let Ok(status) = self.agent.status().await else { return false };
-            let mut alive = status.members.iter().filter(|member| member.alive);
-            // Controllers come first, because only they hold the versions of all channels.
-            alive.all(|member| {
-                (!member.controller, &member.node) > (!status.controller, &status.node)
-            })
-        }
-        .boxed()
+        async move { self.agent.is_stand_in().await.unwrap_or_default() }.boxed()
     }
 
     fn broadcasts<'a>(

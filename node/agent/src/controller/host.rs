@@ -62,7 +62,7 @@ pub trait Host: Send + Sync + 'static {
     /// for it.
     fn handled(&self, channel: String, until_ms: i64) -> BoxFuture<'_, ()>;
 
-    /// Whether this node is the live controller with the lowest id, or without any, the live node.
+    /// Whether this node is the live controller with the lowest id, or without any, the lowest long-lived agent.
     fn is_lowest(&self) -> BoxFuture<'_, bool>;
 
     /// The events of an instant.

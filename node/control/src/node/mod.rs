@@ -377,6 +377,21 @@ impl Control {
         (!older.is_empty()).then(|| crate::report::names(&older))
     }
 
+    /// Whether this node fires the timers while no leader is elected, as of the last poll: the controller with the
+    /// lowest id, because only controllers hold all versions. Without one it is the lowest long-lived agent; an
+    /// ephemeral one could not publish.
+    pub fn is_stand_in(&self, core: &Agent) -> bool {
+        let own = core.replica().stream().origin;
+        let controller = self.fleet.notable().find(|member| member.is_controller());
+        if self.profile.role != NodeRole::Agent {
+            return controller.is_none_or(|lowest| own < lowest.node);
+        }
+        let mut long_lived = self.fleet.live().filter(|member| !member.is_ephemeral);
+        !core.replica().config().is_ephemeral
+            && controller.is_none()
+            && long_lived.next().is_none_or(|lowest| own < lowest.node)
+    }
+
     /// Whether other nodes are known, and all have announced their shutdown.
     pub fn all_others_leave(&mut self, core: &Agent) -> bool {
         self.fleet.refresh(core.replica());

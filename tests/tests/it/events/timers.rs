@@ -9,7 +9,7 @@ use cairn_harness::deadline;
 use cairn_harness::signal::{self, Signal};
 use serde_json::{Value, json};
 
-use crate::control::fixture::{Cluster, PROD};
+use crate::control::fixture::{Cluster, PROD, Role};
 
 const STAGING: &str = "hunt/staging";
 const TIMER: &str = "timer \"beat\" { every = \"1s\" }
@@ -40,6 +40,23 @@ async fn a_timer_of_staging_does_not_reach_production() -> Result<()> {
     assert_eq!(cluster.receive(0, "game", |_| true).await?[0]["channel"], STAGING);
     cluster.emit(0, "last").await?;
     assert_eq!(cluster.payloads(1, "game").await?, json!(["last"]));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn without_a_controller_the_long_lived_agent_fires_the_timers() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = Cluster::of(1).await?;
+    cluster.add(Role::SeedsOnly, &[PROD], &[]).await?;
+    for _ in 0..3 {
+        cluster.add(Role::SeedsOnly, &[PROD], &["--ephemeral"]).await?;
+    }
+    cluster.subscribe(2, "game").await?;
+    release_timer(&cluster, PROD, "").await?;
+    cluster.stop(0).await?;
+    let stand_in = cluster.status(1).await?["node"].clone();
+    let stand_in = stand_in.as_str().context("a status has the node's id")?;
+    cluster.receive(2, "game", |event| event["id"].to_string().contains(&stand_in[..8])).await?;
     Ok(())
 }
 

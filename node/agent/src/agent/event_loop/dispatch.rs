@@ -70,6 +70,7 @@ impl EventLoop {
                     older_agents: control.ignoring_channels(),
                 }))
             }
+            Request::StandIn { reply } => _ = reply.send(control.is_stand_in(core)),
             Request::KnownKeys { keys, reply } => {
                 drop(reply.send(keys.iter().map(|key| replica.knows_key(key)).collect()));
             }
