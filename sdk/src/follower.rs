@@ -245,7 +245,7 @@ impl Follower {
         Error::NotLive { channel: self.channel.clone(), state: self.state.clone() }
     }
 
-    /// What is live: the later of two records, as one image format has a file of its own.
+    /// What is live: the latest record, as each image format has a file of its own.
     fn read_record(&self) -> Result<Option<LiveRecord>> {
         let read = |path: PathBuf| -> Result<Option<LiveRecord>> {
             let Some(bytes) = private::read(&path, LIVE_BYTES_MAX, Holds::Data)? else {
@@ -259,9 +259,9 @@ impl Follower {
             }
             Ok(Some(record))
         };
-        let of_all = read(live::record_path(&self.state, &self.channel))?;
-        let later = read(live::later_record_path(&self.state, &self.channel))?;
-        Ok(of_all.into_iter().chain(later).max_by_key(|record| record.generation))
+        let records = live::record_paths(&self.state, &self.channel).map(read);
+        let records: Vec<_> = records.collect::<Result<_>>()?;
+        Ok(records.into_iter().flatten().max_by_key(|record| record.generation))
     }
 
     fn open(&self, record: &LiveRecord) -> Result<Version> {

@@ -6,12 +6,13 @@
 //! authoritative, so a torn or late word is harmless. The bits above the low [`GENERATION_BITS`]
 //! count kill switch changes; see [`crate::kills`].
 //!
-//! A version whose image an older SDK cannot read is recorded in `STATE/live/<channel>.live4` instead.
+//! A version whose image an older SDK cannot read is recorded in `<channel>.live4` or `.live5` instead.
 //! Games linked with an older SDK stay on the last version they can read; all others use the record with
 //! the higher generation.
 
 use std::path::{Path, PathBuf};
 
+use cairn_bundle::image::{IMAGE_FORMAT, IMAGE_FORMAT_IDS, IMAGE_FORMAT_NEWEST};
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
@@ -92,7 +93,21 @@ pub fn record_path(state: &Path, channel: &str) -> PathBuf {
 /// `STATE/live/<channel>.live4`: the record of a version with an image of format 4.
 #[must_use]
 pub fn later_record_path(state: &Path, channel: &str) -> PathBuf {
-    state.join("live").join(format!("{}.live4", file_stem(channel)))
+    format_record_path(state, channel, IMAGE_FORMAT_IDS)
+}
+
+/// The record of a version whose image has this format.
+#[must_use]
+pub fn format_record_path(state: &Path, channel: &str, format: u32) -> PathBuf {
+    match format {
+        IMAGE_FORMAT => record_path(state, channel),
+        _ => state.join("live").join(format!("{}.live{format}", file_stem(channel))),
+    }
+}
+
+/// The records of every image format that this build reads, the oldest first.
+pub fn record_paths(state: &Path, channel: &str) -> impl Iterator<Item = PathBuf> {
+    (IMAGE_FORMAT..=IMAGE_FORMAT_NEWEST).map(|format| format_record_path(state, channel, format))
 }
 
 /// `STATE/live/<channel>.gen`.

@@ -141,13 +141,29 @@ impl Draft {
         if has(0) {
             text.push_str("  rolls = [1, 3]\n");
         }
+        if has(0) && has(4) {
+            text.push_str("  unique = true\n  entry \"silver\" { weight = 300 }\n");
+            text.push_str("  entry \"copper\" { weight = 40 }\n");
+        }
+        if has(5) {
+            let (above, below) = (1 + self.style % 3, 3 + self.style % 126);
+            let _ = writeln!(text, "  entry \"card\" {{ chance = {above} / {below} }}");
+            text.push_str("  pity \"card\" { after = 7 }\n");
+        }
+        if has(6) {
+            text.push_str("  entry \"dust\" {\n    weight = 200\n    count = [0, 2]\n  }\n");
+        }
         if has(1) {
             text.push_str("  entry \"token\" { guaranteed = true }\n");
         }
         text.push_str("  entry \"gold\" { weight = 900 }\n");
         for (entry, when) in ["crown", "gems", "map"].iter().zip(&self.entries) {
             let table = if *entry == "gems" { "\n    table = common" } else { "" };
-            let share = if has(2) && *entry == "map" { "guaranteed = true" } else { "weight = 5" };
+            let share = match *entry {
+                "map" if has(2) => "guaranteed = true",
+                "gems" if has(5) => "chance = 0.5\n    count = [0, 3]",
+                _ => "weight = 5",
+            };
             let when = when.text();
             let _ = writeln!(
                 text,
@@ -224,14 +240,18 @@ mod tests {
 
     #[test]
     fn tables_have_rolls_guaranteed_entries_and_pities() {
-        let mut seen = [0; 4];
+        let mut seen = [0; 7];
         for seed in 0..200 {
             let (_, program) = Draft::of(seed);
             let table = program.tables.iter().find(|table| table.name == "rare").expect("rare");
             seen[0] += usize::from(table.rolls == (1, 3));
-            seen[1] += usize::from(table.entries.iter().any(|e| e.guaranteed && !e.conditional));
-            seen[2] += usize::from(table.entries.iter().any(|e| e.guaranteed && e.conditional));
+            seen[1] += usize::from(table.entries.iter().any(|e| e.weight == 0 && !e.conditional));
+            seen[2] += usize::from(table.entries.iter().any(|e| e.weight == 0 && e.conditional));
             seen[3] += usize::from(!table.pities.is_empty());
+            seen[4] += usize::from(table.draws().is_unique());
+            seen[5] +=
+                usize::from(table.entries.iter().any(|e| e.chance().is_some() && e.conditional));
+            seen[6] += usize::from(table.entries.iter().any(|e| e.count.0 == 0));
         }
         assert!(seen.iter().all(|count| *count >= 10), "{seen:?}");
     }

@@ -147,7 +147,7 @@ fn odds_plots(live: &VersionTraffic) -> Markup {
             (plot(&caption, ["declared", "observed"], rows([weights, drops], |side, _| wholes[side])))
         }
         @if !tables.is_empty() {
-            p class="soft" { "Odds are among a table's items without a condition. Pity raises observed odds above the weights." }
+            p class="soft" { "Odds are shares among the items shown; those with a condition or a count from 0 are left out. Pity raises observed odds above the weights." }
         }
     }
 }

@@ -49,9 +49,9 @@ pub struct Proposal {
     pub expected: u64,
     /// See [`crate::authority::is_scoped`].
     pub is_scoped: bool,
-    /// Whether its version has files, data tables, or text and list parameters. It matters only while
+    /// A description of its version, if agents before 0.5 would reject that. It matters only while
     /// [`Known::without_content`] has nodes.
-    pub has_content: bool,
+    pub needs_0_5: Option<&'static str>,
 }
 
 /// Why a proposal is not admitted. The channel is unchanged.
@@ -152,8 +152,8 @@ impl Known {
         self.check_generation(&directive, proposal.expected, order(base).0)?;
         self.check_fleet(&directive, proposal.is_scoped)?;
         self.check_content(&directive, base)?;
-        if proposal.has_content {
-            self.check_readers(&directive, base)?;
+        if let Some(feature) = proposal.needs_0_5 {
+            self.check_readers(&directive, base, feature)?;
         }
         let base = predecessor(&directive, base, self.revoked && stored.is_none())?;
         let record = ChannelRecord::following(base, proposal.signed.clone());
@@ -202,12 +202,13 @@ impl Known {
         })
     }
 
-    /// Refuses to release a version with content to nodes that would reject it. Such a node may join at any
+    /// Refuses to release a version to nodes that would reject it. Such a node may join at any
     /// time, and must not block a rollback or a rollout that is running.
     fn check_readers(
         &self,
         directive: &Directive,
         base: Option<&ChannelRecord>,
+        feature: &'static str,
     ) -> Result<(), Refusal> {
         let versions = base.map(ChannelRecord::versions).unwrap_or_default();
         let is_release = match versions.iter().position(|one| one.digest == directive.target.digest)
@@ -221,11 +222,7 @@ impl Known {
         if !is_release || self.without_content.is_empty() {
             return Ok(());
         }
-        Err(Refusal::Outdated {
-            feature: "a version with files, data tables, or text and list parameters",
-            release: "0.5",
-            nodes: self.without_content.clone(),
-        })
+        Err(Refusal::Outdated { feature, release: "0.5", nodes: self.without_content.clone() })
     }
 
     fn check_fleet(&self, directive: &Directive, is_scoped: bool) -> Result<(), Refusal> {
@@ -324,7 +321,7 @@ mod tests {
         let (_, record) = change(Some(&first), 2, ROLLOUT);
         let known = Known { without_content: vec!["old-1".to_owned()], ..Known::default() };
         let check = |known: &Known, version, writer| {
-            known.check_readers(&change(Some(&record), version, writer).0, Some(&record))
+            known.check_readers(&change(Some(&record), version, writer).0, Some(&record), "content")
         };
         for (version, writer) in [(3, ROLLOUT), (3, BRIDGE), (1, ROLLOUT)] {
             let refusal = check(&known, version, writer).unwrap_err().to_string();

@@ -7,6 +7,7 @@ use cairn_client::compare::{self, SMALL_ENVELOPE_BYTES};
 use cairn_control::command::breaking::{self, Break};
 use cairn_gossip::BundleRef;
 use cairn_ruleset::contents::Contents;
+use cairn_ruleset::ir::TableDef;
 use cairn_types::channels::Channel;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -24,6 +25,10 @@ const ARRIVAL_POLL: Duration = Duration::from_millis(100);
 /// Most breaks and changes of odds that are printed.
 const SHOWN_MAX: usize = 5;
 const ALLOW: &str = "add --allow-breaking to deploy it anyway";
+/// The warning for a version that has an [extended](TableDef::is_extended) loot table.
+pub(super) const EXTENDED_LOOT: &str = "games linked with an SDK before 0.5 stay on their current \
+    version: this one has a loot table with `chance`, `unique` or a count from 0\n  hint: upgrade \
+    agents and games first";
 
 /// Prints what `target` changes.
 ///
@@ -65,6 +70,10 @@ pub(super) async fn check(
             return Ok(());
         }
     };
+    let is_extended = |contents: &Contents| contents.tables.iter().any(TableDef::is_extended);
+    if is_extended(&new) && !is_extended(&old) {
+        output::note(&format!("warning: {EXTENDED_LOOT}"));
+    }
     let breaks = compare::breaks(&old, &new)?;
     if format == Format::Table {
         let version = |contents, of: &BundleRef| Version {

@@ -10,7 +10,7 @@ use cairn_merkle::Digest;
 use cairn_ruleset::bundle_error::BundleError;
 use cairn_ruleset::envelope::Envelope;
 use cairn_ruleset::manifest::{FragmentKind, Manifest};
-use cairn_ruleset::meta::{BESIDE_FORMAT, LootTables, Segment as _};
+use cairn_ruleset::meta::{BESIDE_FORMAT, EXTENDED_LOOT_FORMAT, LootTables, Segment as _};
 use cairn_ruleset::trust::Role;
 use cairn_ruleset::upload::Upload;
 use cairn_trust::directory;
@@ -116,6 +116,9 @@ fn older_ones(manifest: &Manifest, blobs: &BTreeMap<Digest, Vec<u8>>) -> Option<
         entry.and_then(|entry| blobs.get(&entry.digest)).map_or(&[][..], Vec::as_slice)
     };
     let loot = of_kind(FragmentKind::Loot);
+    if loot.first() == Some(&EXTENDED_LOOT_FORMAT) {
+        return Some(super::preflight::EXTENDED_LOOT.to_owned());
+    }
     // What neither the first format of these segments nor that of the image has room for.
     if [loot, of_kind(FragmentKind::Timers)].iter().any(|one| one.first() == Some(&BESIDE_FORMAT)) {
         return Some(
@@ -218,5 +221,7 @@ mod tests {
         assert!(many.contains("it has 4097 loot tables, their limit is 4096"), "{many}");
         let id = warning("  id = \"game:chest\"\n", 1).unwrap();
         assert!(id.contains("games linked with an older SDK"), "{id}");
+        let chance = warning("  entry \"card\" { chance = 1 / 128 }\n", 1).unwrap();
+        assert!(chance.contains("an SDK before 0.5"), "{chance}");
     }
 }

@@ -301,3 +301,117 @@ fn values_are_written_as_the_document_says_and_a_mapping_is_suggested() {
     let (code, _, err) = cairn(at, &["import", "values", "game.yaml"]);
     assert!(code == 2 && err.contains("--mapping"), "{code} {err}");
 }
+
+#[test]
+fn links_are_followed_or_reported() {
+    let folder = crypt();
+    let at = folder.path();
+    fs::create_dir(at.join("shared")).unwrap();
+    fs::write(at.join("shared/lich.json"), CRYPT).unwrap();
+    for (link, target) in [
+        ("bosses", "shared"),
+        ("one.json", "shared/lich.json"),
+        ("loop", "data"),
+        ("broken", "gone"),
+    ] {
+        std::os::unix::fs::symlink(at.join(target), at.join("data/hunt/loot_table").join(link))
+            .unwrap();
+    }
+    let (code, out, err) = cairn(at, &["import", "minecraft", "data", "--out", "rules"]);
+    assert_eq!((code, out.lines().count()), (0, 4), "{out}{err}");
+    assert!(out.contains("hunt_bosses_lich") && out.contains("hunt_one"), "{out}");
+    assert!(err.contains("left out (odds): data/hunt/loot_table/broken"), "{err}");
+    assert!(err.contains("left out (nothing): data/hunt/loot_table/loop"), "{err}");
+}
+
+#[test]
+fn hytale_lists_are_found_in_a_folder_or_an_archive() {
+    let folder = tempfile::tempdir().unwrap();
+    let at = folder.path();
+    let files = [
+        ("Server/Drops/NPCs/Drop_Wolf.json", block("json Drop_Wolf.json")),
+        ("manifest.json", "?"),
+    ];
+    pack(&at.join("mod.zip"), &files);
+    fs::create_dir_all(at.join("mod/Server/Drops/NPCs")).unwrap();
+    for (name, text) in files {
+        fs::write(at.join("mod").join(name), text).unwrap();
+    }
+    for (from, out) in [("mod", "a"), ("mod.zip", "b")] {
+        let (code, _, err) = cairn(at, &["import", "hytale", from, "--out", out, "--strict"]);
+        assert_eq!(code, 0, "{err}");
+        accepted(at, out);
+        let (_, out, err) =
+            cairn(at, &["sim", "Drop_Wolf", "--rules", out, "--runs", "10", "-o", "csv"]);
+        assert!(out.contains(",Wolf_Fang,0.05,"), "{out}{err}");
+    }
+}
+
+#[test]
+fn an_import_of_nothing_fails_and_writes_nothing() {
+    let folder = crypt();
+    let at = folder.path();
+    fs::write(at.join("wolf.json"), block("json Drop_Wolf.json")).unwrap();
+    fs::write(at.join("map.yaml"), "map: []").unwrap();
+    for (arguments, reason) in [
+        (&["minecraft", "wolf.json"][..], "cairn import hytale"),
+        (&["hytale", "data"], "no `Container`"),
+        (&["values", "wolf.json", "--mapping", "map.yaml"], "no line of the mapping"),
+    ] {
+        for format in ["table", "json"] {
+            let (code, out, err) =
+                cairn(at, &[&["import"], arguments, &["--out", "rules", "-o", format]].concat());
+            assert!(code == 3 && format!("{out}{err}").contains(reason), "{code} {out}{err}");
+            assert!(!at.join("rules").exists());
+        }
+    }
+}
+
+#[test]
+fn a_monster_database_becomes_loot_and_data_and_is_imported_again() {
+    let folder = tempfile::tempdir().unwrap();
+    let at = folder.path();
+    fs::write(at.join("monsters.yaml"), block("yaml monsters.yaml")).unwrap();
+    let mapping = block("yaml monsters.map.yaml");
+    fs::write(at.join("map.yaml"), mapping).unwrap();
+    let import =
+        ["import", "values", "monsters.yaml", "--mapping", "map.yaml", "--out", "rules", "--force"];
+    let (code, _, err) = cairn(at, &import);
+    assert!(
+        code == 0 && err.starts_with("1 loot table, 1 data table;") && err.contains(" 0 left out"),
+        "{err}"
+    );
+    accepted(at, "rules");
+
+    // An exported sheet imports without a change.
+    assert_eq!(cairn(at, &["export", "table", "--rules", "rules", "--out", "loot.csv"]).0, 0);
+    let (code, out, err) = cairn(at, &["import", "table", "loot.csv", "--out", "rules"]);
+    assert_eq!((code, out.as_str()), (0, ""), "{err}");
+
+    fs::write(at.join("map.yaml"), "map: [{path: monsters, data: monsters}]").unwrap();
+    assert_eq!(cairn(at, &import).0, 0);
+    assert!(!at.join("rules/loot.rules.hcl").exists(), "a stale loot table remains");
+}
+
+#[test]
+fn a_hidden_sheet_is_reported_and_a_distant_cell_is_cheap() {
+    let folder = tempfile::tempdir().unwrap();
+    let at = folder.path();
+    let cell = |text| format!("<table:table-cell><text:p>{text}</text:p></table:table-cell>");
+    let row = |a, b| format!("<table:table-row>{}{}</table:table-row>", cell(a), cell(b));
+    let (rows, note) = (row("Item", "Weight") + &row("gem", "1"), cell("far"));
+    let content = format!(
+        r#"<style:style style:name="h"><style:table-properties table:display="false"/></style:style>
+        <office:spreadsheet><table:table table:name="chest">{rows}
+        <table:table-row table:number-rows-repeated="1048000"/>
+        <table:table-row><table:table-cell table:number-columns-repeated="16000"/>{note}</table:table-row>
+        </table:table><table:table table:name="boss" table:style-name="h">{rows}</table:table>
+        </office:spreadsheet>"#
+    );
+    pack(&at.join("loot.ods"), &[("content.xml", &content)]);
+    let (code, _, err) = cairn(at, &["import", "table", "loot.ods"]);
+    assert!(code == 0 && err.contains("the hidden sheet \"boss\" (effect: odds"), "{err}");
+    assert!(err.contains("1048003: a column without a heading"), "{err}");
+    let (code, _, err) = cairn(at, &["import", "table", "loot.ods", "--sheet", "boss"]);
+    assert!(code == 0 && err.starts_with("boss (boss.rules.hcl): new"), "{err}");
+}

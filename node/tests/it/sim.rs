@@ -512,3 +512,15 @@ fn an_hour_of_an_event_adds_up_and_a_table_has_the_games_name() {
         assert!(errors.contains(says), "{says:?} in {errors}");
     }
 }
+
+#[test]
+fn a_chance_is_simulated_and_exported_exactly() {
+    let dir = rules();
+    let text = RULES.replace("weight = 60", "chance = 1/128").replace("[2, 4]", "[0, 3]");
+    std::fs::write(dir.path().join("a.rules.hcl"), text).unwrap();
+    let json = stdout(&sim(dir.path(), &["-o", "json"])).replace(' ', "");
+    assert!(json.contains(&format!("\"declared\":{},", 3.0 / 512.0)), "{json}");
+    assert!(!json.contains("\"inside\":false"), "{json}");
+    let sheet = stdout(&cairn(&["export", "table", "--rules", dir.path().to_str().unwrap()]));
+    assert!(sheet.contains("chest,coin,coin,,chance 1/128,0,3"), "{sheet}");
+}

@@ -116,6 +116,7 @@ pub struct VersionTraffic {
     /// What their games did.
     pub counts: Counts,
     /// For tables that have dropped, the declared weights of the items that are only drawn by weight.
+    /// A table without weights has its chances here, in billionths.
     pub weights: BTreeMap<String, Tally>,
 }
 

@@ -207,14 +207,16 @@ pub struct EntryDef {
     pub name: String,
     /// What it gives.
     pub loot: Loot,
-    /// Its weight, at least 1; 0 for a guaranteed entry.
+    /// Its weight, at least 1. With `guaranteed`: 0, or a packed [`crate::loot::Chance`]. Read it with
+    /// [`EntryDef::draw_weight`] and [`EntryDef::chance`].
     pub weight: u32,
     /// Fewest and most of the item given; drawn uniformly when they differ. For a table: how often it is rolled.
     pub count: (u32, u32),
     /// Whether the entry is conditional. The conditions are compiled into each fragment that uses
     /// the table, see [`FragmentDef::masks`].
     pub conditional: bool,
-    /// Given once per request for rolls of its table, in addition to what is drawn.
+    /// Not drawn by weight: given once per request for rolls of its table or, if it has a
+    /// [chance](EntryDef::chance), tried once per roll.
     pub guaranteed: bool,
 }
 
@@ -222,7 +224,7 @@ pub struct EntryDef {
 /// missed is a player's state, see [`crate::pity`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PityDef {
-    /// Index of the entry in its table; a weighted one.
+    /// Index of the entry in its table; one with a weight or a chance.
     pub entry: u16,
     /// After so many misses the next draw gives the entry.
     pub after: u32,
@@ -236,8 +238,8 @@ pub struct PityDef {
     pub or_better: u64,
 }
 
-/// `loot_table "crypt_rare" { ... }`. At least one weighted entry is unconditional, unless all
-/// entries are guaranteed; at most 64 entries; the sum of weights, with what pities add at most,
+/// `loot_table "crypt_rare" { ... }`. At least one weighted entry is unconditional, unless
+/// there is none; at most 64 entries; the sum of weights, with what pities add at most,
 /// is at most 2³¹.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableDef {
@@ -247,7 +249,7 @@ pub struct TableDef {
     #[serde(deserialize_with = "bounded::list::<ENTRIES_MAX, _, _>")]
     pub entries: Vec<EntryDef>,
     /// Fewest and most entries drawn for each roll that is asked for; drawn uniformly when they
-    /// differ.
+    /// differ. Read it with [`TableDef::draws`]: it also marks draws without replacement.
     pub rolls: (u32, u32),
     /// In declared order, which is the order of precedence; at most one per entry.
     #[serde(deserialize_with = "bounded::list::<PITIES_MAX, _, _>")]

@@ -4,23 +4,32 @@
 //! A roll is a pure function of (tables, seed, rule hash, first draw number, eligibility masks,
 //! misses). It consumes draws one after the other, depth first. A request for rolls of a table
 //! 1. gives each eligible guaranteed entry once, in declared order;
-//! 2. for each roll asked: draws how many entries when the table's `rolls` has a range, then draws
-//!    that many entries. An entry takes one draw, whether a pity overrules it or not, and one more
-//!    when its count has a range. An entry that gives a table is a request for rolls of that table.
+//! 2. for each roll asked: tries each eligible entry that has a [`Chance`], in declared order; draws how
+//!    many entries when the table's `rolls` has a range, then draws that many entries by weight. Without
+//!    replacement ([`Draws`]), a drawn entry is ineligible until the roll ends, which is early if none is left.
 //!
-//! A pity counts the draws of its own table that missed its entry, and anything better, while the entry was
+//! A trial or a weighted entry takes one draw, whether a pity overrules it or not. An entry that is given
+//! takes one more when its count has a range; a count of 0 gives nothing. An entry that gives a table is
+//! a request for rolls of that table.
+//!
+//! The pity of an entry with a chance counts its failed trials, and is independent of all others.
+//! Any other pity counts the draws of its own table that missed its entry, and anything better, while the entry was
 //! eligible. The first declared pity that has reached its threshold decides the next draw. Because each
 //! `after` is at least the number of pities in its table, a pity queued behind others misses at most one
 //! extra draw for each pity declared before it. Cost is linear in the entries visited and bounded by
 //! [`ROLLS_MAX`]; only the drops are allocated.
 
+mod chance;
+mod draws;
 mod roller;
 
-use crate::ir::{Loot, TableDef};
+use crate::ir::{EntryDef, Loot, TableDef};
+pub use chance::Chance;
+pub use draws::Draws;
 use roller::ones;
 pub use roller::{Indexed, Source, Table, roll_each};
 
-/// Most entries given by one call, nested rolls included; more is [`LootError::TooManyRolls`].
+/// Most entries given or tried by one call, nested rolls included; more is [`LootError::TooManyRolls`].
 pub const ROLLS_MAX: u32 = 100_000;
 /// Deepest nesting of tables; more is [`LootError::TooDeep`].
 pub const DEPTH_MAX: u32 = 16;
@@ -76,7 +85,7 @@ pub enum Gives<'a> {
 pub struct Entry<'a> {
     /// What it gives.
     pub gives: Gives<'a>,
-    /// Its weight; 0 for a guaranteed one.
+    /// As [`EntryDef::weight`].
     pub weight: u32,
     /// Fewest and most.
     pub count: (u32, u32),
@@ -87,9 +96,9 @@ pub struct Entry<'a> {
 pub struct Head {
     /// How many entries it has.
     pub entry_count: usize,
-    /// Bit by entry: the guaranteed ones.
+    /// Bit by entry: the guaranteed ones, and those with a [`Chance`].
     pub guaranteed: u64,
-    /// Fewest and most draws for each roll asked.
+    /// The draws for each roll asked; see [`Draws::unpack`].
     pub rolls: (u32, u32),
     /// Slot of its first pity among those of all tables.
     pub pity_first: usize,
@@ -147,6 +156,36 @@ pub trait Tables {
     fn pity(&self, slot: usize) -> Option<Pity>;
     /// Names of the table and of the entry of the pity at a slot.
     fn pity_name(&self, slot: usize) -> Option<(&str, &str)>;
+}
+
+impl EntryDef {
+    /// The entry's own chance on each roll, if it drops independently of the others.
+    #[must_use]
+    pub fn chance(&self) -> Option<Chance> {
+        Chance::unpack(self.weight).filter(|_| self.guaranteed)
+    }
+
+    /// The entry's weight in a draw; 0 if it is guaranteed or has a chance.
+    #[must_use]
+    pub fn draw_weight(&self) -> u32 {
+        if self.guaranteed { 0 } else { self.weight }
+    }
+}
+
+impl TableDef {
+    /// The weighted draws of one roll.
+    #[must_use]
+    pub fn draws(&self) -> Draws {
+        Draws::unpack(self.rolls)
+    }
+
+    /// Whether the table has a chance, draws without replacement or a count that may be 0. Releases
+    /// before 0.5 would misread these, so they have their own segment and image formats.
+    #[must_use]
+    pub fn is_extended(&self) -> bool {
+        self.draws().is_unique()
+            || self.entries.iter().any(|entry| entry.chance().is_some() || entry.count.0 == 0)
+    }
 }
 
 impl Tables for [TableDef] {

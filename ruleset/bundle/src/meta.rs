@@ -12,7 +12,7 @@ use cairn_merkle::Digest;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-pub use beside::BESIDE_FORMAT;
+pub use beside::{BESIDE_FORMAT, EXTENDED_LOOT_FORMAT};
 pub use params::{Override, PARAMS_FORMAT, Params};
 
 use crate::bounded;
@@ -26,7 +26,8 @@ use crate::limits::{
 
 /// Name of the custom section that holds a [`FragmentMeta`].
 pub const SECTION: &str = "cairn";
-/// Version of every encoding in this file, but for [`PARAMS_FORMAT`] and [`BESIDE_FORMAT`].
+/// Version of every encoding in this file, but for [`PARAMS_FORMAT`], [`BESIDE_FORMAT`] and
+/// [`EXTENDED_LOOT_FORMAT`].
 pub const FORMAT: u8 = 2;
 /// Most bytes of one segment; a longer one is refused before it is decoded.
 pub const SEGMENT_BYTES_MAX: usize = 16 << 20;

@@ -41,8 +41,8 @@ pub(super) fn compare(old: &Contents, new: &Contents, found: &mut Vec<Finding>) 
 
 fn item(entry: &EntryDef) -> Option<&str> {
     match &entry.loot {
-        Loot::Item(item) => Some(item),
-        Loot::Table(_) => None,
+        Loot::Item(item) if entry.count.1 > 0 => Some(item),
+        _ => None,
     }
 }
 

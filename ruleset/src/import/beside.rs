@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::naming::Naming;
+use super::table_names::TableNames;
 use super::{ImportError, Target, source};
 use crate::lang::{self, Checked, SUFFIX, Source, written};
 
@@ -17,6 +18,19 @@ pub fn ruleset(sources: &[Source]) -> Option<(String, String)> {
         let block = blocks.iter().find(|block| block.kind == "ruleset")?;
         Some((block.label.clone(), block.text(&source.text, "context").unwrap_or_default()))
     })
+}
+
+/// The files among `found` that an earlier import generated from the same documents as `files`, and that `files`
+/// do not replace. They would repeat declarations, or keep ones that the documents no longer have.
+#[must_use]
+pub fn superseded<'s>(found: &'s [Source], files: &[Source]) -> Vec<&'s Source> {
+    let origins: BTreeSet<&str> =
+        files.iter().filter_map(|file| source::origin(&file.text)).collect();
+    let is_superseded = |old: &&Source| {
+        source::origin(&old.text).is_some_and(|origin| origins.contains(origin))
+            && files.iter().all(|file| file.name != old.name)
+    };
+    found.iter().filter(is_superseded).collect()
 }
 
 /// What stays of them.
@@ -74,6 +88,10 @@ impl<'s> Beside<'s> {
             naming.take(name);
         }
         naming
+    }
+
+    pub(super) fn table_names(&self) -> TableNames {
+        TableNames::of(self.sources.iter().copied())
     }
 
     /// The names of their files, taken, and that of the head.

@@ -215,7 +215,7 @@ fn written(
 }
 
 /// Separates the words of `maxHp`.
-fn snake_case(heading: &str) -> String {
+pub(super) fn snake_case(heading: &str) -> String {
     let mut text = String::new();
     for c in heading.chars() {
         if c.is_ascii_uppercase() && text.ends_with(|last: char| last.is_ascii_lowercase()) {
@@ -227,12 +227,13 @@ fn snake_case(heading: &str) -> String {
 }
 
 /// A string literal of the language.
-fn string(text: &str) -> String {
+pub(super) fn string(text: &str) -> String {
     let mut literal = String::from('"');
     for c in text.replace("${", "$${").replace("%{", "%%{").chars() {
         match c {
             '"' | '\\' => literal.extend(['\\', c]),
             '\n' => literal += "\\n",
+            '\u{10000}'.. if is_hidden(c) => literal += &format!("\\U{:08x}", u32::from(c)),
             _ if is_hidden(c) || c == '\t' => literal += &format!("\\u{:04x}", u32::from(c)),
             _ => literal.push(c),
         }

@@ -12,20 +12,28 @@
 mod beside;
 mod declaration;
 mod document;
+mod drops;
+mod generated;
+mod hytale;
 mod leaves;
 mod minecraft;
 mod naming;
+mod ratio;
 mod records;
 mod report;
 pub mod sheet;
 mod source;
+mod table_names;
 #[cfg(test)]
 mod tests;
 mod values;
 
-pub use beside::ruleset;
+pub use beside::{ruleset, superseded};
 pub use declaration::{Declaration, declaration};
-pub use document::{DOCUMENT_BYTES_MAX, DocumentError, NESTING_MAX, NODE_COUNT_MAX};
+pub use document::{
+    DOCUMENT_BYTES_MAX, DocumentError, NESTING_MAX, NODE_COUNT_MAX, VALUES_BYTES_MAX,
+};
+pub use hytale::hytale;
 pub use leaves::leaves;
 pub use minecraft::{ATOM_COUNT_MAX, CASE_COUNT_MAX, TRIGGERED_COUNT_MAX, loot_tables};
 pub use naming::word;
@@ -63,7 +71,7 @@ pub struct Target {
 /// The result of an import.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Imported {
-    /// A whole rule set, in order of names; formatted and checked.
+    /// A whole rule set, in order of names; formatted and checked. Includes the sources of data tables.
     pub files: Vec<Source>,
     /// What became of everything.
     pub report: Report,
@@ -137,7 +145,7 @@ impl ImportError {
             ImportError::TooMany { .. } | ImportError::TooLarge { .. } => {
                 "import in several steps, each to a rule set of its own"
             }
-            ImportError::Twice { .. } => "name one of them, or the folder that holds `data`",
+            ImportError::Twice { .. } => "pass only one of them, or the folder of a single pack",
             ImportError::Unreadable(_) => "mend the documents; nothing was written",
             ImportError::Name { .. } => {
                 "names are of a-z, 0-9 and `_` and begin with a letter; a context is like `hunt@1`"

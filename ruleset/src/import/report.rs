@@ -151,6 +151,18 @@ impl Marks {
         self.set(node, Mark { fate: Fate::Carried, to, reason: None, hint: None, effect: None });
     }
 
+    /// Marks a single value, or each item of a list.
+    pub(super) fn carried_leaves(&mut self, node: &Node, to: &str) {
+        match node.list() {
+            [] if node.entries().is_empty() => self.carried(node, to),
+            items => items.iter().for_each(|item| self.carried_leaves(item, to)),
+        }
+    }
+
+    pub(super) fn has_lost_odds(&self) -> bool {
+        self.marks.iter().flatten().any(|mark| mark.effect == Some(Effect::Odds))
+    }
+
     pub(super) fn adapted(
         &mut self,
         node: &Node,
@@ -206,9 +218,10 @@ impl Walk<'_> {
                 }
             }
             Value::Map(entries) if !entries.is_empty() => {
+                let last = node.last_positions();
                 for (index, (key, inner)) in entries.iter().enumerate() {
                     let at = format!("{pointer}/{}", key.replace('~', "~0").replace('/', "~1"));
-                    if entries.iter().skip(index + 1).any(|(later, _)| later == key) {
+                    if last[key.as_str()] != index {
                         let mark = unread("the key is given again below, and the last one counts");
                         self.item(inner, at, mark);
                     } else {

@@ -2,8 +2,11 @@
 
 use std::fmt::Write as _;
 
-use super::naming::{bare, word};
+use super::naming::{Naming, bare, word};
+use crate::data::number::decimal;
 use crate::lang::limits::ENTRY_COUNT_MAX;
+use crate::loot::Chance;
+use crate::scope::is_hidden;
 
 /// What an entry gives.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,8 +23,9 @@ pub(super) enum Gives {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Entry {
     pub(super) gives: Gives,
-    /// Absent for a guaranteed one.
+    /// An entry with neither a weight nor a chance is guaranteed.
     pub(super) weight: Option<u64>,
+    pub(super) chance: Option<Chance>,
     pub(super) count: (u32, u32),
     /// An expression.
     pub(super) when: Option<String>,
@@ -38,7 +42,18 @@ pub(super) struct Table {
     /// The trigger whose fields it reads then.
     pub(super) on: Option<String>,
     pub(super) rolls: (u32, u32),
+    /// The rolls draw without replacement.
+    pub(super) is_unique: bool,
     pub(super) entries: Vec<Entry>,
+}
+
+impl Table {
+    /// The declaration, with entries named after what they give.
+    pub(super) fn text(&self) -> String {
+        let (mut text, mut labels) = (String::new(), Naming::default());
+        table(&mut text, self, |wanted| labels.fresh(wanted));
+        text
+    }
 }
 
 /// A rule that gives loot.
@@ -49,9 +64,11 @@ pub(super) struct Rule {
     pub(super) tables: Vec<Gives>,
 }
 
-/// Text that may stand in a comment: one line of printable ASCII.
+/// Text that may stand in a comment: one line of printable ASCII, and the letters of any script.
 pub(super) fn remark(text: &str) -> String {
-    let shown = |c: char| if matches!(c, ' '..='~') { c } else { '?' };
+    let shown = |c: char| {
+        if matches!(c, ' '..='~') || (c.is_alphanumeric() && !is_hidden(c)) { c } else { '?' }
+    };
     text.chars().take(300).map(shown).collect()
 }
 
@@ -103,6 +120,7 @@ pub(super) fn divided(
             kept.push(Entry {
                 gives: Gives::Table(name.clone()),
                 weight: Some(chunk.iter().filter_map(|entry| entry.weight).sum()),
+                chance: None,
                 count: (1, 1),
                 when: None,
                 fields: Vec::new(),
@@ -147,6 +165,9 @@ pub(super) fn table(out: &mut String, table: &Table, mut label: impl FnMut(&str)
     if table.rolls != (1, 1) {
         let _ = writeln!(out, "  rolls = {}", range(table.rolls));
     }
+    if table.is_unique {
+        out.push_str("  unique = true\n");
+    }
     for one in &table.entries {
         entry(out, one, &label(&called(&one.gives)));
     }
@@ -156,10 +177,11 @@ pub(super) fn table(out: &mut String, table: &Table, mut label: impl FnMut(&str)
 /// An entry of a table, by its label there.
 pub(super) fn entry(out: &mut String, entry: &Entry, label: &str) {
     let mut lines = Vec::new();
-    match entry.weight {
-        Some(weight) => lines.push(format!("weight = {weight}")),
-        None => lines.push("guaranteed = true".to_owned()),
-    }
+    lines.push(match (entry.weight, entry.chance) {
+        (Some(weight), _) => format!("weight = {weight}"),
+        (None, Some(odds)) => format!("chance = {}", chance(odds)),
+        (None, None) => "guaranteed = true".to_owned(),
+    });
     match &entry.gives {
         Gives::Item(item) if item != label => lines.push(format!("item = {}", quoted(item))),
         Gives::Table(table) => lines.push(format!("table = {table}")),
@@ -196,6 +218,15 @@ pub(super) fn rule(out: &mut String, rule: &Rule, trigger: &str) {
         }
     }
     let _ = writeln!(out, "}}\n");
+}
+
+/// A chance as a decimal if it has a short one, and otherwise as a fraction.
+pub(super) fn chance(chance: Chance) -> String {
+    match chance.fraction() {
+        (_, 1) => "1".to_owned(),
+        (part, whole) if 10_000 % whole == 0 => decimal((part * (1_000_000 / whole)).into()),
+        (part, whole) => format!("{part} / {whole}"),
+    }
 }
 
 /// A count or a number of rolls.

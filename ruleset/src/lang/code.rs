@@ -130,7 +130,7 @@ codes! {
     TooManyRolls = 708, "too many rolls";
     ItemAndTable = 709, "entry with both an item and a table";
     RollsRange = 711, "rolls of a table out of bounds";
-    GuaranteedWeight = 712, "guaranteed entry with a weight";
+    GuaranteedWeight = 712, "entry with conflicting odds";
     RollsOfNothing = 713, "rolls of a table that draws nothing";
     PityGuaranteed = 714, "pity for a guaranteed entry";
     PityAfter = 715, "pity out of bounds";
@@ -168,7 +168,7 @@ codes! {
     PayloadSetting = 1106, "payload value that looks like a setting";
     EitherDay = 1107, "day of the month beside day of the week";
     ConstantClause = 1108, "clause that decides nothing";
-    FixedZone = 1109, "time zone without summer time";
+    FixedZone = 1109, "time zone abbreviation";
 
     UnknownInTest = 1201, "unknown name in a test";
     TestValueType = 1202, "test value of the wrong type";

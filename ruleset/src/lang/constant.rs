@@ -203,7 +203,8 @@ pub(super) fn enum_value(
     None
 }
 
-fn number(session: &Session<'_>, at: At) -> Option<Number> {
+/// A number literal, with an optional minus.
+pub(super) fn number(session: &Session<'_>, at: At) -> Option<Number> {
     match session.kind(at) {
         NodeKind::Number => literal::number(session.text(at)),
         NodeKind::Unary(UnaryOp::Negate) => {

@@ -115,6 +115,23 @@ pub(super) fn either(expression: &str) -> Option<(&str, &str)> {
     }
 }
 
+/// Advice for `SUN#1`, the first Sunday of the month in other crons, which no single expression means here.
+pub(super) fn nth_weekday(expression: &str) -> Option<String> {
+    let fields: Vec<&str> = expression.split_whitespace().collect();
+    let [minute, hour, "*", month, day] = fields[..] else { return None };
+    let (day, week) = day.split_once('#')?;
+    let week = number(week).filter(|week| (1..=5).contains(week) && !day.contains(','))?;
+    let (first, last) = (week * 7 - 6, (week * 7).min(31));
+    let dates = format!("{minute} {hour} {first}-{last} {month} *");
+    let weekday = format!("0 * * * {day}");
+    (check(&dates).is_ok() && check(&weekday).is_ok()).then(|| {
+        format!(
+            "`#` needs two timers: give this one \"{dates}\", add one with \"{weekday}\" and \
+             `duration = \"1h\"`, and require `active` of the second in the rule's `when`"
+        )
+    })
+}
+
 /// The words for a mistake in one element of a list, and what may be meant in the element's place.
 fn advise(field: &Field, name: &str, part: &str, mistake: &Mistake) -> (String, Option<String>) {
     let (is_weekday, is_plain) = (field.most == 7, !part.contains('/'));
@@ -174,7 +191,12 @@ fn no_value(field: &Field, name: &str, text: &str) -> (String, Option<String>) {
         return (format!("the {name} has an element that is empty"), None);
     }
     let upper = text.to_ascii_uppercase();
-    let meant = match names.iter().find(|word| upper.starts_with(**word)) {
+    // Only a longer spelling may be cut: `SUN#1` and `SUNL` are one Sunday a month, and `SAT&SUN` two days.
+    let is_spelling = |rest: &str| {
+        rest != "L" && rest.trim_end_matches(['.', ';']).chars().all(char::is_alphabetic)
+    };
+    let meant = match names.iter().find(|word| upper.strip_prefix(**word).is_some_and(is_spelling))
+    {
         Some(word) => Some((*word).to_owned()),
         None if most == 23 => twelve_hours(&upper),
         None => None,
@@ -297,6 +319,20 @@ mod tests {
                 let schedule = Schedule::Cron { expression: meant.clone(), zone: "UTC".into() };
                 assert!(Plan::new(&schedule).is_ok(), "{meant}");
             }
+        }
+    }
+
+    #[test]
+    fn no_fix_changes_the_days() {
+        for day in ["SUN#1", "sunday#2", "FRIL", "SAT&SUN", "MON..FRI"] {
+            assert_eq!(check(&format!("0 20 * * {day}")).unwrap_err().meant, None, "{day}");
+        }
+        for (day, dates) in [("SUN#1", "\"0 20 1-7 * *\""), ("SUN#5", "\"0 20 29-31 * *\"")] {
+            let help = nth_weekday(&format!("0 20 * * {day}")).unwrap();
+            assert!(help.contains(dates) && help.contains("\"0 * * * SUN\""), "{help}");
+        }
+        for expression in ["0 20 * * SUN#6", "0 20 * * SAT,SUN#1", "0 25 * * SUN#1"] {
+            assert_eq!(nth_weekday(expression), None, "{expression}");
         }
     }
 

@@ -200,7 +200,7 @@ pub(super) fn attribute(name: &str) -> Option<(&'static str, bool)> {
         "amount" | "quantity" => ("count", true),
         "period" | "interval" => ("every", false),
         "loot" | "loot_table" => ("table", true),
-        "chance" | "probability" | "odds" => ("weight", false),
+        "probability" | "odds" => ("chance", false),
         "schedule" => ("cron", false),
         "length" => ("duration", false),
         _ => return None,

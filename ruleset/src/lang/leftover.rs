@@ -12,9 +12,9 @@ const TEXT_BYTES_MAX: usize = 200;
 const SHOWN_BYTES_MAX: usize = 60;
 
 /// Attributes whose value is never a text of several words.
-const NO_TEXTS: [&str; 15] = [
-    "when", "weight", "count", "rolls", "on", "type", "range", "cron", "per", "window", "enabled",
-    "default", "duration", "every", "table",
+const NO_TEXTS: [&str; 16] = [
+    "when", "weight", "chance", "count", "rolls", "on", "type", "range", "cron", "per", "window",
+    "enabled", "default", "duration", "every", "table",
 ];
 
 /// What to do about a bracket that closes nothing: to remove it may change what is meant.

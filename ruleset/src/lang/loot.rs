@@ -11,14 +11,15 @@ use super::scope::{Entry, Scope, Table, Worst};
 use super::session::{At, Session};
 use super::shape::{self, Block, Schema};
 use super::tree::NodeKind;
-use super::{Code, Diagnostic, Span, is_id, pity};
+use super::{Code, Diagnostic, Span, is_id, loot_odds, pity};
 use crate::ir::On;
+use crate::loot::Draws;
 
 pub(super) const TABLE: Schema = Schema {
     kind: "loot_table",
     labels: 1,
     required: &[],
-    optional: &["rolls", "id", "on", "deprecated"],
+    optional: &["rolls", "unique", "id", "on", "deprecated"],
     open: false,
     blocks: &["entry", "pity"],
 };
@@ -27,7 +28,7 @@ pub(super) const ENTRY: Schema = Schema {
     kind: "entry",
     labels: 1,
     required: &[],
-    optional: &["weight", "item", "table", "count", "when", "guaranteed"],
+    optional: &["weight", "chance", "item", "table", "count", "when", "guaranteed"],
     open: false,
     blocks: &[],
 };
@@ -44,7 +45,7 @@ pub(super) fn tables(session: &mut Session<'_>, found: &[At], scope: &mut Scope)
             scope.tables.push(Table {
                 name,
                 entries: Vec::new(),
-                rolls: (1, 1),
+                draws: Draws::new((1, 1), false),
                 pities: Vec::new(),
                 id: None,
                 on: None,
@@ -59,7 +60,7 @@ pub(super) fn tables(session: &mut Session<'_>, found: &[At], scope: &mut Scope)
         // An index that no table has.
         let index = TABLE_COUNT_MAX + scope.nameless.tables;
         let entries = entries(session, index, &block, scope, &mut Vec::new());
-        rolls(session, &block, &entries);
+        draws(session, &block, &entries);
         pity::pities(session, index, &block, &entries);
         scope.nameless.entries.extend(entries.iter().filter_map(|entry| entry.when));
         scope.nameless.tables += 1;
@@ -70,12 +71,12 @@ pub(super) fn tables(session: &mut Session<'_>, found: &[At], scope: &mut Scope)
     for (index, block) in blocks.iter().enumerate() {
         let mut edges = Vec::new();
         let entries = entries(session, index, block, scope, &mut edges);
-        let rolls = rolls(session, block, &entries);
+        let draws = draws(session, block, &entries);
         let pities = pity::pities(session, index, block, &entries);
         let id = block.value("id").and_then(|at| own_id(session, at, scope, &mut ids));
         let on = block.value("on").and_then(|at| Some((trigger(session, at, scope)?, at)));
         if let Some(table) = scope.tables.get_mut(index) {
-            (table.entries, table.rolls, table.pities) = (entries, rolls, pities);
+            (table.entries, table.draws, table.pities) = (entries, draws, pities);
             (table.id, table.on) = (id, on);
         }
         references.push(edges);
@@ -172,6 +173,7 @@ fn entries(
             count: (1, 1),
             when: inner.value("when"),
             guaranteed: false,
+            chance: None,
             broken: false,
         };
         if let Some(at) = inner.value("guaranteed") {
@@ -187,7 +189,9 @@ fn entries(
             session.declares(*label, Symbol::Entry(table, entries.len()));
             entry.name = name;
         }
+        loot_odds::chance(session, &inner, &mut entry);
         match inner.value("weight") {
+            _ if entry.chance.is_some() => entry.weight = 0,
             Some(at) if entry.guaranteed => {
                 session.error(
                     Code::GuaranteedWeight,
@@ -209,7 +213,7 @@ fn entries(
                             "this `entry` has no `weight`",
                         )
                         .cause("an entry is drawn in proportion to its weight")
-                        .help("add `weight = 1`, or `guaranteed = true` to give it every time"),
+                        .help("add `weight = 1`, a `chance` of its own, or `guaranteed = true` to give it every time"),
                     );
                 }
                 entry.broken = true;
@@ -235,14 +239,11 @@ fn entries(
         gives(session, &inner, scope, &mut entry, edges);
         entries.push(entry);
     }
-    let draws = entries.iter().any(|entry| !entry.guaranteed);
-    let always = |entry: &Entry| entry.when.is_none() && entry.guaranteed != draws;
-    if !entries.iter().any(always) && !block.damaged {
-        let kind = if entries.iter().any(|entry| entry.guaranteed != draws) && draws {
-            "weighted entry"
-        } else {
-            "entry"
-        };
+    let draws = entries.iter().any(Entry::is_weighted);
+    let always = |entry: &Entry| entry.when.is_none() && entry.is_weighted() == draws;
+    let may_give_nothing = !draws && entries.iter().any(|entry| entry.chance.is_some());
+    if !may_give_nothing && !entries.iter().any(always) && !block.damaged {
+        let kind = if draws { "weighted entry" } else { "entry" };
         session.report(
             Diagnostic::error(
                 Code::NoUnconditionalEntry,
@@ -256,10 +257,16 @@ fn entries(
     entries
 }
 
+fn draws(session: &mut Session<'_>, block: &Block, entries: &[Entry]) -> Draws {
+    let rolls = rolls(session, block, entries);
+    let is_unique = loot_odds::unique(session, block, entries, rolls.map(|(_, many)| many));
+    Draws::new(rolls.unwrap_or((1, 1)), is_unique)
+}
+
 /// `rolls = N` or `rolls = [fewest, most]`.
-fn rolls(session: &mut Session<'_>, block: &Block, entries: &[Entry]) -> (u32, u32) {
-    let Some(at) = block.value("rolls") else { return (1, 1) };
-    let Some((low, high)) = ends(session, at, "rolls") else { return (1, 1) };
+fn rolls(session: &mut Session<'_>, block: &Block, entries: &[Entry]) -> Option<(u32, u32)> {
+    let Some(at) = block.value("rolls") else { return Some((1, 1)) };
+    let (low, high) = ends(session, at, "rolls")?;
     let bounded = |value: i64| u32::try_from(value).ok().filter(|n| *n <= TABLE_ROLLS_MAX);
     let (Some(few), Some(many)) = (bounded(low), bounded(high).filter(|many| *many > 0)) else {
         session.error(
@@ -271,7 +278,7 @@ fn rolls(session: &mut Session<'_>, block: &Block, entries: &[Entry]) -> (u32, u
             "so many entries are drawn for each roll that is asked for",
             "change the numbers, or ask for more rolls with `count` in the outcome",
         );
-        return (1, 1);
+        return None;
     };
     if few > many {
         session.error(
@@ -282,18 +289,19 @@ fn rolls(session: &mut Session<'_>, block: &Block, entries: &[Entry]) -> (u32, u
             format!("write `rolls = [{many}, {few}]`"),
         );
         session.fix(at, Some(format!("[{many}, {few}]")));
-        return (1, 1);
+        return None;
     }
-    if !entries.is_empty() && entries.iter().all(|entry| entry.guaranteed) {
+    if !entries.is_empty() && !entries.iter().any(Entry::is_weighted) {
         session.error(
             Code::RollsOfNothing,
             at,
-            "`rolls` where every entry is guaranteed",
-            "guaranteed entries are given once per request; the rolls would draw nothing",
+            "`rolls` where no entry has a weight",
+            "it counts draws by weight, and repeats neither guaranteed entries nor those with a `chance`",
             "remove `rolls`, or add an entry with a `weight`",
         );
+        return None;
     }
-    (few, many)
+    Some((few, many))
 }
 
 fn weight(session: &mut Session<'_>, at: At, conditional: bool) -> Option<u32> {
@@ -437,7 +445,7 @@ fn ends(session: &mut Session<'_>, at: At, name: &str) -> Option<(i64, i64)> {
 /// `N` or `[fewest, most]` of what an entry gives.
 fn count(session: &mut Session<'_>, at: At, most: u32) -> Option<(u32, u32)> {
     let (low, high) = ends(session, at, "count")?;
-    let bounded = |value: i64| u32::try_from(value).ok().filter(|n| (1..=most).contains(n));
+    let bounded = |value: i64| u32::try_from(value).ok().filter(|n| *n <= most);
     match (bounded(low), bounded(high)) {
         (Some(low), Some(high)) if low <= high => Some((low, high)),
         (Some(low), Some(high)) => {
@@ -455,9 +463,9 @@ fn count(session: &mut Session<'_>, at: At, most: u32) -> Option<(u32, u32)> {
             session.error(
                 Code::EntryCount,
                 at,
-                format!("a count from {low} to {high}, allowed are 1 to {most}"),
-                "an entry that is drawn gives something, the fewest first",
-                "change the count; an entry that gives nothing is an item such as \"nothing\"",
+                format!("a count from {low} to {high}, allowed are 0 to {most}"),
+                "it is the number of items, or of rolls on the other table",
+                "change the count; with `count = 0` the entry gives nothing",
             );
             None
         }
@@ -526,7 +534,7 @@ fn nesting(session: &mut Session<'_>, scope: &mut Scope, references: &[Vec<(usiz
                 continue;
             }
             state[table] = State::Done;
-            let (mut given, mut drawn) = (0_u64, 0_u64);
+            let (mut given, mut tried, mut drawn) = (0_u64, 0_u64, 0_u64);
             for entry in &scope.tables[table].entries {
                 let mut cost = 1_u64;
                 if let Some(inner) = entry.table.filter(|inner| state[*inner] == State::Done) {
@@ -536,10 +544,12 @@ fn nesting(session: &mut Session<'_>, scope: &mut Scope, references: &[Vec<(usiz
                 }
                 match entry.guaranteed {
                     true => given = given.saturating_add(cost),
+                    false if entry.chance.is_some() => tried = tried.saturating_add(cost),
                     false => drawn = drawn.max(cost),
                 }
             }
-            let roll = drawn.saturating_mul(scope.tables[table].rolls.1.into());
+            let (_, draws) = scope.tables[table].draws.range();
+            let roll = drawn.saturating_mul(draws.into()).saturating_add(tried);
             scope.tables[table].worst = Worst { request: given, roll };
             if depth[table] == TABLE_DEPTH_MAX + 1
                 && let Some((_, span)) = edges.first()

@@ -17,6 +17,7 @@ use crate::ir::{
     Audience, BinaryOp, EntryDef, Expr, FieldDef, FragmentDef, Loot, LootDef, MaskDef, On, OnFault,
     OutcomeDef, PayloadDef, Program, RuleDef, Slot, TableDef, TriggerDef, Type,
 };
+use crate::loot::Chance;
 use crate::rng;
 
 pub(super) const RULE: Schema = Schema {
@@ -130,7 +131,7 @@ pub(super) fn lower(session: &mut Session<'_>, scope: &mut Scope) -> Program {
             .map(|table| TableDef {
                 name: table.name.clone(),
                 entries: table.entries.iter().map(entry).collect(),
-                rolls: table.rolls,
+                rolls: table.draws.pack(),
                 pities: table.pities.clone(),
                 id: table.id.clone(),
             })
@@ -156,10 +157,10 @@ fn entry(entry: &Entry) -> EntryDef {
     EntryDef {
         name: entry.name.clone(),
         loot,
-        weight: entry.weight,
+        weight: entry.chance.map_or(entry.weight, Chance::pack),
         count: entry.count,
         conditional: entry.when.is_some(),
-        guaranteed: entry.guaranteed,
+        guaranteed: !entry.is_weighted(),
     }
 }
 

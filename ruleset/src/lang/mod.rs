@@ -49,6 +49,7 @@ pub mod limits;
 mod literal;
 mod lookup;
 mod loot;
+mod loot_odds;
 mod lower;
 mod misnomer;
 mod names;

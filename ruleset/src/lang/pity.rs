@@ -45,6 +45,20 @@ pub(super) fn pities(
         let label = inner.labels.first().copied();
         let entry = label.and_then(|label| entry(session, table, label, entries, &found));
         let after = inner.value("after").and_then(|at| after(session, at, least));
+        let own = entry.and_then(|(index, _)| entries.get(usize::from(index)));
+        if own.is_some_and(|own| own.chance.is_some())
+            && let Some((name, at)) =
+                PITY.optional.iter().find_map(|name| Some((name, inner.value(name)?)))
+        {
+            session.error(
+                Code::SoftPity,
+                at,
+                format!("`{name}` in the pity of an entry with a `chance`"),
+                "the entry has no weight, and drops independently of the others",
+                "keep only `after`, or give the entry a `weight` instead",
+            );
+            continue;
+        }
         let soft = match after {
             Some(after) => soft(session, &inner, after),
             None => None,
@@ -81,6 +95,7 @@ fn entry(
         );
         return None;
     }
+    check_count(session, label, entries.get(index)?);
     let index = u16::try_from(index).ok()?;
     if let Some((_, first)) = found.iter().find(|(known, _)| known.entry == index) {
         session.report(
@@ -96,6 +111,19 @@ fn entry(
         return None;
     }
     Some((index, span))
+}
+
+/// Reports an entry that could reset a pity and give nothing.
+fn check_count(session: &mut Session<'_>, at: At, entry: &Entry) {
+    if entry.count.0 == 0 {
+        session.error(
+            Code::EntryCount,
+            at,
+            format!("a pity names {}, whose count may be 0", entry.name),
+            "the player's misses would be reset without a drop",
+            "start the entry's `count` at 1",
+        );
+    }
 }
 
 /// `or_better = ["five_star"]`: the other entries that end the wait, bit by entry.
@@ -116,9 +144,12 @@ fn better(session: &mut Session<'_>, table: usize, at: At, entries: &[Entry], ow
     for at in written {
         let Some(name) = constant::text(session, at, "an entry") else { continue };
         let Some(index) = named(session, table, (at, &name), entries) else { continue };
-        let guaranteed = entries.get(index).is_some_and(|entry| entry.guaranteed);
-        if guaranteed || index == usize::from(own) {
-            let (message, cause) = match guaranteed {
+        let Some(entry) = entries.get(index) else { continue };
+        if !entry.is_weighted() || index == usize::from(own) {
+            let (message, cause) = match entry.guaranteed {
+                _ if entry.chance.is_some() => {
+                    ("has a `chance`", "it takes no part in the draws that this pity counts")
+                }
                 true => ("is guaranteed", "it is given with every request, so it ends no wait"),
                 false => ("is the entry of this pity", "its own fall ends the wait anyway"),
             };
@@ -126,6 +157,7 @@ fn better(session: &mut Session<'_>, table: usize, at: At, entries: &[Entry], ow
             session.error(Code::PityGuaranteed, at, format!("{name} {message}"), cause, help);
             continue;
         }
+        check_count(session, at, entry);
         found |= 1u64.checked_shl(index as u32).unwrap_or(0);
     }
     found

@@ -9,6 +9,7 @@ use super::content_params::ContentParam;
 use super::names::Names;
 use super::session::At;
 use crate::ir::{CounterDef, EnumDef, On, ParamDef, PityDef, Slot, TimerDef, Type};
+use crate::loot::{Chance, Draws};
 
 /// A trigger with its fields.
 pub(super) struct Trigger {
@@ -37,15 +38,23 @@ pub(super) struct Entry {
     pub(super) count: (u32, u32),
     pub(super) when: Option<At>,
     pub(super) guaranteed: bool,
+    /// Set if it drops independently; its weight is 0 then.
+    pub(super) chance: Option<Chance>,
     /// Something about it is wrong and reported.
     pub(super) broken: bool,
+}
+
+impl Entry {
+    pub(super) fn is_weighted(&self) -> bool {
+        !self.guaranteed && self.chance.is_none()
+    }
 }
 
 /// A loot table.
 pub(super) struct Table {
     pub(super) name: String,
     pub(super) entries: Vec<Entry>,
-    pub(super) rolls: (u32, u32),
+    pub(super) draws: Draws,
     pub(super) pities: Vec<PityDef>,
     /// What the game calls it.
     pub(super) id: Option<String>,
@@ -54,7 +63,7 @@ pub(super) struct Table {
     pub(super) worst: Worst,
 }
 
-/// Entries given by rolls of a table in the worst case, nested tables included.
+/// Entries given or tried by rolls of a table in the worst case, nested tables included.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Worst {
     /// By a request, however many rolls it asks for: the guaranteed entries.

@@ -136,7 +136,9 @@ fn read_schedule(session: &mut Session<'_>, block: &Block) -> Option<(Schedule, 
                         Some(meant) => format!("write \"{meant}\""),
                         // An example that is copied would move what is right in it.
                         None if expression.split_whitespace().count() == 5 => {
-                            "correct this one and leave the others as they are".to_owned()
+                            cron::nth_weekday(&expression).unwrap_or_else(|| {
+                                "correct this one and leave the others as they are".to_owned()
+                            })
                         }
                         None => {
                             "write for example \"0 20 * * FRI\" for Fridays at 20:00".to_owned()

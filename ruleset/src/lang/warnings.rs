@@ -69,20 +69,27 @@ fn days(session: &mut Session<'_>, at: At) {
     );
 }
 
-/// An abbreviation that is a zone of its own, without the summer time of the places it is used for.
+/// An abbreviation that is a zone of its own. Its name does not show whether it has daylight saving time.
 fn zone(session: &mut Session<'_>, at: At) {
     let Some(value) = uses::attribute(session, at, "zone") else { return };
-    let (short, hours, meant, fixed) = match session.string(value).as_str() {
-        "EST" => ("EST", 5, "America/New_York", "America/Panama"),
-        "MST" => ("MST", 7, "America/Denver", "America/Phoenix"),
+    let short = session.string(value);
+    let (offset, changing, fixed) = match short.as_str() {
+        "EST" => ("5 hours behind UTC all year", "America/New_York", "America/Panama"),
+        "MST" => ("7 hours behind UTC all year", "America/Denver", "America/Phoenix"),
+        "HST" => ("10 hours behind UTC all year", "America/Adak", "Pacific/Honolulu"),
+        "GMT" => ("UTC all year", "Europe/London", "UTC"),
+        "WET" => ("UTC in winter and UTC+1 in summer", "Europe/Lisbon", "UTC"),
+        "CET" | "MET" => ("UTC+1 in winter and UTC+2 in summer", "Europe/Paris", "Africa/Algiers"),
+        "EET" => ("UTC+2 in winter and UTC+3 in summer", "Europe/Athens", "Africa/Tripoli"),
         _ => return,
     };
     let span = session.span(value);
-    let message = format!("`{short}` is {hours} hours behind UTC all year");
     session.report(
-        Diagnostic::warning(Code::FixedZone, span, message)
-            .cause("it is a zone without summer time; clocks there go forward in March")
-            .help(format!("write \"{meant}\"; where there is no summer time \"{fixed}\" says so")),
+        Diagnostic::warning(Code::FixedZone, span, format!("`{short}` is {offset}"))
+            .cause("places with and without daylight saving time use this abbreviation")
+            .help(format!(
+                "write \"{changing}\" for daylight saving time, or \"{fixed}\" for none"
+            )),
     );
 }
 
@@ -202,6 +209,10 @@ struct Entry {
 }
 
 fn table(session: &mut Session<'_>, at: At) {
+    // Without replacement, a small weight may be drawn often, and two equal entries differ from their sum.
+    if uses::attribute(session, at, "unique").is_some_and(|at| session.kind(at) == NodeKind::True) {
+        return;
+    }
     let labels = |word: &str| -> Vec<(At, At)> {
         let blocks = session.children(at).into_iter().filter(|child| {
             session.kind(*child) == NodeKind::Block
@@ -213,6 +224,7 @@ fn table(session: &mut Session<'_>, at: At) {
         labels("pity").into_iter().map(|(_, label)| session.string(label)).collect();
     let entries: Vec<Entry> = labels("entry")
         .into_iter()
+        .filter(|(block, _)| uses::attribute(session, *block, "chance").is_none())
         .map(|(block, label)| entry(session, block, label, &owed))
         .collect();
     let draws = draws(session, at);

@@ -36,7 +36,7 @@ pub(super) fn changes(old: &Contents, new: &Contents) -> Vec<Change> {
 
 /// Sum of the weights when every condition holds.
 fn total(table: &TableDef) -> u64 {
-    table.entries.iter().map(|entry| u64::from(entry.weight)).sum()
+    table.entries.iter().map(|entry| u64::from(entry.draw_weight())).sum()
 }
 
 /// A share with four significant digits, in integers: `3.5 %`, `0.0512 %`.
@@ -62,13 +62,13 @@ fn lines(
     detail: impl Fn(String, String) -> Detail,
 ) -> Vec<Detail> {
     let total = total(table);
-    let label = |entry: &EntryDef| label(entry, odds::plain(table));
+    let label = |entry: &EntryDef| label(table, entry, odds::plain(table));
     let mut details = Vec::new();
     if let Some(id) = &table.id {
         details.push(detail("id".to_owned(), id.clone()));
     }
     if table.rolls != (1, 1) {
-        details.push(detail("draws".to_owned(), range(table.rolls)));
+        details.push(detail("draws".to_owned(), draws(table)));
     }
     for entry in &table.entries {
         details.push(detail(label(entry), whole(contents, table, entry, total)));
@@ -77,13 +77,26 @@ fn lines(
 }
 
 /// The name of an entry, and what its share is a share of where that needs to be said.
-fn label(entry: &EntryDef, plain: bool) -> String {
-    if plain || entry.guaranteed { entry.name.clone() } else { format!("{} per draw", entry.name) }
+fn label(table: &TableDef, entry: &EntryDef, plain: bool) -> String {
+    let whole = if table.draws().is_unique() { "on the first draw" } else { "per draw" };
+    if plain || entry.guaranteed { entry.name.clone() } else { format!("{} {whole}", entry.name) }
 }
 
-/// The odds of one draw by weight, or that an entry is given without one.
+/// The odds of one draw by weight, the entry's own chance, or that it is guaranteed.
 fn share(entry: &EntryDef, total: u64) -> String {
-    if entry.guaranteed { "guaranteed".to_owned() } else { percent(entry.weight, total) }
+    match entry.chance() {
+        Some(chance) => {
+            let (numerator, denominator) = chance.fraction();
+            format!("{} (chance {chance})", percent(numerator, denominator.into()))
+        }
+        None if entry.guaranteed => "guaranteed".to_owned(),
+        None => percent(entry.weight, total),
+    }
+}
+
+fn draws(table: &TableDef) -> String {
+    let count = range(table.draws().range());
+    if table.draws().is_unique() { format!("{count} without replacement") } else { count }
 }
 
 fn pity_of<'t>(table: &'t TableDef, entry: &EntryDef) -> Option<&'t PityDef> {
@@ -184,13 +197,13 @@ fn entries(old: &Contents, was: &TableDef, new: &Contents, is: &TableDef) -> Vec
         details.push(Detail::changed("id", id(was), id(is)));
     }
     if was.rolls != is.rolls {
-        details.push(Detail::changed("draws", range(was.rolls), range(is.rolls)));
+        details.push(Detail::changed("draws", draws(was), draws(is)));
     }
     let plain = odds::plain(was) && odds::plain(is);
     // In the order in which the new table lists them; what is gone comes last.
     for entry in &is.entries {
         let Some(known) = was.entries.iter().find(|known| known.name == entry.name) else {
-            details.push(Detail::added(label(entry, plain), whole(new, is, entry, after)));
+            details.push(Detail::added(label(is, entry, plain), whole(new, is, entry, after)));
             continue;
         };
         let mut compare = |what: String, a: String, b: String| {
@@ -199,8 +212,9 @@ fn entries(old: &Contents, was: &TableDef, new: &Contents, is: &TableDef) -> Vec
             }
         };
         let same_share = known.guaranteed == entry.guaranteed
-            && u128::from(known.weight) * u128::from(after)
-                == u128::from(entry.weight) * u128::from(before);
+            && known.chance() == entry.chance()
+            && u128::from(known.draw_weight()) * u128::from(after)
+                == u128::from(entry.draw_weight()) * u128::from(before);
         if !same_share {
             let (a, b) = (share(known, before), share(entry, after));
             // Too small a change to show in the odds is still one.
@@ -209,7 +223,7 @@ fn entries(old: &Contents, was: &TableDef, new: &Contents, is: &TableDef) -> Vec
                 if close { format!("{text} ({weight} of {total})") } else { text }
             };
             let (a, b) = (with(a, known.weight, before), with(b, entry.weight, after));
-            compare(label(entry, plain || known.guaranteed), a, b);
+            compare(label(is, entry, plain || known.guaranteed), a, b);
         }
         compare(format!("{} gives", entry.name), gives(old, known), gives(new, entry));
         compare(format!("{} count", entry.name), count(known), count(entry));
@@ -244,7 +258,7 @@ fn entries(old: &Contents, was: &TableDef, new: &Contents, is: &TableDef) -> Vec
     }
     for entry in &was.entries {
         if !is.entries.iter().any(|known| known.name == entry.name) {
-            details.push(Detail::removed(label(entry, plain), whole(old, was, entry, before)));
+            details.push(Detail::removed(label(was, entry, plain), whole(old, was, entry, before)));
         }
     }
     let order = |list: &TableDef, other: &TableDef| -> Vec<String> {

@@ -20,12 +20,15 @@ pub(super) const STEPS_MAX: u64 = 10_000_000;
 /// Rows of one table that are told.
 const ROWS_MAX: usize = 512;
 
-/// Whether one roll of a table is one draw by weight that gives an item, and nothing else.
+/// Whether each entry's share of the weights, or its chance, is the probability that a roll gives its item.
 pub(super) fn plain(table: &TableDef) -> bool {
     let item = |loot: &Loot| matches!(loot, Loot::Item(_));
     table.rolls == (1, 1)
         && table.pities.is_empty()
-        && table.entries.iter().all(|entry| !entry.guaranteed && item(&entry.loot))
+        && table.entries.iter().all(|entry| {
+            let is_random = !entry.guaranteed || entry.chance().is_some();
+            is_random && item(&entry.loot) && !matches!(entry.count, (0, 1..))
+        })
 }
 
 /// One version with what its odds may still cost.

@@ -8,6 +8,10 @@ use super::odds::{STEPS_MAX, Side, plain};
 use super::{Kind, Plan, paired};
 use crate::contents::Contents;
 use crate::ir::{EntryDef, TableDef};
+use crate::loot::Chance;
+
+/// A smaller relative difference is a rounding error.
+const TOLERANCE: f64 = 1e-12;
 
 /// An entry that both versions have, with different odds.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -32,7 +36,7 @@ impl OddsChange {
 }
 
 /// The changes of odds in a `plan` of these versions, the largest first. As in the plan, every condition counts
-/// as true. A table that is too complex for exact odds is compared without its pities and inner tables.
+/// as true. A table that is too complex for exact odds is compared without pities, `unique` and inner tables.
 #[must_use]
 pub fn odds_changes(old: &Contents, new: &Contents, plan: &Plan) -> Vec<OddsChange> {
     let changes = plan.changes.iter().filter(|change| change.kind == Kind::LootTable);
@@ -41,15 +45,21 @@ pub fn odds_changes(old: &Contents, new: &Contents, plan: &Plan) -> Vec<OddsChan
     let mut found = Vec::new();
     for (table, was, is) in paired(&old.tables, &new.tables, |table| &table.name) {
         let Some((was, is)) = was.zip(is).filter(|_| changed.contains(&*table)) else { continue };
-        let mut exact = |side: &Side<'_>, table| {
+        let mut exact = |side: &Side<'_>, table: &TableDef| {
             let rows = side.declared(table, &mut steps).ok()?.into_iter();
-            Some(rows.map(|(entry, odds)| (entry, odds.items)).collect::<BTreeMap<_, _>>())
+            let empty = table.entries.iter().filter(|entry| entry.count.1 == 0);
+            let empty = empty.map(|entry| (entry.name.clone(), 0.0));
+            Some(
+                rows.map(|(entry, odds)| (entry, odds.items))
+                    .chain(empty)
+                    .collect::<BTreeMap<_, _>>(),
+            )
         };
         let is_simple = plain(was) && plain(is);
         let exact = (!is_simple).then(|| exact(&before, was).zip(exact(&after, is))).flatten();
         let (was, is) = exact.unwrap_or_else(|| (by_weight(was), by_weight(is)));
         found.extend(was.into_iter().filter_map(|(entry, old)| {
-            let new = *is.get(&entry).filter(|new| **new != old)?;
+            let new = *is.get(&entry).filter(|new| (**new - old).abs() > old * TOLERANCE)?;
             Some(OddsChange { table: table.clone(), entry, old, new })
         }));
     }
@@ -59,10 +69,10 @@ pub fn odds_changes(old: &Contents, new: &Contents, plan: &Plan) -> Vec<OddsChan
 
 fn by_weight(table: &TableDef) -> BTreeMap<String, f64> {
     let mean = |(few, many): (u32, u32)| f64::midpoint(few.into(), many.into());
-    let total: f64 = table.entries.iter().map(|entry| f64::from(entry.weight)).sum();
+    let total: f64 = table.entries.iter().map(|entry| f64::from(entry.draw_weight())).sum();
     let draws = |entry: &EntryDef| match entry.guaranteed {
-        true => 1.0,
-        false => mean(table.rolls) * f64::from(entry.weight) / total.max(1.0),
+        true => entry.chance().map_or(1.0, Chance::probability),
+        false => mean(table.draws().range()) * f64::from(entry.weight) / total.max(1.0),
     };
     table
         .entries

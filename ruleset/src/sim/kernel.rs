@@ -2,8 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use super::odds::{Odds, STATES_MAX, each};
+use super::odds::{Odds, Open, STATES_MAX, each, zero};
 use crate::loot::{Gives, LootError, Pity, Tables};
+
+/// The most combinations of misses in a set of distributions. With more, the odds are left out.
+const HELD_STATES_MAX: usize = 64 * STATES_MAX;
 
 /// How likely each combination of misses is, in the order of the chain's pities. With a row that
 /// must be missed, what is left of 1.
@@ -15,6 +18,8 @@ pub(super) struct Chain {
     pities: Vec<(u16, Pity)>,
     /// Tables from which one of them can be reached.
     stateful: Vec<u16>,
+    /// Whether one of those draws without replacement.
+    has_unique: bool,
 }
 
 /// What a walk through one roll keeps an eye on.
@@ -40,7 +45,7 @@ impl From<LootError> for Stopped {
 
 impl Chain {
     pub(super) fn new<T: Tables + ?Sized>(odds: &Odds<'_, T>) -> Result<Chain, LootError> {
-        let mut chain = Chain { pities: Vec::new(), stateful: Vec::new() };
+        let mut chain = Chain { pities: Vec::new(), stateful: Vec::new(), has_unique: false };
         chain.reach(odds, odds.plan.table, 0, &mut Vec::new())?;
         Ok(chain)
     }
@@ -59,21 +64,24 @@ impl Chain {
         }
         seen.push(table);
         let open = odds.open(table, &head)?;
+        let tried = open.tried.iter().map(|(index, _)| *index);
+        let random = tried.chain(open.drawn.iter().map(|(index, _)| *index));
         let mut stateful = false;
         for slot in head.pity_first..head.pity_first + head.pity_count {
             let Some(pity) = odds.tables.pity(slot) else { continue };
-            if open.drawn.iter().any(|(index, _)| *index == usize::from(pity.entry)) {
+            if random.clone().any(|index| index == usize::from(pity.entry)) {
                 self.pities.push((table, pity));
                 stateful = true;
             }
         }
-        for index in open.sure.into_iter().chain(open.drawn.into_iter().map(|(index, _)| index)) {
+        for index in open.sure.iter().copied().chain(random) {
             if let Some(Gives::Table(inner)) = odds.tables.entry(table, index).map(|e| e.gives) {
                 stateful |= self.reach(odds, inner, depth + 1, seen)?;
             }
         }
         if stateful {
             self.stateful.push(table);
+            self.has_unique |= open.draws.is_unique();
         }
         Ok(stateful)
     }
@@ -94,6 +102,7 @@ impl Chain {
         let mut state = Distribution::from([(vec![0; self.pities.len()], 1.0)]);
         let mut occupied = Distribution::new();
         let mut walk = Walk { row: None, given: (0.0, 0.0) };
+        let (mut transitions, mut held) = (BTreeMap::new(), 0);
         for roll in 0..if whole > 0 { each } else { rest } {
             // The last player has the first `rest` rolls alone.
             let players = whole + u64::from(roll < rest);
@@ -101,7 +110,20 @@ impl Chain {
             for (misses, share) in &state {
                 *occupied.entry(misses.clone()).or_default() += weight * share;
             }
-            state = self.request(odds, &mut walk, state, plan.table, 1, 0)?;
+            if !self.has_unique {
+                state = self.request(odds, &mut walk, state, plan.table, 1, 0)?;
+                continue;
+            }
+            // A roll without replacement is too costly to follow twice from the same misses.
+            for (misses, share) in std::mem::take(&mut state) {
+                if !transitions.contains_key(&misses) {
+                    let start = Distribution::from([(misses.clone(), 1.0)]);
+                    let next = self.request(odds, &mut walk, start, plan.table, 1, 0)?;
+                    hold(&mut held, next.len())?;
+                    transitions.insert(misses.clone(), next);
+                }
+                merge(odds, &mut state, &transitions[&misses], share)?;
+            }
         }
         Ok(occupied)
     }
@@ -142,26 +164,91 @@ impl Chain {
         for index in &open.sure {
             state = self.give(odds, walk, state, table, *index, depth)?;
         }
-        if open.drawn.is_empty() {
-            return Ok(state);
-        }
         for _ in 0..k {
-            let mut after = Distribution::new();
-            let (few, many) = head.rolls;
-            // After each draw that may be the last one, an equal share of those left ends here.
-            for drawn in 0..=many {
+            for entry in &open.tried {
+                state = self.trial(odds, walk, state, table, *entry, depth)?;
+            }
+            if !open.drawn.is_empty() {
+                state = self.draws(odds, walk, state, table, &open, depth)?;
+            }
+        }
+        Ok(state)
+    }
+
+    /// One trial of an independent entry.
+    fn trial<T: Tables + ?Sized>(
+        &self,
+        odds: &mut Odds<'_, T>,
+        walk: &mut Walk,
+        state: Distribution,
+        table: u16,
+        (index, chance): (usize, f64),
+        depth: u32,
+    ) -> Result<Distribution, Stopped> {
+        odds.spend(state.len())?;
+        let is_own = |(of, pity): &(u16, Pity)| *of == table && usize::from(pity.entry) == index;
+        let slot = self.pities.iter().position(is_own);
+        let (mut hit, mut after) = (Distribution::new(), Distribution::new());
+        for (mut missed, share) in state {
+            let is_due = slot.is_some_and(|slot| missed[slot] >= self.pities[slot].1.after);
+            let chance = if is_due { 1.0 } else { chance };
+            let mut reset = missed.clone();
+            if let Some(slot) = slot {
+                reset[slot] = 0;
+                missed[slot] += 1;
+            }
+            *hit.entry(reset).or_default() += share * chance;
+            if chance < 1.0 {
+                after.insert(missed, share * (1.0 - chance));
+            }
+        }
+        let given = self.give(odds, walk, hit, table, index, depth)?;
+        merge(odds, &mut after, &given, 1.0)?;
+        Ok(after)
+    }
+
+    /// The weighted draws of one roll.
+    fn draws<T: Tables + ?Sized>(
+        &self,
+        odds: &mut Odds<'_, T>,
+        walk: &mut Walk,
+        state: Distribution,
+        table: u16,
+        open: &Open,
+        depth: u32,
+    ) -> Result<Distribution, Stopped> {
+        let (few, many) = open.draws.range();
+        let mut after = Distribution::new();
+        // By the entries that cannot be drawn again, bit by entry.
+        let mut states = BTreeMap::from([(0_u64, state)]);
+        for drawn in 0..=many {
+            let mut held = 0;
+            let removes = open.draws.is_unique() && drawn + 1 < many;
+            for (taken, mut state) in std::mem::take(&mut states) {
+                let left = open.drawn.iter().filter(|(index, _)| taken >> index & 1 == 0);
+                let left: Vec<(usize, u32)> = left.copied().collect();
+                if drawn == many || left.is_empty() {
+                    merge(odds, &mut after, &state, 1.0)?;
+                    continue;
+                }
+                // After each draw that may be the last one, an equal share of those left ends here.
                 if drawn >= few {
                     let ends = 1.0 / f64::from(many - drawn + 1);
                     merge(odds, &mut after, &state, ends)?;
                     state.values_mut().for_each(|share| *share *= 1.0 - ends);
                 }
-                if drawn < many {
-                    state = self.draw(odds, walk, state, table, &open.drawn, depth)?;
+                let by_entry = left.iter().zip(self.draw(odds, state, table, &left)?);
+                for ((index, _), state) in by_entry.filter(|(_, state)| !state.is_empty()) {
+                    let given = self.give(odds, walk, state, table, *index, depth)?;
+                    let next =
+                        states.entry(if removes { taken | 1 << index } else { 0 }).or_default();
+                    let before = next.len();
+                    merge(odds, next, &given, 1.0)?;
+                    hold(&mut held, next.len() - before)?;
                 }
             }
-            state = after;
         }
-        Ok(state)
+        Ok(after)
     }
 
     /// A request for rolls of a table without pities, as many as the range draws: it changes no
@@ -188,7 +275,7 @@ impl Chain {
             }
             Some((row, false)) => {
                 let mass: f64 = state.values().sum();
-                let (drops, items) = odds.given(table, row, depth)?.of(super::odds::mean(rolls));
+                let (drops, items) = odds.given(table, row, depth)?.of(rolls);
                 walk.given.0 += mass * drops;
                 walk.given.1 += mass * items;
             }
@@ -196,21 +283,21 @@ impl Chain {
         Ok(state)
     }
 
-    /// One draw, by pity or by weight.
+    /// One draw among the `open` entries, by pity or by weight: for each, the misses after it was drawn.
     fn draw<T: Tables + ?Sized>(
         &self,
         odds: &mut Odds<'_, T>,
-        walk: &mut Walk,
         state: Distribution,
         table: u16,
         open: &[(usize, u32)],
-        depth: u32,
-    ) -> Result<Distribution, Stopped> {
-        // Per entry: the misses after it was drawn.
+    ) -> Result<Vec<Distribution>, Stopped> {
+        let mask = open.iter().fold(0_u64, |mask, (index, _)| mask | 1 << index);
+        let counts = |of: u16, pity: &Pity| of == table && mask >> pity.entry & 1 == 1;
         let mut by_entry: Vec<Distribution> = vec![Distribution::new(); open.len()];
         for (misses, share) in state {
             odds.spend(open.len())?;
-            let own = || self.pities.iter().zip(&misses).filter(|((of, _), _)| *of == table);
+            let own =
+                || self.pities.iter().zip(&misses).filter(|((of, pity), _)| counts(*of, pity));
             let due = own().find(|((_, pity), missed)| **missed >= pity.after);
             let due = due.map(|((_, pity), _)| *pity);
             let weight = |(index, weight): &(usize, u32)| {
@@ -237,21 +324,14 @@ impl Chain {
                 }
                 let mut next = misses.clone();
                 for ((of, pity), missed) in self.pities.iter().zip(&mut next) {
-                    if *of == table {
+                    if counts(*of, pity) {
                         *missed = if pity.ends_with(entry.0) { 0 } else { *missed + 1 };
                     }
                 }
                 *after.entry(next).or_default() += share * chance;
             }
         }
-        let mut after = Distribution::new();
-        for ((index, _), drawn) in open.iter().zip(by_entry) {
-            if !drawn.is_empty() {
-                let given = self.give(odds, walk, drawn, table, *index, depth)?;
-                merge(odds, &mut after, &given, 1.0)?;
-            }
-        }
-        Ok(after)
+        Ok(by_entry)
     }
 
     fn give<T: Tables + ?Sized>(
@@ -270,10 +350,12 @@ impl Chain {
                     && row == (table, index as u16)
                 {
                     let mass: f64 = state.values().sum();
-                    walk.given.0 += mass;
+                    let nothing = zero(entry.count);
+                    walk.given.0 += mass * (1.0 - nothing);
                     walk.given.1 += mass * super::odds::mean(entry.count);
                     if leaves {
-                        state.clear();
+                        state.values_mut().for_each(|share| *share *= nothing);
+                        state.retain(|_, share| *share > 0.0);
                     }
                 }
                 Ok(state)
@@ -298,6 +380,12 @@ impl Chain {
             }
         }
     }
+}
+
+/// Counts combinations against [`HELD_STATES_MAX`].
+fn hold(held: &mut usize, more: usize) -> Result<(), Stopped> {
+    *held += more;
+    if *held > HELD_STATES_MAX { Err(Stopped::TooMany) } else { Ok(()) }
 }
 
 /// Adds `share` of one distribution to another. Each combination is a step.

@@ -17,6 +17,7 @@ pub mod plot;
 mod tally;
 #[cfg(test)]
 mod tests;
+mod urn;
 mod wide;
 
 pub use tally::{Row, Tally, Worth};
@@ -105,7 +106,11 @@ impl Plan {
                 if self.mask(table) >> index & 1 == 0 {
                     continue;
                 }
-                match tables.entry(table, index).map(|entry| entry.gives) {
+                match tables
+                    .entry(table, index)
+                    .filter(|entry| entry.count.1 > 0)
+                    .map(|entry| entry.gives)
+                {
                     Some(Gives::Item(_)) => rows.push((table, index as u16)),
                     Some(Gives::Table(inner)) if !seen.contains(&inner) => {
                         seen.push(inner);

@@ -1,16 +1,17 @@
 //! What a table declares: computed from its weights, not measured.
 //!
-//! Without pity all draws are independent, and one pass over the nested tables gives the chance
+//! Without pity all rolls are independent, and one pass over the nested tables gives the chance
 //! that a roll misses an entry and how often it gives it. With pity a draw depends on what the
 //! player missed before, so a player's rolls are followed as a Markov chain over the counts of
 //! misses, from none at all (`kernel`). Shares of weights are taken as exact; the roller scales 32
-//! bits, which is off by at most 2⁻³² of the sum of the weights.
+//! bits, which is off by at most 2⁻³² of the sum of the weights. `urn` handles draws without replacement.
 
 use std::collections::BTreeMap;
 
 use super::kernel::{Chain, Stopped};
+use super::urn::{self, Ball};
 use super::{Plan, SimError};
-use crate::loot::{DEPTH_MAX, Gives, Head, LootError, Tables};
+use crate::loot::{Chance, DEPTH_MAX, Draws, Gives, Head, LootError, Tables};
 
 /// Combinations of misses that are followed. More, and what is declared is left out.
 pub const STATES_MAX: usize = 4_096;
@@ -85,8 +86,10 @@ pub(super) struct Given {
 }
 
 impl Given {
-    pub(super) fn of(self, rolls: f64) -> (f64, f64) {
-        (self.once.0 + self.each.0 * rolls, self.once.1 + self.each.1 * rolls)
+    /// The mean over a range of rolls. A request for none gives no guaranteed entry either.
+    pub(super) fn of(self, rolls: (u32, u32)) -> (f64, f64) {
+        let (any, rolls) = (1.0 - zero(rolls), mean(rolls));
+        (self.once.0 * any + self.each.0 * rolls, self.once.1 * any + self.each.1 * rolls)
     }
 }
 
@@ -107,6 +110,11 @@ pub(super) fn each(range: (u32, u32)) -> impl Iterator<Item = (u32, f64)> {
     (range.0..=range.1).map(move |n| (n, 1.0 / count))
 }
 
+/// The probability of 0 in a range.
+pub(super) fn zero(range: (u32, u32)) -> f64 {
+    if range.0 == 0 { 1.0 / (f64::from(range.1) + 1.0) } else { 0.0 }
+}
+
 pub(super) fn mean(range: (u32, u32)) -> f64 {
     (f64::from(range.0) + f64::from(range.1)) / 2.0
 }
@@ -125,16 +133,19 @@ impl<T: Tables + ?Sized> Odds<'_, T> {
         self.tables.head(table).ok_or(LootError::NoTable { table })
     }
 
-    /// Eligible entries of a table: the guaranteed ones, and the others with their weights.
+    /// Eligible entries of a table.
     pub(super) fn open(&self, table: u16, head: &Head) -> Result<Open, LootError> {
         let mask = self.plan.mask(table);
-        let (mut sure, mut drawn) = (Vec::new(), Vec::new());
+        let (mut sure, mut tried, mut drawn) = (Vec::new(), Vec::new(), Vec::new());
         let mut weighted = 0;
         for index in 0..head.entry_count.min(64) {
             let guaranteed = head.guaranteed >> index & 1 == 1;
             weighted += usize::from(!guaranteed);
             match (mask >> index & 1 == 1, guaranteed) {
-                (true, true) => sure.push(index),
+                (true, true) => match Chance::unpack(self.tables.weight(table, index)) {
+                    Some(chance) => tried.push((index, chance.probability())),
+                    None => sure.push(index),
+                },
                 (true, false) => drawn.push((index, self.tables.weight(table, index))),
                 _ => {}
             }
@@ -142,7 +153,21 @@ impl<T: Tables + ?Sized> Odds<'_, T> {
         if weighted > 0 && drawn.iter().all(|(_, weight)| *weight == 0) {
             return Err(LootError::NothingEligible { table, mask });
         }
-        Ok(Open { sure, drawn })
+        Ok(Open { sure, tried, drawn, draws: Draws::unpack(head.rolls) })
+    }
+
+    /// [`urn::expectation`] for one roll, from [`Ball::gain`] and [`Ball::later`] of each weighted entry.
+    fn without_replacement(
+        &mut self,
+        open: &Open,
+        values: impl Iterator<Item = (f64, f64)>,
+    ) -> Result<f64, Stopped> {
+        let balls =
+            open.shares().zip(values).map(|(share, (gain, later))| Ball { share, gain, later });
+        let balls: Vec<Ball> = balls.filter(|ball| ball.share > 0.0).collect();
+        let range = open.draws.range();
+        self.spend(urn::steps(&balls, range.1))?;
+        Ok(urn::expectation(&balls, range))
     }
 
     /// The chance that a request for `k` rolls does not give the row.
@@ -166,15 +191,23 @@ impl<T: Tables + ?Sized> Odds<'_, T> {
                 for index in &open.sure {
                     once *= self.missed_by(table, *index, row, depth)?;
                 }
-                let sum: f64 = open.drawn.iter().map(|(_, weight)| f64::from(*weight)).sum();
-                let mut draw = 0.0;
-                for (index, weight) in &open.drawn {
-                    draw += f64::from(*weight) / sum * self.missed_by(table, *index, row, depth)?;
-                }
-                let roll = match open.drawn.is_empty() {
-                    true => 1.0,
-                    false => each(head.rolls).map(|(n, share)| share * power(draw, n)).sum(),
+                let missed =
+                    open.drawn.iter().map(|(index, _)| self.missed_by(table, *index, row, depth));
+                let missed: Vec<f64> = missed.collect::<Result<_, _>>()?;
+                let mut roll = if open.drawn.is_empty() {
+                    1.0
+                } else if open.draws.is_unique() {
+                    // Only the first draw that gives the row counts.
+                    let first = missed.iter().map(|missed| (1.0 - missed, *missed));
+                    1.0 - self.without_replacement(&open, first)?.clamp(0.0, 1.0)
+                } else {
+                    let draw =
+                        open.shares().zip(missed).map(|(share, missed)| share * missed).sum();
+                    each(open.draws.range()).map(|(n, share)| share * power(draw, n)).sum()
                 };
+                for (index, chance) in &open.tried {
+                    roll *= 1.0 - chance * (1.0 - self.missed_by(table, *index, row, depth)?);
+                }
                 self.missed.insert(table, (once, roll));
                 (once, roll)
             }
@@ -192,7 +225,8 @@ impl<T: Tables + ?Sized> Odds<'_, T> {
     ) -> Result<f64, Stopped> {
         let Some(entry) = self.tables.entry(table, index) else { return Ok(1.0) };
         match entry.gives {
-            Gives::Item(_) => Ok(f64::from(u8::from(row != (table, index as u16)))),
+            Gives::Item(_) if row == (table, index as u16) => Ok(zero(entry.count)),
+            Gives::Item(_) => Ok(1.0),
             Gives::Table(inner) => {
                 let count = entry.count;
                 let mut missed = 0.0;
@@ -222,11 +256,22 @@ impl<T: Tables + ?Sized> Odds<'_, T> {
             let (drops, items) = self.given_by(table, *index, row, depth)?;
             given.once = (given.once.0 + drops, given.once.1 + items);
         }
-        let sum: f64 = open.drawn.iter().map(|(_, weight)| f64::from(*weight)).sum();
-        for (index, weight) in &open.drawn {
-            let share = f64::from(*weight) / sum * mean(head.rolls);
+        let gains = open.drawn.iter().map(|(index, _)| self.given_by(table, *index, row, depth));
+        let gains: Vec<(f64, f64)> = gains.collect::<Result<_, _>>()?;
+        if open.draws.is_unique() {
+            given.each.0 =
+                self.without_replacement(&open, gains.iter().map(|gain| (gain.0, 1.0)))?;
+            given.each.1 =
+                self.without_replacement(&open, gains.iter().map(|gain| (gain.1, 1.0)))?;
+        } else {
+            for (share, (drops, items)) in open.shares().zip(gains) {
+                let share = share * mean(open.draws.range());
+                given.each = (given.each.0 + share * drops, given.each.1 + share * items);
+            }
+        }
+        for (index, chance) in &open.tried {
             let (drops, items) = self.given_by(table, *index, row, depth)?;
-            given.each = (given.each.0 + share * drops, given.each.1 + share * items);
+            given.each = (given.each.0 + chance * drops, given.each.1 + chance * items);
         }
         self.given.insert(table, given);
         Ok(given)
@@ -241,10 +286,11 @@ impl<T: Tables + ?Sized> Odds<'_, T> {
     ) -> Result<(f64, f64), Stopped> {
         let Some(entry) = self.tables.entry(table, index) else { return Ok((0.0, 0.0)) };
         match entry.gives {
-            Gives::Item(_) if row == (table, index as u16) => Ok((1.0, mean(entry.count))),
+            Gives::Item(_) if row == (table, index as u16) => {
+                Ok((1.0 - zero(entry.count), mean(entry.count)))
+            }
             Gives::Item(_) => Ok((0.0, 0.0)),
-            // A request for no roll at all gives nothing; counts begin at 1.
-            Gives::Table(inner) => Ok(self.given(inner, row, depth + 1)?.of(mean(entry.count))),
+            Gives::Table(inner) => Ok(self.given(inner, row, depth + 1)?.of(entry.count)),
         }
     }
 }
@@ -252,7 +298,19 @@ impl<T: Tables + ?Sized> Odds<'_, T> {
 /// What can be given by one request.
 pub(super) struct Open {
     pub(super) sure: Vec<usize>,
+    /// Independent entries, with their chances.
+    pub(super) tried: Vec<(usize, f64)>,
+    /// Weighted entries, with their weights.
     pub(super) drawn: Vec<(usize, u32)>,
+    pub(super) draws: Draws,
+}
+
+impl Open {
+    /// Each weighted entry's share of the sum of the weights.
+    fn shares(&self) -> impl Iterator<Item = f64> {
+        let sum: f64 = self.drawn.iter().map(|(_, weight)| f64::from(*weight)).sum();
+        self.drawn.iter().map(move |(_, weight)| f64::from(*weight) / sum)
+    }
 }
 
 fn power(base: f64, exponent: u32) -> f64 {

@@ -4,6 +4,7 @@ use super::interval::{Z_999, wilson};
 use super::odds::{Declared, declared};
 use super::*;
 use crate::ir::{EntryDef, Loot, PityDef, TableDef};
+use crate::loot::{Chance, Draws};
 
 fn entry(name: &str, loot: Loot, weight: u32, count: (u32, u32)) -> EntryDef {
     EntryDef { name: name.into(), loot, weight, count, conditional: false, guaranteed: weight == 0 }
@@ -298,4 +299,81 @@ fn rows_have_a_limit() {
     assert_eq!(plan.rows(tables(1).as_slice()).unwrap().len(), ROWS_MAX);
     let over = plan.rows(tables(2).as_slice());
     assert_eq!(over, Err(SimError::TooManyRows { actual: ROWS_MAX + 1 }));
+}
+
+fn with_chance(numerator: u64, denominator: u64, entry: EntryDef) -> EntryDef {
+    EntryDef {
+        weight: Chance::new(numerator, denominator).unwrap().pack(),
+        guaranteed: true,
+        ..entry
+    }
+}
+
+/// Chances, draws without replacement and counts from 0, with three paths to one inner table.
+fn satchel() -> Vec<TableDef> {
+    let entries = vec![
+        with_chance(1, 128, item("card", 0)),
+        with_chance(2, 3, entry("pouch", Loot::Table(1), 0, (0, 2))),
+        item("ring", 1),
+        entry("arrow", Loot::Item("arrow".into()), 9, (0, 3)),
+        entry("empty", Loot::Item("empty".into()), 5, (0, 0)),
+        entry("box", Loot::Table(1), 4, (0, 1)),
+        entry("crate", Loot::Table(1), 2, (1, 2)),
+    ];
+    let inner = vec![item("string", 0), with_chance(1, 5, item("gem", 0))];
+    vec![
+        TableDef { rolls: Draws::new((1, 4), true).pack(), ..table("satchel", entries) },
+        table("inner", inner),
+    ]
+}
+
+#[track_caller]
+fn assert_close(actual: &[Declared], expected: &[[f64; 3]]) {
+    assert_eq!(actual.len(), expected.len());
+    for (actual, expected) in actual.iter().zip(expected) {
+        let mut pairs = [actual.share, actual.drops, actual.items].into_iter().zip(expected);
+        assert!(pairs.all(|(a, b)| (a - b).abs() < 1e-13), "{actual:?}, expected {expected:?}");
+    }
+}
+
+#[test]
+fn chances_unique_draws_and_zero_counts_equal_their_fractions() {
+    let mut tables = satchel();
+    tables[0].rolls = Draws::new((2, 2), true).pack();
+    tables[0].entries.truncate(5);
+    let ring = (1.0 + 9.0 / 6.0 + 5.0 / 10.0) / 15.0;
+    let arrow = 9.0 * (1.0 + 1.0 / 14.0 + 5.0 / 10.0) / 15.0;
+    let expected = [
+        [1.0 / 128.0; 3],
+        [ring; 3],
+        [arrow * 0.75, arrow * 0.75, arrow * 1.5],
+        [4.0 / 9.0; 3],
+        [2.0 / 9.0 * (0.2 + 0.36), 2.0 / 15.0, 2.0 / 15.0],
+    ];
+    assert_close(&odds_of(&tables, &plan(0, 1, 1)), &expected);
+}
+
+#[test]
+fn the_markov_chain_equals_the_closed_form_until_a_pity_is_due() {
+    // The second mask leaves fewer weighted entries than draws.
+    for mask in [u64::MAX, 0b010_0111] {
+        let (mut tables, plan) = (satchel(), Plan { masks: vec![mask], ..plan(0, 3, 3) });
+        let closed: Vec<_> =
+            odds_of(&tables, &plan).iter().map(|row| [row.share, row.drops, row.items]).collect();
+        tables[0].pities = vec![PityDef { entry: 2, after: 99, ..PityDef::default() }];
+        tables[1].pities = vec![PityDef { entry: 1, after: 99, ..PityDef::default() }];
+        assert_close(&odds_of(&tables, &plan), &closed);
+    }
+}
+
+#[test]
+fn rolls_with_chances_and_unique_draws_match_the_declared_odds() {
+    let mut tables = satchel();
+    assert_eq!(outside(&tables, 100_000, 50, 1), [0_u64; 0]);
+    tables[0].pities = vec![
+        PityDef { entry: 0, after: 6, ..PityDef::default() },
+        PityDef { entry: 2, after: 4, soft_from: 2, soft_step: 3, or_better: 1 << 6 },
+    ];
+    tables[1].pities = vec![PityDef { entry: 1, after: 2, ..PityDef::default() }];
+    assert_eq!(outside(&tables, 100_000, 50, 1), [0_u64; 0]);
 }

@@ -78,6 +78,8 @@ fn each_is_reported_where_it_is() {
         ("timer \"t\" {\n  cron = \"0 19 24 12 *\"\n  zone = \"UTC\"\n}\nrule \"r\" {\n  on = timer.t\n  broadcast \"b\" {}\n}", &[]),
         ("timer \"t\" {\n  cron = \"0 19 24 12 *\"\n  zone = \"EST\"\n}\nrule \"r\" {\n  on = timer.t\n  broadcast \"b\" {}\n}",
          &["C1109 3:10 `EST` is 5 hours behind UTC all year"]),
+        ("timer \"t\" {\n  cron = \"0 19 24 12 *\"\n  zone = \"CET\"\n}\nrule \"r\" {\n  on = timer.t\n  broadcast \"b\" {}\n}",
+         &["C1109 3:10 `CET` is UTC+1 in winter and UTC+2 in summer"]),
     ] {
         assert_eq!(found(text), expected, "{text}");
         assert!(run(text).program.is_some());

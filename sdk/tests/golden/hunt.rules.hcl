@@ -144,6 +144,30 @@ loot_table "cellar" {
     when   = trigger.party >= 3
   }
 }
+loot_table "satchel" {
+  rolls  = [2, 3]
+  unique = true
+  entry "card"  { chance = 1 / 128 }
+  entry "apple" { chance = 1 / 3 }
+  entry "change" {
+    chance = 5 / 7
+    table  = gold
+    count  = [0, 2]
+    when   = trigger.level >= 20
+  }
+  entry "arrow" {
+    weight = 9
+    count  = [0, 3]
+  }
+  entry "empty" {
+    weight = 5
+    count  = 0
+  }
+  entry "rope" { weight = 4 }
+  entry "ring" { weight = 1 }
+  pity "card" { after = 5 }
+  pity "ring" { after = 4 }
+}
 rule "crypt_drop" {
   on   = boss_kill
   when = condition.veteran && chance(0.2 * param.drop_bonus)
@@ -180,6 +204,10 @@ rule "claim" {
     where  = trigger.zone
   }
   emit "more" { table = gold }
+  emit "satchel" {
+    table = satchel
+    count = 2
+  }
 }
 rule "dragon_night" {
   on = timer.night_hunt

@@ -98,8 +98,9 @@ fn folder() -> PathBuf {
 fn current() -> String {
     let (upload, envelope, manifest) = (UPLOAD_FORMAT, ENVELOPE_FORMAT, MANIFEST_FORMAT);
     let (segments, params, beside) = (meta::FORMAT, meta::PARAMS_FORMAT, meta::BESIDE_FORMAT);
+    let loot = meta::EXTENDED_LOOT_FORMAT;
     format!(
-        "upload{upload}-envelope{envelope}-manifest{manifest}-segments{segments}-params{params}-beside{beside}-abi{ABI}-dialect{DIALECT}"
+        "upload{upload}-envelope{envelope}-manifest{manifest}-segments{segments}-params{params}-beside{beside}-loot{loot}-abi{ABI}-dialect{DIALECT}"
     )
 }
 

@@ -199,6 +199,12 @@ fn a_later_image_format_leaves_older_games_on_their_version() {
     activate(state.path(), 3, &program(1));
     until_told(&mut reader);
     assert_eq!((reader.pin().generation, reader.pin().digest), (3, first.digest));
+
+    later.tables[0].entries[0].count = (0, 1);
+    let newest = activate(state.path(), 4, &later);
+    let path = record_path(state.path(), CHANNEL);
+    std::fs::rename(&path, path.with_extension("live5")).unwrap();
+    assert_eq!(Reader::open(state.path(), CHANNEL).unwrap().pin().digest, newest.digest);
 }
 
 #[test]

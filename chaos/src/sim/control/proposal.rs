@@ -73,7 +73,7 @@ impl Cluster {
             return;
         };
         let is_scoped = authority::is_scoped(&*process.verifier.list(), &signed);
-        let proposal = Proposal { signed, expected, is_scoped, has_content: false };
+        let proposal = Proposal { signed, expected, is_scoped, needs_0_5: None };
         let (agent, step) = (process.id(), Step::Prepare(proposal));
         self.schedule(InFlight { agent, writer, action, decided, directive, step });
     }

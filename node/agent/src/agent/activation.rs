@@ -371,7 +371,7 @@ impl Activator {
     }
 
     /// What no removal may take: what the versions kept here consist of (the live one and those
-    /// before it, and the one that games with an older SDK read), as far as the replica does not keep
+    /// before it, and those that games with an older SDK read), as far as the replica does not keep
     /// it. When the last directives of a channel all failed here, none of them names what is live any
     /// more.
     pub(super) fn kept_content(&self, core: &Agent, verifier: &Verifier) -> BTreeSet<Digest> {
@@ -379,7 +379,7 @@ impl Activator {
         let channels = core.channels();
         let kept = channels.iter().flat_map(|one| one.kept.iter().chain(&one.candidate));
         let dir = self.store.dir();
-        let older = self.channels.iter().filter_map(|channel| read_by_older_games(channel, dir));
+        let older = self.channels.iter().flat_map(|channel| read_by_older_games(channel, dir));
         for digest in kept.map(|record| record.digest).chain(older) {
             if core.replica().bundle(&digest).is_some() {
                 continue;

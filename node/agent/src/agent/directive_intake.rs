@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use cairn_bundle::content::chunk;
+use cairn_bundle::manifest::FragmentKind;
+use cairn_bundle::meta::EXTENDED_LOOT_FORMAT;
 use cairn_control::admission::{Known, Proposal, Refusal};
 use cairn_control::authority;
 use cairn_coordinator::{Coordinator, CoordinatorError};
@@ -47,10 +49,11 @@ impl AgentHandle {
         let Directive { channel, generation, reason, target, .. } = directive;
 
         let is_scoped = authority::is_scoped(verifier, &signed);
-        let mut proposal = Proposal { is_scoped, signed, expected, has_content: false };
+        let mut proposal = Proposal { is_scoped, signed, expected, needs_0_5: None };
         let known = self.known_with_content(&channel, &proposal).await?;
-        proposal.has_content =
-            !known.without_content.is_empty() && self.has_content(target.digest).await;
+        if !known.without_content.is_empty() {
+            proposal.needs_0_5 = self.needs_0_5(target.digest).await;
+        }
         let conflict =
             |actual| ProposeError::Conflict { channel: channel.clone(), expected, actual };
         let admit = |stored| {
@@ -108,18 +111,26 @@ impl AgentHandle {
         }
     }
 
-    /// Whether a version is known to have content. If its envelope cannot be read, older agents reject the
+    /// See [`Proposal::needs_0_5`]. If its files cannot be read, older agents reject the
     /// version themselves; a fault of this disk must not block a rollback.
-    async fn has_content(&self, digest: Digest) -> bool {
+    async fn needs_0_5(&self, digest: Digest) -> Option<&'static str> {
         let (store, verifier) = (self.store().clone(), self.shared.verifier.clone());
         let read = tokio::task::spawn_blocking(move || {
             let envelope = store.envelope(&digest).map_err(|error| with_sources(&error))?;
             let manifest = verifier.open_envelope(&digest, &envelope.ok_or("it is not stored")?)?;
-            Ok(chunk::has_content(&manifest))
+            if chunk::has_content(&manifest) {
+                return Ok(Some("a version with files, data tables, or text and list parameters"));
+            }
+            let loot = manifest.fragments.iter().find(|entry| entry.kind == FragmentKind::Loot);
+            let Some(loot) = loot else { return Ok(None) };
+            let loot = store.fragment(&loot.digest).map_err(|error| with_sources(&error))?;
+            let format = loot.ok_or("its loot tables are not stored")?.first().copied();
+            Ok((format == Some(EXTENDED_LOOT_FORMAT))
+                .then_some("a loot table with `chance`, `unique` or a count from 0"))
         });
         read.await.unwrap_or_else(|error| Err(error.to_string())).unwrap_or_else(|reason| {
             tracing::warn!(%digest, reason, "cannot tell whether older agents support a version");
-            false
+            None
         })
     }
 

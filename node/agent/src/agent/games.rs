@@ -18,7 +18,7 @@ use std::time::SystemTime;
 use cairn_runtime::live::LiveTable;
 use cairn_sdk::agent::{BEAT, Beat, beat_path};
 use cairn_sdk::kills::kills_path;
-use cairn_sdk::live::{LiveRecord, generation_path, image_path, later_record_path, record_path};
+use cairn_sdk::live::{LiveRecord, generation_path, image_path, record_paths};
 use cairn_store::StoreError;
 use cairn_types::text::with_sources;
 
@@ -140,8 +140,8 @@ impl Games {
         }
         let kills = read(&kills_path(&self.state, channel))?;
         let mut is_changed = mirror(&kills_path(open, channel), kills.as_deref())?;
-        for (path, record) in RECORD_PATHS.iter().zip(&new.0) {
-            is_changed |= mirror(&path(open, channel), record.as_deref())?;
+        for (path, record) in record_paths(open, channel).zip(&new.0) {
+            is_changed |= mirror(&path, record.as_deref())?;
         }
         Ok(is_changed && new.generation() <= old.generation())
     }
@@ -173,15 +173,12 @@ impl Copies {
     }
 }
 
-const RECORD_PATHS: [fn(&Path, &str) -> PathBuf; 2] = [record_path, later_record_path];
-
-/// The content of a channel's files at [`RECORD_PATHS`].
-struct Records([Option<Vec<u8>>; 2]);
+/// The content of a channel's files at [`record_paths`].
+struct Records(Vec<Option<Vec<u8>>>);
 
 impl Records {
     fn read(dir: &Path, channel: &str) -> Result<Records, StoreError> {
-        let [first, later] = RECORD_PATHS.map(|path| read(&path(dir, channel)));
-        Ok(Records([first?, later?]))
+        record_paths(dir, channel).map(|path| read(&path)).collect::<Result<_, _>>().map(Records)
     }
 
     /// The records that decode. A power cut may have left a torn one.

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use cairn_core::{ActivationRecord, Recovered};
-use cairn_sdk::live::{LiveRecord, later_record_path, record_path};
+use cairn_sdk::live::{LiveRecord, record_paths};
 use cairn_store::node_key::{self, IdentityError};
 use cairn_store::{StateDir, Store};
 use cairn_trust::identity::{Identity, Verifier, blobs_of};
@@ -75,8 +75,8 @@ fn last_live(dir: &StateDir, channel: &str) -> Option<ActivationRecord> {
         (live.channel == channel).then_some(live)
     };
     // Games that cannot read the later one have the last version that they can.
-    let paths = [record_path(dir.root(), channel), later_record_path(dir.root(), channel)];
-    let newest = paths.into_iter().filter_map(read).max_by_key(|live| live.generation)?;
+    let paths = record_paths(dir.root(), channel);
+    let newest = paths.filter_map(read).max_by_key(|live| live.generation)?;
     let LiveRecord { generation, digest, version, .. } = newest;
     Some(ActivationRecord { generation, digest, version })
 }

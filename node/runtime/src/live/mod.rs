@@ -28,11 +28,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
 use arc_swap::ArcSwapOption;
-use cairn_bundle::image::IMAGE_FORMAT;
+use cairn_bundle::image::{IMAGE_FORMAT, IMAGE_FORMAT_NEWEST};
 use cairn_bundle::meta::FragmentMeta;
 use cairn_core::ActivationRecord;
 use cairn_merkle::Digest;
-use cairn_sdk::live::{LiveRecord, later_record_path, record_path};
+use cairn_sdk::live::{LiveRecord, format_record_path};
 use cairn_sdk::{Kills, Scope};
 use cairn_store::{StateDir, StoreError};
 use prometheus_client::metrics::histogram::Histogram;
@@ -296,22 +296,26 @@ fn write_files(
         image: format!("{}.img", record.digest),
     };
     // Games that cannot read this image keep the record of the last one that they can.
-    let path = if format == IMAGE_FORMAT { record_path } else { later_record_path };
-    write_changed(&path(dir.root(), channel), &live.encode(), dir)?;
+    write_changed(&format_record_path(dir.root(), channel, format), &live.encode(), dir)?;
     write_word(channel, record.generation, switched, dir)
 }
 
 /// What games on this machine read that are linked with an older SDK: the live version, or the last one
 /// before it whose image they can read.
-pub fn read_by_older_games(channel: &str, dir: &StateDir) -> Option<Digest> {
-    let bytes = std::fs::read(record_path(dir.root(), channel)).ok()?;
-    LiveRecord::decode(&bytes).ok().map(|record| record.digest)
+pub fn read_by_older_games(channel: &str, dir: &StateDir) -> Vec<Digest> {
+    let mut records: Vec<LiveRecord> = Vec::new();
+    for format in IMAGE_FORMAT..IMAGE_FORMAT_NEWEST {
+        let bytes = std::fs::read(format_record_path(dir.root(), channel, format));
+        let record = bytes.ok().and_then(|bytes| LiveRecord::decode(&bytes).ok());
+        // An SDK also reads the formats before its own, and takes the highest generation.
+        let highest = records.last().map(|record| record.generation);
+        records.extend(record.filter(|record| Some(record.generation) >= highest));
+    }
+    records.iter().map(|record| record.digest).collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use cairn_bundle::image::IMAGE_FORMAT_NEWEST;
-
     use super::*;
 
     const RULES: &str = r#"
@@ -375,16 +379,20 @@ rule "cheer" {
             let bytes = std::fs::read(path).ok()?;
             LiveRecord::decode(&bytes).ok().map(|record| record.generation)
         };
-        let formats = [(1, IMAGE_FORMAT), (2, IMAGE_FORMAT_NEWEST), (3, IMAGE_FORMAT)];
-        for ((generation, format), seen) in
-            formats.into_iter().zip([(Some(1), None), (Some(1), Some(2)), (Some(3), Some(2))])
-        {
-            let (digest, version) = (Digest::of(&format.to_le_bytes()), "1.0.0".to_owned());
+        let digest_of = |generation: &u64| Digest::of(&generation.to_le_bytes());
+        for (generation, format, seen, kept) in [
+            (1, 3, [Some(1), None, None], &[1][..]),
+            (2, 4, [Some(1), Some(2), None], &[1, 2]),
+            (3, 5, [Some(1), Some(2), Some(3)], &[1, 2]),
+            (4, 3, [Some(4), Some(2), Some(3)], &[4]),
+        ] {
+            let (digest, version) = (digest_of(&generation), "1.0.0".to_owned());
             let record = ActivationRecord { generation, digest, version };
             write_files(channel, &record, format, &Switched::default(), &dir).unwrap();
-            let (old, later) =
-                (record_path(dir.root(), channel), later_record_path(dir.root(), channel));
-            assert_eq!((read(old), read(later)), seen, "generation {generation}");
+            let path = |ending| dir.root().join(format!("live/hunt_prod.{ending}"));
+            assert_eq!(["live", "live4", "live5"].map(path).map(read), seen);
+            let kept: Vec<Digest> = kept.iter().map(digest_of).collect();
+            assert_eq!(read_by_older_games(channel, &dir), kept, "generation {generation}");
         }
     }
 }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Instant;
 
 use cairn_bundle::ir::On;
-use cairn_bundle::loot::{Drop, Gives};
+use cairn_bundle::loot::{Draws, Drop, Gives, Tables as _};
 use cairn_bundle::value::is_id;
 use cairn_sdk::meter::Meter;
 use cairn_sdk::report::{Batch, Count, Report, TEXT_CHARS_MAX};
@@ -180,14 +180,26 @@ impl Live {
         }
     }
 
-    /// The weights of the items that a table only draws by weight. An item with a condition has no fixed odds.
+    /// The weights of the items that a table only draws by weight or, if it draws none, their chances in
+    /// billionths. Drops are not proportional to these with a condition, a count from 0 or `unique`.
     fn weights(&self, table: &str) -> Option<Tally> {
+        let image = self.image();
+        let table = image.table_named(table)?.index;
+        if Draws::unpack(image.head(table)?.rolls).is_unique() {
+            return None;
+        }
+        let has_draws = image.entries(table).any(|one| !one.guaranteed);
         let (mut weights, mut excluded) = (Tally::new(), Vec::new());
-        for one in self.image().entries(self.image().table_named(table)?.index) {
-            match one.entry.gives {
-                Gives::Item(item) if one.guaranteed || one.conditional => excluded.push(item),
-                Gives::Item(item) => add(&mut weights, item, one.entry.weight.into()),
-                Gives::Table(_) => {}
+        for one in image.entries(table) {
+            let Gives::Item(item) = one.entry.gives else { continue };
+            let weight = match one.chance() {
+                _ if one.conditional || one.entry.count.0 == 0 => None,
+                Some(chance) => (!has_draws).then(|| (chance.probability() * 1e9).round() as u64),
+                None => (!one.guaranteed).then_some(one.entry.weight.into()),
+            };
+            match weight {
+                Some(weight) => add(&mut weights, item, weight),
+                None => excluded.push(item),
             }
         }
         weights.retain(|item, _| !excluded.contains(&item.as_str()));

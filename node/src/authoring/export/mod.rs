@@ -82,9 +82,12 @@ struct Line<'a> {
     /// The table that it rolls on instead.
     #[serde(skip_serializing_if = "Option::is_none")]
     rolls_on: Option<&'a str>,
-    /// Absent for a guaranteed one.
+    /// Absent for a guaranteed one, and for one with a chance.
     #[serde(skip_serializing_if = "Option::is_none")]
     weight: Option<u32>,
+    /// A fraction such as `1/128`, for an entry that drops independently.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    chance: Option<String>,
     min: u32,
     max: u32,
 }
@@ -188,11 +191,17 @@ fn line<'a>(contents: &'a Contents, table: &'a TableDef, entry: &'a EntryDef) ->
     };
     let (min, max) = entry.count;
     let weight = (!entry.guaranteed).then_some(entry.weight);
-    Line { table: &table.name, entry: &entry.name, item, rolls_on, weight, min, max }
+    let chance = entry.chance().map(|chance| chance.to_string());
+    Line { table: &table.name, entry: &entry.name, item, rolls_on, weight, chance, min, max }
 }
 
 fn row(line: &Line<'_>) -> Vec<String> {
-    let weight = line.weight.map_or_else(|| "guaranteed".to_owned(), |weight| weight.to_string());
+    let weight = match (line.weight, &line.chance) {
+        (Some(weight), _) => weight.to_string(),
+        // A spreadsheet would turn a bare `1/12` into a date.
+        (None, Some(chance)) => format!("chance {chance}"),
+        (None, None) => "guaranteed".to_owned(),
+    };
     let (item, rolls_on) = (line.item.unwrap_or(""), line.rolls_on.unwrap_or(""));
     let texts = [line.table, line.entry, item, rolls_on].map(str::to_owned);
     texts.into_iter().chain([weight, line.min.to_string(), line.max.to_string()]).collect()

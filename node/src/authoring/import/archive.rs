@@ -10,7 +10,7 @@ use cairn_types::failure::Failure;
 use zip::ZipArchive;
 use zip::result::ZipError;
 
-use super::folder::{self, Found};
+use super::folder::{self, Found, Game};
 
 /// Most files of an archive.
 const ENTRY_COUNT_MAX: usize = 200_000;
@@ -21,12 +21,12 @@ pub(super) fn is_archive(path: &Path) -> bool {
     matches!(end.as_str(), "zip" | "jar")
 }
 
-/// The loot tables of an archive: those below a folder `data`, or every `*.json` where there is none. They are
+/// The loot tables of an archive: those in the game's folder, or every `*.json` where there is none. They are
 /// unpacked one after the other, and never written.
 ///
 /// # Errors
 /// Exit code 2 when it cannot be opened, 3 when it is damaged or too large.
-pub(super) fn read(path: &Path) -> Result<Vec<Found>, Failure> {
+pub(super) fn read(path: &Path, game: Game) -> Result<Vec<Found>, Failure> {
     let file = File::open(path).map_err(|error| folder::unreadable(path, &error))?;
     let broken = |error: ZipError| {
         Failure::new(Exit::Findings, format!("{}: {error}", path.display()))
@@ -42,11 +42,9 @@ pub(super) fn read(path: &Path) -> Result<Vec<Found>, Failure> {
     }
     let mut names: Vec<(usize, String)> = (0..archive.len())
         .filter_map(|index| Some((index, archive.name_for_index(index)?.ok()?.into_owned())))
-        .filter(|(_, name)| name.ends_with(".json") && !folder::elsewhere(Path::new(name)))
+        .filter(|(_, name)| game.may_hold_loot(Path::new(name)))
         .collect();
-    if names.iter().any(|(_, name)| folder::is_packed(Path::new(name))) {
-        names.retain(|(_, name)| folder::is_packed(Path::new(name)));
-    }
+    game.narrow(&mut names, |(_, name)| Path::new(name));
     let (mut found, mut total) = (Vec::new(), 0);
     for (index, name) in names {
         let shown = path.join(&name);
@@ -64,8 +62,8 @@ pub(super) fn read(path: &Path) -> Result<Vec<Found>, Failure> {
                 .hint("unpack it and import folder by folder, each to a rule set of its own"));
         }
         found.push(Found {
-            text: folder::decode(&shown, bytes)?,
-            id: folder::id(Path::new(&name), Path::new(&name)),
+            text: folder::decode(&shown, bytes, DOCUMENT_BYTES_MAX)?,
+            id: game.id(Path::new(&name), Path::new(&name)),
             depth: folder::depth(Path::new(&name)),
             path: shown,
             top: path.to_owned(),

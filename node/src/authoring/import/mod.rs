@@ -9,13 +9,14 @@ pub(super) mod write;
 use std::path::{Path, PathBuf};
 
 use cairn_ruleset::import::{self, Fate, ImportError, Imported, Input, Item, Report, Target};
-use cairn_ruleset::lang::Source;
+use cairn_ruleset::lang::{SUFFIX, Source};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::text::plural;
 use serde::Serialize;
 
 use crate::output::{self, Format};
+use folder::Game;
 
 const EXAMPLES: &str = "Examples:
   # dry run: report what can be imported
@@ -24,6 +25,8 @@ const EXAMPLES: &str = "Examples:
   cairn import minecraft pack.zip --out rules/
   # exit with 3 if anything is left out
   cairn import minecraft crypt.json --out rules/ --strict
+  # import the drop lists of a Hytale asset pack
+  cairn import hytale Server/Drops --out rules/
   # generate a draft mapping to review
   cairn import values game.yaml --suggest > map.yaml
   # import values with that mapping
@@ -44,6 +47,12 @@ const MINECRAFT_EXAMPLES: &str = "Examples:
   cairn import minecraft data/ --out rules/ --strict
   # list every item with its location, as JSON
   cairn import minecraft data/ --all -o json";
+
+const HYTALE_EXAMPLES: &str = "Examples:
+  # dry run: report what can be imported
+  cairn import hytale Server/Drops
+  # import the drop lists of an asset pack or a mod
+  cairn import hytale Assets.zip --out rules/";
 
 const VALUES_EXAMPLES: &str = "Examples:
   # generate a draft mapping to review
@@ -69,7 +78,10 @@ enum From {
     /// Import Minecraft JSON loot tables: pools, rolls, weights, counts and conditions
     #[command(before_help = MINECRAFT_EXAMPLES)]
     Minecraft(MinecraftArgs),
-    /// Import parameters, weights and conditions from YAML, JSON, TOML, .properties or .ini with a mapping
+    /// Import Hytale drop lists: nested containers, weights, chances and quantities
+    #[command(before_help = HYTALE_EXAMPLES)]
+    Hytale(HytaleArgs),
+    /// Import drop lists, parameters, data tables and conditions from YAML, JSON, TOML, XML or INI with a mapping
     #[command(before_help = VALUES_EXAMPLES)]
     Values(ValuesArgs),
     /// Import loot tables from a spreadsheet; existing tables are updated in place
@@ -79,10 +91,10 @@ enum From {
 
 #[derive(Debug, clap::Args)]
 struct ValuesArgs {
-    /// Input file: .json, .toml, .properties, .ini or .cfg; anything else is read as YAML
+    /// Input file: YAML, JSON, TOML, XML, INI or .properties, recognized by its content
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// File that maps input paths to parameters, weights and conditions
+    /// File that maps input paths to loot tables, parameters, data tables and conditions
     #[arg(long, value_name = "FILE", required_unless_present = "suggest")]
     mapping: Option<PathBuf>,
     /// Print a draft mapping instead of importing; its types and ranges are guesses
@@ -95,6 +107,15 @@ struct ValuesArgs {
 #[derive(Debug, clap::Args)]
 struct MinecraftArgs {
     /// Loot table files, directories or archives (.zip, .jar); table IDs come from the path below `data`
+    #[arg(required = true, value_name = "PATH")]
+    paths: Vec<PathBuf>,
+    #[command(flatten)]
+    into: Into,
+}
+
+#[derive(Debug, clap::Args)]
+struct HytaleArgs {
+    /// Drop list files, directories or archives (.zip, .jar); a list's ID is its file name
     #[arg(required = true, value_name = "PATH")]
     paths: Vec<PathBuf>,
     #[command(flatten)]
@@ -154,20 +175,15 @@ struct Suggested<'a> {
     mapping: &'a str,
 }
 
-/// Imports; exit code 3 with `--strict` when something was left out.
+/// Imports; exit code 3 if nothing could be imported, or with `--strict` when something was left out.
 ///
 /// # Errors
 /// Exit code 3 for documents that cannot be read, 2 for paths that hold none, 7 for files that
 /// exist already. Nothing is written then.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     match &args.from {
-        From::Minecraft(args) => {
-            let inputs = folder::read(&args.paths)?;
-            let (target, found) = args.into.target()?;
-            let imported =
-                import::loot_tables(&inputs, &target, &found).map_err(|error| failed(&error))?;
-            finish(&imported, &args.into, format)
-        }
+        From::Minecraft(args) => pack(Game::Minecraft, &args.paths, &args.into, format),
+        From::Hytale(args) => pack(Game::Hytale, &args.paths, &args.into, format),
         From::Values(args) => {
             let input = single(&args.file)?;
             let Some(mapping) = &args.mapping else {
@@ -182,23 +198,47 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             let (target, found) = args.into.target()?;
             let imported = import::values(&input, &single(mapping)?, &target, &found)
                 .map_err(|error| failed(&error))?;
-            finish(&imported, &args.into, format)
+            finish(&imported, &found, &args.into, format)
         }
         From::Table(args) => table::run(args, format),
     }
 }
 
-fn single(path: &Path) -> Result<Input, Failure> {
-    let shown = path.display().to_string();
-    Ok(Input { path: shown.clone(), id: shown, text: folder::text(path)? })
+fn pack(game: Game, paths: &[PathBuf], into: &Into, format: Format) -> Result<Exit, Failure> {
+    let (inputs, skipped) = folder::read(paths, game)?;
+    let (target, found) = into.target()?;
+    let (imported, removable) = match game {
+        // A generated file may also hold tables of documents that are not imported again.
+        Game::Minecraft => (import::loot_tables(&inputs, &target, &found), &[][..]),
+        Game::Hytale => (import::hytale(&inputs, &target, &found), &found[..]),
+    };
+    let mut imported = imported.map_err(|error| failed(&error))?;
+    imported.report.items.splice(..0, skipped);
+    finish(&imported, removable, into, format)
 }
 
-fn finish(imported: &Imported, into: &Into, format: Format) -> Result<Exit, Failure> {
+fn single(path: &Path) -> Result<Input, Failure> {
+    let shown = path.display().to_string();
+    Ok(Input {
+        path: shown.clone(),
+        id: shown,
+        text: folder::text(path, import::VALUES_BYTES_MAX)?,
+    })
+}
+
+fn finish(
+    imported: &Imported,
+    found: &[Source],
+    into: &Into,
+    format: Format,
+) -> Result<Exit, Failure> {
     let report = &imported.report;
-    let refused = into.strict && report.with(Fate::LeftOut).next().is_some();
+    let made = made(imported);
+    let refused = made.is_empty() || (into.strict && report.with(Fate::LeftOut).next().is_some());
     let out = into.out.as_deref().filter(|_| !refused);
     if let Some(out) = out {
-        write::files(out, &imported.files, into.force)?;
+        let superseded = import::superseded(found, &imported.files);
+        write::replacing(out, &imported.files, &superseded, into.force)?;
     }
     match format {
         Format::Json => {
@@ -214,7 +254,16 @@ fn finish(imported: &Imported, into: &Into, format: Format) -> Result<Exit, Fail
                     output::line(&out.join(&file.name).display().to_string());
                 }
             }
-            summary(report, into, refused);
+            if made.is_empty() {
+                let failure = Failure::new(
+                    Exit::Findings,
+                    "nothing could be imported, for the reasons above",
+                );
+                return Err(
+                    failure.hint("nothing was written; `cairn import --help` lists the formats")
+                );
+            }
+            summary(report, &made, into, refused);
         }
     }
     Ok(if refused { Exit::Findings } else { Exit::Ok })
@@ -264,17 +313,22 @@ fn line(head: &str, item: &Item) -> String {
     text
 }
 
-fn summary(report: &Report, into: &Into, refused: bool) {
-    let count = |fate| report.with(fate).count();
+/// The counts of the generated declarations; empty if there are none.
+fn made(Imported { files, report }: &Imported) -> String {
     let made = [
         (report.table_count, "loot table"),
         (report.rule_count, "rule"),
         (report.param_count, "parameter"),
         (report.condition_count, "condition"),
+        (files.iter().filter(|file| !file.name.ends_with(SUFFIX)).count(), "data table"),
     ];
     let made: Vec<String> =
         made.iter().filter(|(n, _)| *n > 0).map(|(n, what)| plural(*n, what)).collect();
-    let made = if made.is_empty() { "nothing".to_owned() } else { made.join(", ") };
+    made.join(", ")
+}
+
+fn summary(report: &Report, made: &str, into: &Into, refused: bool) {
+    let count = |fate| report.with(fate).count();
     if !report.missing.is_empty() {
         let count = plural(report.missing.len(), "table");
         output::note(&format!("{count} missing altogether; -o json lists all"));

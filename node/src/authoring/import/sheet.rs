@@ -19,15 +19,17 @@ const CELL_COUNT_MAX: usize = 4_000_000;
 /// A sheet and its title, which is empty for a text file.
 pub(super) type Titled = (String, Sheet);
 
-/// Reads every visible sheet of a file. `reading` says which columns are wanted, which tells separators apart.
+/// Reads the sheet `title`, or every visible one, and describes what it skips. `reading` says which columns are
+/// wanted, which tells separators apart.
 ///
 /// # Errors
 /// Exit code 2 for a file that cannot be read, 3 for one that is damaged or no sheet.
 pub(super) fn read(
     path: &Path,
+    title: Option<&str>,
     encoding: Option<&'static Encoding>,
     reading: &Reading,
-) -> Result<Vec<Titled>, Failure> {
+) -> Result<(Vec<Titled>, Vec<String>), Failure> {
     let unreadable = |error: std::io::Error| {
         Failure::usage(format!("cannot read {}: {error}", path.display())).hint("check the path")
     };
@@ -44,8 +46,16 @@ pub(super) fn read(
             Failure::new(Exit::Findings, format!("{}: {}", path.display(), problem.message));
         failure.hint(problem.help.unwrap_or_else(|| "save only the loot sheet, as CSV".to_owned()))
     };
+    let mut left_out = Vec::new();
     let grids = if table::is_workbook(&bytes) {
-        table::workbook(&name, &bytes, None).map_err(refused)?
+        let (grids, skipped) =
+            table::workbook_and_skipped(&name, &bytes, title).map_err(refused)?;
+        left_out.extend(skipped.iter().filter(|_| title.is_none()).map(|hidden| {
+            format!("{name}: the hidden sheet {hidden:?} (effect: odds, if it holds loot; --sheet reads it)")
+        }));
+        grids
+    } else if title.is_some() {
+        return Err(Failure::usage(format!("{name} is not a workbook")).hint("omit --sheet"));
     } else {
         let encoding = encoding.map(Encoding::name);
         let text = table::decode(&bytes, encoding).ok_or_else(|| {
@@ -64,7 +74,14 @@ pub(super) fn read(
         Layout::Workbook(title) => (title.clone(), sheet(grid, &name)),
         _ => (String::new(), sheet(grid, &name)),
     };
-    Ok(grids.iter().map(titled).collect())
+    let sheets: Vec<Titled> = grids.iter().map(titled).collect();
+    for (grid, (_, Sheet { name, .. })) in grids.iter().zip(&sheets) {
+        let row = grid.rows().find(|row| row.cells().any(|cell| cell.kind == CellKind::Formula));
+        left_out.extend(row.map(|GridRow { number, .. }| {
+            format!("{name}: formulas without a saved result, first in row {number} (effect: odds)")
+        }));
+    }
+    Ok((sheets, left_out))
 }
 
 /// Limits the memory of the sheets, which also store empty cells.
@@ -107,7 +124,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join(name);
         std::fs::write(&path, bytes).unwrap();
-        let sheets = read(&path, None, &Reading::default()).unwrap();
+        let (sheets, _) = read(&path, None, None, &Reading::default()).unwrap();
         let texts = |row: &Row| row.cells.iter().map(|cell| cell.text.clone()).collect();
         sheets[0].1.rows.iter().map(|row| (row.number, texts(row))).collect()
     }
@@ -154,7 +171,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("loot.csv");
         std::fs::write(&path, "Item,Weight\n\"a,1\nb,2\n").unwrap();
-        let failure = read(&path, None, &Reading::default()).unwrap_err();
+        let failure = read(&path, None, None, &Reading::default()).unwrap_err();
         assert_eq!(
             failure.message,
             format!("{}: row 2: a quotation mark is unclosed or misplaced", path.display())

@@ -1,10 +1,11 @@
 //! `cairn import table`: imports loot tables from a spreadsheet into a new or existing rule set.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 
 use cairn_ruleset::import::Target;
-use cairn_ruleset::import::sheet::{self, Change, Column, Mark, Question, Reading, Rest};
+use cairn_ruleset::import::sheet::{self, Chances, Change, Column, Mark, Question, Reading, Rest};
 use cairn_ruleset::lang::Source;
 use cairn_sources::SourcesError;
 use cairn_types::exit::Exit;
@@ -26,6 +27,8 @@ pub(super) const EXAMPLES: &str = "Examples:
   cairn import table loot.csv --out rules/
   # name the table if no column does
   cairn import table loot.csv --table harbour --out rules/
+  # drop rates in 1/10,000 that are rolled separately
+  cairn import table drops.csv --independent --per 10000 --out rules/
   # assign columns whose headings are not recognized
   cairn import table loot.csv --column item=Beute --column weight=Los --out rules/";
 
@@ -72,6 +75,15 @@ pub(super) struct Args {
     /// How to treat chances that do not add up to 100%
     #[arg(long, value_enum)]
     rest: Option<Remainder>,
+    /// Roll each row separately with its own chance, instead of drawing one row of each table
+    #[arg(long, conflicts_with = "rest")]
+    independent: bool,
+    /// The number that means 100% for chances without a unit, such as 1, 100 or 10000
+    #[arg(long, value_name = "NUMBER")]
+    per: Option<NonZeroU64>,
+    /// Read only this sheet of a workbook, even if it is hidden
+    #[arg(long, value_name = "TITLE")]
+    sheet: Option<String>,
     /// Encoding of a non-Unicode text file, such as windows-1252, shift_jis or gbk
     #[arg(long, value_name = "NAME", value_parser = encoding)]
     encoding: Option<&'static Encoding>,
@@ -148,19 +160,22 @@ pub(super) fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         is_id: args.table.is_some(),
     };
     let stem = args.file.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-    let sheets = read(&args.file, args.encoding, &reading)?;
+    let mut chances = Chances::default();
+    (chances.per, chances.is_independent) = (args.per, args.independent);
+    let (sheets, mut left_out) = read(&args.file, args.sheet.as_deref(), args.encoding, &reading)?;
     let with_loot = sheets.iter().filter(|(_, sheet)| sheet::score(sheet, &reading) > 0).count();
     if with_loot == 0 {
+        left_out.iter().for_each(|what| output::note(&format!("left out: {what}")));
         return Err(nameless(&args.file, &sheets));
     }
-    let (mut tables, mut left_out, mut asked) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut tables, mut asked) = (Vec::new(), Vec::new());
     for (title, sheet) in &sheets {
-        let own = if with_loot > 1 { title } else { &stem };
+        let own = if with_loot > 1 || args.sheet.is_some() { title } else { &stem };
         reading.table = args.table.as_ref().unwrap_or(own).clone();
-        match sheet::tables(sheet, &reading) {
+        match sheet::tables_with(sheet, &reading, chances) {
             Ok(found) if found.tables.is_empty() => {
                 left_out
-                    .push(format!("{}: no row names an item and its weight or chance", sheet.name));
+                    .push(format!("{}: no row names an item and its weight or chance (effect: odds, if it holds loot)", sheet.name));
             }
             Ok(found) => {
                 tables.extend(found.tables);

@@ -34,6 +34,27 @@ pub(in crate::authoring) fn files(
     result
 }
 
+/// As [`files`], and then removes the files of an earlier import that these supersede, which also needs `force`.
+pub(super) fn replacing(
+    folder: &Path,
+    new: &[Source],
+    superseded: &[&Source],
+    force: bool,
+) -> Result<(), Failure> {
+    let mut old = superseded.iter().map(|file| folder.join(&file.name));
+    if !force && let Some(first) = old.next() {
+        return Err(exists(&first));
+    }
+    files(folder, new, force)?;
+    old.try_for_each(|path| {
+        fs::remove_file(&path).map_err(|error| {
+            Failure::internal(format!("cannot remove {}: {error}", path.display())).hint(
+                "the new files were written; remove this one, which an earlier import generated",
+            )
+        })
+    })
+}
+
 fn move_all(
     folder: &Path,
     files: &[Source],

@@ -12,7 +12,7 @@ use super::record::{
     OverrideRecord, Param, Pity, SECTIONS, SECTIONS_OF_3, ScopeRecord, Section, SlotRecord, Span,
     Table, TableId, Text, Timer,
 };
-use super::{FragmentView, IMAGE_FORMAT, IMAGE_FORMAT_NEWEST, Image, head_bytes};
+use super::{FragmentView, IMAGE_FORMAT, IMAGE_FORMAT_IDS, IMAGE_FORMAT_NEWEST, Image, head_bytes};
 use crate::content::chunk;
 use crate::envelope::MANIFEST_DOMAIN;
 use crate::ir::{EntryDef, Loot, Missed, On, Schedule, Slot, TableDef};
@@ -257,11 +257,15 @@ fn check_table(table: &TableDef) -> Result<(), ImageError> {
     if table.entries.len() > ENTRIES_MAX {
         return fail(format!("{} entries, limit {ENTRIES_MAX}", table.entries.len()));
     }
-    if let Some(entry) = table.entries.iter().find(|e| e.guaranteed != (e.weight == 0)) {
+    let is_valid = |entry: &EntryDef| match entry.chance() {
+        Some(chance) => chance.is_canonical(),
+        None => entry.guaranteed == (entry.weight == 0),
+    };
+    if let Some(entry) = table.entries.iter().find(|entry| !is_valid(entry)) {
         let kind = if entry.guaranteed { "guaranteed" } else { "weighted" };
         return fail(format!("{kind} entry `{}` has weight {}", entry.name, entry.weight));
     }
-    let (few, many) = table.rolls;
+    let (few, many) = table.draws().range();
     if few > many || !(1..=TABLE_ROLLS_MAX).contains(&many) {
         return fail(format!("{few} to {many} rolls, limit 1 to {TABLE_ROLLS_MAX}"));
     }
@@ -269,10 +273,12 @@ fn check_table(table: &TableDef) -> Result<(), ImageError> {
     if pities > PITIES_MAX {
         return fail(format!("{pities} pities, limit {PITIES_MAX}"));
     }
-    let mut total: u64 = table.entries.iter().map(|entry| u64::from(entry.weight)).sum();
+    let mut total: u64 = table.entries.iter().map(|entry| u64::from(entry.draw_weight())).sum();
     let mut seen = 0u64;
     for pity in &table.pities {
-        let entry = table.entries.get(usize::from(pity.entry)).filter(|e| !e.guaranteed);
+        let is_plain = pity.soft_step == 0 && pity.or_better == 0;
+        let entry = table.entries.get(usize::from(pity.entry));
+        let entry = entry.filter(|e| !e.guaranteed || (e.chance().is_some() && is_plain));
         let bit = 1u64.checked_shl(pity.entry.into()).unwrap_or(0);
         if entry.is_none() || seen & bit != 0 {
             return fail(format!("a pity for entry {}", pity.entry));
@@ -292,7 +298,8 @@ fn check_table(table: &TableDef) -> Result<(), ImageError> {
     // What is drawn needs an entry that can always be; where nothing is drawn, what is given does.
     let weighted = table.entries.iter().any(|entry| !entry.guaranteed);
     let can = |entry: &EntryDef| !entry.conditional && entry.guaranteed != weighted;
-    if !table.entries.iter().any(can) {
+    let may_give_nothing = !weighted && table.entries.iter().any(|entry| entry.chance().is_some());
+    if !may_give_nothing && !table.entries.iter().any(can) {
         return fail("no entry is unconditional".to_owned());
     }
     Ok(())
@@ -430,7 +437,7 @@ fn write(manifest: &Manifest, whole: &Whole) -> Result<Vec<u8>, ImageError> {
         };
         writer.push(Section::Fragments, &fragment);
     }
-    finish(manifest, &writer)
+    finish(manifest, &writer, &whole.loot.tables)
 }
 
 fn write_params(writer: &mut Writer, whole: &Whole) {
@@ -529,11 +536,16 @@ fn write_later(writer: &mut Writer, tables: &[TableDef]) {
     }
 }
 
-fn finish(manifest: &Manifest, writer: &Writer) -> Result<Vec<u8>, ImageError> {
+fn finish(
+    manifest: &Manifest,
+    writer: &Writer,
+    tables: &[TableDef],
+) -> Result<Vec<u8>, ImageError> {
     let plain = writer.sections.iter().skip(SECTIONS_OF_3).all(Vec::is_empty);
     let (format, count) = match plain {
+        _ if tables.iter().any(TableDef::is_extended) => (IMAGE_FORMAT_NEWEST, SECTIONS),
         true => (IMAGE_FORMAT, SECTIONS_OF_3),
-        false => (IMAGE_FORMAT_NEWEST, SECTIONS),
+        false => (IMAGE_FORMAT_IDS, SECTIONS),
     };
     let head = head_bytes(count);
     let total = writer.sections.iter().map(Vec::len).sum::<usize>() + head;

@@ -32,8 +32,11 @@ use record::{Header, Info, MAGIC, SECTIONS, SECTIONS_OF_3, Section, Span, Text};
 /// Version of the format that every game reads. A bundle that it has room for is written in it.
 pub const IMAGE_FORMAT: u32 = 3;
 /// Version of the format with the game's own ids of tables, pities that more than one entry ends, and
-/// timers that end: the newest that this build reads.
-pub const IMAGE_FORMAT_NEWEST: u32 = 4;
+/// timers that end.
+pub const IMAGE_FORMAT_IDS: u32 = 4;
+/// Version of the format with [extended](crate::ir::TableDef::is_extended) loot tables: the newest that
+/// this build reads. It has the sections of [`IMAGE_FORMAT_IDS`].
+pub const IMAGE_FORMAT_NEWEST: u32 = 5;
 
 /// Bytes of the head of an image with so many sections.
 fn head_bytes(sections: usize) -> usize {
@@ -71,7 +74,7 @@ impl<B: AsRef<[u8]>> Image<B> {
         let count = match format {
             None => return Err(short),
             Some(IMAGE_FORMAT) => SECTIONS_OF_3,
-            Some(IMAGE_FORMAT_NEWEST) => SECTIONS,
+            Some(IMAGE_FORMAT_IDS | IMAGE_FORMAT_NEWEST) => SECTIONS,
             Some(actual) => {
                 return Err(ImageError::Format { actual, expected: IMAGE_FORMAT_NEWEST });
             }
@@ -127,7 +130,7 @@ impl<B: AsRef<[u8]>> Image<B> {
         Content::new(&self.content, self.stream())
     }
 
-    /// Version of the format: [`IMAGE_FORMAT`] or [`IMAGE_FORMAT_NEWEST`].
+    /// Version of the format, from [`IMAGE_FORMAT`] to [`IMAGE_FORMAT_NEWEST`].
     #[must_use]
     pub fn format(&self) -> u32 {
         let header = Header::ref_from_prefix(self.bytes.as_ref());

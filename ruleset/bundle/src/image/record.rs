@@ -265,7 +265,7 @@ pub(super) struct Entry {
     pub(super) name: Text,
     /// The item; empty when the entry gives a table.
     pub(super) item: Text,
-    /// 0 when guaranteed.
+    /// As [`crate::ir::EntryDef::weight`].
     pub(super) weight: U32,
     pub(super) few: U32,
     pub(super) many: U32,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use cairn_merkle::Digest;
 use proptest::prelude::*;
 
-use super::{IMAGE_FORMAT, IMAGE_FORMAT_NEWEST, Image, ImageError, SECTIONS_OF_3, build};
+use super::{IMAGE_FORMAT, IMAGE_FORMAT_IDS, Image, ImageError, SECTIONS_OF_3, build};
 use crate::inclusion;
 use crate::ir::{
     CounterDef, Days, EntryDef, EnumDef, Except, FieldDef, Loot, Missed, PityDef, Schedule, Slot,
@@ -186,7 +186,7 @@ fn what_is_new_has_a_format_of_its_own_and_nothing_else_does() {
     assert_eq!(Image::open(plain).unwrap().format(), IMAGE_FORMAT);
     let segments = later();
     let image = Image::open(try_build(&segments).unwrap()).unwrap();
-    assert_eq!(image.format(), IMAGE_FORMAT_NEWEST);
+    assert_eq!(image.format(), IMAGE_FORMAT_IDS);
     for (name, index) in [("rare", 0), ("game:rare/金币", 0), ("gems", 1), ("Gems_01", 1)] {
         assert_eq!(image.table_named(name).map(|table| table.index), Some(index), "{name}");
     }
@@ -281,6 +281,31 @@ fn an_image_answers_what_the_program_says() {
     assert_eq!(image.pities(0).map(|pity| pity.entry).collect::<Vec<_>>(), [1, 2]);
 }
 
+#[test]
+fn extended_tables_have_formats_that_older_readers_refuse() {
+    use crate::loot::{Chance, Draws};
+    let changes: [fn(&mut TableDef); 3] = [
+        |table| table.entries[3].weight = Chance::CERTAIN.pack(),
+        |table| table.rolls = Draws::new((1, 3), true).pack(),
+        |table| table.entries[0].count = (0, 1),
+    ];
+    for change in changes {
+        let mut segments = segments();
+        segments.loot.tables[0].id = Some("game:chest".to_owned());
+        let relabelled = |loot: &LootTables, format| {
+            LootTables::decode(&[&[format], &loot.encode()[1..]].concat()).ok()
+        };
+        assert_eq!(relabelled(&segments.loot, 4), None);
+        change(&mut segments.loot.tables[0]);
+        assert_eq!(relabelled(&segments.loot, 3), None);
+        assert_eq!(relabelled(&segments.loot, 4).as_ref(), Some(&segments.loot));
+        let image = Image::open(try_build(&segments).unwrap()).unwrap();
+        assert_eq!((image.format(), image.table(0).unwrap().rolls), (5, (1, 3)));
+        let chances = segments.loot.tables[0].entries.iter().map(EntryDef::chance);
+        assert!(image.entries(0).map(|entry| entry.chance()).eq(chances));
+    }
+}
+
 /// What the compiler would not let through, each in one table of an otherwise sound bundle.
 #[test]
 fn tables_that_no_roll_could_keep_are_refused() {
@@ -294,6 +319,8 @@ fn tables_that_no_roll_could_keep_are_refused() {
     check(&|table| table.rolls = (3, 2), "3 to 2 rolls, limit 1 to 100");
     check(&|table| table.rolls = (1, 101), "1 to 101 rolls, limit 1 to 100");
     check(&|table| table.entries[3].weight = 1, "guaranteed entry `key` has weight 1");
+    // A chance of 0 billionths.
+    check(&|table| table.entries[3].weight = 1 << 30, "entry `key` has weight 1073741824");
     check(&|table| table.entries[0].weight = 0, "weighted entry `gold` has weight 0");
     check(&|table| table.pities[0].entry = 3, "a pity for entry 3");
     check(&|table| table.pities[0].entry = 64, "a pity for entry 64");

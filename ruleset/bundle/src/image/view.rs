@@ -90,8 +90,16 @@ pub struct EntryView<'a> {
     pub entry: loot::Entry<'a>,
     /// Whether it has a condition.
     pub conditional: bool,
-    /// Whether each request gives it once.
+    /// As [`crate::ir::EntryDef::guaranteed`].
     pub guaranteed: bool,
+}
+
+impl EntryView<'_> {
+    /// As [`crate::ir::EntryDef::chance`].
+    #[must_use]
+    pub fn chance(&self) -> Option<loot::Chance> {
+        loot::Chance::unpack(self.entry.weight).filter(|_| self.guaranteed)
+    }
 }
 
 /// One code fragment.
@@ -319,7 +327,7 @@ impl<B: AsRef<[u8]>> Image<B> {
             index,
             name: self.text(table.name),
             entry_count: table.entry_count.get() as usize,
-            rolls: (table.rolls_few.get(), table.rolls_many.get()),
+            rolls: loot::Draws::unpack((table.rolls_few.get(), table.rolls_many.get())).range(),
         })
     }
 
@@ -345,11 +353,12 @@ impl<B: AsRef<[u8]>> Image<B> {
 
     /// The entries of a loot table, in declared order; none when there is no such table.
     pub fn entries(&self, table: u16) -> impl Iterator<Item = EntryView<'_>> {
-        self.entry_records(table).iter().map(|entry| EntryView {
+        let guaranteed = self.head(table).map_or(0, |head| head.guaranteed);
+        self.entry_records(table).iter().zip(0..).map(move |(entry, at)| EntryView {
             name: self.text(entry.name),
             entry: self.entry_view(entry),
             conditional: entry.conditional.get() == 1,
-            guaranteed: entry.weight.get() == 0,
+            guaranteed: guaranteed.unbounded_shr(at) & 1 == 1,
         })
     }
 

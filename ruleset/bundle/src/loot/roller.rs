@@ -1,6 +1,8 @@
 //! The roller, on tables that are looked up once a request.
 
-use super::{DEPTH_MAX, Drop, Entry, Gives, Head, LootError, Pity, ROLLS_MAX, Roll, Tables};
+use super::{
+    Chance, DEPTH_MAX, Draws, Drop, Entry, Gives, Head, LootError, Pity, ROLLS_MAX, Roll, Tables,
+};
 use crate::limits::{MISSES_MAX, PITIES_MAX};
 use crate::rng;
 
@@ -14,9 +16,9 @@ pub trait Source<'a> {
 
 /// One table.
 pub trait Table<'a>: Copy {
-    /// Bit by entry: the guaranteed ones, and the others.
+    /// Bit by entry: those of [`Head::guaranteed`], and the others.
     fn entries(self) -> (u64, u64);
-    /// Fewest and most draws for each roll asked.
+    /// As [`Head::rolls`].
     fn rolls(self) -> (u32, u32);
     /// As [`Tables::weight`].
     fn weight(self, index: usize) -> u32;
@@ -123,10 +125,21 @@ pub(super) fn ones(mut mask: u64) -> impl Iterator<Item = usize> {
 }
 
 impl<'a, S: Source<'a>, F: FnMut(Drop<'a>)> Roller<'_, S, F> {
-    fn scaled(&mut self, n: u64) -> u64 {
+    fn bits(&mut self) -> u64 {
         let bits = rng::mix(self.state.wrapping_add(rng::draw_step(self.draw)));
         self.draw = self.draw.wrapping_add(1);
-        rng::scale(bits, n)
+        bits
+    }
+
+    fn scaled(&mut self, n: u64) -> u64 {
+        rng::scale(self.bits(), n)
+    }
+
+    /// Counts one entry against [`ROLLS_MAX`].
+    #[inline(always)]
+    fn spend(&mut self) -> Result<(), LootError> {
+        self.rolls += 1;
+        if self.rolls > ROLLS_MAX { Err(LootError::TooManyRolls) } else { Ok(()) }
     }
 
     /// A number between two, both included; takes a draw only when they differ.
@@ -147,22 +160,63 @@ impl<'a, S: Source<'a>, F: FnMut(Drop<'a>)> Roller<'_, S, F> {
         }
         let mask = (self.masks)(at);
         let (guaranteed, weighted) = table.entries();
+        let mut independent = 0_u64;
         for index in ones(mask & guaranteed) {
-            self.give(at, table, index, depth)?;
+            match Chance::unpack(table.weight(index)) {
+                Some(_) => independent |= 1 << index,
+                None => self.give(at, table, index, depth)?,
+            }
         }
-        let open = Open { table, mask: mask & weighted, total: table.weights(mask & weighted) };
-        if open.total == 0 {
-            let is_all_given = weighted == 0 && guaranteed != 0;
-            return if is_all_given {
-                Ok(())
-            } else {
-                Err(LootError::NothingEligible { table: at, mask })
-            };
+        let all = Open { table, mask: mask & weighted, total: table.weights(mask & weighted) };
+        if all.total == 0 {
+            if weighted != 0 || guaranteed == 0 {
+                return Err(LootError::NothingEligible { table: at, mask });
+            }
+            let count = if independent == 0 { 0 } else { count };
+            return (0..count).try_for_each(|_| self.trials(at, table, independent, depth));
         }
+        let draws = Draws::unpack(table.rolls());
         for _ in 0..count {
-            for _ in 0..self.between(table.rolls()) {
+            if independent != 0 {
+                self.trials(at, table, independent, depth)?;
+            }
+            let mut open = all;
+            for _ in 0..self.between(draws.range()) {
                 let index = self.choose(open);
                 self.give(at, table, index, depth)?;
+                if draws.is_unique() {
+                    open = open.without(index);
+                    if open.total == 0 {
+                        break;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Tries each of the `entries` once with its own chance, and counts its misses.
+    #[inline(never)]
+    fn trials(
+        &mut self,
+        at: u16,
+        table: impl Table<'a>,
+        entries: u64,
+        depth: u32,
+    ) -> Result<(), LootError> {
+        for index in ones(entries) {
+            let chance = Chance::unpack(table.weight(index));
+            let mut is_hit = chance.is_some_and(|chance| chance.succeeds(self.bits()));
+            if let Some((slot, pity)) =
+                table.pities().find(|(_, pity)| usize::from(pity.entry) == index)
+                && let Some(misses) = self.misses.get_mut(slot)
+            {
+                is_hit |= *misses >= pity.after;
+                *misses = if is_hit { 0 } else { *misses + 1 };
+            }
+            match is_hit {
+                true => self.give(at, table, index, depth)?,
+                false => self.spend()?,
             }
         }
         Ok(())
@@ -225,13 +279,11 @@ impl<'a, S: Source<'a>, F: FnMut(Drop<'a>)> Roller<'_, S, F> {
         index: usize,
         depth: u32,
     ) -> Result<(), LootError> {
-        self.rolls += 1;
-        if self.rolls > ROLLS_MAX {
-            return Err(LootError::TooManyRolls);
-        }
+        self.spend()?;
         let Some(entry) = table.entry(index) else { return Ok(()) };
         let count = self.between(entry.count);
         match entry.gives {
+            Gives::Item(_) if count == 0 => Ok(()),
             Gives::Item(item) => {
                 (self.falls)(Drop { table: at, entry: index as u16, item, count });
                 Ok(())
@@ -242,6 +294,13 @@ impl<'a, S: Source<'a>, F: FnMut(Drop<'a>)> Roller<'_, S, F> {
 }
 
 impl<'a, T: Table<'a>> Open<T> {
+    /// The entries that are left after one of them was drawn.
+    #[inline]
+    fn without(self, index: usize) -> Self {
+        let mask = self.mask & !1_u64.unbounded_shl(index as u32);
+        Open { mask, total: self.total - u64::from(self.table.weight(index)), ..self }
+    }
+
     /// The pities whose entries are eligible, with their slots.
     #[inline(always)]
     fn pities(self) -> impl Iterator<Item = (usize, Pity)> {

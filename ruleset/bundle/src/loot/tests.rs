@@ -231,6 +231,16 @@ fn what_is_better_ends_the_wait_of_what_is_less() {
     assert!((2_300..2_700).contains(&fives), "{fives} of 50,000, expected 2,500");
 }
 
+#[test]
+fn failed_trials_count_against_the_limit() {
+    let weight = Chance::new(1, Chance::ONE_IN_MAX).unwrap().pack();
+    let tables = [table("rare", vec![EntryDef { weight, ..item("card", 0) }])];
+    let rolled = |request: Roll<'_>| roll(tables.as_slice(), &request, &mut [], &mut Vec::new());
+    assert_eq!(rolled(request(0, ROLLS_MAX, 1)), Ok(()));
+    assert_eq!(rolled(request(0, u32::MAX, 1)), Err(LootError::TooManyRolls));
+    assert_eq!(rolled(Roll { masks: &|_| 0, ..request(0, u32::MAX, 1) }), Ok(()));
+}
+
 /// A second implementation, for comparison alone: it lays every unit of weight out as one ticket.
 struct Oracle<'a> {
     tables: &'a [TableDef],
@@ -258,8 +268,25 @@ impl Oracle<'_> {
         let entry = &self.tables[at].entries[index];
         let count = self.ranged(entry.count);
         match entry.loot {
+            Loot::Item(_) if count == 0 => {}
             Loot::Item(_) => self.out.push((at, index, count)),
             Loot::Table(inner) => self.request(usize::from(inner), count),
+        }
+    }
+
+    fn trial(&mut self, at: usize, index: usize) {
+        let table = &self.tables[at];
+        let Some((n, d)) = table.entries[index].chance().map(Chance::fraction) else { return };
+        let bits = rng::draw(self.seed, self.hash, self.draw);
+        self.draw += 1;
+        let pity = table.pities.iter().find(|pity| usize::from(pity.entry) == index);
+        if u128::from(bits) < (u128::from(n) << 64).div_ceil(d.into())
+            || pity.is_some_and(|pity| self.misses[at][index] >= pity.after)
+        {
+            self.misses[at][index] = 0;
+            self.give(at, index);
+        } else if pity.is_some() {
+            self.misses[at][index] += 1;
         }
     }
 
@@ -271,15 +298,18 @@ impl Oracle<'_> {
         let eligible = |index: usize| self.masks[at] >> index & 1 == 1;
         let open: Vec<bool> = (0..table.entries.len()).map(eligible).collect();
         for (index, open) in open.iter().enumerate() {
-            if *open && table.entries[index].guaranteed {
+            if *open && table.entries[index].weight == 0 {
                 self.give(at, index);
             }
         }
-        if table.entries.iter().all(|entry| entry.guaranteed) {
-            return;
-        }
         for _ in 0..count {
-            for _ in 0..self.ranged(table.rolls) {
+            (0..open.len()).filter(|index| open[*index]).for_each(|index| self.trial(at, index));
+            let weighted = table.entries.iter().map(|entry| !entry.guaranteed);
+            let mut open: Vec<bool> = weighted.zip(&open).map(|(a, b)| a && *b).collect();
+            for _ in 0..self.ranged(table.draws().range()) {
+                if !open.contains(&true) {
+                    break;
+                }
                 let mut tickets = Vec::new();
                 let mut forced = None;
                 for (index, entry) in table.entries.iter().enumerate().filter(|(i, _)| open[*i]) {
@@ -314,6 +344,7 @@ impl Oracle<'_> {
                         *missed = if over(pity, index) { 0 } else { *missed + 1 };
                     }
                 }
+                open[index] = !table.draws().is_unique();
                 self.give(at, index);
             }
         }
@@ -322,20 +353,23 @@ impl Oracle<'_> {
 
 /// Tables of which each may lead to the ones after it; with masks under which all can be rolled.
 fn any_tables() -> impl Strategy<Value = (Vec<TableDef>, Vec<u64>)> {
-    let entry = (0u32..6, 1u32..3, 0u32..3, any::<bool>(), 0u16..4);
+    let entry = (0u32..6, 0u32..3, 0u32..3, any::<bool>(), 0u16..4);
     let pity = (0u16..5, 0u32..6, 0u32..4, 0u32..5, 0u64..64);
     let one = (
         prop::collection::vec(entry, 1..6),
         (0u32..2, 1u32..3),
         prop::collection::vec(pity, 0..4),
         any::<u64>(),
+        (any::<bool>(), prop::collection::vec((1u64..8, any::<bool>()), 0..3)),
     );
     prop::collection::vec(one, 1..4).prop_map(|drawn| {
         let mut tables = Vec::new();
         let mut masks = Vec::new();
         let count = drawn.len();
-        for (at, (entries, (few, more), pities, mask)) in drawn.into_iter().enumerate() {
-            let entries: Vec<EntryDef> = entries
+        for (at, (entries, (few, more), pities, mask, (is_unique, chances))) in
+            drawn.into_iter().enumerate()
+        {
+            let mut entries: Vec<EntryDef> = entries
                 .into_iter()
                 .enumerate()
                 .map(|(index, (weight, few, more, nested, inner))| {
@@ -364,9 +398,19 @@ fn any_tables() -> impl Strategy<Value = (Vec<TableDef>, Vec<u64>)> {
                     of_table.push(PityDef { entry, after, soft_from, soft_step, or_better });
                 }
             }
+            for (sevenths, has_pity) in chances {
+                let (index, chance) = (entries.len(), Chance::new(sevenths, 7).unwrap());
+                of_table.extend(has_pity.then(|| super::tests::pity(index as u16, 2)));
+                entries.push(EntryDef {
+                    name: format!("{at}.{index}"),
+                    weight: chance.pack(),
+                    guaranteed: true,
+                    ..entries[0].clone()
+                });
+            }
             masks.push(mask | 1);
             let name = format!("table_{at}");
-            let rolls = (few, few + more);
+            let rolls = Draws::new((few, few + more), is_unique).pack();
             tables.push(TableDef { name, entries, rolls, pities: of_table, id: None });
         }
         (tables, masks)

@@ -16,6 +16,9 @@ use crate::value::is_id;
 
 /// Version of a segment with such lists.
 pub const BESIDE_FORMAT: u8 = 3;
+/// Version of a loot segment with an [extended](TableDef::is_extended) table. It has the layout of
+/// [`BESIDE_FORMAT`], and its lists may be empty.
+pub const EXTENDED_LOOT_FORMAT: u8 = 4;
 
 /// Beside the loot tables.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -149,16 +152,32 @@ impl Segment for LootTables {
 
     fn encode(&self) -> Vec<u8> {
         let beside = BesideLoot::of(&self.tables);
+        if self.tables.iter().any(TableDef::is_extended) {
+            let format = vec![EXTENDED_LOOT_FORMAT];
+            return postcard::to_extend(&(self, beside), format).unwrap_or_default();
+        }
         encoded(self, (!beside.is_empty()).then_some(&beside))
     }
 
     fn decode(bytes: &[u8]) -> Result<Self, MetaError> {
         let what = Self::WHAT;
-        let (mut loot, beside): (LootTables, Option<BesideLoot>) = decoded(what, bytes)?;
+        let format = bytes.first().copied().unwrap_or(0);
+        let (mut loot, beside): (LootTables, Option<BesideLoot>) = match format {
+            FORMAT | BESIDE_FORMAT => decoded(what, bytes)?,
+            EXTENDED_LOOT_FORMAT => body(what, bytes).map(|(loot, beside)| (loot, Some(beside)))?,
+            actual => return Err(MetaError::Format { what, actual, newest: EXTENDED_LOOT_FORMAT }),
+        };
         let malformed = |reason| MetaError::Malformed { what, reason };
+        // Otherwise older agents would roll the same bytes differently, or equal tables have two digests.
+        let is_extended = loot.tables.iter().any(TableDef::is_extended);
+        if is_extended != (format == EXTENDED_LOOT_FORMAT) {
+            return Err(malformed(format!("its tables do not belong in format {format}")));
+        }
         match beside {
             None => {}
-            Some(beside) if beside.is_empty() => return Err(malformed(EMPTY.to_owned())),
+            Some(beside) if beside.is_empty() && !is_extended => {
+                return Err(malformed(EMPTY.to_owned()));
+            }
             Some(beside) => beside.into_tables(&mut loot.tables).map_err(malformed)?,
         }
         Ok(loot)

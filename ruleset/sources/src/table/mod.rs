@@ -13,7 +13,7 @@ use cairn_ruleset::import;
 
 pub use delimited::delimited;
 pub use encoding::{Decoded, decode};
-pub use workbook::{is_workbook, workbook};
+pub use workbook::{is_workbook, workbook, workbook_and_skipped};
 
 /// The cells of a table source. `file` is its name, whose extension tells JSON and YAML from delimited text.
 /// `sheet` selects a sheet, and is required if a workbook has several visible sheets with values.

@@ -29,8 +29,20 @@ pub fn is_workbook(bytes: &[u8]) -> bool {
 /// # Errors
 /// If the workbook is damaged or over a limit, or has no such sheet.
 pub fn workbook(file: &str, bytes: &[u8], title: Option<&str>) -> Result<Vec<Grid>, Problem> {
+    workbook_and_skipped(file, bytes, title).map(|(grids, _)| grids)
+}
+
+/// As [`workbook`], and also the titles of the sheets that were not read.
+///
+/// # Errors
+/// As [`workbook`].
+pub fn workbook_and_skipped(
+    file: &str,
+    bytes: &[u8],
+    title: Option<&str>,
+) -> Result<(Vec<Grid>, Vec<String>), Problem> {
     let mut sheets =
-        Sheets { file, wanted: title, titles: Vec::new(), grids: Vec::new(), size_bytes: 0 };
+        Sheets { file, wanted: title, skipped: Vec::new(), grids: Vec::new(), size_bytes: 0 };
     if bytes.starts_with(XLS_MAGIC) {
         xls(bytes, &mut sheets)?;
     } else {
@@ -52,8 +64,8 @@ pub fn workbook(file: &str, bytes: &[u8], title: Option<&str>) -> Result<Vec<Gri
             file,
             format!("the workbook has no sheet {title:?}"),
         )
-        .help(format!("its sheets are {}", listed(sheets.titles.iter().map(String::as_str))))),
-        _ => Ok(sheets.grids),
+        .help(format!("its sheets are {}", listed(sheets.skipped.iter().map(String::as_str))))),
+        _ => Ok((sheets.grids, sheets.skipped)),
     }
 }
 
@@ -61,7 +73,7 @@ pub fn workbook(file: &str, bytes: &[u8], title: Option<&str>) -> Result<Vec<Gri
 pub(super) struct Sheets<'a> {
     pub(super) file: &'a str,
     wanted: Option<&'a str>,
-    titles: Vec<String>,
+    skipped: Vec<String>,
     grids: Vec<Grid>,
     size_bytes: usize,
 }
@@ -70,8 +82,10 @@ impl Sheets<'_> {
     /// An empty grid for the sheet, if it is wanted.
     pub(super) fn start(&mut self, title: &str, is_visible: bool) -> Result<Option<Grid>, Problem> {
         self.count(size_of::<Grid>() + title.len())?;
-        self.titles.push(title.to_owned());
         let is_wanted = self.wanted.map_or(is_visible, |wanted| wanted == title);
+        if !is_wanted {
+            self.skipped.push(title.to_owned());
+        }
         Ok(is_wanted.then(|| Grid::new(self.file, Layout::Workbook(title.to_owned()))))
     }
 

@@ -8,17 +8,22 @@ type Refused = (Place, String);
 
 /// The value and how many nodes it has.
 pub(super) fn read(text: &str) -> Result<(Node, usize), Refused> {
-    parse(text, None)
+    parse(text, None, NODE_COUNT_MAX)
 }
 
 /// The outermost value without its items, which go to `sink`. The limit on nodes applies to each item.
 pub(in crate::import) fn stream<'a>(text: &'a str, sink: Sink<'a>) -> Result<Node, Refused> {
-    parse(text, Some(sink)).map(|(root, _)| root)
+    parse(text, Some(sink), NODE_COUNT_MAX).map(|(root, _)| root)
 }
 
-fn parse<'a>(text: &'a str, sink: Option<Sink<'a>>) -> Result<(Node, usize), Refused> {
+pub(super) fn parse<'a>(
+    text: &'a str,
+    sink: Option<Sink<'a>>,
+    nodes_max: usize,
+) -> Result<(Node, usize), Refused> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    let mut reader = Reader { rest: text.chars().peekable(), place: Place::START, nodes: 0, sink };
+    let mut reader =
+        Reader { rest: text.chars().peekable(), place: Place::START, nodes: 0, nodes_max, sink };
     let root = reader.value(0)?;
     match reader.peek() {
         None => Ok((root, reader.nodes)),
@@ -37,6 +42,7 @@ struct Reader<'a> {
     rest: std::iter::Peekable<std::str::Chars<'a>>,
     place: Place,
     nodes: usize,
+    nodes_max: usize,
     sink: Option<Sink<'a>>,
 }
 
@@ -68,7 +74,7 @@ impl Reader<'_> {
         let mut ahead = self.rest.clone();
         ahead.next();
         match ahead.next() {
-            Some('/') => while self.next().is_some_and(|c| c != '\n') {},
+            Some('/') => while self.next().is_some_and(|c| c != '\n' && c != '\r') {},
             Some('*') => {
                 self.next();
                 self.next();
@@ -97,8 +103,8 @@ impl Reader<'_> {
         let first = self.peek();
         let (place, id) = (self.place, self.nodes);
         self.nodes += 1;
-        if self.nodes > NODE_COUNT_MAX {
-            return Err(self.wrong(format!("more than {NODE_COUNT_MAX} values")));
+        if self.nodes > self.nodes_max {
+            return Err(self.wrong(format!("more than {} values", self.nodes_max)));
         }
         if depth > NESTING_MAX {
             return Err(self.wrong(format!("nested deeper than {NESTING_MAX}")));

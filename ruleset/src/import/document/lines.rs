@@ -30,7 +30,9 @@ pub(super) fn read(text: &str, kind: Kind) -> Result<(Node, usize), Refused> {
         let number = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
         let place = Place { line: number(index + 1), column: number(column) };
         let remarks: &[char] = if kind == Kind::Ini { &[';', '#'] } else { &['#', '!'] };
-        if trimmed.is_empty() || trimmed.starts_with(remarks) {
+        let is_remark =
+            trimmed.starts_with(remarks) || (kind == Kind::Ini && trimmed.starts_with("//"));
+        if trimmed.is_empty() || is_remark {
             continue;
         }
         if let (Kind::Ini, Some(name)) = (kind, trimmed.strip_prefix('[')) {
@@ -123,7 +125,10 @@ fn scalar(text: &str, kind: Kind) -> Value {
     });
     match (kind, quoted) {
         (Kind::Ini, Some(text)) => Value::Text(text.to_owned()),
-        (Kind::Ini, None) => yaml::plain(text.split(" ;").next().unwrap_or(text).trim_end()),
+        (Kind::Ini, None) => {
+            let end = [" ;", " //", "\t//"].iter().filter_map(|sign| text.find(sign)).min();
+            yaml::plain(text[..end.unwrap_or(text.len())].trim_end())
+        }
         (Kind::Properties, _) => yaml::plain(text),
     }
 }

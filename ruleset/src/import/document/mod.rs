@@ -1,9 +1,15 @@
 //! A document as a tree in which every value has its source position.
 
+mod detect;
 pub(super) mod json;
 mod lines;
 mod toml;
+mod xml;
 pub(super) mod yaml;
+
+use std::collections::BTreeMap;
+
+pub use detect::VALUES_BYTES_MAX;
 
 use super::report::Place;
 
@@ -34,7 +40,7 @@ pub struct DocumentError {
 /// A value and where it stands.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Node {
-    /// Its number in the document, in order of places; from 0.
+    /// Its number in the document, from 0.
     pub(super) id: usize,
     pub(super) place: Place,
     pub(super) value: Value,
@@ -95,6 +101,15 @@ impl Document {
         }
     }
 
+    /// Reads a game's file in the format that its content shows.
+    ///
+    /// # Errors
+    /// [`DocumentError`] for an unknown format, at the first syntax error, or past a limit.
+    pub(super) fn detect(path: &str, text: &str) -> Result<Document, DocumentError> {
+        let extension = path.rsplit('.').next().unwrap_or("").to_ascii_lowercase();
+        Document::new(path, detect::read(&extension, text.trim_start_matches('\u{feff}')))
+    }
+
     fn read(
         path: &str,
         text: &str,
@@ -104,6 +119,13 @@ impl Document {
             ..=DOCUMENT_BYTES_MAX => reader(text),
             actual => Err((Place::START, format!("{actual} bytes, limit {DOCUMENT_BYTES_MAX}"))),
         };
+        Document::new(path, result)
+    }
+
+    fn new(
+        path: &str,
+        result: Result<(Node, usize), (Place, String)>,
+    ) -> Result<Document, DocumentError> {
         let (root, node_count) = result.map_err(|(place, reason)| DocumentError {
             path: path.to_owned(),
             line: place.line,
@@ -148,6 +170,35 @@ impl Node {
             Value::Number(text) => Some(text),
             _ => None,
         }
+    }
+
+    /// A number or a string, as it is written.
+    pub(super) fn scalar(&self) -> Option<&str> {
+        self.number().or(self.text())
+    }
+
+    /// The position at which each key of a map occurs last.
+    pub(super) fn last_positions(&self) -> BTreeMap<&str, usize> {
+        self.entries().iter().enumerate().map(|(at, (key, _))| (key.as_str(), at)).collect()
+    }
+
+    /// The items of a list by index, or the values of a map by key, without those that a later key overrides.
+    pub(super) fn children(&self) -> Vec<(String, &Node)> {
+        let last = self.last_positions();
+        let items = self.list().iter().enumerate().map(|(at, item)| (at.to_string(), item));
+        let entries =
+            self.entries().iter().enumerate().filter(|(at, (key, _))| last[key.as_str()] == *at);
+        items.chain(entries.map(|(_, (key, value))| (key.clone(), value))).collect()
+    }
+
+    /// Whether it is null, `[]` or `{}`.
+    pub(super) fn is_empty(&self) -> bool {
+        self.value == Value::Null
+            || (self.is_container() && self.list().is_empty() && self.entries().is_empty())
+    }
+
+    pub(super) fn is_container(&self) -> bool {
+        self.is_map() || self.is_list()
     }
 
     pub(super) fn is_map(&self) -> bool {

@@ -3,12 +3,13 @@
 //! keys are merged, and unknown tags and a second document are rejected.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use saphyr_parser::{Event, Marker, Parser, ScalarStyle, ScanError, Span, Tag};
 
 use super::{NESTING_MAX, NODE_COUNT_MAX, Node, Sink, Value};
 use crate::import::report::Place;
+use crate::scope::is_hidden;
 
 type Refused = (Place, String);
 
@@ -32,17 +33,27 @@ struct Reader<'a> {
     anchors: BTreeMap<usize, (Node, usize)>,
     root: Option<Node>,
     nodes: usize,
+    nodes_max: usize,
     copied_bytes: usize,
     sink: Option<Sink<'a>>,
 }
 
 /// The value and how many nodes it has. Linear in the text and the nodes.
 pub(super) fn read(text: &str) -> Result<(Node, usize), Refused> {
-    parse(Parser::new_from_str(text), None)
+    parse(Parser::new_from_str(text), None, NODE_COUNT_MAX)
 }
 
 /// The outermost value without its items, which go to `sink`. The limit on nodes applies to each item.
 pub(in crate::import) fn stream(text: &str, sink: Sink<'_>) -> Result<Node, Refused> {
+    bounded(text, Some(sink), NODE_COUNT_MAX).map(|(root, _)| root)
+}
+
+/// Parses a large text with bounded lookahead.
+pub(super) fn bounded(
+    text: &str,
+    sink: Option<Sink<'_>>,
+    nodes_max: usize,
+) -> Result<(Node, usize), Refused> {
     // The parser would take a NUL for the end of the text.
     if let Some((before, _)) = text.split_once('\0') {
         let line = u32::try_from(before.split('\n').count()).unwrap_or(u32::MAX);
@@ -60,15 +71,27 @@ pub(in crate::import) fn stream(text: &str, sink: Sink<'_>) -> Result<Node, Refu
         );
         Err(ScanError::new(marker, reason))
     });
-    parse(events, Some(sink)).map(|(root, _)| root)
+    parse(events, sink, nodes_max)
+}
+
+/// A double-quoted string.
+pub(in crate::import) fn quoted(text: &str) -> String {
+    let escaped = text.chars().map(|c| match c {
+        '"' | '\\' => format!("\\{c}"),
+        c if c.is_control() || is_hidden(c) => format!("\\U{:08x}", u32::from(c)),
+        c => c.to_string(),
+    });
+    format!("\"{}\"", escaped.collect::<String>())
 }
 
 fn parse<'t>(
     events: impl Iterator<Item = Result<(Event<'t>, Span), ScanError>>,
     sink: Option<Sink<'_>>,
+    nodes_max: usize,
 ) -> Result<(Node, usize), Refused> {
     let (open, anchors) = (Vec::new(), BTreeMap::new());
-    let mut reader = Reader { open, anchors, root: None, nodes: 0, copied_bytes: 0, sink };
+    let mut reader =
+        Reader { open, anchors, root: None, nodes: 0, nodes_max, copied_bytes: 0, sink };
     let mut documents = 0;
     for event in events {
         let (event, span) =
@@ -130,8 +153,8 @@ impl Reader<'_> {
                     return Err((at, "the alias stands inside what it stands for".to_owned()));
                 };
                 // Before it is copied: aliases of aliases grow without end.
-                if self.nodes.saturating_add(*count) > NODE_COUNT_MAX {
-                    let reason = format!("with its aliases more than {NODE_COUNT_MAX} values");
+                if self.nodes.saturating_add(*count) > self.nodes_max {
+                    let reason = format!("with its aliases more than {} values", self.nodes_max);
                     return Err((at, reason));
                 }
                 let mut node =
@@ -146,8 +169,8 @@ impl Reader<'_> {
     fn node(&mut self, place: Place, value: Value) -> Result<Node, Refused> {
         let id = self.nodes;
         self.nodes += 1;
-        match self.nodes > NODE_COUNT_MAX {
-            true => Err((place, format!("more than {NODE_COUNT_MAX} values"))),
+        match self.nodes > self.nodes_max {
+            true => Err((place, format!("more than {} values", self.nodes_max))),
             false => Ok(Node { id, place, value }),
         }
     }
@@ -254,6 +277,7 @@ fn merge(node: &mut Node) -> Result<(), Refused> {
     }
     let (merged, mut kept): (Vec<_>, Vec<_>) =
         std::mem::take(entries).into_iter().partition(|(key, _)| key == "<<");
+    let mut known: BTreeSet<String> = kept.iter().map(|(key, _)| key.clone()).collect();
     for (_, from) in merged {
         let place = from.place;
         let maps = match from.value {
@@ -265,7 +289,7 @@ fn merge(node: &mut Node) -> Result<(), Refused> {
                 return Err((place, "`<<` merges maps alone".to_owned()));
             };
             for (key, value) in inner {
-                if !kept.iter().any(|(known, _)| *known == key) {
+                if known.insert(key.clone()) {
                     kept.push((key, value));
                 }
             }

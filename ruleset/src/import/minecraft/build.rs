@@ -67,6 +67,7 @@ impl<'a> Carry<'a> {
         let entry = |((gives, count), weight): (Given, u64)| Entry {
             gives,
             weight: Some(weight),
+            chance: None,
             count,
             when: None,
             fields: Vec::new(),
@@ -167,6 +168,7 @@ impl<'a> Carry<'a> {
         let entries = entries.into_iter().map(|((gives, count), cond, weight)| Entry {
             gives,
             weight: Some(weight),
+            chance: None,
             count,
             when: when(&cond),
             fields: cond.fields().into_iter().collect(),
@@ -365,6 +367,7 @@ fn guaranteed(gives: Gives, cond: &Cond) -> Entry {
     Entry {
         gives,
         weight: None,
+        chance: None,
         count: (1, 1),
         when: when(cond),
         fields: cond.fields().into_iter().collect(),

@@ -370,12 +370,14 @@ impl<'a> Carry<'a> {
                     let entry = Entry {
                         gives: Gives::Item(NOTHING.to_owned()),
                         weight: Some(1),
+                        chance: None,
                         count: (1, 1),
                         when: None,
                         fields: Vec::new(),
                     };
                     let (name, id) = (self.names[index].clone(), Some(input.id.clone()));
-                    let table = Table { name, id, rolls: (1, 1), entries: vec![entry], on: None };
+                    let table =
+                        Table { name, id, rolls: (1, 1), entries: vec![entry], ..Table::default() };
                     self.made.push((index, table));
                 }
                 _ => {}
@@ -399,7 +401,11 @@ impl<'a> Carry<'a> {
         let kind = root.get("type").and_then(Node::text);
         if !root.get("pools").is_some_and(Node::is_list) && kind.is_none() {
             let reason = "it is no loot table: there is no list `pools`";
-            self.marks().left_out(root, Effect::Nothing, reason, "nothing");
+            let (effect, hint) = match root.get("Container") {
+                Some(_) => (Effect::Odds, "it is a Hytale drop list; use `cairn import hytale`"),
+                None => (Effect::Nothing, "nothing"),
+            };
+            self.marks().left_out(root, effect, reason, hint);
             return Vec::new();
         }
         let name = self.names[index].clone();

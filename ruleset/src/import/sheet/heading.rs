@@ -44,6 +44,7 @@ const WORDS: [(Column, &[&str]); 9] = [
             "gegenstand",
             "objet",
             "objeto",
+            "предмет",
             "物品",
             "アイテム",
         ],
@@ -52,7 +53,7 @@ const WORDS: [(Column, &[&str]); 9] = [
     (Column::Rolls, &["rolls on"]),
     (
         Column::Weight,
-        &["weight", "weights", "gewicht", "gewichtung", "poids", "peso", "权重", "重み"],
+        &["weight", "weights", "gewicht", "gewichtung", "poids", "peso", "вес", "权重", "重み"],
     ),
     (
         Column::Chance,
@@ -69,12 +70,44 @@ const WORDS: [(Column, &[&str]); 9] = [
             "wahrscheinlichkeit",
             "probabilité",
             "probabilidad",
+            "chance percent",
+            "шанс",
             "概率",
             "確率",
         ],
     ),
-    (Column::Min, &["min", "minimum", "min count", "min amount", "min quantity", "fewest", "from"]),
-    (Column::Max, &["max", "maximum", "max count", "max amount", "max quantity", "most", "to"]),
+    (
+        Column::Min,
+        &[
+            "min",
+            "minimum",
+            "min count",
+            "min amount",
+            "min quantity",
+            "min qty",
+            "count min",
+            "amount min",
+            "quantity min",
+            "fewest",
+            "from",
+        ],
+    ),
+    (
+        Column::Max,
+        &[
+            "max",
+            "maximum",
+            "max count",
+            "max amount",
+            "max quantity",
+            "max qty",
+            "count max",
+            "amount max",
+            "quantity max",
+            "most",
+            "to",
+        ],
+    ),
     (
         Column::Count,
         &[
@@ -87,11 +120,34 @@ const WORDS: [(Column, &[&str]); 9] = [
             "menge",
             "quantité",
             "cantidad",
+            "количество",
             "数量",
         ],
     ),
-    (Column::Table, &["table", "loot table", "chest", "tabelle"]),
+    (
+        Column::Table,
+        &[
+            "table",
+            "loot table",
+            "chest",
+            "drop table",
+            "monster",
+            "monster id",
+            "monster name",
+            "mob",
+            "mob id",
+            "npc",
+            "enemy",
+            "creature",
+            "tabelle",
+            "таблица",
+        ],
+    ),
 ];
+
+/// Headings of columns that are only for readers.
+const NOTE_WORDS: [&str; 7] =
+    ["note", "notes", "comment", "comments", "description", "remark", "remarks"];
 
 impl Column {
     /// Names for the command line.
@@ -116,15 +172,37 @@ pub(super) struct Heading {
     /// Its number.
     pub(super) row: usize,
     columns: BTreeMap<Column, usize>,
-    /// Chances stand below a `%`.
-    pub(super) is_percent: bool,
-    /// Headings that say nothing here, with their cells.
-    pub(super) ignored: Vec<(String, String)>,
+    /// The number that means 100%, if the heading of the chances has a unit.
+    pub(super) per: Option<u64>,
 }
 
 impl Heading {
     pub(super) fn column(&self, column: Column) -> Option<usize> {
         self.columns.get(&column).copied()
+    }
+
+    /// Describes each column that has content and is not read.
+    pub(super) fn omissions(&self, sheet: &Sheet) -> Vec<String> {
+        let mut first_cells = BTreeMap::new();
+        for row in sheet.rows.iter().filter(|row| row.number >= self.row) {
+            let texts = row.cells.iter().map(|cell| cell.text.trim()).enumerate();
+            for (at, text) in texts.filter(|(_, text)| !text.is_empty()) {
+                first_cells.entry(at).or_insert((row.number, text));
+            }
+        }
+        first_cells.retain(|at, _| !self.columns.values().any(|known| known == at));
+        let describe = |(at, (row, text)): (usize, (usize, &str))| {
+            let what = match row == self.row {
+                true => format!("the column `{text:.60}`"),
+                false => "a column without a heading".to_owned(),
+            };
+            let effect = match NOTE_WORDS.contains(&tidy(text).as_str()) {
+                true => "nothing",
+                false => "odds, if it holds tables, counts, chances or conditions; see --column",
+            };
+            format!("{} {}: {what} (effect: {effect})", sheet.name, place(row, at))
+        };
+        first_cells.into_iter().map(describe).collect()
     }
 }
 
@@ -147,12 +225,7 @@ pub(super) fn find(sheet: &Sheet, reading: &Reading) -> Result<Option<Heading>, 
         if !has(&[Column::Item, Column::Entry]) || !has(&[Column::Weight, Column::Chance]) {
             continue;
         }
-        let mut heading = Heading {
-            row: row.number,
-            columns: BTreeMap::new(),
-            is_percent: false,
-            ignored: Vec::new(),
-        };
+        let mut heading = Heading { row: row.number, columns: BTreeMap::new(), per: None };
         for (at, (cell, column)) in row.cells.iter().zip(&said).enumerate() {
             let text = cell.text.trim();
             // Another column says the same, and more exactly.
@@ -162,9 +235,6 @@ pub(super) fn find(sheet: &Sheet, reading: &Reading) -> Result<Option<Heading>, 
                 _ => false,
             };
             let Some(column) = column.filter(|column| !is_said(column)) else {
-                if !text.is_empty() {
-                    heading.ignored.push((text.to_owned(), place(row.number, at)));
-                }
                 continue;
             };
             if let Some(other) = heading.columns.insert(column, at) {
@@ -178,7 +248,9 @@ pub(super) fn find(sheet: &Sheet, reading: &Reading) -> Result<Option<Heading>, 
                     ),
                 });
             }
-            heading.is_percent |= column == Column::Chance && text.contains('%');
+            if column == Column::Chance {
+                heading.per = unit(text).1;
+            }
         }
         return Ok(Some(heading));
     }
@@ -191,17 +263,32 @@ fn column(heading: &str, reading: &Reading) -> Option<Column> {
     if let Some((column, _)) = given {
         return Some(*column);
     }
-    let word = tidy(heading);
-    let found = WORDS.iter().find(|(_, words)| words.contains(&word.as_str()));
+    let (name, per) = unit(heading);
+    let (word, without_unit) = (tidy(heading), tidy(name));
+    let found = WORDS.iter().find(|(column, words)| {
+        let word = if *column == Column::Chance && per.is_some() { &without_unit } else { &word };
+        words.iter().any(|known| known.chars().filter(|c| *c != ' ').eq(word.chars()))
+    });
     let column = found.map(|(column, _)| *column).or((heading == "%").then_some(Column::Chance))?;
     // Who said which column it is meant that one alone.
     let is_taken = reading.columns.iter().any(|(taken, _)| *taken == column);
     (!is_taken).then_some(column)
 }
 
-/// Letters and digits in words: `Drop_Chance (%)` is `drop chance`.
-fn tidy(heading: &str) -> String {
+/// A heading without its unit, and the number that means 100%: `Rate (1/10,000)`, `Rate per 1000`, `Chance %`.
+fn unit(heading: &str) -> (&str, Option<u64>) {
+    if let Some((name, whole)) =
+        ["1/", "/", "per ", "out of "].iter().find_map(|sign| heading.split_once(sign))
+        && let Ok(per @ 1..) = tidy(whole).parse::<u64>()
+    {
+        return (name, Some(per));
+    }
     let lower = heading.to_lowercase();
-    let words = lower.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty());
-    words.collect::<Vec<_>>().join(" ")
+    let signs = [("%", 100), ("％", 100), ("percent", 100), ("‰", 1_000), ("‱", 10_000)];
+    (heading, signs.into_iter().find(|(sign, _)| lower.contains(sign)).map(|(_, per)| per))
+}
+
+/// Lowercase letters and digits: `Min_Count` and `MinCount` are `mincount`.
+fn tidy(heading: &str) -> String {
+    heading.to_lowercase().replace(|c: char| !c.is_alphanumeric(), "")
 }

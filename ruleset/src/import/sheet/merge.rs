@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use super::{Entry, Gives, Part, Question, Table};
+use super::{Entry, Gives, Part, Question, Table, identity, odds};
 use crate::import::naming::{Naming, part};
+use crate::import::ratio::{Ratio, split_fraction};
 use crate::import::source::{self, range};
 use crate::import::{Target, word};
 use crate::lang::limits::ENTRY_COUNT_MAX;
 use crate::lang::{self, SUFFIX, Source, Written, written};
+use crate::loot::Chance;
 
 /// Entries of new tables in one file, as the compiler bounds what a file holds.
 const FILE_ENTRY_COUNT_MAX: usize = 300;
@@ -67,30 +69,15 @@ pub fn merge(
     file: &str,
 ) -> Result<Merged, Vec<Question>> {
     let (mut merged, mut asked) = (Merged::default(), Vec::new());
-    let mut called = BTreeMap::new();
-    for table in tables {
-        if let Some(other) = called.insert(&table.name, &table.called) {
-            asked.push(Question {
-                place: table.entries.first().map_or_else(String::new, |entry| entry.place.clone()),
-                message: format!(
-                    "`{}` and `{other}` are both `{}` in the rules",
-                    table.called, table.name
-                ),
-                choice: "rename one".to_owned(),
-            });
-        }
-    }
+    let tables = odds::check_units(tables).and_then(|()| identity::resolve(sources, tables));
+    let tables = tables.map_err(|question| vec![question])?;
     let by_name: BTreeMap<&str, &Table> =
         tables.iter().map(|table| (table.name.as_str(), table)).collect();
-    let by_id: BTreeMap<&str, &Table> =
-        tables.iter().map(|table| (table.called.as_str(), table)).collect();
     let mut is_there = BTreeSet::new();
     for source in sources {
         let (mut edits, blocks) = (Vec::new(), written(&source.text));
         for block in blocks.iter().filter(|block| block.kind == "loot_table") {
-            let id = block.text(&source.text, "id");
-            let named = id.and_then(|id| by_id.get(id.as_str()));
-            let Some(table) = named.or_else(|| by_name.get(block.label.as_str())) else { continue };
+            let Some(table) = by_name.get(block.label.as_str()) else { continue };
             is_there.insert(&table.name);
             let mut change = Change::of(&block.label, &source.name, false);
             match update(&source.text, block, table, &mut change) {
@@ -183,7 +170,7 @@ fn whole(table: &Table, change: &mut Change) -> Result<String, Question> {
         }
     }
     let (name, id) = (table.name.clone(), table.id.clone());
-    let made = source::Table { name, id, on: None, rolls: (1, 1), entries };
+    let made = source::Table { name, id, rolls: (1, 1), entries, ..source::Table::default() };
     let (mut text, mut labels) = (String::new(), change.added.iter().cloned());
     source::table(&mut text, &made, |_| labels.next().unwrap_or_default());
     Ok(text)
@@ -202,7 +189,11 @@ fn one(entry: &Entry, weight: u64) -> source::Entry {
             Gives::Item(item) => source::Gives::Item(item.clone()),
             Gives::Table(table) => source::Gives::Table(table.clone()),
         },
-        weight: (entry.part != Part::Guaranteed).then_some(weight),
+        weight: matches!(entry.part, Part::Of(_)).then_some(weight),
+        chance: match entry.part {
+            Part::Independent(chance) => Some(chance),
+            _ => None,
+        },
         count: entry.count.unwrap_or((1, 1)),
         when: None,
         fields: Vec::new(),
@@ -259,12 +250,17 @@ fn update(
             continue;
         };
         let before = edits.len();
-        match (entry.part, known.value("weight")) {
-            (Part::Of(_), Some(at)) if said(at.clone()) != weight.to_string() => {
+        match (entry.part, known.value("weight"), known.value("chance")) {
+            (Part::Independent(chance), _, Some(at)) => {
+                if written_chance(&said(at.clone())) != Some(chance) {
+                    edits.push((at, source::chance(chance)));
+                }
+            }
+            (Part::Of(_), Some(at), _) if said(at.clone()) != weight.to_string() => {
                 edits.push((at, weight.to_string()));
             }
-            (Part::Of(_), Some(_)) | (Part::Guaranteed, None) => {}
-            (part, _) => return Err(otherwise(entry, part, block, known)),
+            (Part::Of(_), Some(_), _) | (Part::Guaranteed, None, None) => {}
+            (part, ..) => return Err(otherwise(entry, part, block, known)),
         }
         if let Some(count) = entry.count {
             match known.value("count") {
@@ -320,7 +316,7 @@ fn update(
             Some(Some(step)) => edits.push((at, step)),
             None => {
                 return Err(Question {
-                    place: place_of(table),
+                    place: table.place().to_owned(),
                     message: format!(
                         "the weights of `{}` become others than in the rules, and `soft_step` of its pity `{}` \
                          is one of them",
@@ -393,14 +389,16 @@ impl Scale {
     }
 }
 
-fn place_of(table: &Table) -> String {
-    table.entries.first().map_or_else(String::new, |entry| entry.place.clone())
+/// The value of a `chance` attribute.
+fn written_chance(text: &str) -> Option<Chance> {
+    let (part, whole) = split_fraction(text).unwrap_or((text, "1"));
+    Some(Ratio::parse(part)?.over(Ratio::parse(whole)?)?.chance()?.0)
 }
 
 /// An entry that the sheet does not name, and that cannot stay as it is.
 fn unnamed(table: &Table, block: &Written<'_>, known: &Written<'_>, why: &str) -> Question {
     Question {
-        place: place_of(table),
+        place: table.place().to_owned(),
         message: format!("`{}` of `{}` is not in the sheet, {why}", known.label, block.label),
         choice: "write a row for it, as `cairn export table` does, or remove it in the rules"
             .to_owned(),
@@ -409,7 +407,7 @@ fn unnamed(table: &Table, block: &Written<'_>, known: &Written<'_>, why: &str) -
 
 /// Whether an entry of the rules is the one that a row means.
 fn is_same(text: &str, known: &Written<'_>, entry: &Entry) -> bool {
-    if let Some(label) = &entry.label {
+    if let Some(label) = entry.label.as_ref().filter(|label| lang::is_name(label)) {
         return *label == known.label;
     }
     let table = known.value("table").and_then(|at| text.get(at));
@@ -417,7 +415,9 @@ fn is_same(text: &str, known: &Written<'_>, entry: &Entry) -> bool {
         Gives::Table(name) => table == Some(name),
         Gives::Item(item) => {
             let said = known.text(text, "item");
-            table.is_none() && said.as_ref().map_or(known.label == word(item), |said| said == item)
+            let is_label =
+                known.label == *item || (identity::is_spelling(item) && known.label == word(item));
+            table.is_none() && said.as_ref().map_or(is_label, |said| said == item)
         }
     }
 }
@@ -429,6 +429,13 @@ fn otherwise(entry: &Entry, part: Part, block: &Written<'_>, known: &Written<'_>
         Part::Never => {
             ("is 0 here, and the rules give it", "remove the entry there, or write a number")
         }
+        Part::Independent(_) => {
+            ("drops independently here, but not in the rules", "change one of them")
+        }
+        _ if known.value("chance").is_some() => (
+            "drops independently in the rules, but not here",
+            "pass --independent, or write it like `chance 1/128`",
+        ),
         Part::Guaranteed => {
             ("is guaranteed here, and has a weight in the rules", "change one of them")
         }

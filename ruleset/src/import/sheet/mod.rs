@@ -6,7 +6,9 @@
 
 mod amount;
 mod heading;
+mod identity;
 mod merge;
+mod odds;
 #[cfg(test)]
 mod tests;
 
@@ -15,16 +17,20 @@ pub use heading::{Column, score};
 pub use merge::{Change, Merged, merge};
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU64;
 
 use heading::Heading;
+use odds::{Number, Unit};
 
 use super::naming::no_id;
-use crate::data::amount::{Amount, parse};
+use super::ratio::split_range;
+use crate::data::amount::parse;
 use crate::data::cell::SPREADSHEET_ERRORS;
 use crate::data::grid::letters;
 use crate::data::is_total;
 use crate::data::number::Exact;
-use crate::lang::limits::{ITEM_COUNT_MAX, TABLE_COUNT_MAX, WEIGHT_SUM_MAX};
+use crate::lang::limits::{ITEM_COUNT_MAX, NAME_BYTES_MAX, TABLE_COUNT_MAX, WEIGHT_SUM_MAX};
+use crate::loot::Chance;
 
 /// A sheet as its program saved it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,6 +97,16 @@ pub enum Rest {
     Shared,
 }
 
+/// How to read a sheet's chances.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Chances {
+    /// The number that means 100%, for numbers without a unit. By default it is inferred for the whole column.
+    pub per: Option<NonZeroU64>,
+    /// Each row drops with its own chance, instead of one row for each roll.
+    pub is_independent: bool,
+}
+
 /// Something that only the author of a sheet knows.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{place}: {message}")]
@@ -101,6 +117,12 @@ pub struct Question {
     pub message: String,
     /// What to say or to change.
     pub choice: String,
+}
+
+impl Question {
+    fn new(place: &str, message: impl Into<String>, choice: impl Into<String>) -> Question {
+        Question { place: place.to_owned(), message: message.into(), choice: choice.into() }
+    }
 }
 
 /// A loot table of a sheet.
@@ -114,6 +136,11 @@ pub struct Table {
     entries: Vec<Entry>,
     /// Amounts are shares of a whole.
     is_share: bool,
+    /// The whole of which they are shares.
+    denominator: u64,
+    unit: Unit,
+    /// The last entry was added to reach 100%.
+    has_remainder: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -139,6 +166,7 @@ enum Part {
     Guaranteed,
     /// Above 0.
     Of(Exact),
+    Independent(Chance),
     Never,
 }
 
@@ -156,24 +184,37 @@ pub struct Tables {
 /// # Errors
 /// Everything that the sheet leaves open.
 pub fn tables(sheet: &Sheet, reading: &Reading) -> Result<Tables, Vec<Question>> {
+    tables_with(sheet, reading, Chances::default())
+}
+
+/// As [`tables`], with a stated unit or independent chances.
+///
+/// # Errors
+/// Every ambiguity of the sheet.
+pub fn tables_with(
+    sheet: &Sheet,
+    reading: &Reading,
+    chances: Chances,
+) -> Result<Tables, Vec<Question>> {
     let Some(heading) = heading::find(sheet, reading).map_err(|question| vec![question])? else {
         return Ok(Tables::default());
     };
-    let mut reader = Reader { sheet, heading: &heading, asked: Vec::new(), mark: Mark::Point };
+    let mut reader = Reader {
+        sheet,
+        heading: &heading,
+        reading,
+        chances,
+        left_out: heading.omissions(sheet),
+        asked: Vec::new(),
+        mark: Mark::Point,
+    };
     match amount::mark(&reader.numbers(), reading.decimal) {
         Ok(mark) => reader.mark = mark,
         Err(question) => return Err(vec![question]),
     }
-    let mut found = Tables::default();
-    for (heading, cell) in &heading.ignored {
-        found.left_out.push(format!("{} {cell}: the column `{heading}`", sheet.name));
-    }
     let mut groups: Vec<(String, Vec<Drawn>)> = Vec::new();
     let mut known: BTreeMap<String, usize> = BTreeMap::new();
-    let mut above: Option<String> = None;
-    for row in reader.rows(&mut found.left_out) {
-        let name = reader.name(row, above.as_deref(), reading);
-        above = Some(name.clone());
+    for (name, row) in reader.rows() {
         let Some(drawn) = reader.row(row) else { continue };
         let at = *known.entry(name.clone()).or_insert(groups.len());
         if at == TABLE_COUNT_MAX {
@@ -186,12 +227,20 @@ pub fn tables(sheet: &Sheet, reading: &Reading) -> Result<Tables, Vec<Question>>
             None => groups.push((name, vec![drawn])),
         }
     }
+    // A row that could not be read would distort the unit and the sums.
+    if !reader.asked.is_empty() {
+        return Err(reader.asked);
+    }
+    let unit = reader.unit(&groups).map_err(|question| vec![question])?;
+    let mut tables = Vec::new();
     for (name, rows) in groups {
-        if let Some(table) = reader.table(name, rows, reading, &mut found.left_out) {
-            found.tables.push(table);
+        match reader.table(name, rows, unit) {
+            Ok(table) => tables.push(table),
+            Err(question) => reader.asked.push(question),
         }
     }
-    if reader.asked.is_empty() { Ok(found) } else { Err(reader.asked) }
+    let Reader { asked, left_out, .. } = reader;
+    if asked.is_empty() { Ok(Tables { tables, left_out }) } else { Err(asked) }
 }
 
 /// `C5`.
@@ -202,12 +251,15 @@ fn place(row: usize, column: usize) -> String {
 /// An entry whose amount is not yet one of a whole.
 struct Drawn {
     entry: Entry,
-    amount: Option<Amount>,
+    number: Option<Number>,
 }
 
 struct Reader<'a> {
     sheet: &'a Sheet,
     heading: &'a Heading,
+    reading: &'a Reading,
+    chances: Chances,
+    left_out: Vec<String>,
     mark: Mark,
     asked: Vec<Question>,
 }
@@ -266,30 +318,26 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Rows that say something of an entry. Sums are none.
-    fn rows(&self, left_out: &mut Vec<String>) -> Vec<&'a Row> {
+    /// The rows of entries, each with its table: the last one named in its row or above.
+    fn rows(&mut self) -> Vec<(String, &'a Row)> {
         let says = [Column::Item, Column::Entry, Column::Rolls, self.amounts()];
-        let is_row = |&row: &&'a Row| says.iter().any(|column| self.cell(row, *column).is_some());
-        let all: Vec<&Row> = self.below().filter(is_row).collect();
-        let mut rows = Vec::new();
-        for (at, row) in all.iter().copied().enumerate() {
-            if at > 0 && self.is_sum(row, at + 1 == all.len()) {
+        let is_entry = |row| says.iter().any(|column| self.cell(row, *column).is_some());
+        let all: Vec<(&Row, bool)> = self.below().map(|row| (row, is_entry(row))).collect();
+        let last = all.iter().rposition(|(_, is_entry)| *is_entry).unwrap_or(0);
+        let (mut rows, mut name) = (Vec::new(), self.reading.table.as_str());
+        for (at, (row, is_entry)) in all.into_iter().enumerate().take(last + 1) {
+            if is_entry && !rows.is_empty() && self.is_sum(row, at == last) {
                 let place = self.place(row, self.amounts());
-                left_out.push(format!("{place}: the sum of the rows above"));
-            } else {
-                rows.push(row);
+                self.left_out.push(format!("{place}: the sum of the rows above"));
+                continue;
+            }
+            name = self.cell(row, Column::Table).map_or(name, |cell| cell.text.trim());
+            if !self.is_lost(row) && is_entry {
+                // Longer names are rejected later; this bounds the copies.
+                rows.push((name.chars().take(NAME_BYTES_MAX + 1).collect(), row));
             }
         }
         rows
-    }
-
-    /// The table of a row: what its column says, in merged cells that above.
-    fn name(&self, row: &'a Row, above: Option<&str>, reading: &Reading) -> String {
-        match (self.cell(row, Column::Table), self.heading.column(Column::Table), above) {
-            (Some(cell), ..) => cell.text.trim().to_owned(),
-            (None, Some(_), Some(above)) => above.to_owned(),
-            _ => reading.table.clone(),
-        }
     }
 
     /// Asks about a name that may not be what somebody typed.
@@ -324,9 +372,6 @@ impl<'a> Reader<'a> {
     }
 
     fn row(&mut self, row: &'a Row) -> Option<Drawn> {
-        if self.is_lost(row) {
-            return None;
-        }
         let gives = self.gives(row)?;
         let label = self.cell(row, Column::Entry).map(|cell| cell.text.trim().to_owned());
         let column = self.amounts();
@@ -344,17 +389,24 @@ impl<'a> Reader<'a> {
             Entry { place: self.place(row, column), label, gives, part: Part::Never, count };
         if word == "guaranteed" || word == "always" {
             entry.part = Part::Guaranteed;
-            return Some(Drawn { entry, amount: None });
+            return Some(Drawn { entry, number: None });
         }
-        let Some(amount) = parse(&cell.text, self.mark_of(cell)) else {
-            self.ask(row, column, no_number(cell), "write a number, or `guaranteed`");
+        // `cairn export table` writes an independent entry as `chance 1/128`.
+        let independent = word.strip_prefix("chance ");
+        let Some(number) = Number::parse(independent.unwrap_or(&word), self.mark_of(cell)) else {
+            let text = cell.text.trim();
+            let (message, choice) = match parse(text, self.mark_of(cell)) {
+                Some(_) => (format!("{text} is below 0"), "write 0 or more"),
+                None => (format!("`{text:.40}` is no number"), "write a number, or `guaranteed`"),
+            };
+            self.ask(row, column, message, choice);
             return None;
         };
-        if amount.is_negative() {
-            self.ask(row, column, format!("{} is below 0", cell.text.trim()), "write 0 or more");
-            return None;
+        if independent.is_some() {
+            let part = self.independent(number.share(1), &entry.place);
+            entry.part = part.map_err(|question| self.asked.push(question)).ok()?;
         }
-        Some(Drawn { entry, amount: Some(amount) })
+        Some(Drawn { entry, number: independent.is_none().then_some(number) })
     }
 
     fn mark_of(&self, cell: &Cell) -> Mark {
@@ -363,7 +415,7 @@ impl<'a> Reader<'a> {
 
     fn gives(&mut self, row: &'a Row) -> Option<Gives> {
         if let Some(cell) = self.cell(row, Column::Rolls) {
-            return Some(Gives::Table(super::word(&cell.text)));
+            return Some(Gives::Table(cell.text.trim().to_owned()));
         }
         let column =
             if self.heading.column(Column::Item).is_some() { Column::Item } else { Column::Entry };
@@ -387,9 +439,7 @@ impl<'a> Reader<'a> {
     fn count(&mut self, row: &'a Row) -> Option<Option<(u32, u32)>> {
         let (few, many) = match self.cell(row, Column::Count) {
             Some(cell) => {
-                let text = cell.text.trim();
-                let ends = ["–", "-", "..", " to ", "~"].iter().find_map(|by| text.split_once(by));
-                let (few, many) = ends.unwrap_or((text, text));
+                let (few, many) = split_range(cell.text.trim());
                 (
                     self.whole(row, Column::Count, few, cell)?,
                     self.whole(row, Column::Count, many, cell)?,
@@ -429,77 +479,16 @@ impl<'a> Reader<'a> {
         let number = parse(text, self.mark_of(cell)).filter(|amount| !amount.is_percent);
         let whole = number.and_then(|amount| amount.exact.whole());
         let count = whole.and_then(|n| u32::try_from(n).ok());
-        let count = count.filter(|n| (1..=ITEM_COUNT_MAX).contains(n));
+        let count = count.filter(|n| *n <= ITEM_COUNT_MAX);
         if count.is_none() {
             let message = match whole {
-                Some(whole) => format!("{whole} is outside 1 to {ITEM_COUNT_MAX}"),
+                Some(whole) => format!("{whole} is outside 0 to {ITEM_COUNT_MAX}"),
                 None => format!("`{}` is no whole number", cell.text.trim()),
             };
             self.ask(row, column, message, "write how many fall at once, such as 1 or 10-50");
         }
         count
     }
-
-    /// Amounts become parts of one whole, or weights.
-    fn table(
-        &mut self,
-        called: String,
-        mut rows: Vec<Drawn>,
-        reading: &Reading,
-        left_out: &mut Vec<String>,
-    ) -> Option<Table> {
-        let name = super::word(&called);
-        let is_id = name != called && (reading.is_id || called != reading.table);
-        if let Some(reason) = no_id(&called).filter(|_| is_id) {
-            let place = rows.first().map_or_else(String::new, |row| row.entry.place.clone());
-            let shown: String = called.chars().take(40).collect();
-            let message = format!("`{shown}` cannot name its table: {reason}");
-            self.asked.push(Question { place, message, choice: "rename it".to_owned() });
-            return None;
-        }
-        let amounts: Vec<(&str, Amount)> =
-            rows.iter().filter_map(|row| Some((row.entry.place.as_str(), row.amount?))).collect();
-        let is_share =
-            self.amounts() == Column::Chance || amounts.iter().any(|(_, one)| one.is_percent);
-        let mut missing = None;
-        let parts: Vec<Exact> = if is_share {
-            match amount::shares(&amounts, self.heading.is_percent, reading.rest) {
-                Ok(shares) => {
-                    missing = shares.nothing;
-                    let place = amounts.first().map_or("", |(place, _)| place);
-                    left_out.extend(shares.rounded.map(|sum| {
-                        format!(
-                            "{place}: what {sum} % together differ from 100 %, taken for rounding"
-                        )
-                    }));
-                    shares.parts
-                }
-                Err(question) => {
-                    self.asked.push(question);
-                    return None;
-                }
-            }
-        } else {
-            amounts.iter().map(|(_, one)| one.exact).collect()
-        };
-        let drawn = rows.iter_mut().filter(|row| row.amount.is_some());
-        for (row, part) in drawn.zip(parts) {
-            row.entry.part = if part.whole() == Some(0) { Part::Never } else { Part::Of(part) };
-        }
-        let mut entries: Vec<Entry> = rows.into_iter().map(|row| row.entry).collect();
-        if let Some(missing) = missing {
-            let place = self.sheet.name.clone();
-            let gives = Gives::Item("nothing".to_owned());
-            entries.push(Entry { place, label: None, gives, part: Part::Of(missing), count: None });
-        }
-        let id = is_id.then(|| called.clone());
-        Some(Table { name, called, id, entries, is_share })
-    }
-}
-
-fn no_number(cell: &Cell) -> String {
-    let shown: String = cell.text.trim().chars().take(40).collect();
-    format!("`{shown}` is no number")
 }
 
 /// Where a spreadsheet may begin a cell within a text and take the rest for a formula: at its start, and behind
@@ -541,17 +530,34 @@ impl Table {
         &self.name
     }
 
+    /// The cell of its first number.
+    fn place(&self) -> &str {
+        self.entries.first().map_or("", |entry| &entry.place)
+    }
+
+    /// Whether its weights cannot hold all decimals of its numbers.
+    fn is_rounded(&self) -> bool {
+        let Ok((_, unit)) = self.weights(None) else { return false };
+        let is_cut =
+            |entry: &Entry| matches!(entry.part, Part::Of(part) if part.scale() > unit.ilog10());
+        self.entries.iter().any(is_cut)
+    }
+
     /// Whole weights of its entries, 0 for those that are not drawn, and what 1 is among them. Shares are parts
     /// of `whole` where that is exact.
     fn weights(&self, whole: Option<u64>) -> Result<(Vec<u64>, u64), Question> {
         let parts: Vec<Option<Exact>> = (self.entries.iter())
             .map(|entry| match entry.part {
                 Part::Of(part) => Some(part),
-                Part::Guaranteed | Part::Never => None,
+                Part::Guaranteed | Part::Independent(_) | Part::Never => None,
             })
             .collect();
         let of_whole = whole.filter(|_| self.is_share).and_then(|whole| {
-            let one = |part: &Option<Exact>| part.map_or(Some(0), |part| part.times(whole));
+            let share = |part: Exact| {
+                let product = part.times(whole)?;
+                product.is_multiple_of(self.denominator).then(|| product / self.denominator)
+            };
+            let one = |part: &Option<Exact>| part.map_or(Some(0), share);
             Some((parts.iter().map(one).collect::<Option<Vec<u64>>>()?, whole))
         });
         if let Some(weights) = of_whole {
@@ -569,11 +575,14 @@ impl Table {
             let Some(weights) = weights else { break };
             let sum = weights.iter().try_fold(0_u64, |sum, weight| sum.checked_add(*weight));
             if sum.is_some_and(|sum| sum <= WEIGHT_SUM_MAX) {
-                return Ok((weights, 10_u64.saturating_pow(scale)));
+                return Ok((
+                    weights,
+                    10_u64.saturating_pow(scale).saturating_mul(self.denominator),
+                ));
             }
         }
         Err(Question {
-            place: self.entries.first().map_or_else(String::new, |entry| entry.place.clone()),
+            place: self.place().to_owned(),
             message: format!(
                 "the numbers of `{}` do not fit whole weights up to {WEIGHT_SUM_MAX}",
                 self.name

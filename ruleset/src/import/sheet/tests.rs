@@ -67,7 +67,13 @@ fn one_table_is_read_from_every_way_to_write_it() {
         assert_eq!(rules(text, &reading()), CHEST, "{text}");
     }
     let notes = found("Item|Weight|Note\na|1|\nb|1|y\nSumme:|2|", &reading()).left_out;
-    assert_eq!(notes, ["loot.csv C1: the column `Note`", "loot.csv B4: the sum of the rows above"]);
+    assert_eq!(
+        notes,
+        [
+            "loot.csv C1: the column `Note` (effect: nothing)",
+            "loot.csv B4: the sum of the rows above"
+        ]
+    );
     assert_eq!(found("nothing|here\n1|2", &reading()), Tables::default());
 }
 
@@ -91,7 +97,7 @@ fn what_a_sheet_leaves_open_is_asked_with_the_cell() {
         (
             "Item|Chance\na|5%\nb|10%",
             "loot.csv B2: from here on the chances are 15 % together; say --rest nothing if the rest gives \
-             nothing, --rest shared if they are parts of their sum",
+             nothing, --rest shared if they are parts of their sum, --independent if each row drops by itself",
         ),
         (
             "Item|Chance\na|50%\nb|50",
@@ -398,4 +404,98 @@ fn weights_that_the_sheet_does_not_name_keep_their_part() {
         .replace("= 5 }\n  pity", "= 1 }\n  pity");
     let (text, _) = merged(&eight, "Item|Chance\ngold|33.3%\nscale|33.3%\ncrown|33.4%");
     assert!(text.contains("weight = 334 ") && text.contains("soft_step = 1250"), "{text}");
+}
+
+/// Imports a sheet into `sources`, and returns the mean count of each item by table id or name.
+#[track_caller]
+fn import(sources: &mut Vec<Source>, text: &str, reading: &Reading, chances: Chances) -> String {
+    let found = tables_with(&sheet(text), reading, chances).unwrap();
+    for file in merge(sources, &found.tables, &target(), "chest").unwrap().files {
+        sources.retain(|old| old.name != file.name);
+        sources.push(file);
+    }
+    let checked = lang::check(sources);
+    let program = checked.program.unwrap_or_else(|| panic!("{:#?}", checked.diagnostics));
+    crate::import::tests::means(&program)
+}
+
+#[test]
+fn a_column_has_one_unit() {
+    let rest = Reading { rest: Some(Rest::Nothing), ..reading() };
+    let means = |text: &str| import(&mut Vec::new(), text, &rest, Chances::default());
+    for heading in ["Percent", "Chance", "Drop rate (%)"] {
+        assert_eq!(
+            means(&format!("Table|Item|{heading}\nwolf|pelt|99.5\n|charm|0.5\ndragon|egg|0.5")),
+            "dragon: egg 0.005, nothing 0.995; wolf: charm 0.005, pelt 0.995"
+        );
+    }
+    for text in ["Item|Rate (1/10,000)\na|50", "Item|Rate ‰\na|5", "Item|Chance\na|1 in 200"] {
+        assert_eq!(means(text), "chest: a 0.005, nothing 0.995", "{text}");
+    }
+    for (text, expected) in [
+        ("Item|Percent\na|0.5\nb|0.5", "may be 0.5 % or 50 %"),
+        ("Table|Item|Rate\nx|a|70\ny|b|7000", "C3: the chance exceeds 100"),
+        ("Table|Item|Chance\nx|a|5%\ny|b|0.5", "C3: `0.5` has no %"),
+        ("Item|Chance\na|1/10,000", "may be 10000"),
+    ] {
+        assert!(asked(text, &rest).contains(expected), "{}", asked(text, &rest));
+    }
+    let tabs = ["Table|Item|Chance\nx|a|60", "Table|Item|Chance\ny|a|0.5"];
+    let tabs = tabs.map(|text| found(text, &rest).tables).concat();
+    assert!(merge(&[], &tabs, &target(), "x").unwrap_err()[0].choice.contains("--per"));
+}
+
+#[test]
+fn independent_chances_are_imported_and_updated_in_place() {
+    let text = "Monster|ItemId|Rate|MinCount|MaxCount\nslime\n|jelly|7000|0|4\n|card|1/128\nbat\n|wing|9000";
+    let mut chances = Chances { per: None, is_independent: true };
+    let asked = tables_with(&sheet("Item|Rate\na|70"), &reading(), chances).unwrap_err();
+    assert_eq!(asked[0].message, "`70` has no unit");
+    chances.per = NonZeroU64::new(10_000);
+    let sources = &mut Vec::new();
+    assert_eq!(
+        import(sources, text, &reading(), chances),
+        "bat: wing 0.9; slime: card 0.0078125, jelly 1.4"
+    );
+    let exported = "Table|Entry|Weight\nslime|card|chance 1/64\nbat|wing|chance 9/10";
+    assert_eq!(
+        import(sources, exported, &reading(), Chances::default()),
+        "bat: wing 0.9; slime: card 0.015625, jelly 1.4"
+    );
+    let weighted = found("Table|Item|Weight\nbat|wing|3", &reading()).tables;
+    assert!(
+        merge(sources, &weighted, &target(), "x").unwrap_err()[0].choice.contains("--independent")
+    );
+}
+
+#[test]
+fn tables_are_matched_by_id() {
+    let sources = &mut Vec::new();
+    let mut add = |rows: &str| {
+        import(
+            sources,
+            &format!("Table|Item|Weight|Rolls on\n{rows}"),
+            &reading(),
+            Chances::default(),
+        )
+    };
+    add("Сундук|a|1\nPORING|b|1\nPORING_|c|1\nBAT|d|1\nbat|e|1");
+    add("Дракон|f|1\n宝箱||1|Сундук\nPoring|g|1");
+    assert_eq!(
+        add("PORING_|h|3\nСундук|i|1"),
+        "BAT: d 1; PORING: b 1; PORING_: c 0.25, h 0.75; Poring: g 1; bat: e 1; Дракон: f 1; \
+         Сундук: a 0.5, i 0.5; 宝箱: a 0.5, i 0.5"
+    );
+}
+
+#[test]
+fn unread_columns_and_rounding_are_reported_with_their_effect() {
+    let text = "Item|Weight|Zone\na|0.333333333333|x|3\nb|1|y";
+    let left_out = found(text, &reading()).left_out;
+    let expected =
+        ["C1: the column `Zone`", "D2: a column without a heading", "B2: the last decimals"];
+    assert_eq!(left_out.len(), expected.len());
+    for (line, part) in left_out.iter().zip(expected) {
+        assert!(line.contains(part) && line.contains("(effect: odds"), "{line}");
+    }
 }

@@ -1,5 +1,7 @@
 //! Imported values are exact, and omitted ones are listed with their positions.
 
+mod drop_lists;
+mod hytale;
 mod odds;
 mod random;
 mod tables;
@@ -26,9 +28,32 @@ fn import(files: &[(&str, &str)]) -> Imported {
 
 /// What was made, compiled; laid out as it should be.
 fn program(imported: &Imported) -> Program {
-    for file in &imported.files {
+    let mut rules = imported.files.clone();
+    rules.retain(|file| file.name.ends_with(crate::lang::SUFFIX));
+    for file in &rules {
         assert_eq!(format(&file.text).as_ref(), Ok(&file.text), "{}", file.name);
     }
-    let checked = check(&imported.files);
+    let checked = crate::lang::check_declarations(&rules);
     checked.program.unwrap_or_else(|| panic!("{:#?}", checked.diagnostics))
+}
+
+/// The mean count of each item in one roll, by table id or name. Generated inner tables are skipped.
+pub(super) fn means(program: &Program) -> String {
+    let mut lines = Vec::new();
+    for (index, table) in
+        (0..).zip(&program.tables).filter(|(_, table)| !table.name.contains("_pool"))
+    {
+        let means = odds::declared(program, index).into_iter();
+        let means: Vec<String> =
+            means.map(|(item, mean)| format!("{item} {}", (mean * 1e12).round() / 1e12)).collect();
+        lines.push(format!("{}: {}", table.id.as_ref().unwrap_or(&table.name), means.join(", ")));
+    }
+    lines.sort();
+    lines.join("; ")
+}
+
+/// The effect and the pointer of each omission.
+fn omissions(imported: &Imported) -> Vec<String> {
+    let line = |item: &Item| format!("{} {}", item.effect.unwrap().word(), item.pointer);
+    imported.report.with(Fate::LeftOut).map(line).collect()
 }

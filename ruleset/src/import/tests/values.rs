@@ -311,7 +311,7 @@ fn a_suggested_mapping_carries_the_document_over() {
     program(&imported);
     let left: Vec<&str> =
         imported.report.with(Fate::LeftOut).map(|item| item.pointer.as_str()).collect();
-    assert_eq!(left, ["/respawn", "/notes/author"], "{suggested}\n{:#?}", imported.report.items);
+    assert!(left.is_empty(), "{suggested}\n{:#?}", imported.report.items);
     assert_eq!(imported.report.condition_count, 2, "{suggested}");
     assert!(
         suggested.contains("{ path: \"spawn.*.rate\", param: \"{1}_rate\", type: decimal"),
@@ -327,7 +327,7 @@ fn document() -> impl Strategy<Value = serde_json::Value> {
     let word = || {
         prop::sample::select(vec![
             "a", "b", "spawn", "loot", "name", "all", "field", "op", "value", "level", ">=", "x.y",
-            "a/b", "<<", "é",
+            "a/b", "<<", "é", "item", "weight", "min", "rolls", "1/8",
         ])
     };
     let leaf = prop_oneof![
@@ -354,7 +354,10 @@ proptest! {
     #[test]
     fn nothing_is_dropped_with_a_suggested_mapping_or_any(document in document()) {
         let input = file("game.json", &document.to_string());
-        let suggested = suggest(&input).unwrap();
+        let suggested = suggest(&input).unwrap_or_else(|error| {
+            assert!(error.reason.contains("no value to import"), "{error}");
+            "map: []".to_owned()
+        });
         for mapping in [suggested.as_str(), MAPPING] {
             let imported = crate::import::values(&input, &file("map.yaml", mapping), &target(), &[]);
             let imported = match imported {

@@ -1,9 +1,10 @@
-//! The mapping file: which path of a document is which parameter, weight or condition.
+//! The mapping file: which path of a document is which parameter, drop list, table or condition.
 
 use super::path::Path;
 use crate::data::number::Exact;
-use crate::import::DocumentError;
 use crate::import::document::{Document, Node};
+use crate::import::ratio::Ratio;
+use crate::import::{DocumentError, Effect};
 use crate::lang::is_name;
 
 /// Lines of one mapping.
@@ -15,6 +16,7 @@ pub(super) enum What {
     Param {
         name: String,
         ty: Ty,
+        is_list: bool,
         range: Option<(Exact, Exact)>,
         ends: Option<(String, String)>,
         unit: Option<String>,
@@ -30,7 +32,45 @@ pub(super) enum What {
     },
     Ignore {
         why: String,
+        effect: Option<Effect>,
     },
+    Drops(Box<DropFields>),
+    Data {
+        name: String,
+    },
+}
+
+/// Where the records of a drop list keep their values.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct DropFields {
+    /// The template of the table's id.
+    pub(super) name: String,
+    /// `None` if the items are the keys of a map.
+    pub(super) item: Option<String>,
+    /// The field with the weight or chance.
+    pub(super) odds: String,
+    /// The value for records without that field.
+    pub(super) default: Option<String>,
+    /// The number that means 100%.
+    pub(super) per: Option<Ratio>,
+    pub(super) draw: Draw,
+    /// The fields with the range, its minimum and its maximum.
+    pub(super) count: [Option<String>; 3],
+    /// Like `count`. These fields and `unique` are next to the list.
+    pub(super) rolls: [Option<String>; 3],
+    pub(super) unique: Option<String>,
+}
+
+/// How a roll selects entries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Draw {
+    Weighted,
+    /// Every entry has its own trial.
+    Each,
+    /// The chances exclude each other, and the remainder drops nothing.
+    One,
+    /// Trials in order, until one succeeds.
+    First,
 }
 
 /// The type of a parameter.
@@ -40,6 +80,7 @@ pub(super) enum Ty {
     Int,
     Decimal,
     Duration,
+    Text,
 }
 
 /// One entry of the mapping's list.
@@ -165,15 +206,17 @@ impl Reader<'_> {
             self.wrong(node, form);
             return None;
         };
-        let kinds = ["param", "weight", "condition", "ignore"];
+        // In a `drops` line, `weight` names a field.
+        let loot = if node.get("drops").is_some() { "drops" } else { "weight" };
+        let kinds = ["param", loot, "data", "condition", "ignore"];
         let given: Vec<&str> = kinds.into_iter().filter(|kind| node.get(kind).is_some()).collect();
         let [kind] = given[..] else {
-            self.wrong(node, "a line says one of param, weight, condition, ignore");
+            self.wrong(node, "a line says one of param, weight, drops, data, condition, ignore");
             return None;
         };
         let name = self.text(node, kind)?;
         if kind != "ignore" {
-            self.fills(node, &name, path.wildcard_count(), kind == "condition");
+            self.fills(node, &name, path.wildcard_count(), matches!(kind, "condition" | "drops"));
         }
         let what = match kind {
             "param" => {
@@ -192,12 +235,64 @@ impl Reader<'_> {
                 self.only(node, &["path", "condition"]);
                 What::Condition { name }
             }
+            "drops" => What::Drops(Box::new(self.drops(node, name)?)),
+            "data" => {
+                self.only(node, &["path", "data"]);
+                What::Data { name }
+            }
             _ => {
-                self.only(node, &["path", "ignore"]);
-                What::Ignore { why: name }
+                self.only(node, &["path", "ignore", "effect"]);
+                let word = self.text(node, "effect");
+                let mut effects = [Effect::Nothing, Effect::Item, Effect::Odds].into_iter();
+                let effect = effects.find(|effect| Some(effect.word()) == word.as_deref());
+                if word.is_some() && effect.is_none() {
+                    self.wrong(node, "`effect` is nothing, item or odds");
+                }
+                What::Ignore { why: name, effect }
             }
         };
         Some(Line { path, what, index, node: node.clone() })
+    }
+
+    fn drops(&mut self, node: &Node, name: String) -> Option<DropFields> {
+        let (count, rolls) = (["count", "min", "max"], ["rolls", "min_rolls", "max_rolls"]);
+        let is_weighted = node.get("weight").is_some();
+        let odds: &[&str] = if is_weighted { &["weight"] } else { &["chance", "per", "draw"] };
+        self.only(
+            node,
+            &[&["path", "drops", "item", "default", "unique"], odds, &count, &rolls].concat(),
+        );
+        let per = node.get("per").and_then(|value| {
+            let per = value.scalar().and_then(Ratio::parse).filter(|per| *per != Ratio::ZERO);
+            if per.is_none() {
+                self.wrong(
+                    value,
+                    "set `per` to the number that means 100%, such as 1, 100 or 10000",
+                );
+            }
+            per
+        });
+        let draw = match self.text(node, "draw").as_deref() {
+            Some("each") => Some(Draw::Each),
+            Some("one") => Some(Draw::One),
+            Some("first") => Some(Draw::First),
+            _ => is_weighted.then_some(Draw::Weighted),
+        };
+        let (Some(odds), Some(draw)) = (self.text(node, odds[0]), draw) else {
+            self.wrong(node, "`drops` needs `weight`, or `chance` and `draw` (each, one or first)");
+            return None;
+        };
+        Some(DropFields {
+            name,
+            item: self.text(node, "item"),
+            odds,
+            default: node.get("default").and_then(Node::scalar).map(str::to_owned),
+            per,
+            draw,
+            count: count.map(|key| self.text(node, key)),
+            rolls: rolls.map(|key| self.text(node, key)),
+            unique: self.text(node, "unique"),
+        })
     }
 
     /// Whether something stands for every placeholder of a name.
@@ -219,20 +314,28 @@ impl Reader<'_> {
     }
 
     fn param(&mut self, node: &Node, name: String) -> Option<What> {
-        let ty = match self.text(node, "type").as_deref() {
-            Some("bool") => Ty::Bool,
-            Some("int") => Ty::Int,
-            Some("decimal") => Ty::Decimal,
-            Some("duration") => Ty::Duration,
+        let ty = self.text(node, "type").unwrap_or_default();
+        let item = ty.strip_prefix("list(").and_then(|rest| rest.strip_suffix(')'));
+        let is_list = item.is_some();
+        let ty = match item.unwrap_or(&ty) {
+            "bool" => Ty::Bool,
+            "int" => Ty::Int,
+            "decimal" => Ty::Decimal,
+            "duration" => Ty::Duration,
+            "text" => Ty::Text,
             _ => {
-                self.wrong(node, "a param has a `type`: bool, int, decimal or duration");
+                self.wrong(
+                    node,
+                    "a param has a `type`: bool, int, decimal, duration, text or list(…) of one",
+                );
                 return None;
             }
         };
         let ends: Option<Vec<&Node>> = node.get("range").map(|range| range.list().iter().collect());
         let (mut range, mut written) = (None, None);
         match (ty, ends.as_deref()) {
-            (Ty::Bool, None) => {}
+            (Ty::Bool | Ty::Text, None) => {}
+            (_, None) if is_list => {}
             (Ty::Int | Ty::Decimal, Some([low, high])) => {
                 let exact = |node: &Node| Exact::parse(node.number()?).ok();
                 match (exact(low), exact(high)) {
@@ -244,11 +347,11 @@ impl Reader<'_> {
                 (Some(low), Some(high)) => written = Some((low.to_owned(), high.to_owned())),
                 _ => self.wrong(node, "the ends of a duration's range are texts such as \"90s\""),
             },
-            (Ty::Bool, Some(_)) => self.wrong(node, "a bool has no range"),
-            _ => self.wrong(node, "a param that is not a bool has a `range` of two ends"),
+            (Ty::Bool | Ty::Text, Some(_)) => self.wrong(node, "a bool or a text has no range"),
+            _ => self.wrong(node, "an int, decimal or duration has a `range` of two ends"),
         }
         let (unit, doc) = (self.text(node, "unit"), self.text(node, "doc"));
-        Some(What::Param { name, ty, range, ends: written, unit, doc })
+        Some(What::Param { name, ty, is_list, range, ends: written, unit, doc })
     }
 }
 

@@ -1,9 +1,12 @@
-//! Parameters, weights and conditions of a YAML or JSON document, by a mapping.
+//! Parameters, loot tables, data tables and conditions of a document, by a mapping.
 //!
 //! The first mapping line whose path matches a value determines what it becomes. Unmatched values
 //! are omitted and listed. Numbers are converted as text.
 
 mod condition;
+mod data;
+mod drop_list;
+mod fields;
 mod mapping;
 mod path;
 mod suggest;
@@ -14,28 +17,20 @@ pub use mapping::LINE_COUNT_MAX;
 pub use suggest::suggest;
 
 use super::beside::{Beside, HEAD};
+use super::declaration::string;
 use super::document::{Document, Node, Value};
+use super::generated::{self, ATTEMPT_COUNT_MAX, CONDITION, DATA, Declared, PARAM, TABLE};
 use super::naming::{Naming, is_placeholder, no_id, word};
 use super::report::{Effect, Fate, Item, Marks, Report, items};
 use super::source::{Entry, Gives, Table, quoted};
+use super::table_names::TableNames;
 use super::{DocumentError, ImportError, Imported, Input, Target, admit, source};
 use crate::data::number::{Exact, decimal};
-use crate::ir::Type;
-use crate::lang::limits::{CONDITION_COUNT_MAX, PARAM_COUNT_MAX, TABLE_COUNT_MAX, WEIGHT_SUM_MAX};
-use crate::lang::{self, Source, Span};
+use crate::lang::limits::{CONDITION_COUNT_MAX, PARAM_COUNT_MAX, STRING_BYTES_MAX, WEIGHT_SUM_MAX};
+use crate::lang::{self, Source};
+use crate::value::parse_duration;
+use drop_list::DropList;
 use mapping::{Line, Mapping, Ty, What};
-
-/// Bytes of declarations of one file; a file's syntax tree has room for more than that.
-const FILE_TEXT_BYTES_MAX: usize = 16 << 10;
-/// How often declarations that the compiler refuses are taken out and the rest is tried again.
-const ATTEMPT_COUNT_MAX: usize = 16;
-
-/// A kind of declaration and a name.
-type Declared = (&'static str, String);
-
-const PARAM: &str = "param";
-const TABLE: &str = "loot_table";
-const CONDITION: &str = "condition";
 
 /// Carries the values of a document over, as a mapping says, into a rule set of which `found` is there already.
 /// Linear in the document times the lines of the mapping.
@@ -50,7 +45,7 @@ pub fn values(
 ) -> Result<Imported, ImportError> {
     admit(std::slice::from_ref(input), target)?;
     let mapping = mapping::read(&mapping.path, &mapping.text).map_err(ImportError::Unreadable)?;
-    let document = Document::any(&input.path, &input.text)
+    let document = Document::detect(&input.path, &input.text)
         .map_err(|error| ImportError::Unreadable(vec![error]))?;
     let beside = Beside::new(found, &[&input.path], target)?;
     let mut refused: BTreeMap<Declared, String> = BTreeMap::new();
@@ -58,7 +53,10 @@ pub fn values(
         let known = refused.clone();
         let mut carry = Carry::new(&document, &mapping, &beside, &known);
         carry.node(&document.root, &mut Vec::new());
+        let ids = carry.tables.keys().chain(carry.lists.iter().map(|list| &list.id));
+        ids.for_each(|id| carry.table_names.reserve(id));
         carry.tables();
+        carry.drop_tables();
         let mut file_names = beside.file_names();
         let head_name =
             if beside.has_head() { file_names.fresh("schema") } else { HEAD.to_owned() };
@@ -67,88 +65,33 @@ pub fn values(
         if let Some(text) = carry.head(target) {
             files.push(Source { name: head_name.clone(), text });
         }
-        for (kind, name) in [(PARAM, "params"), (CONDITION, "conditions"), (TABLE, "loot")] {
-            files.extend(carry.files(kind, name, &mut file_names));
+        for (kind, stem) in
+            [(PARAM, "params"), (CONDITION, "conditions"), (TABLE, "loot"), (DATA, "data")]
+        {
+            let texts = carry.made.iter().filter(|(of, _)| *of == kind).map(|(_, text)| text);
+            files.extend(generated::files(texts, &document.path, stem, &mut file_names));
         }
-        let mut unknown = None;
-        let before = refused.len();
-        for file in &mut files {
-            match lang::format(&file.text) {
-                Ok(text) => file.text = text,
-                Err(lang::FormatError::Syntax(found)) => {
-                    for error in found {
-                        let at = declared_at(&file.text, error.span);
-                        note(&mut refused, &mut unknown, at, &file.name, error.message);
-                    }
+        let Some(mut rejection) = generated::format_and_check(&mut files, &beside) else {
+            return Ok(carry.finish(files));
+        };
+        refused.append(&mut rejection.declarations);
+        if refused.len() == known.len() {
+            return Err(match &rejection.first {
+                // The head comes from the mapping as it is written.
+                Some((file, first)) if *file == head_name && rejection.existing.is_none() => {
+                    ImportError::Unreadable(vec![DocumentError {
+                        path: mapping.path.clone(),
+                        line: 1,
+                        column: 1,
+                        reason: format!("its trigger or enums do not hold: {first}"),
+                    }])
                 }
-                Err(error) => unknown = unknown.or(Some((file.name.clone(), error.to_string()))),
-            }
-        }
-        if refused.len() == before && unknown.is_none() {
-            let checked = beside.check(&files);
-            if checked.program.is_some() {
-                return Ok(carry.finish(files));
-            }
-            for error in checked.errors() {
-                let name = checked.files.get(error.span.file as usize);
-                let file = files.iter().find(|file| Some(&file.name) == name);
-                let at = file.and_then(|file| declared_at(&file.text, error.span));
-                let name = name.map_or("", String::as_str);
-                note(&mut refused, &mut unknown, at, name, error.message.clone());
-            }
-            if refused.len() == before
-                && let Some(error) = beside.fault(&checked)
-            {
-                return Err(error);
-            }
-        }
-        if refused.len() == before {
-            let (file, first) = unknown.unwrap_or_default();
-            // What stands there comes from the mapping as it is written.
-            return Err(match file == head_name {
-                true => ImportError::Unreadable(vec![DocumentError {
-                    path: mapping.path.clone(),
-                    line: 1,
-                    column: 1,
-                    reason: format!("its trigger or enums do not hold: {first}"),
-                }]),
-                false => ImportError::Unsound { first },
+                _ => rejection.into_error(),
             });
         }
     }
     let first = refused.into_values().next().unwrap_or_default();
     Err(ImportError::Unsound { first })
-}
-
-fn note(
-    refused: &mut BTreeMap<Declared, String>,
-    unknown: &mut Option<(String, String)>,
-    at: Option<Declared>,
-    file: &str,
-    message: String,
-) {
-    match at {
-        Some(declared) => {
-            refused.entry(declared).or_insert(message);
-        }
-        None => *unknown = unknown.take().or(Some((file.to_owned(), message))),
-    }
-}
-
-/// The declaration that holds a place: blocks begin at the beginning of a line, and nothing in them
-/// does.
-fn declared_at(text: &str, span: Span) -> Option<Declared> {
-    let mut end = (span.start as usize).min(text.len());
-    while !text.is_char_boundary(end) {
-        end -= 1;
-    }
-    let line_end = text[end..].find('\n').map_or(text.len(), |at| end + at);
-    text[..line_end].lines().rev().find_map(|line| {
-        [PARAM, TABLE, CONDITION].into_iter().find_map(|kind| {
-            let label = line.strip_prefix(kind)?.strip_prefix(" \"")?;
-            Some((kind, label.split('"').next()?.to_owned()))
-        })
-    })
 }
 
 struct Carry<'a> {
@@ -164,6 +107,11 @@ struct Carry<'a> {
     weights: Vec<(String, Vec<Weight<'a>>)>,
     /// Where each table stands among them.
     tables: BTreeMap<String, usize>,
+    lists: Vec<DropList<'a>>,
+    table_names: TableNames,
+    data_sources: Vec<Source>,
+    /// The lists and maps around the current value, outermost first.
+    parents: Vec<&'a Node>,
     used: BTreeSet<usize>,
     counts: BTreeMap<&'static str, usize>,
 }
@@ -182,7 +130,7 @@ impl<'a> Carry<'a> {
         beside: &'a Beside<'a>,
         refused: &'a BTreeMap<Declared, String>,
     ) -> Carry<'a> {
-        let names = [PARAM, TABLE, CONDITION].map(|kind| (kind, beside.naming(&[kind])));
+        let names = [PARAM, DATA, CONDITION].map(|kind| (kind, beside.naming(&[kind])));
         Carry {
             document,
             mapping,
@@ -193,6 +141,10 @@ impl<'a> Carry<'a> {
             made: Vec::new(),
             weights: Vec::new(),
             tables: BTreeMap::new(),
+            lists: Vec::new(),
+            table_names: beside.table_names(),
+            data_sources: Vec::new(),
+            parents: Vec::new(),
             used: BTreeSet::new(),
             counts: BTreeMap::new(),
         }
@@ -202,38 +154,57 @@ impl<'a> Carry<'a> {
         self.marks.left_out(node, Effect::Odds, reason, hint);
     }
 
-    /// The first line that fits; a list or a map can only be a condition, or be ignored.
+    /// The first line that matches the path and can convert this kind of value.
     fn line(&self, node: &Node, keys: &[String]) -> Option<(&'a Line, Vec<String>)> {
-        let whole = node.is_map() || node.is_list();
         self.mapping.lines.iter().find_map(|line| match line.what {
-            What::Param { .. } | What::Weight { .. } if whole => None,
+            What::Param { is_list: true, .. } if !node.is_list() => None,
+            What::Param { is_list: false, .. } | What::Weight { .. } if node.is_container() => None,
             _ => Some((line, line.path.fits(keys)?)),
         })
     }
 
+    /// Calls `visit` with the key, the value and the path of each child.
+    fn each_child(
+        &mut self,
+        node: &'a Node,
+        keys: &mut Vec<String>,
+        mut visit: impl FnMut(&mut Self, &str, &'a Node, &mut Vec<String>),
+    ) {
+        self.parents.push(node);
+        for (key, child) in node.children() {
+            keys.push(key.clone());
+            visit(self, &key, child, keys);
+            keys.pop();
+        }
+        self.parents.pop();
+    }
+
+    fn children(&mut self, node: &'a Node, keys: &mut Vec<String>) {
+        self.each_child(node, keys, |carry, _, child, keys| carry.node(child, keys));
+    }
+
+    /// Ignoring a drop, or its item, odds or count, changes what drops.
+    fn effect_of_ignoring(&self, node: &Node, keys: &[String]) -> Effect {
+        let is_part = keys.last().is_some_and(|key| fields::role(key).is_some())
+            && self.parents.iter().rev().take(2).any(|parent| fields::is_drop(parent));
+        if is_part || fields::contains_drop(node) { Effect::Odds } else { Effect::Nothing }
+    }
+
     fn node(&mut self, node: &'a Node, keys: &mut Vec<String>) {
-        let Some((line, held)) = self.line(node, keys) else {
-            for (index, inner) in node.list().iter().enumerate() {
-                keys.push(index.to_string());
-                self.node(inner, keys);
-                keys.pop();
-            }
-            for (at, (key, inner)) in node.entries().iter().enumerate() {
-                // A key that is given again below is listed by the walk over the document.
-                if !node.entries().iter().skip(at + 1).any(|(later, _)| later == key) {
-                    keys.push(key.clone());
-                    self.node(inner, keys);
-                    keys.pop();
-                }
-            }
-            return;
-        };
+        let Some((line, held)) = self.line(node, keys) else { return self.children(node, keys) };
         self.used.insert(line.index);
         match &line.what {
-            What::Ignore { why } => {
+            What::Ignore { why, effect } => {
                 let reason = format!("the mapping leaves it out: {why}");
-                self.marks.left_out(node, Effect::Nothing, reason, "nothing");
+                let effect = effect.unwrap_or_else(|| self.effect_of_ignoring(node, keys));
+                self.marks.left_out(node, effect, reason, "nothing");
             }
+            What::Drops(spec) => {
+                self.drop_list(node, spec, &held);
+                // Other lines may match the records' remaining fields.
+                self.children(node, keys);
+            }
+            What::Data { name } => self.data(node, &filled(name, &held, None), keys),
             What::Param { .. } => self.param(node, &line.what, &held),
             What::Condition { name } => self.condition(node, name, &held),
             What::Weight { table, entry } => {
@@ -258,7 +229,6 @@ impl<'a> Carry<'a> {
         }
         let limit = match kind {
             PARAM => PARAM_COUNT_MAX,
-            TABLE => TABLE_COUNT_MAX,
             _ => CONDITION_COUNT_MAX,
         };
         if self.counts.get(kind).is_some_and(|count| *count >= limit) {
@@ -272,7 +242,7 @@ impl<'a> Carry<'a> {
     /// Says that a value is in the rules; under another name than its own where that cannot be one.
     fn carried(&mut self, node: &'a Node, name: &str, wanted: &str, to: String) {
         if name == word(wanted) && wanted.is_ascii() {
-            return self.marks.carried(node, to);
+            return self.marks.carried_leaves(node, &to);
         }
         let reason = format!(
             "{:?} is taken, or cannot be a name as it stands",
@@ -288,8 +258,18 @@ impl<'a> Carry<'a> {
     }
 
     fn param(&mut self, node: &'a Node, what: &What, held: &[String]) {
-        let What::Param { name, ty, range, ends, unit, doc } = what else { return };
-        let literal = match literal(node, *ty, range.as_ref()) {
+        let What::Param { name, ty, is_list, range, ends, unit, doc } = what else { return };
+        let one = |node| literal(node, *ty, range.as_ref());
+        let (type_name, literal) = if *is_list {
+            let items: Result<Vec<_>, _> = node.list().iter().map(one).collect();
+            (
+                format!("list({})", word_of(*ty)),
+                items.map(|items| format!("[{}]", items.join(", "))),
+            )
+        } else {
+            (word_of(*ty).to_owned(), one(node))
+        };
+        let literal = match literal {
             Ok(literal) => literal,
             Err(reason) => {
                 return self.left(node, reason, "mend the value, or its line in the mapping");
@@ -298,7 +278,7 @@ impl<'a> Carry<'a> {
         let wanted = filled(name, held, None);
         let Some(name) = self.name(PARAM, &wanted, node) else { return };
         let mut text =
-            format!("param \"{name}\" {{\n  type = {}\n  default = {literal}\n", word_of(*ty));
+            format!("param \"{name}\" {{\n  type = {type_name}\n  default = {literal}\n");
         if let Some((low, high)) = range {
             let end = |exact: &Exact| number(*exact, *ty).unwrap_or_default();
             text.push_str(&format!("  range = [{}, {}]\n", end(low), end(high)));
@@ -313,7 +293,7 @@ impl<'a> Carry<'a> {
         }
         text.push_str("  external = true\n}\n\n");
         self.make(PARAM, text);
-        self.carried(node, &name, &wanted, format!("param {name} = {literal}"));
+        self.carried(node, &name, &wanted, format!("param {name} = {literal:.200}"));
     }
 
     fn weight(&mut self, node: &'a Node, table: String, item: String) {
@@ -355,41 +335,32 @@ impl<'a> Carry<'a> {
                 }
                 continue;
             }
-            let Some(first) = weights.first() else { continue };
-            let Some(name) = self.name(TABLE, &called, first.node) else {
-                for weight in &weights {
-                    let reason = format!("there is no loot_table {called} for it");
-                    self.left(weight.node, reason, "see what is said of the table's first weight");
-                }
-                continue;
-            };
+            let is_taken = self.table_names.find(&called).is_some();
+            let (name, id) = self.table_names.claim(&called);
             let entry = |(weight, units): (&Weight<'_>, &Option<u64>)| Entry {
                 gives: Gives::Item(weight.item.clone()),
                 weight: *units,
+                chance: None,
                 count: (1, 1),
                 when: None,
                 fields: Vec::new(),
             };
             let entries = weights.iter().zip(&units).map(entry).collect();
-            // What is no name here keeps the game's.
-            let id = (word(&called) != called).then(|| called.clone());
-            let table = Table { name: name.clone(), id, on: None, rolls: (1, 1), entries };
-            let names = self.names.entry(TABLE).or_default();
-            let divided = source::divided(table, &mut |wanted| names.fresh(wanted));
-            // Without conditions any number of entries can be divided.
-            for table in divided.unwrap_or_default() {
-                let (mut text, mut labels) = (String::new(), Naming::default());
-                source::table(&mut text, &table, |wanted| labels.fresh(wanted));
-                self.make(TABLE, text);
+            let table =
+                Table { name: name.clone(), id, rolls: (1, 1), entries, ..Table::default() };
+            let divided = source::divided(table, &mut |wanted| self.table_names.fresh(wanted));
+            if let Err(reason) = divided.and_then(|tables| self.add_tables(&tables)) {
+                let hint = "change the value, or its line in the mapping";
+                weights.iter().for_each(|weight| self.left(weight.node, &reason, hint));
+                continue;
             }
             for (weight, units) in weights.iter().zip(units) {
                 let units = units.unwrap_or(1);
                 let to = format!("loot_table {name}: item {}, weight = {units}", weight.item);
                 match scale {
-                    0 if name == word(&called) => self.marks.carried(weight.node, to),
-                    0 => {
-                        let reason =
-                            format!("a loot_table is called {called} already, or looks like it");
+                    0 if !is_taken => self.marks.carried(weight.node, to),
+                    _ if is_taken => {
+                        let reason = format!("a loot_table is called {called} already");
                         self.marks.adapted(
                             weight.node,
                             to,
@@ -439,26 +410,8 @@ impl<'a> Carry<'a> {
         (!whole.is_empty()).then_some(whole)
     }
 
-    /// The declarations of one kind, in as many files as they need.
-    fn files(&self, kind: &str, name: &str, names: &mut Naming) -> Vec<Source> {
-        let mut files: Vec<Source> = Vec::new();
-        for (_, text) in self.made.iter().filter(|(of, _)| *of == kind) {
-            match files
-                .last_mut()
-                .filter(|file| file.text.len() + text.len() <= FILE_TEXT_BYTES_MAX)
-            {
-                Some(file) => file.text.push_str(text),
-                None => {
-                    let name = format!("{}{}", names.fresh(name), lang::SUFFIX);
-                    let from = source::remark(&self.document.path);
-                    files.push(Source { name, text: format!("# From {from}.\n\n{text}") });
-                }
-            }
-        }
-        files
-    }
-
     fn finish(self, mut files: Vec<Source>) -> Imported {
+        files.extend(self.data_sources);
         files.sort();
         let mut report = Report {
             table_count: self.counts.get(TABLE).copied().unwrap_or(0),
@@ -507,6 +460,7 @@ fn word_of(ty: Ty) -> &'static str {
         Ty::Int => "int",
         Ty::Decimal => "decimal",
         Ty::Duration => "duration",
+        Ty::Text => "text",
     }
 }
 
@@ -541,11 +495,13 @@ fn literal(node: &Node, ty: Ty, range: Option<&(Exact, Exact)>) -> Result<String
             Err(format!("{shown} is a text in YAML 1.2; write true or false"))
         }
         (Ty::Duration, Value::Text(text)) => {
-            match crate::value::parse(Type::Duration, text, &NoNames) {
-                Ok(_) => Ok(quoted(text)),
-                Err(error) => Err(error.to_string()),
-            }
+            parse_duration(text).map(|_| quoted(text)).map_err(|error| error.to_string())
         }
+        (Ty::Text, Value::Bool(_)) => Ok(string(&shown)),
+        (Ty::Text, Value::Text(text) | Value::Number(text)) => match string(text) {
+            literal if literal.len() <= STRING_BYTES_MAX => Ok(literal),
+            _ => Err(format!("the text exceeds {STRING_BYTES_MAX} bytes; put it in a plain file")),
+        },
         (Ty::Int | Ty::Decimal, _) if number_of(node).is_some() => {
             let text = number_of(node).unwrap_or("");
             let exact = Exact::parse(text).map_err(|error| format!("{shown} is {error}"))?;
@@ -560,23 +516,5 @@ fn literal(node: &Node, ty: Ty, range: Option<&(Exact, Exact)>) -> Result<String
             Ok(literal)
         }
         _ => Err(format!("{shown} is no {}", word_of(ty))),
-    }
-}
-
-/// Durations have no names.
-struct NoNames;
-
-impl crate::value::Names for NoNames {
-    fn enum_value(&self, _: u16, _: u32) -> Option<&str> {
-        None
-    }
-    fn enum_index(&self, _: u16, _: &str) -> Option<u32> {
-        None
-    }
-    fn symbol(&self, _: u32) -> Option<&str> {
-        None
-    }
-    fn symbol_index(&self, _: &str) -> Option<u32> {
-        None
     }
 }

@@ -19,6 +19,8 @@ pub(super) struct Path {
 impl Path {
     pub(super) fn parse(text: &str) -> Option<Path> {
         let parts: Vec<&str> = match text.strip_prefix('/') {
+            // The whole document.
+            Some("") => Vec::new(),
             Some(rest) => rest.split('/').collect(),
             None => text.split('.').collect(),
         };

@@ -63,8 +63,10 @@ impl Analysis {
                 let table = scope.tables.get(at)?;
                 let entry = table.entries.get(entry)?;
                 let odds = odds(table, entry);
+                let is_first = table.draws.is_unique() && entry.is_weighted();
+                let whole = if is_first { "first draws" } else { "rolls" };
                 format!(
-                    "`{}`: {odds} of the rolls on `{}`{}",
+                    "`{}`: {odds} of the {whole} on `{}`{}",
                     entry.name,
                     table.name,
                     self.gives(entry)
@@ -172,7 +174,7 @@ impl Analysis {
         if conditional {
             text.push_str("\nodds while every entry is eligible\n");
         }
-        match table.rolls {
+        match table.draws.range() {
             (1, 1) => {}
             (few, many) if few == many => {
                 let _ = write!(text, "\n{many} draws for each roll\n");
@@ -180,6 +182,9 @@ impl Analysis {
             (few, many) => {
                 let _ = write!(text, "\n{few} to {many} draws for each roll\n");
             }
+        }
+        if table.draws.is_unique() {
+            text.push_str("\nwithout replacement; weights are shown for the first draw\n");
         }
         for pity in &table.pities {
             if let Some(entry) = table.entries.get(usize::from(pity.entry)) {
@@ -260,6 +265,10 @@ fn timer(ruleset: &str, timer: &TimerDef, now_ms: i64) -> String {
 
 /// The share of an entry while all are eligible, in percent with four significant decimals.
 fn odds(table: &Table, entry: &Entry) -> String {
+    if let Some(chance) = entry.chance {
+        let (numerator, denominator) = chance.fraction();
+        return format!("{} (chance {chance})", percent(numerator.into(), denominator.into()));
+    }
     if entry.guaranteed {
         return "always".to_owned();
     }

@@ -258,6 +258,12 @@ const ATTRIBUTES: &[(&str, &str, &str, &str)] = &[
     ),
     (
         "loot_table",
+        "unique",
+        "true or false",
+        "Whether the draws of one roll are without replacement. Default false.",
+    ),
+    (
+        "loot_table",
         "id",
         "\"text\"",
         "The game's identifier for the table; it can be rolled by this or by its name.",
@@ -296,6 +302,12 @@ const ATTRIBUTES: &[(&str, &str, &str, &str)] = &[
     ("entry", "weight", "whole number", "Its share of the sum of all eligible weights."),
     (
         "entry",
+        "chance",
+        "n / d or decimal",
+        "Its own probability on each roll, independent of the other entries; has no weight.",
+    ),
+    (
+        "entry",
         "item",
         "\"text\"",
         "The item given, as the game calls it; without it, the entry's own name.",
@@ -305,7 +317,7 @@ const ATTRIBUTES: &[(&str, &str, &str, &str)] = &[
         "entry",
         "count",
         "n or [fewest, most]",
-        "How many are given, or how often the table is rolled. Default 1.",
+        "How many are given, or how often the table is rolled; 0 gives nothing. Default 1.",
     ),
     (
         "entry",

@@ -12,6 +12,7 @@ mod hcl;
 mod help;
 mod limits;
 mod lookups;
+mod loot_odds;
 mod lowering;
 mod overrides;
 mod repairs;

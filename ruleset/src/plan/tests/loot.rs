@@ -123,3 +123,31 @@ fn odds_that_would_take_too_long_are_left_out_and_said_to_be() {
          | - → -"
     );
 }
+
+#[test]
+fn chances_and_unique_draws_are_compared_as_odds() {
+    let text = |body: &str| {
+        format!("{DROUGHT}loot_table \"t\" {{\n{body}\nentry \"a\" {{ weight = 3 }}\n}}\n")
+    };
+    let changes = |old: &str, new: &str| lines(&between(&text(old), &text(new), false));
+    let card = |chance: &str| format!("entry \"card\" {{ chance = {chance} }}");
+    assert_eq!(changes(&card("1 / 4"), &card("0.25")), [""; 0]);
+    assert_eq!(
+        changes(&card("1 / 128"), &card("1 / 10000")),
+        ["loot_table t | card | 0.7813 % (chance 1/128) → 0.01 % (chance 1/10000)"]
+    );
+    let (old, new) = (text(&card("1 / 128")), text(&card("1 / 32")));
+    let plan = between(&old, &new, false);
+    let odds = crate::plan::odds_changes(&contents(&old, false), &contents(&new, false), &plan);
+    assert_eq!(odds.iter().map(|change| change.factor()).collect::<Vec<_>>(), [4.0]);
+
+    let two = "rolls = 2\nentry \"b\" { weight = 1 }";
+    assert_eq!(
+        changes(two, &format!("unique = true\n{two}")),
+        [
+            "loot_table t | draws | 2 → 2 without replacement",
+            "loot_table t | b per roll | 43.75 %, 0.5 on average → 100.0 %",
+            "loot_table t | a per roll | 93.75 %, 1.5 on average → 100.0 %",
+        ]
+    );
+}

@@ -6,6 +6,7 @@ mod cluster;
 mod disks;
 mod events;
 mod load;
+mod loot;
 mod transfer;
 
 use anyhow::{Context, Result, ensure};

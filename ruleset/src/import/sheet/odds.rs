@@ -1,0 +1,292 @@
+//! Converts the numbers of a sheet to weights and chances. A column has one unit for all of its tables.
+
+use super::{Column, Drawn, Entry, Gives, Part, Question, Reader, Rest, Table};
+use crate::data::amount::{Mark, parse};
+use crate::data::number::Exact;
+use crate::import::naming::no_id;
+use crate::import::ratio::{Ratio, common_denominator, split_fraction};
+use crate::import::table_names::table_name;
+
+pub(super) const STATE_UNIT: &str = "pass --per with the number that means 100%, such as --per 100 for \
+                                     percentages, --per 1 or --per 10000";
+
+/// A number in the column of weights or chances.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Number {
+    Bare(Exact),
+    Percent(Exact),
+    Fraction(Ratio),
+}
+
+impl Number {
+    pub(super) fn parse(text: &str, mark: Mark) -> Option<Number> {
+        if let Some((part, whole)) = split_fraction(text) {
+            let ratio = |text| Ratio::of(parse(text, mark).filter(|one| !one.is_percent)?.exact);
+            return ratio(part)?.over(ratio(whole)?).map(Number::Fraction);
+        }
+        let amount = parse(text, mark).filter(|amount| !amount.is_negative())?;
+        Some(if amount.is_percent {
+            Number::Percent(amount.exact)
+        } else {
+            Number::Bare(amount.exact)
+        })
+    }
+
+    /// As a part of 1, where the bare number `per` means 100%.
+    pub(super) fn share(self, per: u64) -> Option<Ratio> {
+        match self {
+            Number::Bare(exact) => Ratio::of(exact)?.over(Ratio::whole(per)),
+            Number::Percent(exact) => Ratio::of(exact.hundredth()),
+            Number::Fraction(ratio) => Some(ratio),
+        }
+    }
+
+    /// As [`Number::share`], if it is written as a decimal fraction or a percentage.
+    fn decimal(self, per: u64) -> Option<Exact> {
+        match (self, per) {
+            (Number::Bare(exact), 1) => Some(exact),
+            (Number::Bare(exact), 100) | (Number::Percent(exact), _) => Some(exact.hundredth()),
+            _ => None,
+        }
+    }
+
+    fn has_unit(self) -> bool {
+        !matches!(self, Number::Bare(_))
+    }
+}
+
+/// What the bare numbers of a column mean.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Unit {
+    /// The number that means 100%.
+    pub(super) per: u64,
+    /// It follows from the size of the numbers alone.
+    pub(super) is_inferred: bool,
+}
+
+fn numbers(rows: &[Drawn]) -> impl Iterator<Item = (&str, Number)> + Clone {
+    rows.iter().filter_map(|row| Some((row.entry.place.as_str(), row.number?)))
+}
+
+/// The first number without a unit, other than 0. It is an error if other numbers have one.
+fn first_bare<'r>(
+    mut all: impl Iterator<Item = (&'r str, Number)> + Clone,
+) -> Result<Option<(&'r str, Exact)>, Question> {
+    let bare = all.clone().find_map(|(place, number)| match number {
+        Number::Bare(exact) if exact.whole() != Some(0) => Some((place, exact)),
+        _ => None,
+    });
+    match (bare, all.find(|(_, number)| number.has_unit())) {
+        (Some((place, exact)), Some((_, other))) => {
+            let sign = if matches!(other, Number::Percent(_)) { '%' } else { '/' };
+            let message = format!("`{exact}` has no {sign}, as others of its column have");
+            Err(Question::new(place, message, format!("write it with a {sign}, or none with one")))
+        }
+        _ => Ok(bare),
+    }
+}
+
+impl Reader<'_> {
+    /// Whether every table of the sheet holds chances.
+    fn has_chances(&self) -> bool {
+        self.amounts() == Column::Chance
+            || self.chances.is_independent
+            || self.chances.per.is_some()
+    }
+
+    pub(super) fn unit(&self, groups: &[(String, Vec<Drawn>)]) -> Result<Unit, Question> {
+        let stated = |per| Ok(Unit { per, is_inferred: false });
+        let inferred = |per| Ok(Unit { per, is_inferred: true });
+        if !self.has_chances() {
+            return groups
+                .iter()
+                .try_for_each(|(_, rows)| first_bare(numbers(rows)).map(drop))
+                .and(stated(1));
+        }
+        // A workbook stores 62.5% as 0.625 whatever the heading says, so `%` there is not conclusive.
+        if let Some(per) =
+            self.chances.per.map(u64::from).or(self.heading.per.filter(|per| *per != 100))
+        {
+            return stated(per);
+        }
+        let all = groups.iter().flat_map(|(_, rows)| numbers(rows));
+        let Some((place, first)) = first_bare(all.clone())? else { return stated(1) };
+        let above =
+            |per| all.clone().find(|(_, one)| one.share(per).is_none_or(Ratio::exceeds_one));
+        let is_whole = |(_, rows): &(String, Vec<Drawn>)| {
+            let shares = numbers(rows).filter_map(|(_, number)| number.share(1));
+            let sum: f64 = shares.map(Ratio::approximate).sum();
+            sum == 0.0 || (sum - 1.0).abs() < 0.010_001
+        };
+        let rest = self.reading.rest;
+        let may_fall_short = self.chances.is_independent || rest == Some(Rest::Nothing);
+        let ask = |place, message| Err(Question::new(place, message, STATE_UNIT));
+        match (self.heading.per.is_some(), above(1)) {
+            // Shares of their sum are the same in every unit.
+            (_, large) if rest == Some(Rest::Shared) && !may_fall_short => {
+                stated(large.map_or(1, |_| 100))
+            }
+            (true, Some(_)) => stated(100),
+            (true, None) if !may_fall_short && groups.iter().all(is_whole) => stated(1),
+            (true, None) => ask(
+                place,
+                format!("below a % `{first}` may be {first} % or {} %", first.hundredfold()),
+            ),
+            (false, _) if self.chances.is_independent => {
+                ask(place, format!("`{first}` has no unit"))
+            }
+            (false, None) => inferred(1),
+            (false, Some(_)) => match above(100) {
+                Some((place, _)) => {
+                    ask(place, "the chance exceeds 100, and has no unit".to_owned())
+                }
+                None => inferred(100),
+            },
+        }
+    }
+
+    pub(super) fn table(
+        &mut self,
+        called: String,
+        rows: Vec<Drawn>,
+        unit: Unit,
+    ) -> Result<Table, Question> {
+        let place = rows.first().map_or_else(String::new, |row| row.entry.place.clone());
+        let name = table_name(&called);
+        let is_id = name != called
+            && (self.reading.is_id
+                || called != self.reading.table
+                || !super::identity::is_spelling(&called));
+        if let Some(reason) = no_id(&called).filter(|_| is_id) {
+            let message = format!("`{called:.40}` cannot name its table: {reason}");
+            return Err(Question::new(&place, message, "rename it"));
+        }
+        let all: Vec<Number> = numbers(&rows).map(|(_, number)| number).collect();
+        let is_drawn = !all.is_empty() && !self.chances.is_independent;
+        let is_share = is_drawn && (self.has_chances() || all.iter().any(|one| one.has_unit()));
+        let too_fine = || {
+            let message =
+                "the fractions of this table have no common denominator that fits its weights";
+            Question::new(
+                &place,
+                message,
+                "pass --independent if each row drops by itself, or write weights",
+            )
+        };
+        let (parts, denominator) =
+            parts(if is_drawn { &all } else { &[] }, unit.per).ok_or_else(too_fine)?;
+        let remainder = if is_share { self.remainder(&parts, denominator, &place)? } else { None };
+        let (mut entries, mut parts) = (Vec::new(), parts.into_iter());
+        for Drawn { mut entry, number } in rows {
+            if let Some(number) = number {
+                entry.part = match parts.next() {
+                    Some(part) if part.whole() == Some(0) => Part::Never,
+                    Some(part) => Part::Of(part),
+                    None => self.independent(number.share(unit.per), &entry.place)?,
+                };
+            }
+            entries.push(entry);
+        }
+        entries.extend(remainder.map(|part| Entry {
+            place: self.sheet.name.clone(),
+            label: None,
+            gives: Gives::Item("nothing".to_owned()),
+            part: Part::Of(part),
+            count: None,
+        }));
+        let (id, has_remainder) = (is_id.then(|| called.clone()), remainder.is_some());
+        let table = Table { name, called, id, entries, is_share, denominator, unit, has_remainder };
+        if table.is_rounded() {
+            self.left_out
+                .push(format!("{place}: the last decimals of this table's numbers (effect: odds)"));
+        }
+        Ok(table)
+    }
+
+    pub(super) fn independent(
+        &mut self,
+        share: Option<Ratio>,
+        place: &str,
+    ) -> Result<Part, Question> {
+        let Some(share) = share.filter(|share| !share.exceeds_one()) else {
+            return Err(Question::new(place, "the chance exceeds 100%", "correct it, or its unit"));
+        };
+        let Some((chance, is_rounded)) = share.chance() else { return Ok(Part::Never) };
+        if is_rounded {
+            self.left_out
+                .push(format!("{place}: the chance beyond nine decimal places (effect: odds)"));
+        }
+        Ok(Part::Independent(chance))
+    }
+
+    /// The part that drops nothing. Without `--rest`, only rounding may explain a difference from 100%.
+    fn remainder(
+        &mut self,
+        parts: &[Exact],
+        denominator: u64,
+        place: &str,
+    ) -> Result<Option<Exact>, Question> {
+        let scale = parts.iter().map(|part| part.scale()).max().unwrap_or(0);
+        let one = 10_i128.pow(scale) * i128::from(denominator);
+        let units = parts.iter().map(|part| part.units(scale).unwrap_or(i128::MAX));
+        let sum = units.fold(0, i128::saturating_add);
+        let missing = one - sum;
+        // Each decimal may be off by half of its last digit.
+        let is_rounding = denominator == 1
+            && missing.abs() <= one / 100
+            && 2 * missing.abs() < parts.len() as i128;
+        let percent = (sum as f64 / one as f64 * 1e12).round() / 1e10;
+        match self.reading.rest {
+            _ if missing == 0 => Ok(None),
+            Some(Rest::Shared) => Ok(None),
+            Some(Rest::Nothing) if missing > 0 => Ok(Some(Exact::of(missing, scale))),
+            _ if is_rounding => {
+                self.left_out.push(format!(
+                    "{place}: what {percent} % together differ from 100 %, taken for rounding"
+                ));
+                Ok(None)
+            }
+            _ => {
+                let nothing =
+                    if missing > 0 { "--rest nothing if the rest gives nothing, " } else { "" };
+                let choice = format!(
+                    "say {nothing}--rest shared if they are parts of their sum, --independent if each row \
+                     drops by itself"
+                );
+                Err(Question::new(
+                    place,
+                    format!("from here on the chances are {percent} % together"),
+                    choice,
+                ))
+            }
+        }
+    }
+}
+
+/// The numbers over one denominator: decimals over 1, or else integers.
+fn parts(numbers: &[Number], per: u64) -> Option<(Vec<Exact>, u64)> {
+    if let Some(decimals) = numbers.iter().map(|number| number.decimal(per)).collect() {
+        return Some((decimals, 1));
+    }
+    let shares: Vec<Ratio> =
+        numbers.iter().map(|number| number.share(per)).collect::<Option<_>>()?;
+    let (numerators, denominator) = common_denominator(&shares)?;
+    let exact = |numerator| Some(Exact::of(u64::try_from(numerator).ok()?.into(), 0));
+    Some((numerators.into_iter().map(exact).collect::<Option<_>>()?, denominator.try_into().ok()?))
+}
+
+/// Rejects a workbook in which 0.5 would be 0.5% on one sheet and 50% on another.
+pub(super) fn check_units(tables: &[Table]) -> Result<(), Question> {
+    let is_open =
+        |table: &&Table| table.has_remainder && table.unit == Unit { per: 1, is_inferred: true };
+    match (tables.iter().find(is_open), tables.iter().find(|table| table.unit.per != 1)) {
+        (Some(open), Some(other)) => {
+            let message = format!(
+                "these chances may be parts of 1, or have the unit of those in {}",
+                other.place()
+            );
+            Err(Question::new(open.place(), message, STATE_UNIT))
+        }
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,180 @@
+//! Drop lists and settings as games write them, through the suggested mapping.
+
+use super::*;
+
+fn file(path: &str, text: &str) -> Input {
+    Input { path: path.to_owned(), id: String::new(), text: text.to_owned() }
+}
+
+fn mapped(path: &str, text: &str, mapping: &str) -> Result<Imported, ImportError> {
+    values(&file(path, text), &file("map.yaml", mapping), &target(), &[])
+}
+
+#[track_caller]
+fn check_suggested(path: &str, text: &str, expected: &str, omitted: &[&str]) -> Imported {
+    let mapping = suggest(&file(path, text)).unwrap();
+    let imported =
+        mapped(path, text, &mapping).unwrap_or_else(|error| panic!("{error}\n{mapping}"));
+    assert_eq!(means(&program(&imported)), expected, "{mapping}");
+    assert_eq!(omissions(&imported), omitted, "{mapping}");
+    imported
+}
+
+#[test]
+fn every_format_gives_the_same_table_with_or_without_its_extension() {
+    for (extension, text) in [
+        (
+            "json",
+            r#"[{"item": "tin", "weight": 9, "min": 0, "max": 4}, {"item": "opal", "weight": 1}]"#,
+        ),
+        (
+            "json",
+            r#"{"Drops": [{"Item": {"Id": "tin", "Qty": [0, 4]}, "Weight": 9}, {"Item": {"Id": "opal"}, "Weight": 1}]}"#,
+        ),
+        ("yaml", "drops:\n- {name: tin, chance: 90, amount: 0-4}\n- {name: opal, chance: 10}"),
+        ("yaml", "loot:\n  tin: {weight: 4.5, count: {min: 0, max: 4}}\n  opal: {weight: 0.5}"),
+        (
+            "toml",
+            "[[drops]]\nitem = 'tin'\nweight = 9\ncount = 2\n[[drops]]\nitem = 'opal'\nweight = 1",
+        ),
+        (
+            "xml",
+            "<loot><drop item='tin' weight='9' minCount='1' maxCount='3'/><drop item='opal' weight='1'/></loot>",
+        ),
+        (
+            "xml",
+            "<?xml version='1.0'?>\n<loot><item weight='9' count='2'>tin</item><item weight='1'>opal</item></loot>",
+        ),
+    ] {
+        for extension in [extension, "conf"] {
+            check_suggested(&format!("chest.{extension}"), text, "chest: opal 0.1, tin 1.8", &[]);
+        }
+    }
+}
+
+#[test]
+fn each_monster_gets_its_own_table() {
+    for text in [
+        "Волк: [{item: a, chance: 1/128}, {item: b, chance: always}]\n龙: [{item: a, chance: 50%}]",
+        "Волк: {drops: {a: 1 in 128, b: 1/1}}\n龙: {drops: {a: 1/2}}",
+        "- {mob: Волк, item: a, rate: 0.0078125}\n- {mob: 龙, item: a, rate: 0.5}\n- {mob: Волк, item: b, rate: 1}",
+        "<npcs><npc name='Волк'><drop id='a' rarity='1/128'/><drop id='b' rarity='Always'/></npc>\
+         <npc name='龙'><drop id='a' rarity='1/2'/></npc></npcs>",
+    ] {
+        check_suggested("game.yaml", text, "Волк: a 0.0078125, b 1; 龙: a 0.5", &[]);
+    }
+}
+
+#[test]
+fn an_rathena_database_needs_no_edits() {
+    let text = "
+Header: {Type: MOB_DB, Version: 3}
+Body:
+  - {Id: 1, AegisName: BLOB, Hp: 5, Drops: [{Item: a, Rate: 9000}, {Item: b, Rate: 1, StealProtected: true}]}
+  - {Id: 2, AegisName: STONE, Modes: {Aggressive: true}}
+  - Id: 3
+    AegisName: BLOB_
+    Drops: [{Item: a, Rate: 10000, RandomOptionGroup: X}]
+    MvpDrops: [{Item: c, Rate: 6000}, {Item: d, Rate: 5000}, {Item: e, Rate: 1}]
+Footer: {Imports: [{Path: more.yml}]}
+";
+    // Real databases exceed the limit of other documents.
+    let text = "# comment\n".repeat(DOCUMENT_BYTES_MAX / 10) + text;
+    let imported = check_suggested(
+        "mob_db.yml",
+        &text,
+        "BLOB: a 0.9, b 0.0001; BLOB_: a 1; BLOB_:MvpDrops: c 0.6, d 0.2, e 0.00002",
+        &[
+            "odds /Footer",
+            "item /Body/2/Drops/0/RandomOptionGroup",
+            "nothing /Header",
+            "nothing /Body/0/Drops/1/StealProtected",
+        ],
+    );
+    let data = imported.files.iter().find(|file| file.name == "mob_db.data.yaml").unwrap();
+    assert_eq!(
+        data.text.lines().nth(1),
+        Some(r#"- {"Id": 2, "AegisName": "STONE", "Modes.Aggressive": true}"#)
+    );
+}
+
+#[test]
+fn an_unknown_unit_must_be_stated() {
+    let text = "drops: [{item: a, rate: 70}, {item: b, rate: 5}]";
+    let mapping = suggest(&file("bat.yaml", text)).unwrap();
+    assert!(mapped("bat.yaml", text, &mapping).unwrap_err().to_string().contains("set `per`"));
+    let with = |per| mapped("bat.yaml", text, &mapping.replace("\"?\"", per)).unwrap();
+    assert_eq!(means(&program(&with("10000"))), "bat: a 0.007, b 0.0005");
+    assert_eq!(omissions(&with("10")), ["odds /drops/0"]);
+}
+
+#[test]
+fn whatever_affects_the_odds_is_applied_or_reported() {
+    let list = "drops: [{item: a, weight: 3}, {item: b, weight: 1}]";
+    for (text, expected, omitted) in [
+        (format!("rolls: 1-3\n{list}"), "x: a 1.5, b 0.5", &[][..]),
+        (format!("rolls: 2\nunique: true\n{list}"), "x: a 1, b 1", &[]),
+        (format!("chance: 0.5\n{list}"), "x: a 0.75, b 0.25", &["odds /chance"]),
+        (list.replace("item: b", "item: null"), "x: a 0.75", &[]),
+        (list.replace("item: b", "table: b"), "x: a 0.75", &["odds /drops/1"]),
+        (
+            list.replace("item: b", "item: b, night: true"),
+            "x: a 0.75, b 0.25",
+            &["odds /drops/1/night"],
+        ),
+        (
+            "drops: [{item: a, chance: 0.3333333333333333}]".to_owned(),
+            "x: a 0.333333333",
+            &["odds /drops/0/chance"],
+        ),
+        (
+            format!("[{{id: m, {list}}}, {{id: m, {list}}}]"),
+            "m: a 0.75, b 0.25; m_2: a 0.75, b 0.25",
+            &["odds /1/id"],
+        ),
+    ] {
+        check_suggested("x.yaml", &text, expected, omitted);
+    }
+    let ignored = mapped("x.yaml", list, "map: [{path: drops.*.item, ignore: names}]").unwrap();
+    assert!(omissions(&ignored).contains(&"odds /drops/0/item".to_owned()));
+}
+
+#[test]
+fn what_is_not_loot_becomes_parameters_and_data() {
+    let text = r#"
+loot:
+  crypt: {time_crystal: 3, dragon_scale: 1}
+  event: {goldMultiplier: 2, despawn_seconds: 300}
+drop_multipliers: {weekend: 2, vip: 1.5}
+drop_rates: {common: 2, rare: 1}
+xp_table: [10, 20]
+drop_cooldown: 5m
+motd: "Hi \"${player}\"\n"
+items: [{name: sword, weight: 3.5}, {name: sword, weight: 4}]
+"#;
+    let imported =
+        check_suggested("game.yaml", text, "crypt: dragon_scale 0.25, time_crystal 0.75", &[]);
+    assert_eq!(imported.report.param_count, 9);
+    let rules: String = imported.files.iter().map(|file| file.text.as_str()).collect();
+    for part in ["= duration", "= list(int)", r#""Hi \"$${player}\"\n""#, "data_table \"items\""] {
+        assert!(rules.contains(part), "{part}: {rules}");
+    }
+}
+
+#[test]
+fn other_formats_are_not_read_as_yaml() {
+    for text in
+        ["// Note: percent\nexp_rate: 150 // doubled\n", "[exp]\nrate = 150\n", "<exp rate='150'/>"]
+    {
+        let program = program(&check_suggested("server.conf", text, "", &[]));
+        let params: Vec<_> =
+            program.params.iter().map(|param| (param.name.as_str(), param.value)).collect();
+        assert_eq!(params, [("exp_rate", 150)], "{text}");
+    }
+    for text in
+        ["server {\n  listen 80;\n}\n", "exp: {\n  rate = 150\n}\n", "Item,Weight\na,1\n", "{}"]
+    {
+        let error = suggest(&file("server.conf", text)).unwrap_err();
+        assert!(error.reason.contains("cairn init --files"), "{error}");
+    }
+}

@@ -1,0 +1,98 @@
+//! Converts the records that a `data` line of the mapping matches to a data table and its source file.
+
+use std::collections::BTreeSet;
+
+use super::{Carry, DATA};
+use crate::import::document::{Node, Value, yaml};
+use crate::import::{declaration, records};
+use crate::lang::{Source, written};
+
+const HINT: &str = "map it separately, or distribute the file unchanged with `cairn init --files`";
+
+/// A record's values by heading.
+type Row<'a> = Vec<(String, &'a Node)>;
+
+impl<'a> Carry<'a> {
+    pub(super) fn data(&mut self, list: &'a Node, wanted: &str, keys: &mut Vec<String>) {
+        let mut rows = Vec::new();
+        self.each_child(list, keys, |carry, key, record, keys| {
+            if record.is_map() && carry.line(record, keys).is_none() {
+                let mut row = Row::new();
+                carry.cells(record, "", keys, &mut row);
+                rows.push((key.to_owned(), row));
+            } else {
+                carry.node(record, keys);
+            }
+        });
+        let name = self.names.entry(DATA).or_default().fresh(wanted);
+        let headings = self.declare(&name, &rows, list.is_map());
+        let to = format!("data_table {name}");
+        for (heading, cell) in rows.iter().flat_map(|(_, row)| row) {
+            match &headings {
+                Ok(headings) if headings.contains(heading) => self.marks.carried_leaves(cell, &to),
+                Ok(_) => self.left(cell, format!("it fits no column of {to}"), HINT),
+                Err(reason) => self.left(cell, format!("{to} is left out: {reason}"), HINT),
+            }
+        }
+    }
+
+    /// Collects the fields that no other line of the mapping matches.
+    fn cells(&mut self, record: &'a Node, prefix: &str, keys: &mut Vec<String>, row: &mut Row<'a>) {
+        self.each_child(record, keys, |carry, key, value, keys| {
+            if carry.line(value, keys).is_some() || value.list().iter().any(Node::is_container) {
+                carry.node(value, keys);
+            } else if value.is_map() {
+                carry.cells(value, &format!("{prefix}{key}."), keys, row);
+            } else {
+                row.push((format!("{prefix}{key}"), value));
+            }
+        });
+    }
+
+    /// Adds the declaration and its source file. Returns the headings that became columns.
+    fn declare(
+        &mut self,
+        name: &str,
+        rows: &[(String, Row<'_>)],
+        is_keyed: bool,
+    ) -> Result<BTreeSet<String>, String> {
+        if let Some(error) = self.refused.get(&(DATA, name.to_owned())) {
+            return Err(error.clone());
+        }
+        let file = format!("{name}.data.yaml");
+        let attempt = |is_keyed| {
+            let text = table_source(rows, is_keyed);
+            let block = records(&file, &text).and_then(|grid| declaration(name, &file, &grid));
+            block.map(|block| (text, block.text)).map_err(|problem| problem.message)
+        };
+        // Without a unique column, the position in the list is the key.
+        let (text, block) = attempt(is_keyed).or_else(|_| attempt(true))?;
+        let columns = written(&block).into_iter().flat_map(|table| table.blocks);
+        let headings =
+            columns.map(|column| column.text(&block, "heading").unwrap_or(column.label)).collect();
+        self.make(DATA, block + "\n");
+        self.data_sources.push(Source { name: file, text });
+        Ok(headings)
+    }
+}
+
+/// YAML with one record a line.
+fn table_source(rows: &[(String, Row<'_>)], is_keyed: bool) -> String {
+    let line = |(key, row): &(String, Row<'_>)| {
+        let cells =
+            row.iter().map(|(heading, cell)| format!("{}: {}", yaml::quoted(heading), value(cell)));
+        let lead = if is_keyed { yaml::quoted(key) + ":" } else { "-".to_owned() };
+        format!("{lead} {{{}}}\n", cells.collect::<Vec<_>>().join(", "))
+    };
+    rows.iter().map(line).collect()
+}
+
+fn value(node: &Node) -> String {
+    match &node.value {
+        Value::Text(text) => yaml::quoted(text),
+        Value::List(items) => {
+            format!("[{}]", items.iter().map(value).collect::<Vec<_>>().join(", "))
+        }
+        _ => node.canonical(),
+    }
+}
