@@ -368,6 +368,11 @@ private:
     std::shared_ptr<const cairn_content> pin_;
 };
 
+/// The back end that executes the rules; see `cairn_backend`.
+struct Backend {
+    std::string name, reason;
+};
+
 /// The rules of one channel, for one thread.
 class Rules {
 public:
@@ -407,6 +412,12 @@ public:
     std::optional<cairn_version> live() const {
         cairn_version version;
         return cairn_live(rules_, &version) == CAIRN_OK ? std::optional<cairn_version>(version) : std::nullopt;
+    }
+    /// Whether it runs as machine code, and if not, why.
+    std::optional<Backend> backend() const {
+        cairn_backend raw;
+        if (cairn_rules_backend(rules_, &raw) != CAIRN_OK) return std::nullopt;
+        return Backend{std::string(Text(raw.name)), std::string(Text(raw.reason))};
     }
 
     /// Pins the version in effect, to read its content. Pin again after a `tick` that returns true.
@@ -479,6 +490,119 @@ private:
     }
 
     cairn_rules* rules_ = nullptr;
+};
+
+/// The final result of one publish; see `cairn_receipt`. It owns its strings.
+struct EventReceipt {
+    explicit EventReceipt(const cairn_receipt& raw)
+        : kind(raw.kind), ticket(raw.ticket), id(Text(raw.id)), code(Text(raw.code)), detail(Text(raw.detail)) {}
+
+    cairn_receipt_kind kind;
+    std::uint64_t ticket;
+    std::string id, code, detail;
+};
+
+/// An event, or a notice about the subscription; see `cairn_message`. It owns its strings.
+struct EventMessage {
+    explicit EventMessage(const cairn_message& raw)
+        : kind(raw.kind), new_consumer(raw.new_consumer), sequence(raw.sequence), cursor(Text(raw.cursor)),
+          id(Text(raw.id)), topic(Text(raw.topic)), channel(Text(raw.channel)), payload(Text(raw.payload)),
+          key_scope(Text(raw.key_scope)), key_n(raw.key_n), time_ms(raw.time_ms), missed(raw.missed) {}
+
+    cairn_message_kind kind;
+    bool new_consumer;
+    std::uint64_t sequence;
+    std::string cursor, id, topic, channel, payload, key_scope;
+    std::uint64_t key_n, time_ms;
+    std::int64_t missed;
+};
+
+/// Publishes events in order, with batching, idempotency keys and retries. Any thread may publish, and one at
+/// a time may poll. The destructor flushes for up to 5 s. See docs/sdk-events.md.
+class EventPublisher {
+public:
+    /// See `cairn_publisher_open`. By default the environment names the agent.
+    cairn_status open(const char* agent = nullptr, std::uint32_t replicas = 0, std::uint32_t timeout_ms = 0) {
+        cairn_publisher* opened;
+        handle_.reset();
+        const cairn_status status = cairn_publisher_open(agent, replicas, timeout_ms, &opened);
+        handle_.reset(opened);
+        return status;
+    }
+
+    /// Queues an event without blocking. Fails if it is invalid or the queue is full.
+    [[nodiscard]] cairn_status publish(const cairn_event& event, std::uint64_t* ticket = nullptr) {
+        return cairn_publish(handle_.get(), &event, ticket);
+    }
+    [[nodiscard]] cairn_status publish(const char* topic, const char* json, std::uint64_t* ticket = nullptr) {
+        return publish(cairn_event{topic, json, nullptr, nullptr, 0, nullptr}, ticket);
+    }
+    /// Takes the next receipt, in ticket order.
+    std::optional<EventReceipt> poll(std::uint32_t wait_ms = 0) {
+        cairn_receipt raw{};
+        cairn_publisher_next(handle_.get(), wait_ms, &raw);
+        if (raw.kind == CAIRN_RECEIPT_NONE) return std::nullopt;
+        return EventReceipt(raw);
+    }
+    /// The backlog, and the problem of the last attempt.
+    std::optional<cairn_health> health() const {
+        cairn_health raw;
+        if (cairn_publisher_health(handle_.get(), &raw) != CAIRN_OK) return std::nullopt;
+        return raw;
+    }
+    /// See `cairn_publisher_flush`.
+    cairn_status flush(std::uint32_t timeout_ms) { return cairn_publisher_flush(handle_.get(), timeout_ms); }
+    /// Flushes, and closes whatever the status.
+    cairn_status close(std::uint32_t timeout_ms) { return cairn_publisher_close(handle_.release(), timeout_ms); }
+
+private:
+    struct Close {
+        void operator()(cairn_publisher* handle) const { cairn_publisher_close(handle, 5000); }
+    };
+    std::unique_ptr<cairn_publisher, Close> handle_;
+};
+
+/// Receives each event once and in order, across lost connections and agent restarts. Any thread may
+/// acknowledge, and one at a time may poll. The destructor flushes for up to 5 s.
+class EventConsumer {
+public:
+    /// See `cairn_consumer_open`. By default the environment names the agent.
+    cairn_status open(const char* name, const std::vector<const char*>& topics = {},
+                      const std::vector<const char*>& channels = {}, const char* cursor = nullptr,
+                      const char* agent = nullptr) {
+        cairn_consumer* opened;
+        handle_.reset();
+        const cairn_status status = cairn_consumer_open(agent, name, topics.data(), topics.size(), channels.data(),
+                                                        channels.size(), cursor, &opened);
+        handle_.reset(opened);
+        return status;
+    }
+
+    /// Takes the next message. `status` is `CAIRN_ENDED` once the subscription has ended permanently.
+    std::optional<EventMessage> poll(cairn_status& status, std::uint32_t wait_ms = 0) {
+        cairn_message raw;
+        status = cairn_consumer_next(handle_.get(), wait_ms, &raw);
+        if (raw.kind == CAIRN_MESSAGE_NONE) return std::nullopt;
+        return EventMessage(raw);
+    }
+    /// Acknowledges a message and all earlier ones, without blocking. Delivery pauses at 256 unacknowledged events.
+    cairn_status ack(const EventMessage& message) { return cairn_consumer_ack(handle_.get(), message.sequence); }
+    /// The number of unacknowledged events, and any obstacle to delivery.
+    std::optional<cairn_health> health() const {
+        cairn_health raw;
+        if (cairn_consumer_health(handle_.get(), &raw) != CAIRN_OK) return std::nullopt;
+        return raw;
+    }
+    /// Waits until the acknowledgements so far are on the agent's disk.
+    cairn_status flush(std::uint32_t timeout_ms) { return cairn_consumer_flush(handle_.get(), timeout_ms); }
+    /// Flushes, and closes whatever the status.
+    cairn_status close(std::uint32_t timeout_ms) { return cairn_consumer_close(handle_.release(), timeout_ms); }
+
+private:
+    struct Close {
+        void operator()(cairn_consumer* handle) const { cairn_consumer_close(handle, 5000); }
+    };
+    std::unique_ptr<cairn_consumer, Close> handle_;
 };
 
 }  // namespace cairn

@@ -16,7 +16,9 @@ use crate::decision::Run;
 use crate::meter::Recorder;
 use crate::runner::{Chain, Extent, Failure, Sandbox};
 use crate::unit::{Killed, Shape, Unit, answer};
-use crate::{Code, Context, Decision, Error, Kills, LootRequest, Outcome, Result, Version};
+use crate::{
+    Backend, Code, Context, Decision, Error, Kills, LootRequest, Outcome, Result, Version,
+};
 
 /// Every fragment of one version, for one thread.
 pub struct Evaluator {
@@ -33,6 +35,7 @@ pub struct Evaluator {
     /// Tables of the last [`Evaluator::request`] with their eligible entries.
     masks: Vec<(u16, u64)>,
     recorder: Option<Recorder>,
+    backend: Backend,
 }
 
 /// Which fragments run on what.
@@ -133,6 +136,7 @@ impl Evaluator {
             run: Box::default(),
             masks: Vec::new(),
             recorder: version.meter.as_ref().map(|meter| meter.recorder(version.scope())),
+            backend: Backend::of(version, code),
         };
         made.write_page(&version.page().values);
         made.set_kills(version.kills());
@@ -190,6 +194,12 @@ impl Evaluator {
     #[doc(hidden)]
     pub fn set_recorder(&mut self, recorder: Option<Recorder>) {
         self.recorder = recorder;
+    }
+
+    /// Whether it runs machine code or interprets, and why.
+    #[must_use]
+    pub fn backend(&self) -> &Backend {
+        &self.backend
     }
 
     /// The version it runs.

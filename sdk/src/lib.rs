@@ -1,6 +1,6 @@
 //! The game SDK: memory-mapped rule images, pinned versions and in-process evaluation.
 //!
-//! The crate links no tokio or compiler, and opens no network connection. [`Reader`] maps the version that the local agent
+//! The crate links no tokio or compiler, and only [`events`] uses the network. [`Reader`] maps the version that the local agent
 //! activated. [`Reader::tick`], called once a frame, costs two atomic loads when nothing changed and a
 //! pointer swap otherwise; a background thread loads, maps, warms and frees versions. [`Reader::pin`]
 //! returns a [`Version`], which stays consistent and mapped while it is held. [`Evaluator`] runs a
@@ -97,6 +97,7 @@ mod decision;
 pub mod engine;
 mod error;
 mod evaluator;
+pub mod events;
 mod follower;
 mod interpreter;
 pub mod kills;
@@ -127,7 +128,7 @@ pub use cairn_bundle::pity::PityError;
 pub use cairn_bundle::scope::{Origin, Scope, ScopeError};
 pub use cairn_bundle::value::Value;
 pub use cairn_merkle::Digest;
-pub use code::Code;
+pub use code::{Backend, Code};
 #[cfg(feature = "wasmtime")]
 pub use code::{path as code_path, seal as seal_code};
 pub use context::Context;

@@ -14,6 +14,7 @@ mod fuzz;
 mod ignored;
 mod kube;
 mod lint;
+mod managed;
 mod npm;
 mod package;
 mod previous;
@@ -42,7 +43,7 @@ Usage: cargo xtask <command>
   verify --ci     the part of verify that `cargo test --workspace` does not cover; needs root
   fix             format and apply the lints' own suggestions
   tools           fetch the missing tools that the tests need (etcd, Node, Go, Mono, Chromium,
-                  Helm, a Kubernetes API server)
+                  a JDK, .NET, Helm, a Kubernetes API server)
   sim [args]      run the simulation: --seed N replays one, --seeds A..B a range, --help lists more
   agree [args]    differential test of the back ends on random rule sets: --programs N,
                   --inputs N, --seed N repeats one, --help lists more

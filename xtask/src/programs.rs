@@ -2,6 +2,7 @@
 
 use crate::fetch::on_path;
 use crate::kube;
+use crate::managed;
 use crate::npm::npm_packages;
 use crate::tools::{self, Programs};
 
@@ -26,8 +27,9 @@ const SYSTEM_FOR_ROOT: [(&str, &str); 5] = [
 ];
 
 /// Folders with what npm installs for tests: the stock clients that ask agents, what drives a browser, and what
-/// makes our own package.
-const NPM: [(&str, &str); 3] = [
+/// makes and lints our own package.
+const NPM: [(&str, &str); 4] = [
+    ("eslint", "tests/tests/it/languages/eslint"),
     ("openfeature-node", "tests/tests/it/languages/openfeature"),
     ("playwright", "node/tests/it/servers/console"),
     ("node-package", "sdk/node"),
@@ -49,6 +51,8 @@ pub(crate) fn fetch() -> Result<Programs, String> {
         ("CAIRN_GO", tools::go()?),
         ("CAIRN_MCS", mcs),
         ("CAIRN_MONO", mono),
+        ("CAIRN_JDK", managed::jdk()?),
+        ("CAIRN_DOTNET", managed::dotnet()?),
         ("CAIRN_PROMTOOL", tools::promtool()?),
         ("CAIRN_NGINX", tools::nginx()?),
         ("CAIRN_LUA", lua),

@@ -344,7 +344,7 @@ fn compilers<const N: usize>(
 }
 
 /// Writes programs of one line each.
-fn launchers(bin: &Path, lines: &[(&str, String)]) -> Result<(), String> {
+pub(crate) fn launchers(bin: &Path, lines: &[(&str, String)]) -> Result<(), String> {
     let failed = |error: std::io::Error| format!("cannot write to {}: {error}", bin.display());
     std::fs::create_dir_all(bin).map_err(failed)?;
     for (name, line) in lines {

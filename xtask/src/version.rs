@@ -9,7 +9,7 @@ use crate::step::{cargo, root, run};
 pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Each file that holds the number, with the text around it. `{}` stands for the number.
-const COPIES: [(&str, &[&str]); 14] = [
+const COPIES: [(&str, &[&str]); 15] = [
     ("Cargo.toml", &["\nversion = \"{}\"", "{ version = \"{}\", path"]),
     ("helm/cairn/Chart.yaml", &["\nversion: {}\n", "appVersion: {}\n"]),
     ("helm/game/Chart.yaml", &["\nversion: {}\n", "    version: {}\n"]),
@@ -17,6 +17,7 @@ const COPIES: [(&str, &[&str]); 14] = [
     ("examples/kubernetes/agones-sidecar.yaml", &["/cairn:{}"]),
     ("examples/kubernetes/game-on-daemonset.yaml", &["/cairn:{}"]),
     ("sdk/go/report.go", &["\"go {}\""]),
+    ("sdk/java/pom.xml", &["<version>{}</version>"]),
     ("sdk/node/src/link.ts", &["\"node {}\""]),
     ("sdk/node/package.json", &["\"version\": \"{}\""]),
     (
@@ -25,6 +26,7 @@ const COPIES: [(&str, &[&str]); 14] = [
     ),
     ("sdk/python/src/cairn_game/__init__.py", &["__version__ = \"{}\""]),
     ("docs/games.md", &["-{}", "@v{}"]),
+    ("docs/sdk-events.md", &["-{}"]),
     ("docs/files-on-servers.md", &["/cairn:{}"]),
     ("docs/install.md", &["localhost/cairn:{}"]),
 ];

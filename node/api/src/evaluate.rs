@@ -28,6 +28,17 @@ impl Which {
     }
 }
 
+/// Shows the shape of a batch if the body is JSON with an error outside its requests.
+fn hint_at_wrapper(problem: Problem) -> Problem {
+    let field = problem.place.field.as_deref().unwrap_or_default();
+    if problem.code != "bad-request" || field.starts_with("requests[") {
+        return problem;
+    }
+    problem.hint(
+        r#"wrap the evaluations in `requests`: {"requests": [{"trigger": "NAME", "context": {}}]}"#,
+    )
+}
+
 /// Evaluates the batch on one version. What is refused of it keeps nothing else from its answer.
 ///
 /// # Errors
@@ -39,7 +50,7 @@ pub async fn evaluate(
     body: Body,
 ) -> Result<Response, Problem> {
     let bytes = body::read(&headers, body, BODY_BYTES_MAX).await?;
-    let batch: Batch = from_json(&bytes)?;
+    let batch: Batch = from_json(&bytes).map_err(hint_at_wrapper)?;
     let given = batch.requests.items("requests")?;
     let count = given.len();
     let live = api.live(which.channel())?;

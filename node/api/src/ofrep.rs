@@ -17,6 +17,7 @@ use cairn_merkle::Digest;
 use cairn_runtime::live::json::fields;
 use cairn_runtime::live::{EvalError, EvalRequest, Evaluated, Live, ParamInfo, Place};
 use cairn_sdk::Scope;
+use cairn_types::bits::{Player, Seed};
 use cairn_types::body::{BODY_BYTES_MAX, from_json};
 use cairn_types::evaluate::{Outcome, PityMap};
 use cairn_types::number::Whole;
@@ -24,6 +25,7 @@ use cairn_types::problem::Problem;
 use cairn_types::query::Path;
 use cairn_types::suggest;
 use cairn_types::value::ParamValue;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
@@ -132,19 +134,16 @@ impl Circumstances {
             Some(raw) => serde_json::from_str::<Option<String>>(raw.get())
                 .map_err(|_| Failure::context(format!("`{name}` is {}, not a string", raw.get()))),
         };
-        let whole = |name: &str| match attributes.get(name) {
-            None => Ok(None),
-            Some(raw) => serde_json::from_str::<Whole<u64>>(raw.get())
-                .map(|whole| Some(whole.0))
-                .map_err(|error| Failure::context(format!("`{name}`: {error}"))),
-        };
-        // A player's number, or a text that becomes one.
-        let player = text("targetingKey")?.map_or(0, |key| key.parse().unwrap_or(name_hash(&key)));
+        // Negative numbers and UUIDs are hashed like any text: reading them as `cairn.player` does would move
+        // existing players to other buckets.
+        let key = text("targetingKey")?.map_or(0, |key| key.parse().unwrap_or(name_hash(&key)));
+        let Player(player) = attribute(&attributes, "cairn.player")?.unwrap_or(Player(key));
+        let now_ms: Option<Whole<u64>> = attribute(&attributes, "cairn.now_ms")?;
         let request = EvalRequest {
             player,
             // So that chance differs from player to player, and a flag stays what it is.
-            seed: whole("cairn.seed")?.unwrap_or(player),
-            now_ms: whole("cairn.now_ms")?.map(|now| i64::try_from(now).unwrap_or(i64::MAX)),
+            seed: attribute(&attributes, "cairn.seed")?.map_or(player, |Seed(seed)| seed),
+            now_ms: now_ms.map(|Whole(now)| i64::try_from(now).unwrap_or(i64::MAX)),
             place: Place { zone: text("cairn.zone")?, shard: text("cairn.shard")? },
             ..EvalRequest::default()
         };
@@ -172,6 +171,14 @@ impl Circumstances {
             .map_err(|(field, reason)| Failure::context(format!("{field}: {reason}")))?;
         Ok(EvalRequest { context, ..self.request.clone() })
     }
+}
+
+fn attribute<T: DeserializeOwned>(
+    attributes: &BTreeMap<String, Box<RawValue>>,
+    name: &str,
+) -> Result<Option<T>, Failure> {
+    let value = attributes.get(name).map(|raw| serde_json::from_str(raw.get())).transpose();
+    value.map_err(|error| Failure::context(format!("`{name}`: {error}")))
 }
 
 /// One flag.
@@ -279,7 +286,9 @@ fn of_rule(live: &Live, key: &str, at: &Circumstances) -> Result<Flag, Failure> 
 
 fn reason(is_off: bool, fires: bool) -> (&'static str, &'static str) {
     match (is_off, fires) {
-        (true, _) => ("DISABLED", "off"),
+        // On `DISABLED` the Go and Ruby providers return the caller's default, which may be true. The Python
+        // provider rejects custom reasons.
+        (true, _) => ("STATIC", "off"),
         (false, true) => ("TARGETING_MATCH", "fires"),
         (false, false) => ("TARGETING_MATCH", "rests"),
     }

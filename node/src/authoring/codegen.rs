@@ -2,7 +2,8 @@
 
 use std::path::PathBuf;
 
-use cairn_ruleset::codegen::{Language, generate, schema_hash};
+use cairn_ruleset::codegen::{Language, generate, java, schema_hash};
+use cairn_ruleset::contents::Contents;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use serde::Serialize;
@@ -15,6 +16,8 @@ const EXAMPLES: &str = "Examples:
   cairn codegen rules/ --lang rust --out src/hunt.rs
   # generate TypeScript from a bundle
   cairn codegen hunt-1.4.1.bundle --lang ts > hunt.ts
+  # generate the Java class game.Hunt
+  cairn codegen rules/ --lang java --package game --out src/game/Hunt.java
   # exit with 3 if the file is out of date
   cairn codegen rules/ --lang cpp --out include/hunt.hpp --check";
 
@@ -27,6 +30,9 @@ pub struct Args {
     /// Target language
     #[arg(long, value_enum)]
     lang: Lang,
+    /// Package of the Java class [default: cairn.generated]
+    #[arg(long, value_name = "NAME")]
+    package: Option<String>,
     /// Output file [default: stdout]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
@@ -47,18 +53,31 @@ enum Lang {
     Csharp,
     /// C++17, one header
     Cpp,
+    /// Java 22, one class that is named after the output file or the rule set
+    Java,
 }
 
-impl From<Lang> for Language {
-    fn from(lang: Lang) -> Language {
-        match lang {
-            Lang::Rust => Language::Rust,
-            Lang::Ts => Language::TypeScript,
-            Lang::Go => Language::Go,
-            Lang::Csharp => Language::CSharp,
-            Lang::Cpp => Language::Cpp,
+fn source(args: &Args, contents: &Contents) -> Result<String, Failure> {
+    let language = match args.lang {
+        Lang::Java => {
+            let file = args.out.as_ref().and_then(|path| path.file_name()?.to_str());
+            let class = file.and_then(|file| file.strip_suffix(".java"));
+            return java(contents, args.package.as_deref(), class).map_err(|error| {
+                Failure::usage(error.to_string()).hint(
+                    "use identifiers that are not reserved: --package com.example --out MyGame.java",
+                )
+            });
         }
-    }
+        _ if args.package.is_some() => {
+            return Err(Failure::usage("--package applies only to --lang java").hint("remove it"));
+        }
+        Lang::Rust => Language::Rust,
+        Lang::Ts => Language::TypeScript,
+        Lang::Go => Language::Go,
+        Lang::Csharp => Language::CSharp,
+        Lang::Cpp => Language::Cpp,
+    };
+    Ok(generate(contents, language))
 }
 
 #[derive(Serialize)]
@@ -77,10 +96,10 @@ struct Report<'a> {
 ///
 /// # Errors
 /// Exit code 3 for rules that do not hold and for a file that is out of date, 1 when it cannot be
-/// written.
+/// written, 2 for an invalid Java name.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let contents = Version::at(&args.rules)?.contents;
-    let source = generate(&contents, args.lang.into());
+    let source = source(args, &contents)?;
     let schema = schema_hash(&contents).to_string();
     let mut current = None;
     if let Some(path) = &args.out {

@@ -6,6 +6,7 @@ use cairn_client::escape;
 use cairn_ruleset::value::instant_text;
 use cairn_runtime::live::json::refused;
 use cairn_runtime::live::{Live, RollRequest};
+use cairn_types::bits;
 use cairn_types::body::from_json;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -38,7 +39,7 @@ pub struct Args {
     /// Loot table, by name or by the game's ID
     table: String,
     /// Random seed
-    #[arg(long, value_name = "N", default_value_t = 0, allow_negative_numbers = true)]
+    #[arg(long, value_name = "N", default_value_t = 0, allow_negative_numbers = true, value_parser = bits::seed)]
     seed: u64,
     /// Number of rolls
     #[arg(long, value_name = "N", default_value_t = 1, allow_negative_numbers = true)]
@@ -49,8 +50,8 @@ pub struct Args {
     /// Fields of the trigger: inline JSON, a file, or - for stdin
     #[arg(long, value_name = "JSON|FILE")]
     context: Option<String>,
-    /// Player ID, for conditions that use a bucket
-    #[arg(long, value_name = "N", allow_negative_numbers = true)]
+    /// Player ID (a 64-bit integer or a UUID), for conditions that use a bucket
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = bits::player)]
     player: Option<u64>,
     /// Evaluation time for conditions: 2026-11-20T20:00:00Z, 2026-11-20 or Unix milliseconds [default: now]
     #[arg(long, value_name = "TIME", value_parser = instant)]

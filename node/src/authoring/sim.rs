@@ -22,6 +22,7 @@ use cairn_ruleset::{rng, value};
 use cairn_runtime::live::json::refused;
 use cairn_runtime::live::{EvalRequest, LeftOut};
 use cairn_sdk::ImageBytes;
+use cairn_types::bits;
 use cairn_types::body::from_json;
 use cairn_types::evaluate::Request;
 use cairn_types::exit::Exit;
@@ -89,7 +90,7 @@ pub struct Args {
     #[arg(value_parser = clap::value_parser!(u64).range(1..=RUNS_MAX))]
     runs: Option<u64>,
     /// Random seed; the result does not depend on the number of threads
-    #[arg(long, value_name = "N", default_value_t = 0, allow_negative_numbers = true)]
+    #[arg(long, value_name = "N", default_value_t = 0, allow_negative_numbers = true, value_parser = bits::seed)]
     seed: u64,
     /// Rolls per simulated player. Pity carries over between them, so this affects the declared odds
     #[arg(long, value_name = "N", default_value_t = ROLLS_PER_PLAYER)]

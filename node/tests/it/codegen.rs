@@ -38,7 +38,7 @@ fn generated_rust_compiles_without_a_warning() {
 #[test]
 fn every_language_names_the_schema_and_a_stale_file_is_found() {
     let home = tempfile::tempdir().unwrap();
-    for lang in ["rust", "ts", "go", "csharp", "cpp"] {
+    for lang in ["rust", "ts", "go", "csharp", "cpp", "java"] {
         let file = home.path().join(lang);
         let file = file.to_str().unwrap();
         assert_eq!(cairn(&["--lang", lang, "--out", file]).status.code(), Some(0), "{lang}");
@@ -55,4 +55,25 @@ fn every_language_names_the_schema_and_a_stale_file_is_found() {
     let unknown = cairn(&["--lang", "cobol"]);
     assert_eq!(unknown.status.code(), Some(2));
     assert!(String::from_utf8_lossy(&unknown.stderr).contains("csharp"));
+}
+
+#[test]
+fn java_takes_its_names_from_the_flags_and_refuses_invalid_ones() {
+    let home = tempfile::tempdir().unwrap();
+    for (lang, package, class, code) in [
+        ("java", "com.example", "my-game", 2),
+        ("java", "com.example", "String", 2),
+        ("java", "com.new", "Hunt", 2),
+        ("java", "com..example", "Hunt", 2),
+        ("java", "a; class B {}", "Hunt", 2),
+        ("go", "com.example", "Hunt", 2),
+        ("java", "com.example", "Hunt", 0),
+    ] {
+        let file = home.path().join(format!("{class}.java"));
+        let output =
+            cairn(&["--lang", lang, "--package", package, "--out", file.to_str().unwrap()]);
+        assert_eq!((output.status.code(), file.exists()), (Some(code), code == 0), "{output:?}");
+    }
+    let text = std::fs::read_to_string(home.path().join("Hunt.java")).unwrap();
+    assert!(text.contains("\npackage com.example;\n") && text.contains("final class Hunt {"));
 }

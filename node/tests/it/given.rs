@@ -233,13 +233,13 @@ fn mistakes_in_what_is_given_are_told_all_at_once_with_what_fits() {
         (["--active", "snow=yes"], ["`yes` is not valid", "NAME=true or NAME=false"]),
         (["--active", "snow"], ["write NAME=true or NAME=false", "snow"]),
         (["--counter", "opened=-1"], ["`-1` is not valid", "a whole number of at least 0"]),
-        (["--seed", "-1"], ["invalid value '-1'", "--seed <N>"]),
-        (["--player", "-1"], ["invalid value '-1'", "--player <N>"]),
+        (["--seed", "-1.5"], ["invalid value '-1.5'", "--seed <N>"]),
+        (["--player", "bob"], ["invalid value 'bob'", "or a UUID"]),
     ] {
         folder.refuses(&[&eval[..], &more].concat(), &parts);
     }
     folder.refuses(&["roll", "gift", "--count", "-1"], &["invalid value '-1'", "--count <N>"]);
-    folder.refuses(&["sim", "gift", "--seed", "-1"], &["invalid value '-1'", "--seed <N>"]);
+    folder.refuses(&["sim", "gift", "--seed", "-1.5"], &["invalid value '-1.5'", "--seed <N>"]);
 }
 
 #[test]

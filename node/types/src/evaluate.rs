@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
+use crate::bits::{Player, Seed};
 use crate::bounded::Bounded;
 use crate::number::{Whole, Wholes, by_name};
 use crate::problem::Problem;
@@ -36,10 +37,10 @@ pub struct Request {
     pub context: BTreeMap<String, Box<RawValue>>,
     /// What chance is drawn from.
     #[serde(default)]
-    pub seed: Whole<u64>,
+    pub seed: Seed,
     /// Whose evaluation it is, for `bucket`.
     #[serde(default)]
-    pub player: Whole<u64>,
+    pub player: Player,
     /// Where it happened, for parameters with overrides: the node's own when left out, none for "".
     pub zone: Option<String>,
     /// The same for the shard.

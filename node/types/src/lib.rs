@@ -17,6 +17,7 @@
 //! This crate is internal to Cairn: its API can change in any release.
 
 pub mod aside;
+pub mod bits;
 pub mod blocker;
 pub mod body;
 pub mod bounded;

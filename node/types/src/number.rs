@@ -15,15 +15,22 @@ pub struct Whole<T>(pub T);
 impl<'de, T: FromStr> Deserialize<'de> for Whole<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Whole<T>, D::Error> {
         let raw = Box::<RawValue>::deserialize(deserializer)?;
-        let text = raw.get();
-        let quoted = text.strip_prefix('"').and_then(|text| text.strip_suffix('"'));
-        let parse = |text: &str| without_zeros(text).parse().ok();
-        let whole = parse(quoted.unwrap_or(text)).or_else(|| parse(&plain(text)?));
-        whole.map(Whole).ok_or_else(|| {
-            let shown: String = text.chars().take(64).collect();
-            D::Error::custom(format!("{shown} is not a whole number in the allowed range"))
-        })
+        let parse =
+            |text: &str| text.parse().map_err(|_| "not a whole number in the allowed range");
+        whole(&raw, parse).map(Whole).map_err(D::Error::custom)
     }
+}
+
+/// Applies `parse` to any spelling that [`Whole`] accepts. The error includes the value.
+pub(crate) fn whole<T>(
+    raw: &RawValue,
+    parse: impl Fn(&str) -> Result<T, &'static str>,
+) -> Result<T, String> {
+    let text = raw.get();
+    let quoted = text.strip_prefix('"').and_then(|text| text.strip_suffix('"'));
+    parse(without_zeros(quoted.unwrap_or(text)))
+        .or_else(|reason| parse(without_zeros(&plain(text).ok_or(reason)?)))
+        .map_err(|reason| format!("{text:.64} is {reason}"))
 }
 
 /// Whole numbers by name.
@@ -35,7 +42,7 @@ pub fn by_name(given: Wholes) -> BTreeMap<String, u64> {
 }
 
 /// Largest exponent that is written out. Beyond it a number is out of every range anyway.
-const EXPONENT_MAX: i32 = 40;
+const EXPONENT_MAX: u32 = 40;
 
 /// The same number without an exponent: `1e-05` becomes `0.00001`, `12.50` stays.
 ///
@@ -43,7 +50,7 @@ const EXPONENT_MAX: i32 = 40;
 pub fn plain(text: &str) -> Option<String> {
     let Some(split) = text.find(['e', 'E']) else { return Some(text.to_owned()) };
     let exponent: i32 = text[split + 1..].parse().ok()?;
-    if exponent.abs() > EXPONENT_MAX {
+    if exponent.unsigned_abs() > EXPONENT_MAX {
         return None;
     }
     let (sign, mantissa) = match text[..split].strip_prefix('-') {

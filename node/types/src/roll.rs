@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
+use crate::bits::{Player, Seed};
 use crate::evaluate::{Dropped, PityMap, Unknown};
 use crate::number::{Whole, Wholes};
 use crate::served::Served;
@@ -17,7 +18,7 @@ pub struct Request {
     pub table: String,
     /// The random seed.
     #[serde(default)]
-    pub seed: Whole<u64>,
+    pub seed: Seed,
     /// How often to roll.
     #[serde(default = "once")]
     pub count: Whole<u32>,
@@ -28,7 +29,7 @@ pub struct Request {
     pub context: BTreeMap<String, Box<RawValue>>,
     /// Whose roll it is, for `bucket`.
     #[serde(default)]
-    pub player: Whole<u64>,
+    pub player: Player,
     /// Milliseconds since the Unix epoch; the node's clock when left out.
     pub now_ms: Option<Whole<i64>>,
     /// Counts of the sliding windows; 0 when left out.

@@ -44,7 +44,7 @@ pub(super) const SPELLING: Spelling = Spelling {
     foot: "\n\n}",
 };
 
-fn head(Head { banner, ruleset, context, hash, has_content }: &Head) -> String {
+fn head(Head { banner, ruleset, context, hash, has_content, .. }: &Head) -> String {
     let sdk = only(*has_content, "\n#include \"cairn.hpp\"\n");
     // Inside `cairn`, for a rule set may be called like a function of the C library.
     let namespace = Scope::new(KEYWORDS).take(snake(ruleset));

@@ -37,7 +37,7 @@ pub(super) const SPELLING: Spelling = Spelling {
     foot: "",
 };
 
-fn head(Head { banner, ruleset, context, hash, has_content }: &Head) -> String {
+fn head(Head { banner, ruleset, context, hash, has_content, .. }: &Head) -> String {
     let sdk = only(*has_content, content::go::IMPORT);
     let package = Scope::new(KEYWORDS).take(snake(ruleset).replace('_', ""));
     format!(

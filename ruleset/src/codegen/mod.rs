@@ -13,6 +13,7 @@ mod content;
 mod cpp;
 mod csharp;
 mod go;
+mod java;
 mod names;
 mod rust;
 mod spelling;
@@ -22,11 +23,12 @@ mod text;
 mod ts;
 mod walk;
 
+pub use java::{JavaNameError, java};
 pub use walk::schema_hash;
 
 use crate::contents::Contents;
 
-/// A language that can be generated.
+/// A language that can be generated without options. For Java, see [`java()`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Language {
     /// Rust 2021 or later, `no_std`, no allocation.

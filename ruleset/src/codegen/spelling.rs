@@ -58,6 +58,9 @@ pub(super) struct Head {
     pub(super) hash: String,
     /// Whether the file has row types or text or list parameters, which need the SDK.
     pub(super) has_content: bool,
+    /// Java's package and enclosing class; empty in other languages.
+    pub(super) package: String,
+    pub(super) class: String,
 }
 
 pub(super) struct Enum<'a> {

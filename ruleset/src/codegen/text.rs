@@ -48,7 +48,7 @@ pub(super) fn comment(text: &str) -> String {
         .replace('&', "and")
 }
 
-/// A string literal that all five languages read alike.
+/// A string literal that all languages read alike.
 pub(super) fn quoted(text: &str) -> String {
     let mut literal = String::from("\"");
     for c in text.chars() {

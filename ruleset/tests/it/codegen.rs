@@ -11,7 +11,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::process::Command;
 
-use cairn_ruleset::codegen::{Language, generate, schema_hash};
+use cairn_ruleset::codegen::{Language, generate, java, schema_hash};
 use cairn_ruleset::contents::Contents;
 use cairn_ruleset::context::MadeFor;
 use cairn_ruleset::emit;
@@ -237,9 +237,16 @@ const WORDS: &str = "abstract array as assert async await become big_int binary_
 /// A rule set of those names only: as enum, value, trigger, field, parameter, counter, timer,
 /// outcome and payload value. Names that the language itself refuses are left out.
 fn hostile() -> Contents {
+    hostile_with("")
+}
+
+fn hostile_with(more: &str) -> Contents {
     let refused = ["bool", "decimal", "int", "instant", "duration", "symbol", "trigger", "param"];
-    let words: Vec<&str> =
-        WORDS.split_whitespace().filter(|word| !refused.contains(word)).collect();
+    let words: Vec<&str> = WORDS
+        .split_whitespace()
+        .chain(more.split_whitespace())
+        .filter(|word| !refused.contains(word))
+        .collect();
     let list =
         |words: &[&str]| -> String { words.iter().map(|word| format!("\"{word}\", ")).collect() };
     let mut text = "ruleset \"class\" {\n  dialect = 1\n  context = \"class@1\"\n}\n".to_owned();
@@ -343,4 +350,27 @@ fn names_that_a_language_has_already_compile_in_csharp() {
     let dir = tempfile::tempdir().unwrap();
     write(dir.path(), "Hunt.cs", &generate(&hostile(), Language::CSharp));
     compilers::mcs(dir.path(), &["-target:library", "-out:hunt.dll", "Hunt.cs"]);
+}
+
+/// One compilation covers the layout, reserved names and the largest enum, because `javac` starts slowly.
+#[test]
+#[ignore = "needs a JDK"]
+fn java_agrees_on_the_layout_and_compiles_reserved_names() {
+    let (dir, hunt) = (tempfile::tempdir().unwrap(), hunt());
+    let reserved = "boolean cairn context get_class hash_code java list optional outcome wait";
+    let values = (0..4096).map(|at| format!("v{at}")).collect::<Vec<_>>();
+    let largest = format!(
+        "ruleset \"list\" {{\n  dialect = 1\n  context = \"list@1\"\n}}\n\
+         enum \"item\" {{ values = {values:?} }}\n"
+    );
+    let files = ["Time.java", "Class.java", "List_.java"];
+    for (file, rules) in files.iter().zip([&hunt, &hostile_with(reserved), &contents(&largest)]) {
+        write(dir.path(), file, &java(rules, None, None).unwrap());
+    }
+    let driver = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/codegen/Driver.java");
+    compilers::javac(dir.path(), &[&files[..], &[driver]].concat());
+    converse(
+        &exchanges(&hunt),
+        compilers::jdk("java").current_dir(&dir).args(["-cp", ".", "Driver"]),
+    );
 }

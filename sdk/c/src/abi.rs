@@ -19,6 +19,12 @@ pub enum cairn_status {
     CAIRN_FILES = 3,
     /// A rule failed, or the library had an internal error.
     CAIRN_FAULT = 4,
+    /// The publisher's queue is full, and the event was not queued. The call can be retried.
+    CAIRN_FULL = 5,
+    /// A flush ran out of time.
+    CAIRN_TIMEOUT = 6,
+    /// The subscription has ended permanently. The message begins with the problem code.
+    CAIRN_ENDED = 7,
 }
 
 /// Liveness of the local agent.
@@ -188,4 +194,14 @@ pub struct cairn_version {
     /// Milliseconds since the coordinator or a peer last confirmed the desired state to the agent; 0 if
     /// unknown.
     pub stale_ms: u64,
+}
+
+/// The back end that executes a handle's rules. Results are identical on all; speed differs.
+#[repr(C)]
+#[derive(Clone, Copy, Debug)]
+pub struct cairn_backend {
+    /// `machine-code`, `interpreter` or `mixed`.
+    pub name: cairn_text,
+    /// The reason for a fallback to the interpreter; empty if every fragment runs at full speed.
+    pub reason: cairn_text,
 }

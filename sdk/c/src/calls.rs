@@ -4,7 +4,9 @@ use std::ffi::c_char;
 use std::ptr::null_mut;
 use std::sync::{Mutex, MutexGuard, TryLockError};
 
-use crate::abi::{cairn_answer, cairn_misses, cairn_status, cairn_value, cairn_version};
+use crate::abi::{
+    cairn_answer, cairn_backend, cairn_misses, cairn_status, cairn_value, cairn_version,
+};
 use crate::failure::{self, Failure, Result, call};
 use crate::rules::Rules;
 use crate::{cairn_rules, given};
@@ -155,6 +157,19 @@ pub unsafe extern "C" fn cairn_live(
         let live = unsafe { handle(rules) }?.live();
         // SAFETY: A place for the answer, or null.
         unsafe { give(version, live) };
+        Ok(())
+    })
+}
+
+/// Reports whether the handle's version runs as machine code or is interpreted, and why.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn cairn_rules_backend(
+    rules: *mut cairn_rules,
+    backend: *mut cairn_backend,
+) -> cairn_status {
+    call(|| {
+        // SAFETY: The handle is open or null, and the output pointer is writable or null.
+        unsafe { give(backend, handle(rules)?.backend()?) };
         Ok(())
     })
 }

@@ -5,8 +5,8 @@ use std::error::Error as _;
 use std::ffi::{CString, c_char};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use cairn_sdk::Error;
 use cairn_sdk::content::ContentError;
+use cairn_sdk::{Error, events};
 
 use crate::abi::cairn_status;
 
@@ -31,6 +31,19 @@ impl Failure {
 impl From<ContentError> for Failure {
     fn from(error: ContentError) -> Failure {
         Failure::refused(error.to_string())
+    }
+}
+
+impl From<events::Error> for Failure {
+    fn from(error: events::Error) -> Failure {
+        let status = match error {
+            events::Error::Full { .. } => cairn_status::CAIRN_FULL,
+            events::Error::Timeout(_) => cairn_status::CAIRN_TIMEOUT,
+            events::Error::Ended(_) => cairn_status::CAIRN_ENDED,
+            events::Error::Thread(_) => cairn_status::CAIRN_FAULT,
+            _ => cairn_status::CAIRN_REFUSED,
+        };
+        Failure { status, text: error.to_string() }
     }
 }
 

@@ -7,7 +7,9 @@ use std::time::Duration;
 use cairn_bundle::context::ContextView;
 use cairn_sdk::{Agent, Context, Error, On, Outcome, Pity, PityError, Reader, Scope, Version};
 
-use crate::abi::{cairn_agent, cairn_answer, cairn_misses, cairn_text, cairn_value, cairn_version};
+use crate::abi::{
+    cairn_agent, cairn_answer, cairn_backend, cairn_misses, cairn_text, cairn_value, cairn_version,
+};
 use crate::answer::{self, Answer};
 use crate::failure::{Failure, Result};
 use crate::given;
@@ -115,6 +117,12 @@ impl Rules {
             agent_run,
             stale_ms: u64::try_from(stale.as_millis()).unwrap_or(u64::MAX),
         }
+    }
+
+    pub(crate) fn backend(&mut self) -> Result<cairn_backend> {
+        let backend = self.reader.evaluator()?.backend();
+        let reason = cairn_text::of(backend.reason().unwrap_or_default());
+        Ok(cairn_backend { name: cairn_text::of(backend.name()), reason })
     }
 
     pub(crate) fn param(&self, name: &str) -> Result<cairn_value> {

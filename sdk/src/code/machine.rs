@@ -57,6 +57,7 @@ impl Code {
     /// Loads what is lacking of a version.
     pub(crate) fn add(&mut self, engine: &Engine, state: &Path, version: &Version) -> Result<()> {
         let trusted = private::check_dir(state, Holds::Code);
+        self.absence = None;
         for fragment in version.image().fragments() {
             let digest = fragment.digest;
             if self.interpret_short(digest, fragment.wasm)? {
@@ -71,6 +72,7 @@ impl Code {
                 self.refusals.insert(digest, error.to_string());
             }
             if !matches!(loaded, Ok(true)) {
+                self.absence.get_or_insert_with(|| absence(state, &trusted));
                 self.interpret(digest, fragment.wasm)?;
             }
         }
@@ -111,5 +113,26 @@ impl Code {
         self.fragments.insert(fragment, Loaded::Machine(module));
         self.refusals.remove(&fragment);
         Ok(true)
+    }
+}
+
+/// Explains why a directory has no machine code for this process.
+fn absence(state: &Path, trusted: &Result<()>) -> String {
+    if let Err(error) = trusted {
+        return error.to_string();
+    }
+    let Ok(caches) = std::fs::read_dir(state.join("code")) else {
+        return format!(
+            "{} has no machine code; only an agent's state directory does",
+            state.display()
+        );
+    };
+    let own = Engine::key();
+    let mut keys = caches.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
+    match keys.find(|key| key.starts_with("wasmtime-") && *key != own) {
+        Some(key) => format!(
+            "the agent compiles for {key}, but the game needs {own}; link the agent's wasmtime release"
+        ),
+        None => "the agent had not compiled this version when it was loaded".to_owned(),
     }
 }

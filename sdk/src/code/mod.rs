@@ -1,5 +1,6 @@
 //! Executable code for fragments: machine code from the agent's cache, or interpreter code.
 
+mod backend;
 #[cfg(feature = "wasmtime")]
 mod machine;
 
@@ -11,6 +12,7 @@ use cairn_merkle::Digest;
 use crate::interpreter::{self, translate};
 use crate::{Error, Result, Version};
 
+pub use backend::Backend;
 #[cfg(feature = "wasmtime")]
 pub use machine::{path, seal};
 
@@ -32,6 +34,8 @@ pub struct Code {
     fragments: BTreeMap<Digest, Loaded>,
     /// Why machine code that is there is not used.
     refusals: BTreeMap<Digest, String>,
+    /// Why the last load found no machine code for a fragment.
+    absence: Option<String>,
 }
 
 impl std::fmt::Debug for Code {

@@ -21,7 +21,6 @@ use allocation::{Allocation, Frame};
 
 /// Operations that cost less than entering the sandbox. A rule of three clauses takes four, and 20 ns
 /// where its machine code takes 25 (`cargo xtask bench rivals decide`).
-#[cfg(feature = "wasmtime")]
 const SHORT_OPS_MAX: usize = 5;
 
 /// A module that cannot be interpreted. Nothing was kept.
@@ -63,7 +62,6 @@ pub(crate) struct Module {
     pub(super) depth: usize,
 }
 
-#[cfg(feature = "wasmtime")]
 impl Module {
     /// Whether it is done before machine code in the sandbox would be entered: at most
     /// [`SHORT_OPS_MAX`] operations.

@@ -272,6 +272,23 @@ fn a_short_fragment_is_interpreted() {
         write_private(&path, b"no code");
         let opened = Code::open(&engine, state.path(), &fixture.version).unwrap();
         assert_eq!(opened.refusals().count() == 0, interpreted, "{count} rules");
+        let backend = || {
+            let code = Code::open(&engine, state.path(), &fixture.version).unwrap();
+            let evaluator = Evaluator::new(&engine, &fixture.version, &code).unwrap();
+            format!("{} {:?}", evaluator.backend().name(), evaluator.backend().reason())
+        };
+        if interpreted {
+            assert_eq!(backend(), "interpreter None");
+        } else {
+            assert!(backend().contains("7 bytes are too few"), "{}", backend());
+            crate::support::machine_code(&engine, &crate::support::build(&program), state.path());
+            assert_eq!(backend(), "machine-code None");
+            let cache = path.parent().unwrap();
+            std::fs::rename(cache, cache.with_file_name("wasmtime-48.0.0")).unwrap();
+            assert!(
+                backend().starts_with("interpreter Some(\"the agent compiles for wasmtime-48.0.0,")
+            );
+        }
         for level in [1, 9, 10, 50, 89, 90, 100] {
             let context = context(&fixture.evaluator, level);
             let bytes = context.bytes().unwrap();

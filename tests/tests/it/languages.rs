@@ -2,6 +2,9 @@
 //! against the shared cases and the manual.
 #![allow(clippy::disallowed_methods, reason = "real processes run on the real clock")]
 
+mod dotnet;
+mod events;
+mod java;
 mod reports;
 
 use std::ffi::OsString;
@@ -203,11 +206,22 @@ impl Project {
         environment: &[(&str, OsString)],
         more: &[&Path],
     ) -> Result<()> {
+        self.follow_in(MANUAL, section, environment, more)
+    }
+
+    /// The same for a section of any page.
+    fn follow_in(
+        &self,
+        page: &str,
+        section: &str,
+        environment: &[(&str, OsString)],
+        more: &[&Path],
+    ) -> Result<()> {
         let rest = std::env::var_os("PATH").unwrap_or_default();
         let own = self.path().join("bin");
         let first = [own.as_path()].into_iter().chain(more.iter().copied()).map(Path::to_owned);
         let path = std::env::join_paths(first.chain(std::env::split_paths(&rest)))?;
-        let text = MANUAL.split("\n## ").find(|text| text.lines().next() == Some(section));
+        let text = page.split("\n## ").find(|text| text.lines().next() == Some(section));
         let mut ran = 0;
         for (about, body) in blocks(text.with_context(|| format!("no section {section}"))?) {
             match about.split_once(' ') {
@@ -324,6 +338,15 @@ fn cpp_answers_the_shared_cases() -> Result<()> {
     compile.args(["-std=c++17", "-Wall", "-Wextra", "-Werror", "driver.cpp", "-o", "driver", "-I"]);
     compile.arg(package.join("include")).arg("-L").arg(package.join("lib")).arg("-lcairn");
     run(&mut compile)?;
+    project.write("events.cpp", include_str!("languages/events.cpp"))?;
+    let mut compile = project.command(compile.get_program())?;
+    compile.args(STRICT).args(["events.cpp", "-o", "events", "-I"]).arg(package.join("include"));
+    run(compile.arg("-L").arg(package.join("lib")).arg("-lcairn"))?;
+    events::check_wrapper(&project, &|| {
+        let mut driver = project.command(project.path().join("events"))?;
+        driver.env("LD_LIBRARY_PATH", package.join("lib"));
+        Ok(driver)
+    })?;
     project.answers(&|| {
         let mut driver = project.command(project.path().join("driver"))?;
         driver.env("LD_LIBRARY_PATH", package.join("lib"));
@@ -347,6 +370,15 @@ fn csharp_answers_the_shared_cases() -> Result<()> {
     let mono = program("CAIRN_MONO", "mono", "mono")?;
     // It looks beside the program.
     std::fs::copy(package.join("libcairn.so"), project.path().join("libcairn.so"))?;
+    project.write("EventsDriver.cs", include_str!("languages/EventsDriver.cs"))?;
+    let mut compile = project.command(compile.get_program())?;
+    compile.args(["-langversion:7.2", "-warn:4", "-warnaserror", "EventsDriver.cs"]);
+    run(compile.arg(package.join("Cairn.cs")))?;
+    events::check_wrapper(&project, &|| {
+        let mut driver = project.command(&mono)?;
+        driver.arg("EventsDriver.exe");
+        Ok(driver)
+    })?;
     project.answers(&|| {
         let mut driver = project.command(&mono)?;
         driver.arg("driver.exe");
@@ -366,6 +398,7 @@ fn python_answers_the_shared_cases() -> Result<()> {
     run(install.arg(wheel))?;
     project.write("driver.py", include_str!("languages/driver.py"))?;
     project.write("content.py", include_str!("languages/content.py"))?;
+    project.write("events.py", include_str!("languages/events.py"))?;
     // Its types are those that the driver relies on, and the sources are as their linter wants them.
     let tool = |arguments: &[&str]| -> Result<()> {
         let mut check = project.command("python3")?;
@@ -376,12 +409,18 @@ fn python_answers_the_shared_cases() -> Result<()> {
     let sources = Path::new(WORKSPACE).join("sdk/python");
     let config = sources.join("pyproject.toml");
     let (sources, config) = (sources.to_string_lossy(), config.to_string_lossy());
-    tool(&["mypy", "--strict", "--cache-dir=/dev/null", "driver.py"])?;
+    let package = format!("{sources}/src/cairn_game");
+    tool(&["mypy", "--strict", "--cache-dir=/dev/null", "driver.py", "events.py", &package])?;
     for verb in [&["check"][..], &["format", "--check"]] {
-        let files = ["driver.py", "content.py", &sources];
+        let files = ["driver.py", "content.py", "events.py", &sources];
         let ruff = [&["ruff"], verb, &["--no-cache", "--config", &config], &files];
         tool(&ruff.concat())?;
     }
+    events::check_wrapper(&project, &|| {
+        let mut driver = project.command("python3")?;
+        driver.env("PYTHONPATH", &site).arg("events.py");
+        Ok(driver)
+    })?;
     // Python has no generated code.
     project.answers_if(|ask| !ask.starts_with("typed "), &|| {
         let mut driver = project.command("python3")?;
@@ -430,7 +469,16 @@ fn go_answers_the_shared_cases() -> Result<()> {
     )?;
     go(&project, &["vet", ".", "./cases", "./earlier", "cairn.example/cairn"])?;
     go(&project, &["build", "-o", "driver", "."])?;
-    project.answers(&|| project.command(project.path().join("driver")))
+    project.answers(&|| project.command(project.path().join("driver")))?;
+
+    std::fs::create_dir(project.path().join("events"))?;
+    project.write("events/main.go", include_str!("languages/events.go"))?;
+    project.write("events/main_test.go", include_str!("languages/events_test.go"))?;
+    go(&project, &["test", "-vet=all", "-count=1", "-timeout=2m", "./events"])?;
+    go(&project, &["build", "-o", "events/driver", "./events"])?;
+    let driver = || project.command(project.path().join("events/driver"));
+    events::check(&driver)?;
+    events::check_discovery(&driver)
 }
 
 #[test]
@@ -445,6 +493,8 @@ fn typescript_answers_the_shared_cases() -> Result<()> {
     project.generate("ts", ["cases.ts", "earlier.ts"])?;
     project.write("content.ts", include_str!("languages/content.ts"))?;
     project.write("driver.ts", include_str!("languages/driver.ts"))?;
+    project.write("events.ts", include_str!("languages/events.ts"))?;
+    project.write("events.test.ts", include_str!("languages/events.test.ts"))?;
     let compiler = tools("node-package").join("node_modules");
     let mut compile = project.command(node())?;
     compile
@@ -453,12 +503,28 @@ fn typescript_answers_the_shared_cases() -> Result<()> {
         .args(["--exactOptionalPropertyTypes", "--noUncheckedIndexedAccess", "--types", "node"])
         .args(["--target", "es2022", "--module", "node16", "--typeRoots"])
         .arg(compiler.join("@types"));
-    run(compile.arg("driver.ts"))?;
-    project.answers(&|| {
-        let mut driver = project.command(node())?;
-        driver.arg("driver.js");
-        Ok(driver)
-    })
+    run(compile.args(["driver.ts", "events.ts", "events.test.ts"]))?;
+    let script = |file: &str| -> Result<Command> {
+        let mut command = project.command(node())?;
+        command.arg(file);
+        Ok(command)
+    };
+    project.answers(&|| script("driver.js"))?;
+    run(&mut script("events.test.js")?)?;
+    events::check(&|| script("events.js"))?;
+    events::check_discovery(&|| script("events.js"))
+}
+
+#[test]
+#[ignore = "needs node and npm"]
+fn typescript_passes_eslint() -> Result<()> {
+    // The configuration imports packages, which Node looks for beside it.
+    let config = tools("eslint").join("eslint.config.mjs");
+    std::fs::write(&config, include_str!("languages/eslint/eslint.config.mjs"))?;
+    let mut lint = Command::new(node());
+    lint.current_dir(WORKSPACE).arg(tools("eslint").join("node_modules/eslint/bin/eslint.js"));
+    lint.args(["--max-warnings=0", "--config"]).arg(config);
+    run(lint.args(["sdk/node/src", "tests/tests/it/languages/events*.ts"])).map(drop)
 }
 
 fn node() -> OsString {
@@ -472,7 +538,9 @@ fn the_manual_works_in_go() -> Result<()> {
     project.package("go")?;
     let go = program("CAIRN_GO", "go", "golang")?;
     let environment = GO.map(|(name, value)| (name, value.into()));
-    project.follow("Go", &environment, &[go.parent().context("a folder")?])
+    let folders = [go.parent().context("a folder")?];
+    project.follow("Go", &environment, &folders)?;
+    project.follow_in(events::MANUAL, "Go", &environment, &folders)
 }
 
 #[test]
@@ -480,7 +548,8 @@ fn the_manual_works_in_go() -> Result<()> {
 fn the_manual_works_in_node() -> Result<()> {
     let project = Project::start(my_game)?;
     project.package("npm")?;
-    project.follow("Node", &[], &[])
+    project.follow("Node", &[], &[])?;
+    project.follow_in(events::MANUAL, "Node", &[], &[])
 }
 
 /// OpenFeature's own providers know nothing of Cairn, and see what is live.
@@ -532,7 +601,9 @@ fn the_manual_works_in_c_and_cpp() -> Result<()> {
     let project = Project::start(my_game)?;
     project.package("c")?;
     project.follow("C", &[], &[])?;
-    project.follow("C++", &[], &[])
+    project.follow("C++", &[], &[])?;
+    project.follow_in(events::MANUAL, "C", &[], &[])?;
+    project.follow_in(events::MANUAL, "C++", &[], &[])
 }
 
 #[test]
@@ -542,7 +613,8 @@ fn the_manual_works_in_csharp() -> Result<()> {
     project.package("csharp")?;
     let programs = [program("CAIRN_MCS", "mcs", "mono")?, program("CAIRN_MONO", "mono", "mono")?];
     let folders: Vec<_> = programs.iter().filter_map(|program| program.parent()).collect();
-    project.follow("C#", &[], &folders)
+    project.follow("C#", &[], &folders)?;
+    project.follow_in(events::MANUAL, "C#", &[], &folders)
 }
 
 #[test]
@@ -551,7 +623,9 @@ fn the_manual_works_in_python() -> Result<()> {
     let project = Project::start(my_game)?;
     project.package("wheel")?;
     let site = project.path().join("site").into_os_string();
-    project.follow("Python", &[("PIP_TARGET", site.clone()), ("PYTHONPATH", site)], &[])
+    let environment = [("PIP_TARGET", site.clone()), ("PYTHONPATH", site)];
+    project.follow("Python", &environment, &[])?;
+    project.follow_in(events::MANUAL, "Python", &environment, &[])
 }
 
 /// What is compiled here stands in the manual, word for word.

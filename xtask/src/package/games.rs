@@ -1,21 +1,23 @@
 //! `package games`: the SDK packages for game servers. Those with native code target Linux on x86-64 with
 //! glibc 2.28 or later; the others are portable.
 //!
-//! One native library is packaged in three forms. Zig links it against a glibc that may be older than the
+//! One native library is packaged in several forms. Zig links it against a glibc that may be older than the
 //! build machine's; its cargo subcommand and the wheel's build tool come from PyPI.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::{VERSION, epoch, fresh, portable, put, read};
+use super::{VERSION, epoch, fresh, java, nuget, portable, put, read};
 use crate::step::{root, run};
 use crate::tools;
 
 pub(super) const USAGE: &str = "\
-Usage: cargo xtask package games [c|csharp|wheel|go|npm]... [--library FILE] [--into DIR]
+Usage: cargo xtask package games [c|csharp|nuget|java|wheel|go|npm]... [--library FILE] [--into DIR]
 
   c               cairn-c-VERSION-linux-x86_64.tar.gz: headers for C and C++, libraries, pkg-config
   csharp          cairn-csharp-VERSION-linux-x86_64.tar.gz: Cairn.cs and the shared library
+  nuget           Cairn.Game.VERSION.nupkg: the same for .NET, compiled
+  java            cairn-game-VERSION.jar with the shared library inside, its sources and its POM
   wheel           cairn_game-VERSION-py3-none-manylinux_2_28_x86_64.whl
   go              cairn-go-VERSION.tar.gz: a module of source code
   npm             cairn-VERSION.tgz: JavaScript and its types
@@ -55,7 +57,7 @@ pub(super) fn package(args: &[String]) -> Result<(), String> {
         match arg.as_str() {
             "--library" => shared = Some(value()?),
             "--into" => into = value()?,
-            kind @ ("c" | "csharp" | "wheel" | "go" | "npm") => kinds.push(kind),
+            kind @ ("c" | "csharp" | "nuget" | "java" | "wheel" | "go" | "npm") => kinds.push(kind),
             _ => return Err(format!("`{arg}` is not an argument of package games\n\n{USAGE}")),
         }
     }
@@ -66,7 +68,7 @@ pub(super) fn package(args: &[String]) -> Result<(), String> {
     if wants("npm") {
         portable::npm(&into)?;
     }
-    if !["c", "csharp", "wheel"].into_iter().any(wants) {
+    if !["c", "csharp", "nuget", "java", "wheel"].into_iter().any(wants) {
         return Ok(());
     }
     let library = match shared {
@@ -78,6 +80,18 @@ pub(super) fn package(args: &[String]) -> Result<(), String> {
     }
     if wants("csharp") {
         csharp(&library, &into)?;
+    }
+    if wants("nuget") || wants("java") {
+        let stripped = into.join("libcairn.stripped");
+        library.put(&stripped)?;
+        if wants("nuget") {
+            nuget::package(&[(TARGET, &stripped)], &into)?;
+        }
+        if wants("java") {
+            java::package(&[(TARGET, &stripped)], &into)?;
+        }
+        std::fs::remove_file(&stripped)
+            .map_err(|error| format!("cannot remove {}: {error}", stripped.display()))?;
     }
     if wants("wheel") {
         wheel(&library, &into)?;

@@ -5,6 +5,9 @@
 mod deb;
 mod games;
 mod image;
+mod java;
+mod native;
+mod nuget;
 mod portable;
 
 use std::fs;
@@ -17,7 +20,7 @@ use crate::version::VERSION;
 
 pub(crate) const USAGE: &str = "\
 Usage: cargo xtask package [deb|tar|image]... [--binary FILE] [--into DIR]
-       cargo xtask package games [c|csharp|wheel|go|npm]... [--library FILE] [--into DIR]
+       cargo xtask package games [c|csharp|nuget|java|wheel|go|npm]... [--library FILE] [--into DIR]
 
   deb            cairn_VERSION_ARCH.deb: binary, unit, configuration file, completions, man pages
   tar            the same files for other systems, as cairn-VERSION-ARCH.tar.gz

@@ -8,7 +8,7 @@ use crate::npm::{npm_command, npm_packages};
 use crate::step::{root, run};
 
 /// Copies a folder's files.
-fn files(from: &str, into: &Path) -> Result<(), String> {
+pub(super) fn files(from: &str, into: &Path) -> Result<(), String> {
     let folder = root().join(from);
     let failed = |error: std::io::Error| format!("cannot read {}: {error}", folder.display());
     for entry in std::fs::read_dir(&folder).map_err(failed)? {

@@ -27,9 +27,9 @@ use super::error::StartError;
 
 /// What everybody may enter, and read.
 const DIR_MODE: u32 = 0o755;
-const FILE_MODE: u32 = 0o644;
+pub(super) const FILE_MODE: u32 = 0o644;
 /// Of the state directory's own files.
-const PRIVATE_MODE: u32 = 0o600;
+pub(super) const PRIVATE_MODE: u32 = 0o600;
 
 /// Makes the directory for games of other users.
 ///
@@ -221,7 +221,7 @@ fn mirror(path: &Path, bytes: Option<&[u8]>) -> Result<bool, StoreError> {
 }
 
 /// Puts a whole file in the place of another: a cache, for which nobody waits for the disk.
-fn replace(path: &Path, bytes: &[u8], mode: u32) -> Result<(), StoreError> {
+pub(super) fn replace(path: &Path, bytes: &[u8], mode: u32) -> Result<(), StoreError> {
     replace_with(path, mode, |new| fs::write(new, bytes))
 }
 

@@ -21,11 +21,12 @@
 //! | `archive` | the passes that reconcile etcd with this node |
 //! | `drain` | a graceful shutdown |
 //! | `bundle_intake`, `directive_intake`, `versions`, `aside`, `election` | the handle's work outside the loop |
-//! | `recovery`, `advertised`, `games` | the state directory, the gossip address, and the files for games |
+//! | `recovery`, `advertised`, `games`, `api_file` | the state directory, the gossip address, and the files for games |
 
 mod activation;
 mod advertised;
 mod archive;
+mod api_file;
 mod aside;
 mod bundle_intake;
 mod cache;
@@ -77,6 +78,7 @@ use cairn_trust::tls::{CredentialFiles, Credentials};
 use tokio::net::TcpListener;
 
 use advertised::advertised;
+pub use api_file::announce_api;
 pub use aside::AsideError;
 #[doc(hidden)]
 pub use config::Defects;

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use cairn_merkle::Digest;
 use cairn_ruleset::calendar::TimeZone;
 use cairn_runtime::live::EvalRequest;
+use cairn_types::bits;
 use cairn_types::body::from_json;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -64,10 +65,10 @@ pub struct Args {
     #[arg(long, value_name = "JSON|FILE", default_value = "{}")]
     context: String,
     /// Random seed
-    #[arg(long, value_name = "N", default_value_t = 0, allow_negative_numbers = true)]
+    #[arg(long, value_name = "N", default_value_t = 0, allow_negative_numbers = true, value_parser = bits::seed)]
     seed: u64,
-    /// Player ID
-    #[arg(long, value_name = "N", default_value_t = 0, allow_negative_numbers = true)]
+    /// Player ID (a 64-bit integer or a UUID)
+    #[arg(long, value_name = "N", default_value_t = 0, allow_negative_numbers = true, value_parser = bits::player)]
     player: u64,
     #[command(flatten)]
     place: PlaceArgs,

@@ -1,5 +1,6 @@
 //! The options of `cairn dev`.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use cairn_agent::agent::Defects;
@@ -13,6 +14,8 @@ const EXAMPLES: &str = "Examples:
   cairn dev examples/treasure-hunt --nodes 5
   # run two nodes in each of two zones
   cairn dev rules/ --nodes 4 --zone eu-west,us-east
+  # keep the address, keys and games directory, so that a running game survives a restart
+  cairn dev rules/ --api 127.0.0.1:7600 --state .cairn-dev
   # write the nodes' addresses to a file, for tests
   cairn dev rules/ --ready-file ready.json";
 
@@ -28,12 +31,28 @@ pub struct Args {
     /// Zones to assign to the nodes in turn, for parameter overrides (repeatable or comma-separated)
     #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = place::zone)]
     zone: Vec<String>,
+    /// Loopback address for the first node's API. Default: the last one used with --state, or a free port
+    #[arg(long, value_name = "ADDR", value_parser = loopback)]
+    api: Option<SocketAddr>,
+    /// Directory that keeps the keys, versions, events and games directory over restarts. Default: a temporary one
+    #[arg(long, value_name = "DIR")]
+    state: Option<PathBuf>,
     /// File to write once every node is active
     #[arg(long, value_name = "PATH")]
     ready_file: Option<PathBuf>,
     /// Exit as soon as every node is active
     #[arg(long)]
     exit_after_ready: bool,
+}
+
+fn loopback(text: &str) -> Result<SocketAddr, &'static str> {
+    match text.parse::<SocketAddr>() {
+        Ok(addr) if addr.ip().is_loopback() => Ok(addr),
+        Ok(_) => {
+            Err("not a loopback address; use 127.0.0.1:PORT, or `cairn agent` to serve other hosts")
+        }
+        Err(_) => Err("expected an IP address and a port, such as 127.0.0.1:7600"),
+    }
 }
 
 impl Args {
@@ -43,6 +62,8 @@ impl Args {
             rules: self.rules,
             node_count: usize::from(self.nodes),
             zones: self.zone,
+            api: self.api,
+            state: self.state,
             ready_file: self.ready_file,
             exit_after_ready: self.exit_after_ready,
             format,

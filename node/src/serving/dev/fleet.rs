@@ -6,30 +6,29 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use cairn_agent::agent::{AgentConfig, Limits};
-use cairn_api::ApiConfig;
+use cairn_api::{ApiConfig, ApiError};
 use cairn_client::keys;
 use cairn_coordinator::Coordinator;
-use cairn_coordinator::embedded::Embedded;
 use cairn_gossip::Address;
 use cairn_ruleset::scope::Scope;
-use cairn_ruleset::trust::{Keyring, Role};
+use cairn_ruleset::trust::Role;
+use cairn_store::KEYS_LIST;
 use cairn_trust::directory;
 use cairn_types::failure::Failure;
-use tempfile::TempDir;
 
 use super::Options;
+use super::home::Home;
 use super::report::{Report, Step};
 use crate::serving::agent::refused;
-use crate::serving::node::Node;
+use crate::serving::node::{Node, NodeError};
 
 /// Longest path of a Unix socket that systems take. Under a deeper `TMPDIR` nodes have none.
 const SOCKET_PATH_BYTES_MAX: usize = 100;
 
-/// Nodes, keys and files that live as long as `dev` does.
+/// The running nodes, with their keys and files.
 pub(super) struct Fleet {
-    dir: TempDir,
+    home: Home,
     keys: PathBuf,
-    trust: Keyring,
     coordinator: Arc<dyn Coordinator>,
     channel: String,
     nodes: Vec<Node>,
@@ -37,15 +36,13 @@ pub(super) struct Fleet {
 
 impl Fleet {
     /// The directory and the keys; nothing runs yet.
-    pub(super) fn new() -> Result<Fleet, Failure> {
-        let dir = tempfile::Builder::new().prefix("cairn-dev-").tempdir().map_err(|error| {
-            Failure::internal(format!("cannot create a temporary directory: {error}"))
-                .hint("set TMPDIR to a writable directory")
-        })?;
-        let keys = dir.path().join("keys");
-        let trust = directory::create(&keys).map_err(|error| keys::failed(&error))?;
-        let coordinator = Embedded::in_memory();
-        Ok(Fleet { dir, keys, trust, coordinator, channel: String::new(), nodes: Vec::new() })
+    pub(super) fn new(options: &Options) -> Result<Fleet, Failure> {
+        let home = match &options.state {
+            Some(state) => Home::kept(state, &options.rules)?,
+            None => Home::temporary()?,
+        };
+        let (keys, coordinator) = (home.keys()?, home.coordinator()?);
+        Ok(Fleet { home, keys, coordinator, channel: String::new(), nodes: Vec::new() })
     }
 
     /// Starts the nodes, each seeded with the ones before it.
@@ -56,23 +53,29 @@ impl Fleet {
         report: &Report,
     ) -> Result<(), Failure> {
         self.channel = format!("{ruleset}/dev");
-        report.say(&Step::Keys { dir: &self.keys });
+        report.say(&Step::Keys { dir: &self.keys, is_kept: options.state.is_some() });
         let controller = directory::secret(&self.keys, Role::Controller);
         let controller = Arc::new(controller.map_err(|error| keys::failed(&error))?);
+        let first_api = options.api.or_else(|| self.home.last_api());
         for number in 1..=options.node_count {
             let started = Instant::now();
             let name = format!("node-{number}");
-            let home = self.dir.path().join(&name);
+            let home = self.home.node(number);
+            let is_first = number == 1;
             let zone = options.zones.iter().cycle().nth(number - 1).cloned();
             let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-            let (state, trust) = (home.join("state"), self.trust.clone());
+            let listen = first_api.filter(|_| is_first).unwrap_or(any);
+            let state = home.join("state");
+            let received = directory::read(&state.join(KEYS_LIST)).ok();
+            let trust = directory::open_with(&self.keys, received.as_deref())
+                .map_err(|error| keys::failed(&error))?;
             let (coordinator, channels) = (self.coordinator.clone(), vec![self.channel.clone()]);
             let config = AgentConfig {
                 scope: Scope { zone, shard: None },
                 controller: Some(controller.clone()),
                 seeds: self.nodes.iter().map(|node| Address::from(node.gossip())).collect(),
-                // Machine code is the same for all of them: the first one compiles it.
-                code_cache: Some(self.dir.path().join("code")),
+                // All share the first node's machine code: games load it from there, and that node prunes it.
+                code_cache: (!is_first).then(|| self.home.node(1).join("state/code")),
                 defects: options.defects,
                 limits: Limits { hand_over_timeout: None, ..Limits::default() },
                 ..AgentConfig::new(state, name, trust, coordinator, channels)
@@ -83,12 +86,22 @@ impl Fleet {
             let socket = home.join("api.sock");
             let fits = socket.as_os_str().len() <= SOCKET_PATH_BYTES_MAX;
             let socket = fits.then_some(socket);
-            let api = ApiConfig { listen: any, https: None, socket, metrics: None };
-            let node = Node::start(config, api).await.map_err(|error| refused(&error))?;
+            let api = ApiConfig { listen, https: None, socket, metrics: None };
+            let node = Node::start(config, api).await.map_err(|error| match error {
+                // The agent's hint names a variable that `dev` does not read.
+                NodeError::Api(ApiError::Bind { .. }) if listen != any => refused(&error)
+                    .hint("stop the process that uses the address, or choose another with --api"),
+                _ => refused(&error),
+            })?;
             report.say(&Step::Started { place: &node.place(), took: started.elapsed() });
             self.nodes.push(node);
         }
-        Ok(())
+        self.nodes.first().map_or(Ok(()), |first| self.home.save_api(&first.place().api))
+    }
+
+    /// The coordinator that all nodes share.
+    pub(super) fn coordinator(&self) -> &dyn Coordinator {
+        &*self.coordinator
     }
 
     /// The channel that every node serves.
@@ -96,7 +109,7 @@ impl Fleet {
         &self.channel
     }
 
-    /// The directory with the throwaway keys.
+    /// The directory with the keys.
     pub(super) fn keys(&self) -> &Path {
         &self.keys
     }
@@ -115,13 +128,9 @@ impl Fleet {
         futures::future::select_all(stops).await.0
     }
 
-    /// Stops every node and removes every file.
+    /// Stops every node and removes the temporary files.
     pub(super) async fn stop(self) -> Result<(), Failure> {
         futures::future::join_all(self.nodes.into_iter().map(Node::stop)).await;
-        let path = self.dir.path().to_owned();
-        self.dir.close().map_err(|error| {
-            Failure::internal(format!("cannot remove {}: {error}", path.display()))
-                .hint("remove it by hand; it holds throwaway keys and stores only")
-        })
+        self.home.close()
     }
 }

@@ -3,13 +3,15 @@
 //! It generates throwaway keys, starts agents with their own stores and ports, connected over TCP, then
 //! publishes the rule directory, activates it and watches it. Each edit becomes the next version; an edit
 //! with errors is reported and changes nothing. All files are in one temporary directory that is removed on
-//! exit.
+//! exit, unless `--state` names one to keep.
 
 mod args;
 mod fleet;
+mod home;
 mod release;
 mod report;
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Instant;
 
@@ -42,6 +44,10 @@ pub struct Options {
     pub node_count: usize,
     /// Zones that the agents take in turn; none for agents without one.
     pub zones: Vec<String>,
+    /// The first node's API address.
+    pub api: Option<SocketAddr>,
+    /// The directory to keep over restarts.
+    pub state: Option<PathBuf>,
     /// Written once every node is active.
     pub ready_file: Option<PathBuf>,
     /// Whether to end then.
@@ -73,12 +79,13 @@ pub async fn run(options: Options) -> Result<Exit, Failure> {
     let _guard = telemetry::init(logs, wanted).map_err(|e| Failure::usage(e.to_string()))?;
     let mut stop = Stop::install()?;
     descriptors::raise_limit();
+    // Lock first: a second `dev` on the same state must not remove the first one's ready file.
+    let mut fleet = Fleet::new(&options)?;
     if let Some(path) = &options.ready_file {
         // It names a run that was killed. Never written is as good.
         let _ = std::fs::remove_file(path);
     }
-    let mut fleet = Fleet::new()?;
-    // Whatever ends the work, the fleet is stopped and its files go.
+    // Whatever ends the work, the fleet is stopped and its temporary files go.
     let outcome = tokio::select! {
         outcome = Box::pin(work(&options, &mut fleet)) => outcome,
         () = stop.requested() => Ok(()),
@@ -93,7 +100,7 @@ pub async fn run(options: Options) -> Result<Exit, Failure> {
     let removed = fleet.stop().await;
     outcome?;
     removed?;
-    report.say(&Step::Stopped { took: stopping.elapsed() });
+    report.say(&Step::Stopped { took: stopping.elapsed(), state: options.state.as_deref() });
     Ok(Exit::Ok)
 }
 
@@ -120,7 +127,7 @@ async fn work(options: &Options, fleet: &mut Fleet) -> Result<(), Failure> {
     }
     fleet.start(&program.ruleset, options, &report).await?;
     let mut releases = Releases::new(fleet)?;
-    releases.release(program, &judged.content, Instant::now(), &report).await?;
+    releases.resume(program, &judged.content, &report).await?;
     drop(judged);
     let ready = Ready {
         channel: fleet.channel().to_owned(),
@@ -134,7 +141,13 @@ async fn work(options: &Options, fleet: &mut Fleet) -> Result<(), Failure> {
     }
     let first = ready.nodes.first();
     let (api, games) = first.map_or(("", ""), |place| (place.api.as_str(), place.state.as_str()));
-    report.say(&Step::Ready { rules: &options.rules, api, keys: &ready.keys, games });
+    report.say(&Step::Ready {
+        rules: &options.rules,
+        api,
+        keys: &ready.keys,
+        games,
+        is_kept: options.state.is_some(),
+    });
     if options.exit_after_ready {
         return Ok(());
     }

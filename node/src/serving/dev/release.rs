@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use cairn_agent::agent::{AddBundleError, AgentHandle, ProposeError};
 use cairn_client::keys;
 use cairn_control::command::{Author, Change};
+use cairn_coordinator::CoordinatorError;
 use cairn_gossip::SignedDirective;
 use cairn_merkle::Digest;
 use cairn_ruleset::emit;
@@ -47,7 +48,7 @@ pub(super) struct Releases<'a> {
 }
 
 impl<'a> Releases<'a> {
-    /// Reads the throwaway keys.
+    /// Reads the keys.
     pub(super) fn new(fleet: &'a Fleet) -> Result<Releases<'a>, Failure> {
         let key =
             |role| directory::secret(fleet.keys(), role).map_err(|error| keys::failed(&error));
@@ -84,6 +85,43 @@ impl<'a> Releases<'a> {
         self.released.as_ref().is_some_and(same)
     }
 
+    /// Makes `program` live at the start. The previous run's version stays if it has the same rules and content.
+    pub(super) async fn resume(
+        &mut self,
+        program: &Program,
+        content: &[u8],
+        report: &Report,
+    ) -> Result<(), Failure> {
+        let began = Instant::now();
+        let failed =
+            |error: CoordinatorError| Failure::internal(error.to_string()).hint(error.hint());
+        // After a crash the coordinator may be ahead of every node.
+        let (coordinator, name) = (self.fleet.coordinator(), self.fleet.channel());
+        let versions = coordinator.versions(&program.ruleset).await.map_err(failed)?;
+        let patches =
+            versions.iter().filter_map(|one| one.version.strip_prefix("0.0.")?.parse::<u32>().ok());
+        self.next = patches.max().map_or(1, |last| u64::from(last) + 1);
+        let stored = coordinator.channel(name).await.map_err(failed)?;
+        let channel = Channel::of(name, stored.as_ref().map(|(record, _)| record))
+            .map_err(|problem| Failure::internal(problem.to_string()))?;
+        if let Some(last) = channel.versions.first()
+            && !channel.deleted
+            && channel.rollout.is_none()
+            && self.build(program, content, &last.version)?.1.digest() == last.digest
+        {
+            self.released = Some((program.clone(), Digest::of(content), last.version.clone()));
+            return self.confirm(&last.version, channel.generation, "restart", began, report).await;
+        }
+        let known = first(self.fleet)?.channel_record(name).await.ok().flatten();
+        if Channel::of(name, known.as_ref())
+            .is_ok_and(|known| known.generation < channel.generation)
+        {
+            // A proposal would conflict until the node has caught up.
+            self.activations(channel.generation, began).await;
+        }
+        self.release(program, content, began, report).await
+    }
+
     /// Publishes `program` as the next version and makes it live. Times count from `began`.
     pub(super) async fn release(
         &mut self,
@@ -97,13 +135,7 @@ impl<'a> Releases<'a> {
             let version = format!("0.0.{}", self.next);
             self.next += 1;
             let step = Instant::now();
-            let built = self.builder.bundle(program, &version, compile::provenance(""));
-            let built = built.and_then(|built| compile::with_content(built, content));
-            let built = built.map_err(|error| {
-                local::refused(std::path::Path::new("the folder"), &error.into())
-            })?;
-            let envelope = Envelope::seal(&built.manifest, &[&self.publisher])
-                .map_err(|error| Failure::new(Exit::Findings, error.to_string()))?;
+            let (built, envelope) = self.build(program, content, &version)?;
             let head = identity::seal_head(&envelope, &built.manifest, wall_ms(), &self.publisher);
             report.say(&Step::Signed {
                 version: &version,
@@ -125,10 +157,37 @@ impl<'a> Releases<'a> {
             }
         };
         let generation = self.propose(agent, &head.bundle).await?;
-        self.reported = generation;
         self.released = Some((program.clone(), Digest::of(content), version.clone()));
+        self.confirm(&version, generation, "edit", began, report).await
+    }
+
+    fn build(
+        &mut self,
+        program: &Program,
+        content: &[u8],
+        version: &str,
+    ) -> Result<(emit::Built, Envelope), Failure> {
+        let built = self.builder.bundle(program, version, compile::provenance(""));
+        let built = built.and_then(|built| compile::with_content(built, content));
+        let built = built
+            .map_err(|error| local::refused(std::path::Path::new("the folder"), &error.into()))?;
+        let envelope = Envelope::seal(&built.manifest, &[&self.publisher])
+            .map_err(|error| Failure::new(Exit::Findings, error.to_string()))?;
+        Ok((built, envelope))
+    }
+
+    /// Waits until a generation is active on every node, and reports it.
+    async fn confirm(
+        &mut self,
+        version: &str,
+        generation: u64,
+        why: &str,
+        began: Instant,
+        report: &Report,
+    ) -> Result<(), Failure> {
+        self.reported = generation;
         let nodes = self.activations(generation, began).await;
-        report.say(&Step::Activated { version: &version, generation, why: "edit", nodes: &nodes });
+        report.say(&Step::Activated { version, generation, why, nodes: &nodes });
         if nodes.iter().any(|node| node.after.is_none()) {
             return Err(Failure::new(Exit::Timeout, format!("{version} is not active everywhere"))
                 .hint("`cairn status` shows why; RUST_LOG=info logs more"));

@@ -28,19 +28,19 @@ pub(super) struct Activation {
 /// Something worth a line.
 pub(super) enum Step<'a> {
     Compiled { program: &'a Program, files: usize, took: Duration },
-    Keys { dir: &'a Path },
+    Keys { dir: &'a Path, is_kept: bool },
     Started { place: &'a Place, took: Duration },
     Signed { version: &'a str, digest: Digest, bytes: u64, took: Duration },
     Published { version: &'a str, node: &'a str, took: Duration },
     Activated { version: &'a str, generation: u64, why: &'a str, nodes: &'a [Activation] },
-    Ready { rules: &'a Path, api: &'a str, keys: &'a str, games: &'a str },
+    Ready { rules: &'a Path, api: &'a str, keys: &'a str, games: &'a str, is_kept: bool },
     Warned { judged: &'a Judged },
     Broken { judged: &'a Judged, live: Option<String> },
     Unreadable { reason: String },
     Overlooked { found: &'a [Overlooked] },
     Unchanged { version: &'a str },
     Refused { failure: &'a Failure },
-    Stopped { took: Duration },
+    Stopped { took: Duration, state: Option<&'a Path> },
 }
 
 /// Prints steps.
@@ -72,7 +72,10 @@ fn text(step: &Step<'_>) -> String {
             plural(program.fragments.len(), "fragment"),
             show(*took)
         ),
-        Step::Keys { dir } => format!("keys       {} (throwaway)", dir.display()),
+        Step::Keys { dir, is_kept: true } => {
+            format!("keys       {} (for development only)", dir.display())
+        }
+        Step::Keys { dir, is_kept: false } => format!("keys       {} (throwaway)", dir.display()),
         Step::Started { place, took } => format!(
             "started    {} api {} gossip {} in {}",
             place.name,
@@ -101,11 +104,14 @@ fn text(step: &Step<'_>) -> String {
             }
             line
         }
-        Step::Ready { rules, api, keys, games } => format!(
+        Step::Ready { rules, api, keys, games, is_kept } => format!(
             "ready      export CAIRN_ADDR={api} CAIRN_KEYS={keys} CAIRN_GAMES={games}\n\
              console    {api}/console (read-only; use `cairn console` to make changes)\n\
-             watching   {} (edit and save; Ctrl-C stops the fleet and removes its files)",
-            rules.display()
+             watching   {} (edit and save; Ctrl-C stops the fleet and {} its files)",
+            rules.display(),
+            if *is_kept { "keeps" } else { "removes" },
+            keys = shell_word(keys),
+            games = shell_word(games)
         ),
         Step::Warned { judged } => {
             let colour = diagnostics::colour_on_stdout();
@@ -132,7 +138,20 @@ fn text(step: &Step<'_>) -> String {
             format!("unchanged  the rules are equivalent to {version}, which stays live")
         }
         Step::Refused { failure } => format!("refused    {}", failure.to_text()),
-        Step::Stopped { took } => format!("stopped    in {}, nothing left behind", show(*took)),
+        Step::Stopped { took, state: Some(state) } => {
+            format!("stopped    in {}, state kept in {}", show(*took), state.display())
+        }
+        Step::Stopped { took, state: None } => {
+            format!("stopped    in {}, nothing left behind", show(*took))
+        }
+    }
+}
+
+/// Quotes a path if a shell would split or expand it.
+fn shell_word(path: &str) -> String {
+    match path.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c)) {
+        true => path.to_owned(),
+        false => format!("'{}'", path.replace('\'', r"'\''")),
     }
 }
 
@@ -142,7 +161,7 @@ fn document(step: &Step<'_>) -> Value {
         Step::Compiled { program, files, took } => json!({
             "step": "compiled", "ruleset": program.ruleset, "files": files, "took_ms": ms(*took),
         }),
-        Step::Keys { dir } => json!({"step": "keys", "dir": dir.display().to_string()}),
+        Step::Keys { dir, .. } => json!({"step": "keys", "dir": dir.display().to_string()}),
         Step::Started { place, took } => {
             json!({"step": "started", "node": place, "took_ms": ms(*took)})
         }
@@ -159,7 +178,7 @@ fn document(step: &Step<'_>) -> Value {
                 "name": node.name, "after_ms": node.after.map(ms),
             })).collect::<Vec<_>>(),
         }),
-        Step::Ready { rules, api, keys, games } => json!({
+        Step::Ready { rules, api, keys, games, .. } => json!({
             "step": "ready", "watching": rules.display().to_string(), "api": api, "keys": keys,
             "games": games,
         }),
@@ -182,6 +201,6 @@ fn document(step: &Step<'_>) -> Value {
         Step::Refused { failure } => json!({
             "step": "refused", "message": failure.message, "hint": failure.hint,
         }),
-        Step::Stopped { took } => json!({"step": "stopped", "took_ms": ms(*took)}),
+        Step::Stopped { took, .. } => json!({"step": "stopped", "took_ms": ms(*took)}),
     }
 }

@@ -1,6 +1,9 @@
 //! A real `cairn dev` with five nodes: every edit is live everywhere, a broken one changes
 //! nothing, a rollback needs no download, and nothing is left behind.
 
+mod inputs;
+mod restart;
+
 use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
@@ -30,21 +33,27 @@ impl Dev {
             let entry = entry.unwrap();
             std::fs::copy(entry.path(), rules.join(entry.file_name())).unwrap();
         }
-        let log = std::fs::File::create(home.path().join("log")).unwrap();
-        let mut child = clean()
-            .arg("dev")
-            .arg(&rules)
-            .args(["--nodes", "5", "--ready-file"])
-            .arg(home.path().join("ready.json"))
-            .args(more)
-            .env("TMPDIR", home.path().join("tmp"))
+        let (child, lines) = Dev::spawn(home.path(), more);
+        Dev { child, lines, home, said: Vec::new() }
+    }
+
+    fn command(home: &Path, more: &[&str]) -> Command {
+        let mut command = clean();
+        command.arg("dev").arg(home.join("rules")).arg("--ready-file").arg(home.join("ready.json"));
+        command.args(more).current_dir(home).env("TMPDIR", home.join("tmp"));
+        command
+    }
+
+    fn spawn(home: &Path, more: &[&str]) -> (Child, BufReader<ChildStdout>) {
+        let log = std::fs::File::create(home.join("log")).unwrap();
+        let mut child = Dev::command(home, more)
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(log)
             .spawn()
             .unwrap();
         let lines = BufReader::new(child.stdout.take().unwrap());
-        Dev { child, lines, home, said: Vec::new() }
+        (child, lines)
     }
 
     /// Reads on until a line has all of `parts`.
@@ -311,7 +320,12 @@ fn verbs_and_api_answer_like_their_contract() {
         }
     };
     problem("POST /v1/evaluate", "{\"requests\":[\n{oops}]}", 400, &["\"line\":2", "column"]);
-    problem("POST /v1/evaluate", r#"{"requests":[{"seed":-1}]}"#, 400, &["requests[0].seed"]);
+    problem("POST /v1/evaluate", r#"{"requests":[{"seed":-1.5}]}"#, 400, &["requests[0].seed"]);
+    for bare in
+        [r#"{"rule":"crypt_drop"}"#, r#"[{"rule":"crypt_drop"}]"#, "{}", r#"{"requests":{}}"#]
+    {
+        problem("POST /v1/evaluate", bare, 400, &["wrap the evaluations in `requests`"]);
+    }
     problem(
         "POST /v1/evaluate",
         r#"{"requests":[{"rule":"crypt_dorp"}]}"#,

@@ -458,7 +458,7 @@ fn a_wrong_line_of_a_batch_is_named() {
     for (wrong, says) in [
         ("{oops", &["line 3 is not JSON"][..]),
         (r#"{"rule":"no_such_rule"}"#, &["line 3, rule", "no_such_rule"]),
-        (r#"{"seed":-1}"#, &["line 3, seed"]),
+        (r#"{"seed":-1.5}"#, &["line 3, seed"]),
         (long.as_str(), &["line 3 is longer than 1048576 bytes"]),
     ] {
         let file = tempfile::NamedTempFile::new().unwrap();

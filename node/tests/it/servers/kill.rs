@@ -165,7 +165,15 @@ impl Agent {
             let keys = flags.filter(|flag| flag[field] == value).map(|flag| &flag["key"]);
             keys.map(|key| key.as_str().unwrap().to_owned()).collect()
         };
-        doors.push(("flags", named("value", true.into()), named("reason", "DISABLED".into())));
+        // Some stock providers would replace the value with the caller's default.
+        assert_eq!(named("reason", "DISABLED".into()), [""; 0]);
+        let off = named("variant", "off".into());
+        for rule in &off {
+            let path = format!("/ofrep/v1/evaluate/flags/{rule}");
+            let (_, flag) = ask(TcpStream::connect(host).unwrap(), "POST", &path, "", context);
+            assert!(flag.contains(r#""value":false,"reason":"STATIC","variant":"off""#), "{flag}");
+        }
+        doors.push(("flags", named("value", true.into()), off));
         doors
     }
 

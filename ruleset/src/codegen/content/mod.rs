@@ -6,6 +6,7 @@
 pub(super) mod cpp;
 pub(super) mod csharp;
 pub(super) mod go;
+pub(super) mod java;
 pub(super) mod rust;
 pub(super) mod ts;
 

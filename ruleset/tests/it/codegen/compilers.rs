@@ -1,4 +1,4 @@
-//! The compilers of the five languages, with every warning an error.
+//! The compilers of the generated languages, with every warning an error.
 //!
 //! Each is named by a variable, found on `PATH`, or found under `target/tools`, where
 //! `cargo xtask tools` puts what Debian ships; TypeScript comes from npm, pinned by
@@ -128,4 +128,22 @@ pub(crate) fn mcs(folder: &Path, arguments: &[&str]) {
 
 pub(crate) fn mono() -> Command {
     Command::new(tool("CAIRN_MONO", "mono", "mono"))
+}
+
+/// A program of the JDK in `CAIRN_JDK`, or of the fetched one. The JDK on `PATH` is often too old.
+pub(crate) fn jdk(program: &str) -> Command {
+    let fetched = || Path::new(WORKSPACE).join("target/tools/jdk");
+    let home = std::env::var_os("CAIRN_JDK").map_or_else(fetched, PathBuf::from);
+    assert!(home.is_dir(), "there is no JDK: `cargo xtask tools` fetches one, or set CAIRN_JDK");
+    Command::new(home.join("bin").join(program))
+}
+
+/// Compiles `files` together with the sources of the Java SDK.
+pub(crate) fn javac(folder: &Path, files: &[&str]) {
+    let sdk =
+        std::fs::read_dir(Path::new(WORKSPACE).join("sdk/java/src/main/java/cairn/game")).unwrap();
+    let mut command = jdk("javac");
+    command.args(["-J-XX:TieredStopAtLevel=1", "--release", "22", "-d", "."]);
+    command.args(["-Xlint:all", "-Xdoclint:all,-missing", "-Werror"]).args(files);
+    run(command.current_dir(folder).args(sdk.map(|file| file.unwrap().path())), "");
 }

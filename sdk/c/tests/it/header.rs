@@ -8,7 +8,16 @@ const HEADER: &str = "include/cairn.h";
 fn made() -> String {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
     let config = cbindgen::Config::from_file(folder.join("cbindgen.toml")).unwrap();
-    let sources = ["abi.rs", "rules.rs", "calls.rs", "content/abi.rs", "content/calls.rs"];
+    let sources = [
+        "abi.rs",
+        "rules.rs",
+        "calls.rs",
+        "content/abi.rs",
+        "content/calls.rs",
+        "events/abi.rs",
+        "events/publisher.rs",
+        "events/consumer.rs",
+    ];
     let sources = sources.map(|file| folder.join("src").join(file));
     let builder = sources.iter().fold(cbindgen::Builder::new(), cbindgen::Builder::with_src);
     let mut text = Vec::new();

@@ -4,4 +4,5 @@ mod calls;
 mod cases;
 mod content;
 mod content_cases;
+mod events;
 mod header;

@@ -29,6 +29,7 @@ __version__ = "0.5.0"
 __all__ = [
     "Agent",
     "Answer",
+    "Backend",
     "Cell",
     "Content",
     "Drop",
@@ -99,6 +100,16 @@ class Live:
     agent: Agent
     agent_run: int
     stale: _dt.timedelta
+
+
+@dataclass(frozen=True)
+class Backend:
+    """The back end that executes the rules. Results are identical on all; speed differs."""
+
+    name: str
+    """``machine-code``, ``interpreter`` or ``mixed``."""
+    reason: str | None
+    """The reason for a fallback to the interpreter."""
 
 
 def _plain(value: Plain) -> str:
@@ -238,6 +249,13 @@ class Rules:
                 live.agent_run,
                 live.stale_ms * MILLISECOND,
             )
+
+    def backend(self) -> Backend:
+        """Return whether the version in effect runs as machine code, and if not, why."""
+        backend = _native.Backend()
+        with self._lock:
+            _check(_native.library.cairn_rules_backend(self._handle, _native.byref(backend)))
+            return Backend(_text(backend.name), _text(backend.reason) or None)
 
     def pin(self) -> Content:
         """Pin the version in effect, to read its content. Pin again when ``tick`` returns True."""

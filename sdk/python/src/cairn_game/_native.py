@@ -36,6 +36,12 @@ class Status(enum.IntEnum):
     """The agent's files are unreadable, or writable by other users."""
     FAULT = 4
     """A rule failed, or the library had an internal error."""
+    FULL = 5
+    """The publisher's queue is full, and the event was not queued."""
+    TIMEOUT = 6
+    """A flush ran out of time."""
+    ENDED = 7
+    """The subscription has ended permanently. The message begins with the problem code."""
 
 
 class Agent(enum.IntEnum):
@@ -181,6 +187,15 @@ class Version(Structure):
     stale_ms: int
 
 
+class Backend(Structure):
+    """The back end that executes the rules."""
+
+    _fields_ = (("name", Text), ("reason", Text))
+
+    name: Text
+    reason: Text
+
+
 class Cell(Structure):
     """A table cell, a text or list parameter, or an item of a list."""
 
@@ -244,6 +259,7 @@ def _load() -> CDLL:
         "cairn_tick": (Handle, POINTER(c_bool)),
         "cairn_signal": (Handle, c_bool, text),
         "cairn_live": (Handle, POINTER(Version)),
+        "cairn_rules_backend": (Handle, POINTER(Backend)),
         "cairn_param": (Handle, text, POINTER(Value)),
         "cairn_begin": (Handle, text, c_int64, c_uint64, c_uint64),
         "cairn_set_text": (Handle, text, text),

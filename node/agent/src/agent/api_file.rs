@@ -1,0 +1,52 @@
+//! Writes `live/api`, through which SDKs find the API. The format is in `sdk/src/events/address.rs`.
+
+use std::path::Path;
+
+use cairn_sdk::events::api_path;
+use cairn_types::text::with_sources;
+
+use super::games::{FILE_MODE, PRIVATE_MODE, replace};
+
+/// Lists the API's listeners in the state and games directories. A failure is logged: the agent must
+/// start on a full disk, where the file of its previous run usually still applies.
+pub fn announce_api(state: &Path, games: Option<&Path>, url: &str, socket: Option<&Path>) {
+    let socket = socket.and_then(|socket| socket.canonicalize().ok());
+    for (dir, mode) in games.map(|dir| (dir, FILE_MODE)).into_iter().chain([(state, PRIVATE_MODE)])
+    {
+        let dir = dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
+        let text = listeners(&dir, url, socket.as_deref());
+        if let Err(error) = replace(&api_path(&dir), text.as_bytes(), mode) {
+            tracing::warn!(reason = with_sources(&error), "cannot write the API address for games");
+        }
+    }
+}
+
+/// The relative path comes first, because a container may mount the shared directory elsewhere. TCP
+/// comes last, because in another network namespace that address is not this agent's.
+fn listeners(dir: &Path, url: &str, socket: Option<&Path>) -> String {
+    let relative = socket.and_then(|socket| match socket.strip_prefix(dir) {
+        Ok(inside) => Some(inside.to_owned()),
+        Err(_) => Some(Path::new("..").join(socket.strip_prefix(dir.parent()?).ok()?)),
+    });
+    let paths = [relative.as_deref(), socket].into_iter().flatten().filter_map(Path::to_str);
+    let sockets = paths.filter(|path| !path.contains('\n')).map(|path| format!("unix:{path}\n"));
+    sockets.chain([format!("{url}\n")]).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_nearby_socket_is_also_listed_by_a_relative_path() {
+        for (socket, expected) in [
+            (None, ""),
+            (Some("/run/cairn/a"), "unix:../a\nunix:/run/cairn/a\n"),
+            (Some("/run/cairn/games/a"), "unix:a\nunix:/run/cairn/games/a\n"),
+            (Some("/var/a"), "unix:/var/a\n"),
+        ] {
+            let text = listeners("/run/cairn/games".as_ref(), "URL", socket.map(Path::new));
+            assert_eq!(text, format!("{expected}URL\n"));
+        }
+    }
+}

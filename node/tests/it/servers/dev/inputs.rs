@@ -1,0 +1,73 @@
+//! Every interface reads a negative number or a UUID as the same 64 bits.
+
+use cairn_harness::deadline;
+use cairn_ruleset::rng::name_hash;
+use serde_json::{Value, json};
+
+use super::{Dev, apis, http, run};
+
+/// A rule whose outcome depends on both the seed and the player.
+const PROBE: &str = r#"
+loot_table "pile" {
+  entry "gold"   { weight = 1 }
+  entry "silver" { weight = 1 }
+  entry "copper" { weight = 1 }
+}
+rule "probe" {
+  on = boss_kill
+  emit "probe" {
+    table  = pile
+    count  = 16
+    cohort = bucket(10000)
+  }
+}
+"#;
+
+#[test]
+fn signed_numbers_and_uuids_evaluate_like_their_unsigned_bits() {
+    let _serial = deadline::lock();
+    let mut dev = Dev::start(&["--nodes", "1"]);
+    dev.until(&["watching"]);
+    std::fs::write(dev.rules("probe.rules.hcl"), PROBE).unwrap();
+    dev.until(&["activated", "0.0.2"]);
+    let api = &apis(&dev.ready())[0];
+    let post = |path: &str, body: Value| -> Value {
+        let (status, _, body) = http(api, &format!("POST {path}"), &body.to_string());
+        assert_eq!(status, 200, "{body}");
+        serde_json::from_str(&body).unwrap()
+    };
+    let context = json!({"level": 5, "zone": "crypt", "party": 1});
+    let evaluate = |seed: Value, player: Value| {
+        let request = json!({"rule": "probe", "context": context, "seed": seed, "player": player});
+        post("/v1/evaluate", json!({"requests": [request]}))["results"][0]["outcomes"].take()
+    };
+    let flag = |attribute: &str, player: &str| {
+        let mut context = context.clone();
+        (context["cairn.seed"], context[attribute]) = (json!(-5), json!(player));
+        post("/ofrep/v1/evaluate/flags/probe.outcomes", json!({"context": context}))["value"]["outcomes"].take()
+    };
+    let cli = |line: String| {
+        let output = run(api, "unused", &line.split(' ').collect::<Vec<_>>());
+        assert!(output.status.success(), "{output:?}");
+        output.stdout
+    };
+    let seed = u64::MAX - 4;
+    for (player, bits) in
+        [("-7", u64::MAX - 6), ("123e4567-e89b-12d3-a456-426614174000", 0xb668_0701_fc8c_52d3)]
+    {
+        let expected = evaluate(json!(seed), json!(bits));
+        assert_ne!(evaluate(json!(5), json!(bits)), expected);
+        assert_ne!(evaluate(json!(seed), json!(7)), expected);
+        assert_eq!(evaluate(json!(-5), json!(player)), expected);
+        assert_eq!(flag("cairn.player", player), expected);
+        // Earlier releases hashed these keys, and their players must keep their buckets.
+        assert_eq!(flag("targetingKey", player), evaluate(json!(seed), json!(name_hash(player))));
+        for command in ["eval probe", "roll pile --count 16 --trigger boss_kill"] {
+            assert_eq!(
+                cli(format!("{command} --context {context} --seed -5 --player {player}")),
+                cli(format!("{command} --context {context} --seed {seed} --player {bits}")),
+            );
+        }
+    }
+    assert_eq!(post("/v1/roll", json!({"table": "pile", "seed": -5}))["seed"], seed);
+}

@@ -1,0 +1,102 @@
+//! Seeds and player ids: 64 bits, which clients may write signed or unsigned.
+
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer};
+use serde_json::value::RawValue;
+use uuid::fmt::Hyphenated;
+
+use crate::number::whole;
+
+const NOT_A_SEED: &str = "not an integer from -2^63 to 2^64-1";
+const NOT_A_PLAYER: &str = "not an integer from -2^63 to 2^64-1 or a UUID with hyphens";
+
+/// A seed in JSON: a number or a string, as [`seed`] reads it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Seed(pub u64);
+
+/// A player id in JSON: a number or a string, as [`player`] reads it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Player(pub u64);
+
+/// Parses a seed. A negative number stands for its two's complement, as in a Java `long`.
+///
+/// # Errors
+/// Names the accepted range.
+pub fn seed(text: &str) -> Result<u64, &'static str> {
+    text.parse().or_else(|_| text.parse().map(i64::cast_unsigned)).map_err(|_| NOT_A_SEED)
+}
+
+/// Parses a player id: a number as for [`seed`], or a UUID, which stands for the XOR of its halves.
+///
+/// A game can compute that in any language without a library. Hyphens are required, because 32 digits may be a number.
+///
+/// # Errors
+/// Names the accepted forms.
+pub fn player(text: &str) -> Result<u64, &'static str> {
+    seed(text).or_else(|_| {
+        let uuid: Hyphenated = text.parse().map_err(|_| NOT_A_PLAYER)?;
+        let (high, low) = uuid.as_uuid().as_u64_pair();
+        Ok(high ^ low)
+    })
+}
+
+impl<'de> Deserialize<'de> for Seed {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Seed, D::Error> {
+        whole(&Box::<RawValue>::deserialize(deserializer)?, seed)
+            .map(Seed)
+            .map_err(D::Error::custom)
+    }
+}
+
+impl<'de> Deserialize<'de> for Player {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Player, D::Error> {
+        whole(&Box::<RawValue>::deserialize(deserializer)?, player)
+            .map(Player)
+            .map_err(D::Error::custom)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[track_caller]
+    fn check(json: &str, seed: Option<u64>, player: Option<u64>) {
+        assert_eq!(serde_json::from_str(json).ok(), seed.map(Seed), "{json}");
+        assert_eq!(serde_json::from_str(json).ok(), player.map(Player), "{json}");
+    }
+
+    #[test]
+    fn signed_and_unsigned_numbers_name_the_same_bits() {
+        for (json, bits) in [
+            ("5.0", Some(5)),
+            ("18446744073709551615", Some(u64::MAX)),
+            ("-1", Some(u64::MAX)),
+            ("\"-1\"", Some(u64::MAX)),
+            ("-1e0", Some(u64::MAX)),
+            ("-9223372036854775808", Some(1 << 63)),
+            ("\"00000000000000000000000000000010\"", Some(10)),
+            ("-9223372036854775809", None),
+            ("18446744073709551616", None),
+            ("-1.5", None),
+            ("1e-2147483648", None),
+            ("null", None),
+        ] {
+            check(json, bits, bits);
+        }
+    }
+
+    #[test]
+    fn a_uuid_is_a_player_but_not_a_seed() {
+        for (text, bits) in [
+            ("123e4567-e89b-12d3-a456-426614174000", Some(0xb668_0701_fc8c_52d3)),
+            ("123E4567-E89B-12D3-A456-426614174000", Some(0xb668_0701_fc8c_52d3)),
+            ("123e4567e89b12d3a456426614174000", None),
+            ("123e4567-e89b-12d3-a456-42661417400", None),
+            ("123e4567-e89b-12d3-a456-4266141740é", None),
+            ("", None),
+        ] {
+            check(&format!("\"{text}\""), None, bits);
+        }
+    }
+}

@@ -1,0 +1,265 @@
+package cairn.game;
+
+import static java.lang.foreign.ValueLayout.ADDRESS;
+import static java.lang.foreign.ValueLayout.JAVA_BOOLEAN;
+import static java.lang.foreign.ValueLayout.JAVA_BYTE;
+import static java.lang.foreign.ValueLayout.JAVA_INT;
+import static java.lang.foreign.ValueLayout.JAVA_LONG;
+
+import java.lang.foreign.Arena;
+import java.lang.foreign.FunctionDescriptor;
+import java.lang.foreign.MemorySegment;
+import java.lang.invoke.MethodHandle;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.OptionalLong;
+import java.util.UUID;
+import java.util.function.Function;
+
+/**
+ * The rules of one channel. It serves one thread at a time and refuses overlapping calls, so open one for each
+ * evaluating thread.
+ *
+ * <p>A failed call throws {@link CairnException}, and a call after {@link #close} throws
+ * {@link IllegalStateException}. Every {@code long} is a valid seed or player id.
+ */
+public final class Rules implements AutoCloseable {
+    /** Linked on first use, so that {@link Rules#playerId} works without the library. */
+    private static final class C {
+        static final MethodHandle OPEN =
+                Native.function("cairn_open", ADDRESS, ADDRESS, ADDRESS, ADDRESS, ADDRESS, ADDRESS);
+        static final MethodHandle CLOSE = Native.link("cairn_close", FunctionDescriptor.ofVoid(ADDRESS));
+        static final MethodHandle TICK = Native.function("cairn_tick", ADDRESS, ADDRESS);
+        static final MethodHandle SIGNAL = Native.function("cairn_signal", ADDRESS, JAVA_BOOLEAN, ADDRESS);
+        static final MethodHandle LIVE = Native.function("cairn_live", ADDRESS, ADDRESS);
+        static final MethodHandle BACKEND = Native.function("cairn_rules_backend", ADDRESS, ADDRESS);
+        static final MethodHandle PARAM = Native.function("cairn_param", ADDRESS, ADDRESS, ADDRESS);
+        static final MethodHandle EVAL =
+                Native.function("cairn_eval", ADDRESS, ADDRESS, JAVA_LONG, ADDRESS, JAVA_LONG, ADDRESS);
+        static final MethodHandle BEGIN =
+                Native.function("cairn_begin", ADDRESS, ADDRESS, JAVA_LONG, JAVA_LONG, JAVA_LONG);
+        static final MethodHandle SET = Native.function("cairn_set", ADDRESS, ADDRESS, JAVA_LONG);
+        static final MethodHandle SET_TEXT = Native.function("cairn_set_text", ADDRESS, ADDRESS, ADDRESS);
+        static final MethodHandle RATE = Native.function("cairn_rate", ADDRESS, ADDRESS, JAVA_INT);
+        static final MethodHandle ACTIVE = Native.function("cairn_active", ADDRESS, ADDRESS, JAVA_BOOLEAN);
+        static final MethodHandle DECIDE = Native.function("cairn_decide", ADDRESS, ADDRESS, JAVA_LONG, ADDRESS);
+        static final MethodHandle ROLL =
+                Native.function("cairn_roll", ADDRESS, ADDRESS, JAVA_INT, JAVA_LONG, ADDRESS, JAVA_LONG, ADDRESS);
+        static final MethodHandle ROLL_BEGUN =
+                Native.function("cairn_roll_begun", ADDRESS, ADDRESS, JAVA_INT, ADDRESS, JAVA_LONG, ADDRESS);
+    }
+
+    /** The optional settings of {@link Rules#open(Path, String, Options)}. */
+    public static final class Options {
+        private String zone;
+        private String shard;
+        private String bundle;
+
+        /** Starts without a zone, a shard or a bundle. */
+        public Options() {}
+
+        /** Selects the parameter overrides of a zone. */
+        public Options zone(String zone) {
+            this.zone = zone;
+            return this;
+        }
+
+        /** Selects the parameter overrides of a shard. */
+        public Options shard(String shard) {
+            this.shard = shard;
+            return this;
+        }
+
+        /** Names a file from {@code cairn build --out}, which applies until an agent activates a version. */
+        public Options bundle(Path bundle) {
+            this.bundle = bundle.toString();
+            return this;
+        }
+    }
+
+    private final Handle handle;
+
+    private Rules(Handle handle) {
+        this.handle = handle;
+    }
+
+    /** Opens the channel {@code RULESET/NAME} in an agent's games directory. A version must be live. */
+    public static Rules open(Path games, String channel) {
+        return open(games, channel, new Options());
+    }
+
+    /** Opens a channel for a zone or shard, or with a fallback bundle. */
+    public static Rules open(Path games, String channel, Options options) {
+        return new Rules(new Handle("Rules", C.CLOSE, true, (out, arena) -> (int) C.OPEN.invokeExact(
+                Native.string(arena, games.toString()),
+                Native.string(arena, channel),
+                Native.string(arena, options.zone),
+                Native.string(arena, options.shard),
+                Native.string(arena, options.bundle),
+                out)));
+    }
+
+    /** Returns the player id of a UUID, as the HTTP API derives it: the XOR of its halves. */
+    public static long playerId(UUID player) {
+        return player.getMostSignificantBits() ^ player.getLeastSignificantBits();
+    }
+
+    /** Polls for a new version; call it once a frame. Returns whether the version or the kill switches changed. */
+    public boolean tick() {
+        return handle.exclusive((rules, arena) -> {
+            MemorySegment changed = arena.allocate(JAVA_BOOLEAN);
+            Native.check((int) C.TICK.invokeExact(rules, changed));
+            return changed.get(JAVA_BOOLEAN, 0);
+        });
+    }
+
+    /**
+     * Reports the game's own verdict on the version in effect. A failure fails this host's canary, and lasts until
+     * this object signals success or another version is live. The reason may be null.
+     */
+    public void signal(boolean ok, String reason) {
+        String text = reason == null ? null : reason.replace('\0', ' ');
+        run((rules, arena) -> (int) C.SIGNAL.invokeExact(rules, ok, Native.string(arena, text)));
+    }
+
+    /** Returns the version in effect, whether the agent is running, and how stale the rules may be. */
+    public Live live() {
+        return describe(C.LIVE, Live.BYTES, Live::read);
+    }
+
+    /** Returns the back end that evaluates the version in effect. */
+    public Backend backend() {
+        return describe(C.BACKEND, Backend.BYTES, Backend::read);
+    }
+
+    /** Pins the version in effect, to read its content. After a tick that returns true, close it and pin again. */
+    public Content pin() {
+        return handle.exclusive((rules, _) -> new Content(rules));
+    }
+
+    /** Reads a parameter in the game's zone and shard. For text and lists, see {@link #pin}. */
+    public Value param(String name) {
+        return handle.exclusive((rules, arena) -> {
+            MemorySegment value = arena.allocate(Value.BYTES, Long.BYTES);
+            Native.check((int) C.PARAM.invokeExact(rules, Native.string(arena, name), value));
+            return Value.read(value);
+        });
+    }
+
+    /** Reads a parameter's raw value; empty if the version has no such parameter, or if it is text or a list. */
+    public OptionalLong rawParam(String name) {
+        return handle.exclusive((rules, arena) -> {
+            MemorySegment value = arena.allocate(Value.BYTES, Long.BYTES);
+            int status = (int) C.PARAM.invokeExact(rules, Native.string(arena, name), value);
+            return status == 0 ? OptionalLong.of(Value.read(value).raw()) : OptionalLong.empty();
+        });
+    }
+
+    /** Evaluates the rules on a generated context. */
+    public Answer eval(Context context) {
+        return eval(context, List.of());
+    }
+
+    /** Evaluates the rules on a generated context, with the player's pity counters. */
+    public Answer eval(Context context, List<Miss> misses) {
+        byte[] bytes = context.bytes();
+        return answer(misses, (rules, arena, pity, pityCount, out) -> (int) C.EVAL.invokeExact(
+                rules, arena.allocateFrom(JAVA_BYTE, bytes), (long) bytes.length, pity, pityCount, out));
+    }
+
+    /**
+     * Begins an evaluation by name, of a trigger or of {@code timer.NAME}, at a time in milliseconds since 1970.
+     * Set every field next, then call {@link #decide()} before the next tick.
+     */
+    public Rules begin(String on, long nowMs, long seed, long player) {
+        return run((rules, arena) -> (int) C.BEGIN.invokeExact(rules, Native.string(arena, on), nowMs, seed, player));
+    }
+
+    /** Begins an evaluation for a player with a UUID; see {@link #playerId}. */
+    public Rules begin(String on, long nowMs, long seed, UUID player) {
+        return begin(on, nowMs, seed, playerId(player));
+    }
+
+    /** Sets a field to a raw value: an integer, a decimal times 1,000,000, milliseconds or an enum index. */
+    public Rules set(String field, long raw) {
+        return run((rules, arena) -> (int) C.SET.invokeExact(rules, Native.string(arena, field), raw));
+    }
+
+    /** Sets a field of the type bool. */
+    public Rules set(String field, boolean value) {
+        return set(field, Boolean.toString(value));
+    }
+
+    /** Sets a field from a string: {@code 12}, {@code 1.25}, {@code 1m30s}, {@code crypt}. */
+    public Rules set(String field, String text) {
+        return run((rules, arena) ->
+                (int) C.SET_TEXT.invokeExact(rules, Native.string(arena, field), Native.string(arena, text)));
+    }
+
+    /** Sets a counter: how often its trigger occurred for the player within its window. */
+    public Rules rate(String counter, int count) {
+        return run((rules, arena) ->
+                (int) C.RATE.invokeExact(rules, Native.string(arena, counter), Native.unsigned("count", count)));
+    }
+
+    /** Sets whether a timer is active, overriding its schedule. */
+    public Rules active(String timer, boolean active) {
+        return run((rules, arena) -> (int) C.ACTIVE.invokeExact(rules, Native.string(arena, timer), active));
+    }
+
+    /** Evaluates the rules on the context started by {@code begin}. */
+    public Answer decide() {
+        return decide(List.of());
+    }
+
+    /** Evaluates the rules on the context started by {@code begin}, with the player's pity counters. */
+    public Answer decide(List<Miss> misses) {
+        return answer(misses, (rules, _, pity, pityCount, out) ->
+                (int) C.DECIDE.invokeExact(rules, pity, pityCount, out));
+    }
+
+    /** Rolls a loot table {@code count} times, with the player's pity counters. Conditional entries are excluded. */
+    public Answer roll(String table, int count, long seed, List<Miss> misses) {
+        return answer(misses, (rules, arena, pity, pityCount, out) -> (int) C.ROLL.invokeExact(
+                rules, Native.string(arena, table), Native.unsigned("count", count), seed, pity, pityCount, out));
+    }
+
+    /** Rolls a loot table. The context started by {@code begin} gives the seed and decides conditional entries. */
+    public Answer rollBegun(String table, int count, List<Miss> misses) {
+        return answer(misses, (rules, arena, pity, pityCount, out) -> (int) C.ROLL_BEGUN.invokeExact(
+                rules, Native.string(arena, table), Native.unsigned("count", count), pity, pityCount, out));
+    }
+
+    /** Releases the channel. Any thread may call it, more than once. Answers and pinned content stay valid. */
+    @Override
+    public void close() {
+        handle.close();
+    }
+
+    private Rules run(Handle.Command command) {
+        handle.exclusive(Handle.checked(command));
+        return this;
+    }
+
+    private <T> T describe(MethodHandle function, int bytes, Function<MemorySegment, T> read) {
+        return handle.exclusive((rules, arena) -> {
+            MemorySegment out = arena.allocate(bytes, Long.BYTES);
+            Native.check((int) function.invokeExact(rules, out));
+            return read.apply(out);
+        });
+    }
+
+    private interface Evaluation {
+        int apply(MemorySegment rules, Arena arena, MemorySegment pity, long pityCount, MemorySegment out)
+                throws Throwable;
+    }
+
+    private Answer answer(List<Miss> misses, Evaluation evaluation) {
+        return handle.exclusive((rules, arena) -> {
+            MemorySegment pity = Miss.write(arena, misses);
+            MemorySegment out = arena.allocate(Answer.BYTES, Long.BYTES);
+            Native.check(evaluation.apply(rules, arena, pity, pity.byteSize() / Miss.BYTES, out));
+            return Answer.read(out);
+        });
+    }
+}

@@ -1,0 +1,168 @@
+//! The consumer, as the game sees it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::address::Address;
+use super::error::{Error, Problem, check_length};
+use super::event::{CHANNEL_BYTES_MAX, CURSOR_BYTES_MAX, NAME_BYTES_MAX};
+use super::http::escape;
+use super::inbox::Inbox;
+use super::message::Message;
+use super::session::Session;
+use super::{CLOSE_TIMEOUT, Health, worker};
+
+/// The agent's limit for topics. Channels get the same.
+const FILTERS_MAX: usize = 64;
+
+/// Receives each event once and in order, across lost connections and agent restarts. Threads may
+/// share it.
+///
+/// Dropping it flushes for up to [`CLOSE_TIMEOUT`]; [`Consumer::close`] also reports the result.
+#[derive(Debug)]
+pub struct Consumer {
+    session: Arc<Session>,
+    drop_timeout: Duration,
+}
+
+impl Consumer {
+    /// Subscribes at the [agent](super#finding-the-agent), in the background. A new name receives the
+    /// events that follow its first [`Kind::Subscribed`](super::Kind::Subscribed).
+    ///
+    /// # Errors
+    /// `Invalid` for a malformed address or subscription; `Thread`.
+    pub fn open(agent: &str, subscription: Subscription<'_>) -> Result<Consumer, Error> {
+        let Subscription { name, topics, channels, cursor } = subscription;
+        check_length("the consumer name", name, NAME_BYTES_MAX)?;
+        if !cursor.is_empty() {
+            check_length("the cursor", cursor, CURSOR_BYTES_MAX)?;
+        }
+        let name = escape(name);
+        let topics = filter("topic", topics, NAME_BYTES_MAX)?;
+        let channels = filter("channel", channels, CHANNEL_BYTES_MAX)?;
+        let stream = format!("/v1/events?consumer={name}&topics={topics}&channel={channels}");
+        let ack = format!("/v1/consumers/{name}/ack");
+
+        let session = Arc::new(Session::new(Address::select(agent)?, cursor.to_owned()));
+        let (receiver, acknowledger) = (Arc::clone(&session), Arc::clone(&session));
+        // If the second thread fails to start, dropping this stops the first.
+        let consumer = Consumer { session, drop_timeout: CLOSE_TIMEOUT };
+        worker::spawn("cairn-ack", move || acknowledger.acknowledge(&ack))?;
+        worker::spawn("cairn-consume", move || receiver.receive(&stream))?;
+        Ok(consumer)
+    }
+
+    /// Takes the next message without blocking.
+    ///
+    /// # Errors
+    /// `Ended`, on every call, once another consumer has taken the name or the agent has refused the
+    /// subscription. Transient errors are retried, and appear in [`Consumer::health`].
+    pub fn poll(&self) -> Result<Option<Message>, Error> {
+        self.wait(Duration::ZERO)
+    }
+
+    /// Like [`Consumer::poll`], but waits up to `timeout` for a message.
+    ///
+    /// # Errors
+    /// As [`Consumer::poll`].
+    pub fn wait(&self, timeout: Duration) -> Result<Option<Message>, Error> {
+        self.session.inbox.wait(timeout, Inbox::is_readable).take()
+    }
+
+    /// Acknowledges all messages up to a [`Message::sequence`], without blocking. Delivery pauses at
+    /// 256 unacknowledged events, also for a game that stores its own cursor.
+    ///
+    /// # Errors
+    /// `Invalid` if this consumer has not returned that message.
+    pub fn ack(&self, sequence: u64) -> Result<(), Error> {
+        self.session.inbox.update(|inbox| inbox.ack(sequence))
+    }
+
+    /// Waits until the acknowledgements so far are on the agent's disk. After a reconnection, they
+    /// are sent only once they cover all events taken before it.
+    ///
+    /// # Errors
+    /// `Timeout` or `Ended`. A consumer that resumes from the agent's cursor may get events again.
+    pub fn flush(&self, timeout: Duration) -> Result<(), Error> {
+        self.session.cancellation.check_process()?;
+        let target = self.session.inbox.lock().acked;
+        let is_done = |inbox: &Inbox| inbox.stored >= target || inbox.ended.is_some();
+        let inbox = self.session.inbox.wait(timeout, is_done);
+        match &inbox.ended {
+            _ if inbox.stored >= target => Ok(()),
+            Some(problem) => Err(Error::Ended(problem.clone())),
+            None => Err(Error::Timeout(inbox.health().problem)),
+        }
+    }
+
+    /// The number of unacknowledged events, and any obstacle to delivery.
+    #[must_use]
+    pub fn health(&self) -> Health {
+        self.session.inbox.lock().health()
+    }
+
+    /// Flushes and disconnects. The agent keeps the name and its cursor.
+    ///
+    /// # Errors
+    /// As [`Consumer::flush`].
+    pub fn close(mut self, timeout: Duration) -> Result<(), Error> {
+        self.drop_timeout = Duration::ZERO;
+        self.flush(timeout)
+    }
+}
+
+impl Drop for Consumer {
+    fn drop(&mut self) {
+        if self.session.cancellation.check_process().is_ok() {
+            let _ = self.flush(self.drop_timeout);
+            self.session.end(Problem::new("closed", "the consumer was closed"));
+        }
+    }
+}
+
+/// A consumer's name, filters and starting point.
+#[derive(Clone, Copy, Debug)]
+#[must_use]
+pub struct Subscription<'a> {
+    name: &'a str,
+    topics: &'a [&'a str],
+    channels: &'a [&'a str],
+    cursor: &'a str,
+}
+
+impl<'a> Subscription<'a> {
+    /// All topics on the agent's channels, from the cursor that the agent stores under `name`. Each
+    /// running consumer at an agent needs its own name, of up to 128 bytes.
+    pub fn new(name: &'a str) -> Subscription<'a> {
+        Subscription { name, topics: &[], channels: &[], cursor: "" }
+    }
+
+    /// Selects up to 64 topics.
+    pub fn topics(self, topics: &'a [&'a str]) -> Subscription<'a> {
+        Subscription { topics, ..self }
+    }
+
+    /// Selects up to 64 channels. Events without a channel are always delivered.
+    pub fn channels(self, channels: &'a [&'a str]) -> Subscription<'a> {
+        Subscription { channels, ..self }
+    }
+
+    /// Resumes after a [`Message::cursor`] that the game stored. An empty one selects the agent's.
+    pub fn cursor(self, cursor: &'a str) -> Subscription<'a> {
+        Subscription { cursor, ..self }
+    }
+}
+
+/// Encodes names as a query value.
+fn filter(what: &str, names: &[&str], bytes_max: usize) -> Result<String, Error> {
+    if names.len() > FILTERS_MAX {
+        return Err(Error::Invalid(format!("{} {what}s, limit {FILTERS_MAX}", names.len())));
+    }
+    for name in names {
+        check_length(&format!("a {what}"), name, bytes_max)?;
+        if name.contains(',') {
+            return Err(Error::Invalid(format!("cannot select {what} {name:?}: it has a comma")));
+        }
+    }
+    Ok(escape(&names.join(",")).to_string())
+}

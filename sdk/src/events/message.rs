@@ -1,0 +1,60 @@
+//! The messages that a consumer receives.
+
+use serde::{Deserialize, Serialize};
+
+/// An event, or a notice about the subscription.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Message {
+    /// Counts this consumer's messages from 1, for [`Consumer::ack`](super::Consumer::ack).
+    pub sequence: u64,
+    /// The position after this message, valid at any agent.
+    pub cursor: String,
+    /// The content.
+    pub kind: Kind,
+}
+
+/// The content of a [`Message`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// An event.
+    Event(Delivery),
+    /// Events expired before they were delivered.
+    Gap {
+        /// Their number, of all topics. `None` if it is unknown, and then it may be zero.
+        missed: Option<u64>,
+    },
+    /// The consumer has connected or reconnected.
+    Subscribed {
+        /// The agent had no cursor under this name. A consumer without a cursor of its own starts
+        /// from the present.
+        new_consumer: bool,
+    },
+}
+
+/// A delivered event.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Delivery {
+    /// The id in the publisher's receipt.
+    pub id: String,
+    /// The topic.
+    pub topic: String,
+    /// The channel, unless the event is for all.
+    pub channel: Option<String>,
+    /// JSON text. A payload that is not JSON arrives as a JSON string in base64url.
+    pub payload: String,
+    /// The deduplication key.
+    pub key: Option<Key>,
+    /// Milliseconds since 1970, by the publishing agent's clock.
+    pub time_ms: u64,
+}
+
+/// Identifies one occurrence, however many games publish it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Key {
+    /// The kind of occurrence.
+    pub scope: String,
+    /// Its number.
+    pub n: u64,
+}

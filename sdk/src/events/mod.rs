@@ -1,0 +1,64 @@
+//! Publishing and consuming events through the local agent.
+//!
+//! A [`Publisher`] and a [`Consumer`] do their I/O on background threads and exchange data with the
+//! game through bounded queues. Only `wait`, `flush`, `close` and dropping can block. Opening does
+//! no I/O, so the agent may start later. A process that forks must open them after the fork.
+//!
+//! ```no_run
+//! use cairn_sdk::events::{Consumer, Event, Kind, Publisher, Subscription};
+//! # fn main() -> Result<(), cairn_sdk::events::Error> {
+//! let publisher = Publisher::open("/run/cairn/games")?;
+//! let consumer = Consumer::open("/run/cairn/games", Subscription::new("shard-7"))?;
+//! // When something happens:
+//! publisher.publish(Event::new("dragon.spawn", r#"{"hp": 500}"#))?;
+//! // Once a frame:
+//! while let Some(message) = consumer.poll()? {
+//!     if let Kind::Event(event) = &message.kind {
+//!         println!("{}: {}", event.topic, event.payload);
+//!     }
+//!     consumer.ack(message.sequence)?;
+//! }
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! # Finding the agent
+//! `agent` is the directory that the game reads its rules from, `unix:PATH` or `http://HOST:PORT`.
+//! An empty string selects `CAIRN_ADDR`, then `CAIRN_GAMES`, then `http://127.0.0.1:7600`.
+
+#![expect(clippy::disallowed_methods, reason = "retries and timeouts run in real time")]
+
+mod address;
+mod batch;
+mod consumer;
+mod error;
+mod event;
+mod http;
+mod inbox;
+mod message;
+mod publisher;
+mod session;
+mod socket;
+mod sse;
+mod worker;
+
+#[doc(hidden)]
+pub use address::api_path;
+pub use consumer::{Consumer, Subscription};
+pub use error::{Error, Problem};
+pub use event::{Event, Outcome, Receipt};
+pub use message::{Delivery, Key, Kind, Message};
+pub use publisher::Publisher;
+
+/// How long dropping a [`Publisher`] or a [`Consumer`] waits for its flush.
+pub const CLOSE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
+
+/// The state of a [`Publisher`] or a [`Consumer`], for logs and metrics.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Health {
+    /// Events that have no receipt yet, or that the game has taken and not acknowledged.
+    pub pending: usize,
+    /// The current obstacle, such as an unreachable agent; `None` while healthy.
+    pub problem: Option<Problem>,
+}

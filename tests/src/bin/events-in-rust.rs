@@ -1,0 +1,47 @@
+//! The Rust driver of `tests/it/languages/events.rs`.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail};
+use cairn_sdk::events::{Consumer, Event, Kind, Outcome, Publisher, Subscription};
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+fn main() -> Result<()> {
+    let arguments: Vec<String> = std::env::args().collect();
+    match &arguments[..] {
+        [_, _, name, count, cursor @ ..] => consume(name, count.parse()?, &cursor.concat()),
+        _ => publish(),
+    }
+}
+
+fn publish() -> Result<()> {
+    let publisher = Publisher::open("")?;
+    for line in std::io::stdin().lines() {
+        publisher.publish(Event::new("drop", &line?))?;
+    }
+    publisher.flush(TIMEOUT)?;
+    while let Some(receipt) = publisher.poll() {
+        let Outcome::Stored(id) = &receipt.outcome else { bail!("{receipt:?}") };
+        println!("stored {id}");
+    }
+    Ok(())
+}
+
+fn consume(name: &str, mut count: usize, cursor: &str) -> Result<()> {
+    let consumer = Consumer::open("", Subscription::new(name).topics(&["drop"]).cursor(cursor))?;
+    while count > 0 {
+        let message =
+            consumer.wait(TIMEOUT)?.with_context(|| format!("{:?}", consumer.health()))?;
+        match message.kind {
+            Kind::Subscribed { new_consumer } => println!("subscribed {new_consumer}"),
+            Kind::Gap { missed } => println!("gap {}", missed.map_or(-1, i128::from)),
+            Kind::Event(event) => {
+                println!("event {} {} {}", event.id, message.cursor, event.payload);
+                count -= 1;
+            }
+        }
+        consumer.ack(message.sequence)?;
+    }
+    Ok(consumer.close(TIMEOUT)?)
+}

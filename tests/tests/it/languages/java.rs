@@ -1,0 +1,59 @@
+//! The jar, on the class path of an empty project.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Result, ensure};
+
+use super::{Project, cases, events, my_game, run, shared, tools};
+
+const JAR: &str = concat!("cairn-game-", env!("CARGO_PKG_VERSION"), ".jar");
+/// Short-lived JVMs use less CPU without the optimizing compiler.
+const QUICK: (&str, &str) = ("JAVA_TOOL_OPTIONS", "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC");
+
+/// One test, so that the package is built once.
+#[test]
+#[ignore = "needs a JDK"]
+fn java_passes_the_shared_cases_the_manual_and_events() -> Result<()> {
+    let bin = std::env::var_os("CAIRN_JDK").map_or_else(|| tools("jdk"), PathBuf::from).join("bin");
+    let project = Project::start(shared)?;
+    project.package("java")?;
+    project.generate("java", ["Cases.java", "Earlier.java"])?;
+    let drivers = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/languages/java");
+    let mut compile = project.command(bin.join("javac"))?;
+    compile.envs([QUICK]).args(["--release", "22", "-cp", JAR, "-d", "classes"]);
+    compile.args(["-Xlint:all", "-Xdoclint:all,-missing", "-Werror", "Cases.java", "Earlier.java"]);
+    for file in std::fs::read_dir(drivers)? {
+        compile.arg(file?.path());
+    }
+    run(&mut compile)?;
+
+    let temporary = project.path().join("tmp");
+    std::fs::create_dir(&temporary)?;
+    let java = |arguments: &[&str]| {
+        let mut java = project.command(bin.join("java"))?;
+        java.envs([QUICK]).args(["--enable-native-access=ALL-UNNAMED", "-Djava.io.tmpdir=tmp"]);
+        java.args(["-cp", &format!("classes:{JAR}")]).args(arguments);
+        anyhow::Ok(java)
+    };
+    let rules = cases().join("rules").display().to_string();
+    project.cairn(&["build", &rules, "--version", "1.0.0", "--out", "cases.bundle"])?;
+    let as_module =
+        ["-p", JAR, "--add-modules=cairn.game", "--enable-native-access=cairn.game", "Safety"];
+    run(java(&as_module)?.arg(project.said("/channel")?))?;
+    for property in ["-Dos.arch=riscv64", "-Dcairn.library=missing.so"] {
+        let errors = String::from_utf8(java(&[property, "Events", "publish"])?.output()?.stderr)?;
+        ensure!(
+            errors.contains("UnsatisfiedLinkError") && errors.contains("-Dcairn.library"),
+            "{errors}"
+        );
+    }
+    project.answers(&|| java(&["Driver"]))?;
+    ensure!(temporary.read_dir()?.count() == 0, "the extracted library was left behind");
+    events::check(&|| java(&["Events"]))?;
+
+    let manual = Project::start(my_game)?;
+    std::fs::copy(project.path().join(JAR), manual.path().join(JAR))?;
+    let environment = [(QUICK.0, QUICK.1.into())];
+    manual.follow("Java", &environment, &[&bin])?;
+    manual.follow_in(events::MANUAL, "Java", &environment, &[&bin])
+}

@@ -1,0 +1,142 @@
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import cairn.game.Answer;
+import cairn.game.CairnException;
+import cairn.game.Content;
+import cairn.game.Drop;
+import cairn.game.Miss;
+import cairn.game.Outcome;
+import cairn.game.Rules;
+import cairn.game.Value;
+import cairn.generated.Cases;
+import java.io.BufferedReader;
+import java.io.InputStreamReader;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.StringJoiner;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
+
+/** Answers the shared cases with the jar and the generated types. */
+record Driver(Rules rules, String what, Map<String, String> words, List<Miss> misses) {
+    private long number(String name) {
+        return new java.math.BigInteger(words.get(name)).longValue();
+    }
+
+    private static String plain(Value value) {
+        return switch (value.kind()) {
+            case BOOL -> Boolean.toString(value.raw() != 0);
+            case ENUM, SYMBOL -> value.text();
+            default -> Long.toString(value.raw());
+        };
+    }
+
+    private static String loot(List<Drop> drops) {
+        return "loot=" + drops.stream().map(drop -> drop.item() + "*" + drop.count()).collect(Collectors.joining(","));
+    }
+
+    private static String pity(Answer answer) {
+        var all = new StringJoiner(" ", " ; pity ", "").setEmptyValue("");
+        answer.misses().forEach(miss -> all.add(miss.table() + "." + miss.entry() + "=" + miss.count()));
+        return all.toString();
+    }
+
+    private static String show(Answer answer) {
+        var all = new StringJoiner(" ").add("fired=" + String.join(",", answer.fired()));
+        if (!answer.off().isEmpty()) {
+            all.add("off=" + String.join(",", answer.off()));
+        }
+        for (Outcome outcome : answer.outcomes()) {
+            all.add(";").add(outcome.rule()).add(outcome.label()).add(outcome.broadcast() ? "cluster" : "caller");
+            if (!outcome.drops().isEmpty()) {
+                all.add(loot(outcome.drops()));
+            }
+            outcome.values().forEach(value -> all.add(value.name() + "=" + plain(value)));
+            if (outcome.label().equals(Cases.CreditOutcome.LABEL)) {
+                Safety.equal(outcome.raw("coins").getAsLong(), Cases.CreditOutcome.decode(outcome).get().coins());
+            }
+        }
+        return all + pity(answer);
+    }
+
+    private Rules begin(String on) {
+        rules.begin(on, number("now"), number("seed"), number("player"));
+        for (String name : words.keySet()) {
+            if (name.startsWith("rate.")) {
+                rules.rate(name.substring(5), (int) number(name));
+            } else if (name.startsWith("active.")) {
+                rules.active(name.substring(7), number(name) == 1);
+            } else if (!Set.of("now", "seed", "player", "count", "on").contains(name)) {
+                rules.set(name, number(name));
+            }
+        }
+        return rules;
+    }
+
+    private String eval() {
+        Answer answer = begin(what).decide(misses);
+        if (what.equals(Cases.BossKillContext.TRIGGER)) {
+            var context = new Cases.BossKillContext()
+                    .nowMs(number("now")).seed(number("seed")).player(number("player"))
+                    .setLevel(number("level")).setZone(Cases.Zone.values()[(int) number("zone")])
+                    .setFirst(number("first") == 1).setTook(number("took"))
+                    .setShare(number("share")).setBorn(number("born"));
+            Safety.equal(answer, rules.eval(context, misses));
+        }
+        return show(answer);
+    }
+
+    private String answer(String kind) {
+        switch (kind) {
+            case "eval":
+                return eval();
+            case "signal":
+                rules.signal(false, what);
+                return "signalled";
+            case "param":
+                Safety.equal(rules.param("coins").raw(), new Cases.Params(rules).coins().getAsLong());
+                return rules.rawParam(what).isPresent() ? plain(rules.param(what)) : "none";
+            case "roll":
+                Answer rolled = words.containsKey("on")
+                        ? begin(words.get("on")).rollBegun(what, (int) number("count"), misses)
+                        : rules.roll(what, (int) number("count"), number("seed"), misses);
+                return loot(rolled.drops()) + pity(rolled);
+            default:
+                try (Content content = rules.pin()) {
+                    return ContentDriver.answer(content, kind, what, words);
+                }
+        }
+    }
+
+    public static void main(String[] arguments) {
+        var scopes = new HashMap<String, Rules>();
+        new BufferedReader(new InputStreamReader(System.in, UTF_8)).lines().forEach(line -> {
+            String[] all = line.split(" ");
+            var words = new LinkedHashMap<String, String>(Map.of("at", "/"));
+            var misses = new ArrayList<Miss>();
+            Stream.of(all).skip(2).map(word -> word.split("=", 2)).forEach(pair -> {
+                String[] name = pair[0].split("\\.");
+                if (name[0].equals("pity")) {
+                    misses.add(new Miss(name[1], name[2], Integer.parseUnsignedInt(pair[1])));
+                } else {
+                    words.put(pair[0], pair[1]);
+                }
+            });
+            Rules rules = scopes.computeIfAbsent(words.remove("at"), at -> {
+                var options = new Rules.Options().zone(at.split("/", 2)[0]).shard(at.split("/", 2)[1]);
+                return Rules.open(Path.of(arguments[0]), arguments[1], options);
+            });
+            try {
+                System.out.println(new Driver(rules, all[1], words, misses).answer(all[0]));
+            } catch (CairnException _) {
+                System.out.println("refused");
+            }
+        });
+        scopes.values().forEach(Rules::close);
+    }
+}

@@ -1,0 +1,22 @@
+//! The NuGet package: the compiled C# SDK, and the native libraries where `dotnet` finds them.
+
+use std::path::Path;
+use std::process::Command;
+
+use super::{VERSION, fresh, native, portable, put, read};
+use crate::managed;
+use crate::step::run;
+
+/// Builds `Cairn.Game.VERSION.nupkg` from stripped libraries, each with its Rust target triple.
+pub(super) fn package(libraries: &[(&str, &Path)], into: &Path) -> Result<(), String> {
+    let (name, tree) = (format!("Cairn.Game.{VERSION}.nupkg"), into.join("nuget"));
+    fresh(&tree)?;
+    portable::files("sdk/csharp", &tree)?;
+    native::lay_out(libraries, &tree.join("runtimes"))?;
+    let mut pack = Command::new(managed::dotnet()?);
+    pack.current_dir(&tree).args(["pack", "--verbosity", "quiet", "--output", "out"]);
+    run("NuGet package", pack.arg(format!("-p:Version={VERSION}")))?;
+    put(&into.join(&name), &read(&tree.join("out").join(&name))?, 0o644)?;
+    std::fs::remove_dir_all(&tree)
+        .map_err(|error| format!("cannot remove {}: {error}", tree.display()))
+}
