@@ -1,7 +1,6 @@
 //! Flags that several subcommands share: agent connection, channel, audit record and signing keys.
 
 use std::ffi::{OsStr, OsString};
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -140,12 +139,7 @@ impl RecordArgs {
 
 /// Who acts: as given, else the user's name, else the user's number.
 pub fn actor(given: Option<&str>) -> String {
-    let named = |name: &&str| std::env::var(name).ok().filter(|value| !value.trim().is_empty());
-    let user = || ["USER", "LOGNAME"].iter().find_map(named);
-    given.map(str::to_owned).or_else(user).unwrap_or_else(|| {
-        let number = std::fs::metadata("/proc/self").map(|about| about.uid());
-        number.map_or_else(|_| "unknown".to_owned(), |number| format!("uid {number}"))
-    })
+    given.map_or_else(cairn_platform::user_name, str::to_owned)
 }
 
 /// A text that says something.

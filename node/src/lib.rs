@@ -9,7 +9,7 @@
 //! | [`flags`], [`output`], [`signal`] | flags, output formats and signal handling that they share |
 //!
 //! Each of the first four depends only on those that follow it in this order: `cli`, `serving`,
-//! `operating`, `authoring`.
+//! `operating`, `authoring`. `serving` is not built for Windows.
 //!
 //! This crate is internal to Cairn: its API can change in any release.
 #![allow(
@@ -22,11 +22,15 @@ pub mod authoring;
 pub mod cli;
 mod executor;
 pub mod flags;
+#[cfg(unix)]
 mod moved;
 pub mod operating;
 pub mod output;
+#[cfg(unix)]
 pub mod serving;
+#[cfg_attr(windows, path = "signal/windows.rs")]
 pub mod signal;
 
+#[cfg(unix)]
 #[doc(hidden)]
 pub use moved::*;

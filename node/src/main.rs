@@ -1,5 +1,5 @@
 //! The entry point of the `cairn` binary; the implementation is in the library.
 
 fn main() -> std::process::ExitCode {
-    cairn::cli::main()
+    cairn_platform::run_main(cairn::cli::main)
 }

@@ -7,4 +7,7 @@ fn main() {
         // A game that unloads it, as editors do with a plugin, would take the code from under its thread.
         println!("cargo::rustc-link-arg-cdylib=-Wl,-z,nodelete");
     }
+    if std::env::var("CARGO_CFG_TARGET_OS").is_ok_and(|os| os == "macos") {
+        println!("cargo::rustc-link-arg-cdylib=-Wl,-install_name,@rpath/libcairn.dylib");
+    }
 }

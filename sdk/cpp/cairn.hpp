@@ -1,4 +1,4 @@
-// Cairn for C++17: game rules from local memory. Linux on x86-64, glibc 2.28 or later.
+// Cairn for C++17: game rules from local memory. Linux (glibc 2.28 or later), macOS and Windows.
 //
 // A single-header wrapper for cairn.h, without exceptions, RTTI or macros. Use it with the types
 // that `cairn codegen --lang cpp` generates. See docs/games.md.

@@ -1,6 +1,6 @@
-// Cairn for C#: game rules from local memory. Linux on x86-64, glibc 2.28 or later.
+// Cairn for C#: game rules from local memory. Linux (glibc 2.28 or later), macOS and Windows.
 //
-// A single-file wrapper for libcairn.so, for C# 7.2 on Mono, Unity and .NET. Use it with the types
+// A single-file wrapper for libcairn, for C# 7.2 on Mono, Unity and .NET. Use it with the types
 // that `cairn codegen --lang csharp` generates. See docs/games.md.
 //
 // This file is not generated. The marker below turns off nullable analysis in projects that enable it,

@@ -40,7 +40,8 @@ pub fn config() -> wasmtime::Config {
         .guard_before_linear_memory(false)
         .memory_may_move(false)
         .memory_init_cow(false)
-        .native_unwind_info(false)
+        // The Windows ABI requires it.
+        .native_unwind_info(cfg!(windows))
         .generate_address_map(false)
         .wasm_simd(false)
         .wasm_relaxed_simd(false)

@@ -78,6 +78,16 @@ pub enum Error {
         /// The underlying error.
         source: Box<BundleError>,
     },
+    /// A bundle file holds another rule set than the game uses.
+    #[error("{path} holds the rule set `{actual}`, expected `{expected}`")]
+    WrongRuleset {
+        /// The file.
+        path: PathBuf,
+        /// The rule set that the game opened.
+        expected: String,
+        /// The rule set in the file.
+        actual: String,
+    },
     /// A thread cannot be spawned.
     #[error("cannot start the thread that follows the agent")]
     Thread {

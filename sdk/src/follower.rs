@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use cairn_bundle::scope::Scope;
 
 use crate::agent::{Agent, BEAT_BYTES, Beat, SILENCE_MAX, beat_path};
+use crate::bundle_file::BundleFile;
 use crate::live::{self, LIVE_BYTES_MAX, LiveRecord};
 use crate::map::GenerationWord;
 use crate::private::{self, Holds};
@@ -31,8 +32,8 @@ pub(crate) struct Ready {
     pub(crate) version: Arc<Version>,
     /// `None` until the game asked for one.
     pub(crate) evaluator: Option<Evaluator>,
-    /// What to look at from now on, and what it was.
-    pub(crate) word: Arc<GenerationWord>,
+    /// What to look at from now on, and what it was. `None` for a version from a bundle file.
+    pub(crate) word: Option<Arc<GenerationWord>>,
     pub(crate) at: u64,
 }
 
@@ -116,6 +117,10 @@ pub(crate) struct Follower {
     pub(crate) seen: Option<(Arc<GenerationWord>, u64)>,
     /// What the game has, or will take.
     pub(crate) live: Option<Arc<Version>>,
+    /// The bundle file that is followed until an agent has a live version.
+    pub(crate) file: Option<BundleFile>,
+    /// Whether `state` is that file, so that no agent is expected.
+    pub(crate) is_standalone: bool,
 }
 
 impl Follower {
@@ -183,6 +188,9 @@ impl Follower {
     /// # Errors
     /// `NotLive` where nothing is, or whatever is wrong with the files.
     pub(crate) fn look(&mut self) -> Result<Option<Ready>> {
+        if self.is_standalone {
+            return self.poll_file();
+        }
         let path = live::generation_path(&self.state, &self.channel);
         let known = self.seen.as_ref().filter(|(word, _)| word.is_at(&path));
         // Another file is another history: the agent's state was made anew.
@@ -192,7 +200,7 @@ impl Follower {
             None => match self.map(&path)? {
                 Some(word) => Arc::new(word),
                 // A game that has its rules from elsewhere waits for an agent.
-                None if self.live.is_some() => return Ok(None),
+                None if self.live.is_some() => return self.poll_file(),
                 None => return Err(self.not_live()),
             },
         };
@@ -217,11 +225,23 @@ impl Follower {
             }
         };
         let ready = match changed {
-            Some(version) => Some(self.make(version, &word, now)?),
+            Some(version) => Some(self.make(version, Some(&word), now)?),
             None => None,
         };
-        self.seen = Some((word, now));
+        (self.seen, self.file) = (Some((word, now)), None);
         Ok(ready)
+    }
+
+    /// Prepares the version in the bundle file, if it is a new one.
+    fn poll_file(&mut self) -> Result<Option<Ready>> {
+        let (Some(file), Some(live)) = (&mut self.file, &self.live) else { return Ok(None) };
+        let read =
+            file.poll(|path| Version::shipped_of(&live.ruleset, path, self.scope.clone()))?;
+        let Some(mut version) = read.filter(|read| read.digest != live.digest) else {
+            return Ok(None);
+        };
+        version.kills = live.kills().clone();
+        self.make(version, None, 0).map(Some)
     }
 
     fn map(&self, path: &Path) -> Result<Option<GenerationWord>> {
@@ -232,13 +252,18 @@ impl Follower {
     }
 
     /// Everything that would cost the game's first frame with it.
-    fn make(&mut self, version: Version, word: &Arc<GenerationWord>, at: u64) -> Result<Ready> {
+    fn make(
+        &mut self,
+        version: Version,
+        word: Option<&Arc<GenerationWord>>,
+        at: u64,
+    ) -> Result<Ready> {
         let version = Arc::new(version);
         version.windows_at(workshop::wall_ms(), &mut None);
         let evaluates = self.meeting.evaluates.load(Ordering::Relaxed);
         let evaluator = evaluates.then(|| self.workshop.evaluator(&version)).transpose()?;
         self.live = Some(Arc::clone(&version));
-        Ok(Ready { version, evaluator, word: Arc::clone(word), at })
+        Ok(Ready { version, evaluator, word: word.cloned(), at })
     }
 
     fn not_live(&self) -> Error {

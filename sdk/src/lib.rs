@@ -56,6 +56,8 @@
 //!
 //! [`Reader::open_within`] waits for an agent that starts later. [`Version::shipped`] reads a bundle file
 //! shipped with the game, and [`Reader::starting_with`] serves it until an agent activates a version.
+//! [`Reader::open`] also takes such a file in place of the directory. Either way the reader follows the file, so
+//! `cairn build --watch --out FILE` is an edit loop without an agent, and works on Windows too.
 //!
 //! # Reports
 //! A reader's thread tells the agent how many evaluations succeeded and failed, which rules fired and what
@@ -87,6 +89,7 @@
 //! `runner.rs` (the address of an instance's memory).
 
 pub mod agent;
+mod bundle_file;
 #[cfg(feature = "wasmtime")]
 pub mod chain;
 mod code;
@@ -107,6 +110,9 @@ mod map;
 pub mod meter;
 mod outcome;
 mod pity;
+#[cfg_attr(unix, path = "platform/unix.rs")]
+#[cfg_attr(windows, path = "platform/windows.rs")]
+mod platform;
 mod private;
 mod reader;
 #[doc(hidden)]

@@ -1,11 +1,11 @@
 //! Mapping files: the image and the generation word.
 
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering, fence};
 
 use memmap2::{Mmap, MmapOptions};
 
+use crate::platform::{FileId, file_id};
 use crate::private::{self, Holds};
 use crate::{Error, Result};
 
@@ -57,8 +57,7 @@ impl ImageBytes {
 #[derive(Debug)]
 pub(crate) struct GenerationWord {
     map: Mmap,
-    /// Device and number of the file.
-    file: (u64, u64),
+    file: FileId,
 }
 
 /// Bytes of the generation file.
@@ -78,12 +77,12 @@ impl GenerationWord {
         // its purpose. It is therefore never viewed as a slice, only through the atomic load in
         // `load`. The agent never truncates it.
         let map = unsafe { MmapOptions::new().len(WORD_BYTES).map(&file) }.map_err(fail)?;
-        Ok(Some(GenerationWord { map, file: (about.dev(), about.ino()) }))
+        Ok(Some(GenerationWord { map, file: file_id(&about) }))
     }
 
     /// Whether this is still the file with that name: a state directory that was made anew has another.
     pub(crate) fn is_at(&self, path: &Path) -> bool {
-        std::fs::metadata(path).is_ok_and(|about| (about.dev(), about.ino()) == self.file)
+        std::fs::metadata(path).is_ok_and(|about| file_id(&about) == self.file)
     }
 
     /// The word now. Whatever the agent wrote before it is visible after.

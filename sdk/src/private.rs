@@ -5,10 +5,9 @@
 
 use std::fs::{File, Metadata};
 use std::io::Read;
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use crate::{Error, Result};
+use crate::{Error, Result, platform};
 
 /// What a file or directory holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,15 +19,10 @@ pub(crate) enum Holds {
 }
 
 fn check(path: &Path, metadata: &Metadata, holds: Holds, wanted: u32) -> Result<()> {
-    let (owner, expected) = (metadata.uid(), rustix::process::geteuid().as_raw());
-    if holds == Holds::Code && owner != expected && owner != 0 {
-        return Err(Error::Owner { path: path.to_owned(), owner, expected });
+    if holds == Holds::Code {
+        platform::check_code_owner(path, metadata)?;
     }
-    let mode = metadata.mode() & 0o7777;
-    if mode & 0o022 != 0 {
-        return Err(Error::Mode { path: path.to_owned(), mode, wanted });
-    }
-    Ok(())
+    platform::check_mode(path, metadata, wanted)
 }
 
 /// Checks a directory.

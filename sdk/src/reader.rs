@@ -46,9 +46,12 @@ impl Reader {
     /// Opens the channel `<ruleset>/<name>` in an agent's state directory, without a zone or shard:
     /// parameters have their defaults.
     ///
+    /// `state_dir` may instead be a bundle file of that rule set, as `cairn build --watch --out` writes it. The
+    /// reader then needs no agent, and checks the file for a new version five times a second.
+    ///
     /// # Errors
     /// `NotLive` before the first activation; `Mode` for files writable by other users; `Live`,
-    /// `Image` or `WrongImage` for corrupt files.
+    /// `Image` or `WrongImage` for corrupt files; `Bundle` or `WrongRuleset` for an unusable bundle file.
     pub fn open(state_dir: &Path, channel: &str) -> Result<Reader> {
         Reader::open_at(state_dir, channel, Scope::default())
     }
@@ -59,6 +62,11 @@ impl Reader {
     /// # Errors
     /// As [`Reader::open`].
     pub fn open_at(state_dir: &Path, channel: &str, scope: Scope) -> Result<Reader> {
+        if state_dir.is_file() {
+            let ruleset = channel.split_once('/').map_or(channel, |(ruleset, _)| ruleset);
+            let version = Version::shipped_of(ruleset, state_dir, scope)?;
+            return Reader::serve(version, state_dir, channel, true);
+        }
         let mut follower = follower(state_dir, channel, scope);
         let ready = follower.look()?;
         let ready = ready.ok_or_else(|| not_live(state_dir, channel))?;
@@ -89,12 +97,22 @@ impl Reader {
 
     /// Starts with a version supplied by the game, such as [`Version::shipped`], and switches to the live
     /// version in this state directory as soon as there is one. Until then the game stays on its own
-    /// version.
+    /// version, and follows the bundle file that it was read from.
     ///
     /// # Errors
-    /// `Thread` if the background thread cannot be spawned.
+    /// `Thread` if the background thread cannot be spawned. If `state_dir` is a bundle file, that is opened
+    /// instead, with the errors of [`Reader::open`].
     pub fn starting_with(version: Version, state_dir: &Path, channel: &str) -> Result<Reader> {
-        let mut follower = follower(state_dir, channel, version.scope().clone());
+        match state_dir.is_file() {
+            true => Reader::open_at(state_dir, channel, version.scope().clone()),
+            false => Reader::serve(version, state_dir, channel, false),
+        }
+    }
+
+    /// Starts with a version that no agent supplied.
+    fn serve(version: Version, state: &Path, channel: &str, is_standalone: bool) -> Result<Reader> {
+        let mut follower = follower(state, channel, version.scope().clone());
+        (follower.file, follower.is_standalone) = (version.origin.clone(), is_standalone);
         let version = Arc::new(version);
         follower.live = Some(Arc::clone(&version));
         let reader = Reader::start(follower, version, None)?;
@@ -115,7 +133,7 @@ impl Reader {
             .spawn(move || follower.run(&asks))
             .map_err(|source| Error::Thread { source })?;
         let asked = ready.as_ref().map_or(0, |ready| ready.at);
-        let word = ready.map(|ready| ready.word);
+        let word = ready.and_then(|ready| ready.word);
         let evaluator = None;
         Ok(Reader {
             channel,
@@ -133,7 +151,7 @@ impl Reader {
     }
 
     /// Polls for a new version; call it about once a frame. Returns `true` if [`Reader::pin`] now
-    /// returns a different one: a new generation, or the same one with different kill switches.
+    /// returns a different one: a new generation, different kill switches, or a rebuilt bundle file.
     ///
     /// # Errors
     /// As [`Reader::open`], once per failed attempt to load a new version. The pinned version stays in
@@ -160,7 +178,7 @@ impl Reader {
         let evaluator = std::mem::replace(&mut self.evaluator, evaluator);
         self.is_alarmed &= before.digest == self.live.digest;
         self.ask(Ask::Switched { now: self.pin(), before, evaluator });
-        (self.word, self.asked) = (Some(word), at);
+        (self.word, self.asked) = (word, at);
         Ok(true)
     }
 
@@ -230,6 +248,8 @@ fn follower(state: &Path, channel: &str, scope: Scope) -> Follower {
         reporter: Arc::new(Mutex::new(Reporter::new(state, channel))),
         seen: None,
         live: None,
+        file: None,
+        is_standalone: false,
     }
 }
 

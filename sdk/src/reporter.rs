@@ -1,17 +1,16 @@
 //! Sends a reader's reports. It never blocks, and an agent that is slow, absent or too old costs only reports.
 
 use std::hash::{BuildHasher as _, RandomState};
-use std::io::{self, ErrorKind, Read as _, Write as _};
-use std::os::unix::net::UnixStream;
+use std::io::{ErrorKind, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::Duration;
 
 use cairn_merkle::Digest;
-use socket2::{Domain, SockAddr, Socket, Type};
 
 use crate::Version;
 use crate::meter::Meter;
+use crate::platform::{LocalStream, connect};
 use crate::report::{Batch, Game, Report, TEXT_CHARS_MAX, with_address};
 
 /// The time between two reports.
@@ -37,7 +36,7 @@ pub(crate) struct Reporter {
     is_changed: bool,
     /// Those of the versions that the game may still use.
     meters: Vec<Arc<Meter>>,
-    link: Option<UnixStream>,
+    link: Option<LocalStream>,
     /// What the socket has not taken yet. Nothing is added until it has.
     unsent: Vec<u8>,
 }
@@ -108,7 +107,7 @@ impl Reporter {
 
     /// Connects if necessary. Returns whether the agent has taken everything so far.
     fn is_ready(&mut self) -> bool {
-        let is_open = |mut link: &UnixStream| match link.read(&mut [0; 64]) {
+        let is_open = |mut link: &LocalStream| match link.read(&mut [0; 64]) {
             Ok(count) => count > 0,
             Err(error) => matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted),
         };
@@ -145,12 +144,4 @@ impl Reporter {
             }
         }
     }
-}
-
-/// `UnixStream::connect` would block while the agent's backlog is full.
-fn connect(path: &Path) -> io::Result<UnixStream> {
-    let socket = Socket::new(Domain::UNIX, Type::STREAM, None)?;
-    socket.set_nonblocking(true)?;
-    socket.connect(&SockAddr::unix(path)?)?;
-    Ok(socket.into())
 }

@@ -18,6 +18,7 @@ use cairn_bundle::upload::{UPLOAD_BYTES_MAX, Upload};
 use cairn_bundle::value::Value;
 use cairn_merkle::Digest;
 
+use crate::bundle_file::BundleFile;
 use crate::meter::Meter;
 use crate::tables::Loot;
 use crate::{Error, ImageBytes, Kills, Result};
@@ -47,6 +48,8 @@ pub struct Version {
     pub(crate) kills: Kills,
     /// Present if a reader reports on this version.
     pub(crate) meter: Option<Arc<Meter>>,
+    /// Present if it was read from a bundle file.
+    pub(crate) origin: Option<BundleFile>,
 }
 
 /// The timers' schedules, parsed once for all contexts.
@@ -123,6 +126,7 @@ impl Version {
             schedules: Arc::default(),
             kills: Kills::default(),
             meter: None,
+            origin: None,
         })
     }
 
@@ -134,6 +138,7 @@ impl Version {
     /// `Read`, `Bundle`, or `Image` for a bundle of a later dialect.
     pub fn shipped(path: &Path, scope: Scope) -> Result<Version> {
         let read = |source| Error::Read { path: path.to_owned(), source };
+        let origin = Some(BundleFile::new(path));
         let mut bytes = Vec::new();
         let file = File::open(path).map_err(read)?;
         // One byte too many is refused by its length.
@@ -142,7 +147,17 @@ impl Version {
         let Upload { manifest, blobs, .. } = Upload::decode(&bytes).map_err(bundle)?;
         let image = image::build(&manifest, &|digest| blobs.get(digest).cloned());
         let image = image.map_err(|source| Error::Image { source: Box::new(source) })?;
-        Version::open_at(0, image, scope)
+        Ok(Version { origin, ..Version::open_at(0, image, scope)? })
+    }
+
+    /// As [`Version::shipped`], for a file that must hold `ruleset`.
+    pub(crate) fn shipped_of(ruleset: &str, path: &Path, scope: Scope) -> Result<Version> {
+        let version = Version::shipped(path, scope)?;
+        if version.ruleset != ruleset {
+            let (expected, actual) = (ruleset.to_owned(), version.ruleset);
+            return Err(Error::WrongRuleset { path: path.to_owned(), expected, actual });
+        }
+        Ok(version)
     }
 
     /// The same version with exactly these rules and fragments disabled. Shares the image.
@@ -163,6 +178,7 @@ impl Version {
             schedules: Arc::clone(&self.schedules),
             kills,
             meter: self.meter.clone(),
+            origin: self.origin.clone(),
         }
     }
 

@@ -17,6 +17,8 @@ pub(crate) enum Class {
     Pods,
     /// `long: WHY`: `verify --long` runs it.
     Long,
+    /// `cross: WHAT`: `cross` runs it on the packages for another platform.
+    Cross,
     /// `writes FILE`: a generator, which only runs by name.
     Writes,
 }
@@ -29,6 +31,7 @@ impl Class {
             "needs" if rest.split([' ', ',']).any(|word| word == "root") => Some(Class::Root),
             "needs" | "slow:" => Some(Class::Verify),
             "long:" => Some(Class::Long),
+            "cross:" => Some(Class::Cross),
             "writes" => Some(Class::Writes),
             _ => None,
         }
@@ -85,7 +88,7 @@ fn scan(sources: &[(PathBuf, String)]) -> Result<Vec<Test>, String> {
             let class = Class::of(&reason).ok_or_else(|| {
                 format!(
                     "{}: the reason for ignoring `{name}` must begin with `needs`, `slow:`, \
-                     `long:` or `writes`; see CONTRIBUTING.md",
+                     `long:`, `cross:` or `writes`; see CONTRIBUTING.md",
                     file.display()
                 )
             })?;
@@ -128,6 +131,7 @@ mod tests {
             ("needs etcd and root", Class::Root),
             ("needs root and cgroup v1", Class::Pods),
             ("long: a month", Class::Long),
+            ("cross: Wine", Class::Cross),
             ("writes the header", Class::Writes),
         ] {
             let text = format!("  #[ignore = \"{reason}\"]\n  #[tokio::test]\n  async fn a() {{}}");

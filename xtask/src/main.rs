@@ -8,6 +8,8 @@
 mod bench;
 mod changes;
 mod check;
+mod cross;
+mod emulators;
 mod fetch;
 mod figures;
 mod fuzz;
@@ -21,6 +23,8 @@ mod previous;
 mod programs;
 mod shortcuts;
 mod step;
+mod target;
+mod toolchain;
 mod tools;
 mod verify;
 mod version;
@@ -36,11 +40,13 @@ Usage: cargo xtask <command>
   check [--since REVISION]
                   format, lints and tests of the crates that changed: in the uncommitted work,
                   else on this branch, else in the last commit
-  verify          format, lints, documentation and all tests but the long ones; writes only
-                  below target/
+  verify          format, lints, documentation, a type check for Windows and all tests but the
+                  long ones; writes only below target/
   verify --long   the same with the long tests; builds the previous release for the upgrade
                   tests, unless CAIRN_PREVIOUS names its binary
   verify --ci     the part of verify that `cargo test --workspace` does not cover; needs root
+  cross [windows|arm|macos]...
+                  build and package for other platforms, and test under Wine and qemu
   fix             format and apply the lints' own suggestions
   tools           fetch the missing tools that the tests need (etcd, Node, Go, Mono, Chromium,
                   a JDK, .NET, Helm, a Kubernetes API server)
@@ -54,7 +60,7 @@ Usage: cargo xtask <command>
                   chitchat: idle, event, weight; needs root; a single part writes no rows
   bench rivals [section]
                   compare with other engines, and benchmark the compiler: decide, compile, sim
-  package [deb|tar|image]
+  package [deb|tar|image] [--target TRIPLE]
                   build the release packages in target/package; --help lists more
   version X.Y.Z   set the release number of the crates, packages, charts and docs
   golden          write the golden corpus of the current bundle format; see sdk/tests/golden
@@ -73,6 +79,7 @@ fn main() -> ExitCode {
         Some("verify") if rest == ["--ci"] => verify::verify(Mode::Ci),
         Some("tools") if rest.is_empty() => programs::print(),
         Some("fix") if rest.is_empty() => lint::fix(),
+        Some("cross") => cross::cross(&rest),
         Some("sim") => shortcuts::sim(&rest),
         Some("agree") => shortcuts::agree(&rest),
         Some("bench") => bench::bench(&rest),

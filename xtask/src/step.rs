@@ -14,10 +14,19 @@ pub(crate) fn root() -> PathBuf {
         .unwrap_or_else(|_| ".".into())
 }
 
+/// Cargo's build directory.
+pub(crate) fn target_dir() -> PathBuf {
+    root().join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()))
+}
+
 /// The cargo that runs us, so that a toolchain override stays in force.
 pub(crate) fn cargo() -> Command {
-    let mut command =
-        Command::new(std::env::var_os("CARGO").unwrap_or_else(|| OsStr::new("cargo").to_owned()));
+    in_workspace(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
+}
+
+/// A build tool, started as from a shell in the workspace's root.
+pub(crate) fn in_workspace(program: impl AsRef<OsStr>) -> Command {
+    let mut command = Command::new(program);
     command.current_dir(root());
     // `cargo run` sets these for xtask. Build scripts such as ring's watch them, so inheriting them
     // would rebuild much of the tree whenever plain cargo and xtask take turns.

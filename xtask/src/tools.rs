@@ -123,7 +123,7 @@ pub(crate) fn python() -> Result<PathBuf, String> {
     pip("python", &["hatchling==1.*", "mypy==2.*", "ruff==0.17.*"])
 }
 
-/// The same for Zig and its cargo command, which link against an older glibc than this machine's.
+/// The same for Zig and its cargo command, which link for other platforms and for an older glibc.
 ///
 /// # Errors
 /// As [`python`].
@@ -280,6 +280,23 @@ pub(crate) fn podman() -> Result<PathBuf, String> {
         )])
     })?;
     Ok(podman)
+}
+
+/// Debian's package checker: `CAIRN_LINTIAN`, then `PATH`, then its package unpacked below `target/tools`.
+///
+/// # Errors
+/// If it is missing and cannot be fetched.
+pub(crate) fn lintian() -> Result<PathBuf, String> {
+    let [lintian] = compilers("lintian", "lintian", &[], [("CAIRN_LINTIAN", "lintian")], |into| {
+        let at = into.display();
+        Ok([format!(
+            "libraries=\"$(echo '{at}'/usr/lib/*-linux-gnu)\"\n\
+             PERL5LIB='{at}/usr/share/perl5':\"$(echo \"$libraries\"/perl5/*)\" \
+             LD_LIBRARY_PATH=\"$libraries\" PATH=\"$PATH\":'{at}/usr/bin' \
+             exec '{at}/usr/share/lintian/bin/lintian' \"$@\""
+        )])
+    })?;
+    Ok(lintian)
 }
 
 /// A small Debian of its own, in which packages are tried: `CAIRN_DEBIAN`, or made below

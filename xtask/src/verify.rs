@@ -7,7 +7,7 @@ use crate::ignored::{self, Class};
 use crate::programs::{self, is_root};
 use crate::step::{cargo, root, run};
 use crate::tools::{self, Programs};
-use crate::{kube, lint, previous, workspace};
+use crate::{kube, lint, previous, toolchain, workspace};
 
 /// Which tests `verify` runs.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -34,10 +34,11 @@ pub(crate) fn verify(mode: Mode) -> Result<(), String> {
         Class::Root => !is_root(),
         Class::Pods => !is_root() || !kube::has_cgroup_v1(),
         Class::Long => mode != Mode::Long,
-        Class::Writes => true,
+        Class::Cross | Class::Writes => true,
     });
     let mut programs = lint_while_fetching()?;
     lint::scripts()?;
+    toolchain::check_windows()?;
     if mode == Mode::Long {
         programs.push((previous::VARIABLE, previous::binary()?));
     }
@@ -59,6 +60,7 @@ pub(crate) fn verify(mode: Mode) -> Result<(), String> {
         (Class::Root, "NOT run, because they need root:"),
         (Class::Pods, "NOT run, because this machine cannot run pods:"),
         (Class::Long, "Left to `cargo xtask verify --long`:"),
+        (Class::Cross, "Left to `cargo xtask cross`:"),
     ] {
         let mut tests = left_out.iter().filter(|test| test.class == class).peekable();
         if tests.peek().is_some() {

@@ -35,7 +35,7 @@ use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use serde::de::DeserializeOwned;
-use tokio::net::{TcpStream, UnixStream};
+use tokio::net::TcpStream;
 
 use self::address::Address;
 use self::deadline::Deadline;
@@ -188,8 +188,15 @@ impl Client {
                     })?;
                     self.exchange(TokioIo::new(tls), request, deadline).await
                 }
+                #[cfg(windows)]
+                Address::Unix(_) => Err(Failure::usage(format!(
+                    "cannot connect to {}: Unix sockets are not supported on Windows",
+                    self.address
+                ))
+                .hint("pass --addr (CAIRN_ADDR) an http:// or https:// address")),
+                #[cfg(unix)]
                 Address::Unix(path) => {
-                    let stream = self.connect(UnixStream::connect(path)).await?;
+                    let stream = self.connect(tokio::net::UnixStream::connect(path)).await?;
                     self.exchange(TokioIo::new(stream), request, deadline).await
                 }
             }

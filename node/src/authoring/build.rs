@@ -1,12 +1,17 @@
 //! `cairn build`: compiles rules to a bundle file.
 
-use std::path::PathBuf;
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use cairn_client::keys;
 use cairn_merkle::Digest;
 use cairn_ruleset::content::chunk;
+use cairn_ruleset::emit::Built;
 use cairn_ruleset::envelope::Envelope;
+use cairn_ruleset::key::SecretKey;
+use cairn_ruleset::lang::Options;
 use cairn_ruleset::trust::Role;
 use cairn_ruleset::upload::Upload;
 use cairn_trust::directory;
@@ -16,13 +21,15 @@ use cairn_types::failure::Failure;
 use cairn_types::text::plural;
 use serde::Serialize;
 
+use super::follow::follow;
 use super::local;
 use crate::flags::KeyArgs;
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
   cairn build rules/ --version 1.4.2                          # print the digest only
-  cairn build rules/ --version 1.4.2 --out hunt-1.4.2.bundle  # write a bundle to publish later";
+  cairn build rules/ --version 1.4.2 --out hunt-1.4.2.bundle  # write a bundle to publish later
+  cairn build rules/ --watch --out hunt.bundle                # rebuild on save for a running game";
 
 /// The kind that the report gives a chunk of content.
 const CONTENT: &str = "content";
@@ -39,6 +46,9 @@ pub struct Args {
     /// Write the bundle to this file; it is signed if --keys is given
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
+    /// Rebuild after every edit, until Ctrl-C; a game that opened the --out file follows it
+    #[arg(long, requires = "out")]
+    watch: bool,
     /// Source revision to record, such as a git commit
     #[arg(long, env = "CAIRN_REVISION", value_name = "TEXT", default_value = "")]
     revision: String,
@@ -73,21 +83,73 @@ struct Fragment {
 /// Exit code 3 with every finding.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     check_version(&args.version)?;
+    if let Some(out) = args.out.as_deref().filter(|_| args.watch) {
+        return watch(args, out, format);
+    }
     let started = Instant::now();
     let built = local::build(&args.rules, &args.version, &args.revision)?;
-    let key = match &args.keys.keys {
-        Some(dir) => {
-            Some(directory::secret(dir, Role::Publisher).map_err(|error| keys::failed(&error))?)
+    let key = publisher_key(args)?;
+    finish(args, built, key.as_ref(), started, format, |path, bytes| fs::write(path, bytes))
+}
+
+/// Rebuilds `out` after every edit. Errors in the rules are printed, and leave the last good bundle in place.
+fn watch(args: &Args, out: &Path, format: Format) -> Result<Exit, Failure> {
+    let key = publisher_key(args)?;
+    if out.exists() && !out.is_file() {
+        return Err(Failure::usage(format!("{} is not a regular file", out.display()))
+            .hint("pass --out the name of the bundle file"));
+    }
+    follow(&args.rules, cairn_sources::read, Options::default(), |judged, started| {
+        // Each build would otherwise contain the previous one, and trigger the next.
+        if let (Ok(judged), Ok(real)) = (&judged, fs::canonicalize(out))
+            && judged.inputs.plain_files().any(|path| path == real)
+        {
+            return Err(Failure::usage(format!("a `files` block carries {}", out.display()))
+                .hint("delete it and choose another --out, or add it to `exclude`"));
         }
-        None => None,
-    };
-    let signers: Vec<_> = key.iter().collect();
-    let envelope = Envelope::seal(&built.manifest, &signers)
+        let bundle = |judged| local::bundle(&args.rules, judged, &args.version, &args.revision);
+        match judged.and_then(bundle) {
+            Ok(built) => {
+                finish(args, built, key.as_ref(), started, format, write_atomically).map(drop)
+            }
+            Err(failure) => {
+                output::failure(format, &failure);
+                Ok(())
+            }
+        }
+    })
+}
+
+/// Replaces a file, or the target of a link, so that a reader sees the old bytes or the new ones.
+fn write_atomically(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let path = fs::canonicalize(path).or_else(|_| std::path::absolute(path))?;
+    let folder = path.parent().unwrap_or(&path);
+    // With the usual permissions, because the game may run as another user.
+    let mut draft = tempfile::Builder::new().make_in(folder, |path| File::create_new(path))?;
+    draft.write_all(bytes)?;
+    cairn_platform::rename_over(&draft.into_temp_path(), &path)
+}
+
+fn publisher_key(args: &Args) -> Result<Option<SecretKey>, Failure> {
+    let key = args.keys.path().map(|dir| directory::secret(dir, Role::Publisher));
+    key.transpose().map_err(|error| keys::failed(&error))
+}
+
+/// Signs a bundle, writes it if a file is named, and prints the report.
+fn finish(
+    args: &Args,
+    built: Built,
+    key: Option<&SecretKey>,
+    started: Instant,
+    format: Format,
+    write: fn(&Path, &[u8]) -> io::Result<()>,
+) -> Result<Exit, Failure> {
+    let envelope = Envelope::seal(&built.manifest, key.as_slice())
         .map_err(|error| Failure::new(Exit::Findings, error.to_string()).hint(error.hint()))?;
     if let Some(path) = &args.out {
         let upload = Upload::new(envelope.clone(), built.blobs)
             .map_err(|error| Failure::new(Exit::Findings, error.to_string()).hint(error.hint()))?;
-        std::fs::write(path, upload.encode()).map_err(|error| {
+        write(path, &upload.encode()).map_err(|error| {
             Failure::internal(format!("cannot write {}: {error}", path.display()))
         })?;
     }
@@ -135,7 +197,9 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
                 let name = format!("({})", plural(chunks.len(), "chunk"));
                 rows.push(vec![name, CONTENT.to_owned(), bytes.to_string(), "-".to_owned()]);
             }
-            output::line(&output::table(&["FRAGMENT", "KIND", "BYTES", "DIGEST"], &rows));
+            if !args.watch {
+                output::line(&output::table(&["FRAGMENT", "KIND", "BYTES", "DIGEST"], &rows));
+            }
             output::line(&format!(
                 "{} {} is {} ({} bytes in {} fragments, {})",
                 report.ruleset,

@@ -22,7 +22,7 @@ pub fn annotations(
             let place = &finding.place;
             let path =
                 places.get(&place.file).map_or(Path::new(&place.file), |p| cairn_sources::shown(p));
-            let path = path.display().to_string();
+            let path = cairn_platform::with_slashes(path);
             let mut properties = format!("file={},line={}", property(&path), place.line);
             // GitHub takes columns only for what lies on one line.
             if place.line == place.end_line {

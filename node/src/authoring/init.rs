@@ -77,7 +77,10 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
                 name: file.to_owned(),
                 text: text.replace(NAME, &name),
             };
-            (FILES.map(source).into(), format!("cairn test {shown}\n  cairn dev {shown}"))
+            (
+                FILES.map(source).into(),
+                format!("cairn test {shown}\n  {}", edit_loop(&name, &shown)),
+            )
         }
     };
     write::files(folder, &sources, false)?;
@@ -94,9 +97,17 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
+/// The command that follows edits on this platform.
+fn edit_loop(name: &str, folder: &str) -> String {
+    match cfg!(windows) {
+        true => format!("cairn build {folder} --watch --out {name}.bundle"),
+        false => format!("cairn dev {folder}"),
+    }
+}
+
 /// A path as an argument of a printed command.
 fn quoted(path: &Path) -> String {
-    let shown = path.display().to_string();
+    let shown = cairn_platform::with_slashes(path);
     if shown.contains(' ') { format!("{shown:?}") } else { shown }
 }
 

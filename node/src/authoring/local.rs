@@ -11,7 +11,7 @@ use cairn_sources::{Fault, Overlooked, SourcesError};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
-use super::version;
+use super::{line_endings, version};
 use crate::authoring::compile::{self, CompileError, Judged};
 use crate::authoring::diagnostics::{self, Tally};
 use crate::output;
@@ -21,8 +21,18 @@ use crate::output;
 /// # Errors
 /// Exit code 3 with every finding, 2 when there is nothing to read.
 pub fn build(path: &Path, version: &str, revision: &str) -> Result<Built, Failure> {
-    let judged = judged(path)?;
+    bundle(path, judged(path)?, version, revision)
+}
+
+/// As [`build`], for a rule set that has been checked.
+pub(super) fn bundle(
+    path: &Path,
+    judged: Judged,
+    version: &str,
+    revision: &str,
+) -> Result<Built, Failure> {
     if judged.program.is_some() {
+        line_endings::warn(&judged);
         for problem in judged.diagnostics.iter().filter_map(|one| judged.problems.of(one)) {
             let hint = problem.help.as_ref().map(|help| format!("\n  hint: {help}"));
             output::note(&format!("warning: {problem}{}", hint.unwrap_or_default()));

@@ -3,9 +3,8 @@
 //! The new file keeps the permissions and owner of the old one. Read-only files are not replaced, and neither
 //! are files with several hard links, whose other names would keep the old text.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, Write as _};
-use std::os::unix::fs::{MetadataExt as _, fchown};
 use std::path::Path;
 
 use cairn_types::exit::Exit;
@@ -27,23 +26,18 @@ pub(super) fn replace(path: &Path, name: &str, old: &str, new: &str) -> Result<(
     };
     let folder = path.parent().unwrap_or(Path::new("/"));
     let about = fs::symlink_metadata(path).map_err(failed)?;
-    if about.permissions().readonly() {
-        let reason = format!("is read-only, mode {:03o}", about.mode() & 0o777);
-        return Err(refused(reason, "`chmod u+w` allows writing"));
+    if let Some(read_only) = cairn_platform::read_only(&about) {
+        return Err(refused(read_only.found, &format!("`{}` allows writing", read_only.fix)));
     }
-    if about.nlink() > 1 {
-        let reason = format!("has {} names (hard links), limit 1", about.nlink());
+    let link_count = cairn_platform::link_count(path).map_err(failed)?;
+    if link_count > 1 {
+        let reason = format!("has {link_count} names (hard links), limit 1");
         return Err(refused(reason, "replace it with a copy, which has a single link"));
     }
     let mut file = tempfile::NamedTempFile::new_in(folder).map_err(failed)?;
     file.write_all(new.as_bytes()).map_err(failed)?;
-    let made = file.as_file().metadata().map_err(failed)?;
-    if (made.uid(), made.gid()) != (about.uid(), about.gid()) {
-        fchown(file.as_file(), Some(about.uid()), Some(about.gid())).map_err(|error| {
-            let owner = format!("{}:{}", about.uid(), about.gid());
-            refused(format!("belongs to {owner}, which cannot be kept: {error}"), "ask its owner")
-        })?;
-    }
+    cairn_platform::copy_owner(&about, file.as_file())
+        .map_err(|error| refused(error.to_string(), "ask its owner"))?;
     // After the owner: changing that one takes permissions away.
     file.as_file().set_permissions(about.permissions()).map_err(failed)?;
     file.as_file().sync_all().map_err(failed)?;
@@ -53,7 +47,7 @@ pub(super) fn replace(path: &Path, name: &str, old: &str, new: &str) -> Result<(
         return Err(Failure::new(Exit::Conflict, message).hint("run it again"));
     }
     file.persist(path).map_err(|error| failed(error.error))?;
-    File::open(folder).and_then(|folder| folder.sync_all()).map_err(|error| {
+    cairn_platform::sync_dir(folder).map_err(|error| {
         Failure::internal(format!("cannot sync the folder of {name}: {error}"))
             .hint("the file is formatted; after a power cut it may have its old text")
     })
@@ -61,7 +55,7 @@ pub(super) fn replace(path: &Path, name: &str, old: &str, new: &str) -> Result<(
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::PermissionsExt as _;
+    use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 
     use super::*;
 

@@ -141,9 +141,13 @@ fn position(text: &str, offset: u32) -> (usize, usize) {
 
 /// A path as a URI reference: relative as it was given, or `file://`.
 fn uri(path: &Path) -> String {
-    let text = path.display().to_string();
+    let text = cairn_platform::with_slashes(path);
     let text = text.strip_prefix("./").unwrap_or(&text);
-    let mut uri = String::from(if text.starts_with('/') { "file://" } else { "" });
+    let (mut uri, text) = match text.split_once(':') {
+        _ if text.starts_with('/') => ("file://".to_owned(), text),
+        Some((drive, rest)) if path.is_absolute() => (format!("file:///{drive}:"), rest),
+        _ => (String::new(), text),
+    };
     for byte in text.bytes() {
         match byte {
             b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'/' | b'-' | b'.' | b'_' | b'~' => {

@@ -3,17 +3,15 @@
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use cairn_ruleset::lang::{Options, Source};
-use cairn_sources::SourcesError;
+use cairn_ruleset::lang::Options;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
+use super::follow::follow;
 use super::local;
 use super::testing::{Coverage, Report, json, junit, run_cases, text};
-use super::watch::{Edit, Watch};
 use crate::authoring::compile::{self, Judged};
 use crate::output::{self, Output};
-use crate::signal::Stop;
 
 const EXAMPLES: &str = "Examples:
   cairn test rules/                       # run every `test` block
@@ -44,49 +42,19 @@ pub struct Args {
 /// # Errors
 /// When the files cannot be read or have mistakes, and when no test is there to run.
 pub fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
+    let read = cairn_sources::read_with_tests;
+    let options = if args.coverage { Options::TRACE } else { Options::CASES };
     if args.watch {
-        return crate::executor::runtime()?.block_on(follow(args, output));
+        return follow(&args.rules, read, options, |judged, began| {
+            if let Err(failure) = judged.and_then(|judged| once(args, judged, began, output)) {
+                output::failure(output.of_errors(), &failure);
+            }
+            Ok(())
+        });
     }
     let began = Instant::now();
-    once(args, judge(args, cairn_sources::read_with_tests(&args.rules))?, began, output)
-}
-
-async fn follow(args: &Args, output: Output) -> Result<Exit, Failure> {
-    let mut stop = Stop::install()?;
-    // Watching begins before the first read: no edit falls between the two.
-    let mut watch = Watch::start(&args.rules, cairn_sources::read_with_tests)?;
-    let first = cairn_sources::read_with_tests(&args.rules);
-    if let Ok(sources) = &first {
-        watch.seen(sources);
-    }
-    let mut next = first;
-    loop {
-        // What is wrong is shown, and the next edit may mend it.
-        let began = Instant::now();
-        let judged = judge(args, next).inspect(|judged| watch.follow_inputs(&judged.inputs));
-        if let Err(failure) = judged.and_then(|judged| once(args, judged, began, output)) {
-            output::failure(output.of_errors(), &failure);
-        }
-        if !output::is_read() {
-            return Ok(Exit::Ok);
-        }
-        next = loop {
-            tokio::select! {
-                edit = watch.next() => match edit? {
-                    Edit::Sources(sources, _) => break Ok(sources),
-                    Edit::Unreadable(error) => break Err(error),
-                    Edit::Overlooked(found) => local::overlooked(&found),
-                },
-                () = stop.requested() => return Ok(Exit::Ok),
-            }
-        };
-    }
-}
-
-fn judge(args: &Args, read: Result<Vec<Source>, SourcesError>) -> Result<Judged, Failure> {
-    let sources = read.map_err(|error| local::unreadable(&args.rules, &error))?;
-    let options = if args.coverage { Options::TRACE } else { Options::CASES };
-    Ok(compile::judge_at(&args.rules, sources, options))
+    let sources = read(&args.rules).map_err(|error| local::unreadable(&args.rules, &error))?;
+    once(args, compile::judge_at(&args.rules, sources, options), began, output)
 }
 
 fn once(args: &Args, mut judged: Judged, began: Instant, output: Output) -> Result<Exit, Failure> {

@@ -12,7 +12,6 @@
 //! Their metadata is therefore polled, and compared again on every notification.
 
 use std::collections::BTreeSet;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
@@ -72,6 +71,7 @@ pub(crate) struct Watch {
 /// What the folder reads like now.
 pub(crate) enum Edit {
     /// The sources after an edit to them or to their inputs, and when it was noticed.
+    #[cfg_attr(windows, allow(dead_code, reason = "only `dev` reports the time since an edit"))]
     Sources(Vec<Source>, Instant),
     /// It cannot be read.
     Unreadable(SourcesError),
@@ -106,7 +106,11 @@ impl Watch {
                         let beside = beside.lock().unwrap_or_else(PoisonError::into_inner);
                         event.paths.iter().any(|at| beside.contains(at))
                     };
-                    let is_ours = || event.paths.iter().any(|at| at.starts_with(&ours));
+                    // FSEvents reports paths with their links resolved, so they cannot be compared.
+                    let is_ours = || {
+                        cfg!(target_os = "macos")
+                            || event.paths.iter().any(|at| at.starts_with(&ours))
+                    };
                     event.need_rescan() || matters(&event.kind) && (is_ours() || is_imported())
                 };
                 // An error (an overflow, say) means that something was missed: look.
@@ -160,7 +164,7 @@ impl Watch {
                 Ok(Some(at)) => return Ok(at),
                 Ok(None) => {
                     return Err(Failure::internal("the watcher of the folder stopped")
-                        .hint("start `cairn dev` again"));
+                        .hint("run the command again"));
                 }
                 Err(_) if identity(&self.path) != self.held => return Ok(Instant::now()),
                 Err(_) => {}
@@ -215,11 +219,13 @@ impl Watch {
         let now: BTreeSet<PathBuf> =
             beside.map(|source| cairn_sources::import_path(&base, &source.name)).collect();
         let mut imported = self.imported.lock().unwrap_or_else(PoisonError::into_inner);
-        for folder in now.difference(&imported).filter_map(|path| path.parent()) {
+        let before = std::mem::replace(&mut *imported, now.clone());
+        // `watch` waits for the watcher's thread, which takes this lock.
+        drop(imported);
+        for folder in now.difference(&before).filter_map(|path| path.parent()) {
             // What cannot be watched is read at the next edit of something else.
             let _ = self.watcher.watch(folder, RecursiveMode::NonRecursive);
         }
-        *imported = now;
     }
 
     /// Completes when nothing has happened for a moment, or too much for too long: what is read
@@ -278,8 +284,7 @@ fn due(first: Instant, last: Instant) -> Instant {
 }
 
 fn identity(path: &Path) -> Option<(u64, u64)> {
-    let about = std::fs::metadata(path).ok()?;
-    Some((about.dev(), about.ino()))
+    cairn_platform::file_id(path).ok()
 }
 
 /// Whether a file may read differently now. On Linux a file that is being written says so once

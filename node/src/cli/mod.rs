@@ -5,24 +5,26 @@
 
 pub mod completions;
 mod help;
+#[cfg_attr(unix, path = "unix.rs")]
+#[cfg_attr(windows, path = "windows.rs")]
+mod platform;
 #[cfg(test)]
 mod reference;
 
 use std::ffi::OsString;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
 
-use crate::serving::{host_directory, wait};
-use cairn_agent::agent::Defects;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::executor::runtime;
 use crate::operating::{channels, preview};
 use crate::output::{Format, Output};
-use crate::serving::settings::Settings;
+
+pub use platform::*;
 
 // The subcommands, also re-exported at their former paths.
 #[doc(hidden)]
@@ -34,7 +36,6 @@ pub use {
     crate::operating::{
         chart, console, events, history, keys, kill, publish, rollback, rollout, status, token, top,
     },
-    crate::serving::{agent, bridge, config, coordinator, dev, doctor},
     crate::{flags as node, output, signal},
     cairn_client::{channel, directive, signer},
 };
@@ -105,16 +106,10 @@ enum Verb {
     Roll(roll::Args),
     Sim(sim::Args),
     Events(events::Args),
-    Dev(dev::Args),
-    Agent(agent::Args),
-    Bridge(bridge::Args),
+    #[command(flatten)]
+    Serving(Box<platform::Verb>),
     Chart(chart::Args),
     Drift(drift::Args),
-    /// Show and validate the agent's effective configuration, with the source of each value
-    #[command(before_help = config::EXAMPLES)]
-    Config(agent::Args),
-    Doctor(doctor::Args),
-    Wait(wait::Args),
     Keys(keys::Args),
     Token(token::Args),
     Lsp(lsp::Args),
@@ -122,51 +117,39 @@ enum Verb {
     /// Write man pages (used to build packages)
     #[command(name = "__man", hide = true)]
     Man(completions::ManArgs),
-    #[command(name = "__host-directory", hide = true)]
-    HostDirectory(host_directory::Args),
-    /// Compile fragments to machine code (used by the agent itself)
-    #[command(name = "__compile", hide = true)]
-    Compile {
-        /// Pairs of input and output files.
-        #[arg(required = true)]
-        files: Vec<PathBuf>,
-    },
 }
 
-/// Runs the command line of this process.
-pub fn main() -> ExitCode {
-    main_with(Defects::default())
-}
-
-/// Runs the command line with fixed bugs put back into the agents that it starts. The shipped
-/// binary never does; tests use it to prove that they see such bugs.
-#[doc(hidden)]
-pub fn main_with(defects: Defects) -> ExitCode {
+/// Parses the command line and runs it. `serve` runs the subcommands that depend on the platform, with the
+/// settings that `parse` has read. `parse` reports its own errors.
+fn execute<S>(
+    parse: impl FnOnce(&[OsString]) -> Result<(ArgMatches, S), Exit>,
+    serve: impl FnOnce(platform::Verb, &S, Format) -> Result<Exit, Failure>,
+) -> ExitCode {
     let arguments: Vec<OsString> = std::env::args_os().collect();
     if arguments.len() <= 1 {
         output::line(command().render_help().to_string().trim_end());
         return output::ending(Exit::Ok).into();
     }
-    let parsed = config::parse(command, &arguments).and_then(|(mut matches, settings)| {
-        Ok((Cli::from_arg_matches_mut(&mut matches)?, settings))
+    let parsed = parse(&arguments).and_then(|(mut matches, settings)| {
+        let cli = Cli::from_arg_matches_mut(&mut matches);
+        Ok((cli.map_err(|error| refused(&error, &arguments))?, settings))
     });
     let (cli, settings) = match parsed {
         Ok(read) => read,
-        Err(config::Refused::Line(error)) => return refused(&error, &arguments).into(),
-        Err(config::Refused::File(failure, output)) => {
-            output::failure(output.of_errors(), &failure);
-            return output::ending(failure.exit).into();
-        }
+        Err(exit) => return exit.into(),
     };
     let format = cli.output.of_errors();
-    let exit = run(cli, &settings, defects).unwrap_or_else(|failure| {
+    let exit = run(cli, |verb, format| serve(verb, &settings, format)).unwrap_or_else(|failure| {
         output::failure(format, &failure);
         failure.exit
     });
     output::ending(exit).into()
 }
 
-fn run(cli: Cli, settings: &Settings, defects: Defects) -> Result<Exit, Failure> {
+fn run(
+    cli: Cli,
+    serve: impl FnOnce(platform::Verb, Format) -> Result<Exit, Failure>,
+) -> Result<Exit, Failure> {
     // Verbs with formats of their own.
     let verb = match cli.verb {
         Verb::Test(args) => return test::run(&args, cli.output),
@@ -176,13 +159,7 @@ fn run(cli: Cli, settings: &Settings, defects: Defects) -> Result<Exit, Failure>
     };
     let format = cli.output.format()?;
     match verb {
-        Verb::Compile { files } => {
-            // Its exit code is a message to the agent that started it.
-            let code = cairn_runtime::stage::compile_main(&files);
-            let all = [Exit::Ok, Exit::Usage, Exit::Findings];
-            let exit = all.into_iter().find(|exit| ExitCode::from(*exit) == code);
-            Ok(exit.unwrap_or(Exit::Internal))
-        }
+        Verb::Serving(verb) => serve(*verb, format),
         Verb::Init(args) => init::run(&args, format),
         Verb::Fmt(args) => fmt::run(&args, format),
         Verb::Import(args) => import::run(&args, format),
@@ -194,10 +171,7 @@ fn run(cli: Cli, settings: &Settings, defects: Defects) -> Result<Exit, Failure>
         Verb::Drift(args) => drift::run(&args, format),
         Verb::Keys(args) => keys::run(&args, format),
         Verb::Token(args) => token::run(&args, format),
-        Verb::Wait(args) => wait::run(&args, format),
-        Verb::HostDirectory(args) => host_directory::run(&args),
         Verb::Lsp(args) => lsp::run(&args),
-        Verb::Config(args) => config::run(&args, settings, format),
         Verb::Completions(args) => completions::run(&args, command()),
         Verb::Man(args) => completions::man(&args, command()),
         verb => runtime()?.block_on(async {
@@ -218,15 +192,16 @@ fn run(cli: Cli, settings: &Settings, defects: Defects) -> Result<Exit, Failure>
                 Verb::Roll(args) => roll::run(&args, format).await,
                 Verb::Export(args) => export::run(&args, format).await,
                 Verb::Events(args) => events::run(&args, format).await,
-                Verb::Dev(args) => dev::run(args.options(format, defects)).await,
-                Verb::Bridge(args) => bridge::run(args, format).await,
                 Verb::Chart(args) => chart::run(&args, format).await,
-                Verb::Agent(args) => agent::run(args, settings, command, format, defects).await,
-                Verb::Doctor(args) => doctor::run(&args, settings, format).await,
                 _ => Err(Failure::internal("this subcommand does not use the async runtime")),
             }
         }),
     }
+}
+
+/// The refusal of a subcommand that runs or inspects a production agent on another system.
+fn needs_linux(name: &str) -> Failure {
+    Failure::usage(format!("`cairn {name}` needs Linux: the production agent runs only there"))
 }
 
 fn command() -> clap::Command {
@@ -243,18 +218,20 @@ fn refused(error: &clap::Error, arguments: &[OsString]) -> Exit {
         }
         _ => {}
     }
-    let wants_json = arguments
-        .windows(2)
-        .any(|pair| (pair[0] == "-o" || pair[0] == "--output") && pair[1] == "json")
-        || arguments.iter().any(|argument| argument == "-ojson" || argument == "--output=json");
     let text = text.trim().strip_prefix("error: ").unwrap_or(text.trim());
-    let format = if wants_json { Format::Json } else { Format::Table };
+    let format = if wants_json(arguments) { Format::Json } else { Format::Table };
     let failure = match rules_without_flag(error, arguments) {
         Some(path) => Failure::usage(text).hint(format!("write `--rules {path}`")),
         None => Failure::usage(text),
     };
     output::failure(format, &failure);
     Exit::Usage
+}
+
+/// Whether arguments that were not parsed ask for JSON.
+fn wants_json(arguments: &[OsString]) -> bool {
+    arguments.windows(2).any(|pair| (pair[0] == "-o" || pair[0] == "--output") && pair[1] == "json")
+        || arguments.iter().any(|argument| argument == "-ojson" || argument == "--output=json")
 }
 
 /// The path of rules that stands alone where a verb takes it behind `--rules`: those that read what

@@ -58,7 +58,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let watch = async {
         while output::is_read() {
             let seen = lookout.look(channel, true).await?;
-            let (columns, rows) = size();
+            let (columns, rows) = cairn_platform::terminal_size().unwrap_or((COLUMNS, usize::MAX));
             let text = screen(&seen.view, seen.lost.as_ref(), columns, colour_on_stdout());
             let lines: Vec<&str> = text.lines().take(rows.saturating_sub(1)).collect();
             output::raw(&format!("{HOME}{}{CLEAR_LINE}{CLEAR_REST}", lines.join(CLEAR_LINE)));
@@ -72,12 +72,4 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     };
     output::raw(LEAVE);
     ended.map(|()| Exit::Ok)
-}
-
-/// Columns and rows of the terminal.
-fn size() -> (usize, usize) {
-    match rustix::termios::tcgetwinsize(std::io::stdout()) {
-        Ok(size) if size.ws_col > 0 => (size.ws_col.into(), size.ws_row.into()),
-        _ => (COLUMNS, usize::MAX),
-    }
 }

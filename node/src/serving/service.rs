@@ -3,6 +3,7 @@
 //! Notifications are skipped when `NOTIFY_SOCKET` is not set.
 
 use std::io;
+#[cfg(target_os = "linux")]
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram as StdDatagram};
 use std::time::Duration;
@@ -122,8 +123,9 @@ impl Supervisor {
 /// An address that begins with `@` is a name without a file.
 fn connect(address: &str) -> io::Result<UnixDatagram> {
     let address = match address.strip_prefix('@') {
+        #[cfg(target_os = "linux")]
         Some(name) => SocketAddr::from_abstract_name(name)?,
-        None => SocketAddr::from_pathname(address)?,
+        _ => SocketAddr::from_pathname(address)?,
     };
     let socket = StdDatagram::unbound()?;
     socket.connect_addr(&address)?;

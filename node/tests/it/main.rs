@@ -1,5 +1,6 @@
 //! The integration tests: one binary, because every further one is linked with all it depends on.
 
+mod build;
 mod calendar;
 mod cases;
 mod cli;

@@ -1,10 +1,12 @@
-//! Every crate builds from its own archive: `cargo package` takes them all, and no file that the binary
-//! is built from lies elsewhere.
+//! Only the public crates can be published, and their archives contain every file that they are built from.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+const PUBLIC: [&str; 6] =
+    ["cairn-build", "cairn-bundle", "cairn-merkle", "cairn-ruleset", "cairn-sdk", "cairn-sources"];
 
 /// What a command says on stdout, then on stderr.
 #[track_caller]
@@ -15,14 +17,15 @@ fn run(command: &mut Command) -> (String, String) {
     (out, err)
 }
 
-/// The files that the workspace's libraries were built from, as the compiler noted them beside each.
+/// The files that the public libraries were built from, as the compiler noted them beside each.
 fn built_from() -> BTreeSet<PathBuf> {
     let notes = Path::new(env!("CARGO_BIN_EXE_cairn")).with_file_name("deps");
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let mut files = BTreeSet::new();
     for note in fs::read_dir(&notes).unwrap().map(|entry| entry.unwrap().path()) {
         let name = note.file_name().unwrap().to_string_lossy();
-        if !name.starts_with("cairn") || !name.ends_with(".d") {
+        let package = name.split('-').next().unwrap().replace('_', "-");
+        if !PUBLIC.contains(&package.as_str()) || !name.ends_with(".d") {
             continue;
         }
         // "OUTPUT: FILE FILE", then a line for each other output and each file.
@@ -39,12 +42,26 @@ fn built_from() -> BTreeSet<PathBuf> {
     files
 }
 
+/// A published `cairn` would lose the workspace's `[patch]`, and fail to build without `protoc`.
+#[test]
+fn only_the_public_crates_are_publishable() {
+    let mut metadata = Command::new(env!("CARGO"));
+    let (json, _) = run(metadata.args(["metadata", "--no-deps", "--format-version", "1"]));
+    let metadata: serde_json::Value = serde_json::from_str(&json).unwrap();
+    let packages = metadata["packages"].as_array().unwrap().iter();
+    let publishable = packages.filter(|package| package["publish"].is_null());
+    let names: BTreeSet<&str> =
+        publishable.filter_map(|package| package["name"].as_str()).collect();
+    assert_eq!(names, BTreeSet::from(PUBLIC));
+}
+
 #[test]
 #[ignore = "needs tar"]
-fn archives_hold_all_that_the_binary_is_built_from() {
+fn archives_hold_all_that_the_public_crates_are_built_from() {
     let target = tempfile::tempdir().unwrap();
     let mut package = Command::new(env!("CARGO"));
-    package.args(["package", "--workspace", "--no-verify", "--allow-dirty", "--offline"]);
+    package.args(["package", "--no-verify", "--allow-dirty", "--offline"]);
+    package.args(PUBLIC.map(|name| format!("--package={name}")));
     package.current_dir("..").arg("--target-dir").arg(target.path());
     let (_, said) = run(&mut package);
 

@@ -1,18 +1,18 @@
 //! `file:` URIs to paths and back.
 
-use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use lsp_types::Uri;
 
-/// The path that a `file:` URI names; `None` for other schemes and other machines.
+#[cfg(unix)]
+use unix as native;
+#[cfg(windows)]
+use windows as native;
+
+/// The path that a `file:` URI names; `None` for other schemes and, on Unix, other machines.
 pub(super) fn path(uri: &Uri) -> Option<PathBuf> {
     let rest = uri.as_str().strip_prefix("file://")?;
-    let rest = rest.strip_prefix("localhost").unwrap_or(rest);
-    if !rest.starts_with('/') {
-        return None;
-    }
+    let rest = rest.strip_prefix("localhost").filter(|path| path.starts_with('/')).unwrap_or(rest);
     let rest = rest.split(['?', '#']).next()?;
     let mut bytes = Vec::with_capacity(rest.len());
     let mut left = rest.bytes();
@@ -25,14 +25,14 @@ pub(super) fn path(uri: &Uri) -> Option<PathBuf> {
         let (high, low) = (digit()?, digit()?);
         bytes.push((high * 16 + low) as u8);
     }
-    (!bytes.contains(&0)).then(|| PathBuf::from(OsStr::from_bytes(&bytes)))
+    if bytes.contains(&0) { None } else { native::path(&bytes) }
 }
 
 /// The URI of an absolute path.
 pub(super) fn of(path: &Path) -> Option<Uri> {
     let mut text = "file://".to_owned();
-    for byte in path.as_os_str().as_bytes() {
-        if byte.is_ascii_alphanumeric() || b"/-._~".contains(byte) {
+    for byte in &native::location(path)? {
+        if byte.is_ascii_alphanumeric() || native::UNESCAPED.contains(byte) {
             text.push(char::from(*byte));
         } else {
             text.push_str(&format!("%{byte:02X}"));
@@ -46,9 +46,81 @@ pub(super) fn canonical(uri: &Uri) -> Uri {
     path(uri).and_then(|path| of(&path)).unwrap_or_else(|| uri.clone())
 }
 
+/// Converts between paths and locations. A location is the unescaped part of a URI after `file://`.
+#[cfg(unix)]
+mod unix {
+    use std::ffi::OsStr;
+    use std::os::unix::ffi::OsStrExt as _;
+    use std::path::{Path, PathBuf};
+
+    pub(super) const UNESCAPED: &[u8] = b"/-._~";
+
+    pub(super) fn path(location: &[u8]) -> Option<PathBuf> {
+        location.starts_with(b"/").then(|| OsStr::from_bytes(location).into())
+    }
+
+    pub(super) fn location(path: &Path) -> Option<Vec<u8>> {
+        Some(path.as_os_str().as_bytes().to_vec())
+    }
+}
+
+/// The same for drives (`/C:/a`) and network shares (`host/share/a`). Editors disagree on the case of a drive
+/// letter, so it is made uppercase.
+#[cfg(any(windows, test))]
+mod windows {
+    use std::path::{Path, PathBuf};
+
+    #[cfg(windows)]
+    pub(super) const UNESCAPED: &[u8] = b"/-._~:$";
+
+    pub(super) fn path(location: &[u8]) -> Option<PathBuf> {
+        let text = str::from_utf8(location).ok()?.replace('\\', "/");
+        let bare = text.trim_start_matches('/');
+        let is_share = bare.contains('/') && (!text.starts_with('/') || text.starts_with("//"));
+        let path = on_drive(bare).or_else(|| is_share.then(|| format!("//{bare}")))?;
+        Some(path.replace('/', "\\").into())
+    }
+
+    pub(super) fn location(path: &Path) -> Option<Vec<u8>> {
+        let text = path.to_str()?.replace('\\', "/");
+        let location = match on_drive(text.strip_prefix("//?/").unwrap_or(&text)) {
+            Some(path) => format!("/{path}"),
+            None => text.strip_prefix("//?/UNC/").or(text.strip_prefix("//"))?.to_owned(),
+        };
+        Some(location.into_bytes())
+    }
+
+    fn on_drive(text: &str) -> Option<String> {
+        let (drive, rest) = text.split_once(':')?;
+        matches!(drive.as_bytes(), [letter] if letter.is_ascii_alphabetic())
+            .then(|| format!("{}:/{}", drive.to_ascii_uppercase(), rest.trim_start_matches('/')))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn windows_drives_and_shares_have_one_spelling() {
+        for (locations, paths) in [
+            (["/C:/a b/é", "/c:/a b/é", r"c:\a b\é"], [r"C:\a b\é", r"\\?\C:\a b\é", r"c:\a b/é"]),
+            (["/D:/", "/d:", "d:/"], [r"D:\", r"\\?\D:\", "d:/"]),
+            (
+                ["wsl$/d/a", "//wsl$/d/a", "///wsl$/d/a"],
+                [r"\\wsl$\d\a", r"\\?\UNC\wsl$\d\a", "//wsl$/d/a"],
+            ),
+        ] {
+            for (location, path) in locations.into_iter().zip(paths) {
+                assert_eq!(windows::path(location.as_bytes()), Some(paths[0].into()), "{location}");
+                assert_eq!(windows::location(Path::new(path)), Some(locations[0].into()), "{path}");
+            }
+        }
+        for location in [&b""[..], b"/home/a", b"host", b"/C:/\xff"] {
+            assert_eq!(windows::path(location), None);
+        }
+        assert_eq!(windows::location(Path::new(r"a\b")), None);
+    }
 
     #[test]
     fn paths_and_uris_agree() {

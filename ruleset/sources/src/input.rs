@@ -2,23 +2,22 @@
 
 use std::fs::{self, Metadata};
 use std::io::{self, Read as _};
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use cairn_ruleset::data::Problem;
+
+use crate::platform;
 
 /// The metadata that changes when a file is edited or replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Stamp {
     pub(crate) length_bytes: u64,
-    inode: u64,
-    changed: (i64, i64),
+    revision: platform::Revision,
 }
 
 impl Stamp {
     pub(crate) fn of(about: &Metadata) -> Stamp {
-        let changed = (about.ctime(), about.ctime_nsec());
-        Stamp { length_bytes: about.len(), inode: about.ino(), changed }
+        Stamp { length_bytes: about.len(), revision: platform::revision(about) }
     }
 
     pub(crate) fn at(path: &Path) -> Option<Stamp> {
@@ -62,7 +61,7 @@ pub(crate) fn locate(rules: &Path, from: &str) -> Result<PathBuf, Problem> {
 /// Reads a regular file, which problems call `name`.
 pub(crate) fn read(path: &Path, name: &str, bytes_max: u64) -> Result<Vec<u8>, Problem> {
     let failed = |error| unreadable(name, &error);
-    let file = crate::open(path).map_err(failed)?.ok_or_else(|| irregular(name))?;
+    let file = platform::open(path).map_err(failed)?.ok_or_else(|| irregular(name))?;
     let about = file.metadata().map_err(failed)?;
     if !about.is_file() {
         return Err(irregular(name));

@@ -16,18 +16,21 @@ mod files;
 mod folder;
 mod input;
 mod overlooked;
+#[cfg_attr(unix, path = "platform/unix.rs")]
+#[cfg_attr(windows, path = "platform/windows.rs")]
+mod platform;
 mod snapshot;
 mod syntax;
 pub mod table;
 
 use std::collections::BTreeSet;
-use std::fs::{self, File, OpenOptions};
+use std::fs;
 use std::io::Read;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use cairn_ruleset::lang::{self, SUFFIX, Source, TEST_SUFFIX, limits};
-use rustix::fs::OFlags;
+
+use platform::open;
 
 pub use fault::{Fault, SourcesError, not_text};
 pub use folder::Folder;
@@ -178,7 +181,7 @@ pub fn import_path(base: &Path, name: &str) -> PathBuf {
 /// directory, else as it is.
 pub fn shown(path: &Path) -> &Path {
     let here = std::env::current_dir().and_then(fs::canonicalize);
-    here.ok().and_then(|here| path.strip_prefix(here).ok()).unwrap_or(path)
+    here.ok().and_then(|here| path.strip_prefix(here).ok()).unwrap_or(platform::simplified(path))
 }
 
 /// Whether a path is one that [`read`] would take in.
@@ -340,21 +343,6 @@ impl Walk {
     fn unreadable(&mut self, name: &str, error: &std::io::Error) {
         let path = if name.is_empty() { ".".to_owned() } else { name.to_owned() };
         self.faults.push(Fault::Unreadable { path, reason: error.to_string() });
-    }
-}
-
-/// Opens a file for reading; `None` when a symbolic link or a socket stands there. A pipe that
-/// nobody writes to is opened without waiting.
-fn open(path: &Path) -> std::io::Result<Option<File>> {
-    let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-    // The flags that the system has are the low bits of a C integer.
-    let flags = flags.bits().cast_signed();
-    match OpenOptions::new().read(true).custom_flags(flags).open(path) {
-        Ok(file) => Ok(Some(file)),
-        Err(error) => match error.raw_os_error().map(rustix::io::Errno::from_raw_os_error) {
-            Some(rustix::io::Errno::LOOP | rustix::io::Errno::NXIO) => Ok(None),
-            _ => Err(error),
-        },
     }
 }
 

@@ -43,6 +43,11 @@ impl Snapshot {
         names.filter_map(|from| input::locate(&self.rules, from).ok())
     }
 
+    /// The real paths of the files that `files` blocks carry.
+    pub fn plain_files(&self) -> impl Iterator<Item = PathBuf> {
+        self.sets.values().flat_map(Listing::paths)
+    }
+
     /// As [`crate::overlooked`], without the files that a `files` block carries, such as Nomad's `*.hcl`.
     #[must_use]
     pub fn overlooked(&self, folder: &Path, read: &[Source]) -> Vec<Overlooked> {

@@ -1,5 +1,5 @@
 /*
- * Cairn: game rules from local memory. Linux on x86-64, glibc 2.28 or later.
+ * Cairn: game rules from local memory. Linux (glibc 2.28 or later), macOS and Windows.
  * Generated from the library's source; do not edit. See docs/games.md.
  *
  * - A handle serves one thread at a time; concurrent calls are rejected. Open one per evaluating thread.
@@ -457,6 +457,8 @@ const char *cairn_error(void);
  * `cairn build --out`: its rules apply until an agent activates a version. If `bundle` is null, the agent
  * must already have activated one. A handle serves one thread, so open one per evaluating thread. On
  * failure, `rules` is set to null.
+ * `state` may instead be a bundle file, which needs no agent. `cairn_tick` picks up changes to the bundle
+ * file in use, such as those of `cairn build --watch`. Paths are UTF-8 on every platform.
  */
 enum cairn_status cairn_open(const char *state,
                              const char *channel,

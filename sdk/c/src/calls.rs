@@ -66,6 +66,8 @@ pub extern "C" fn cairn_error() -> *const c_char {
 /// `cairn build --out`: its rules apply until an agent activates a version. If `bundle` is null, the agent
 /// must already have activated one. A handle serves one thread, so open one per evaluating thread. On
 /// failure, `rules` is set to null.
+/// `state` may instead be a bundle file, which needs no agent. `cairn_tick` picks up changes to the bundle
+/// file in use, such as those of `cairn build --watch`. Paths are UTF-8 on every platform.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_open(
     state: *const c_char,

@@ -61,6 +61,7 @@ impl From<Error> for Failure {
             | Error::NoCode { .. }
             | Error::BadCode { .. }
             | Error::Bundle { .. }
+            | Error::WrongRuleset { .. }
             | Error::Refused { .. } => cairn_status::CAIRN_FILES,
             Error::Sandbox { .. } | Error::Thread { .. } | Error::Trap { .. } => {
                 cairn_status::CAIRN_FAULT

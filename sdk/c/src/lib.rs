@@ -15,6 +15,8 @@ mod content;
 mod events;
 mod failure;
 mod given;
+#[cfg(windows)]
+mod resident;
 mod rules;
 
 pub use calls::*;

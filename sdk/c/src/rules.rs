@@ -50,6 +50,8 @@ impl Rules {
         let scope = Scope::new(named(zone).as_deref(), named(shard).as_deref())
             .map_err(|error| Failure::refused(error.to_string()))?;
         let state = Path::new(state);
+        #[cfg(windows)]
+        crate::resident::pin_library();
         cairn_sdk::name_sdk("libcairn");
         let mut reader = match bundle {
             "" => Reader::open_at(state, channel, scope)?,

@@ -163,18 +163,19 @@ pub fn socket_path(dir: &Path) -> PathBuf {
 }
 
 /// Calls `open` with an address for [`socket_path`]. An address has about 100 bytes, so a longer path is
-/// reached through a descriptor of its directory.
+/// reached through a descriptor of its directory, which only Linux can do.
 ///
 /// # Errors
 /// Those of `open`, or if the directory cannot be opened.
 pub fn with_address<T>(dir: &Path, open: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<T> {
     let path = socket_path(dir);
-    if path.as_os_str().len() < 100 {
-        return open(&path);
+    #[cfg(target_os = "linux")]
+    if path.as_os_str().len() >= 100 {
+        let folder = std::fs::File::open(dir)?;
+        let descriptor = std::os::fd::AsRawFd::as_raw_fd(&folder);
+        return open(&socket_path(Path::new(&format!("/proc/self/fd/{descriptor}"))));
     }
-    let folder = std::fs::File::open(dir)?;
-    let descriptor = std::os::fd::AsRawFd::as_raw_fd(&folder);
-    open(&socket_path(Path::new(&format!("/proc/self/fd/{descriptor}"))))
+    open(&path)
 }
 
 #[cfg(test)]

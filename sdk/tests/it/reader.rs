@@ -382,6 +382,52 @@ fn a_game_begins_without_an_agent_and_goes_over_to_it() {
     assert!(matches!(Version::shipped(&bundle, scope), Err(Error::Bundle { .. })));
 }
 
+/// Writes a bundle file in place, as a copy does.
+fn ship(path: &Path, program: &Program) -> cairn_sdk::Digest {
+    let built = build(program);
+    let envelope = Envelope::seal(&built.manifest, &[]).unwrap();
+    let digest = envelope.digest();
+    std::fs::write(path, Upload::new(envelope, built.blobs).unwrap().encode()).unwrap();
+    digest
+}
+
+#[test]
+fn a_bundle_file_is_followed_and_an_unusable_one_keeps_the_version() {
+    let home = private_dir();
+    let file = home.path().join("game.bundle");
+    let first = ship(&file, &program(1));
+    assert!(matches!(Reader::open(&file, "other/dev"), Err(Error::WrongRuleset { .. })));
+    let scope = Scope::new(Some("eu"), None).unwrap();
+    let mut reader = Reader::open_at(&file, CHANNEL, scope.clone()).unwrap();
+
+    std::fs::write(&file, "damaged").unwrap();
+    until(&mut reader, |ticked| matches!(ticked, Err(Error::Bundle { .. })));
+    ship(&file, &Program { ruleset: "other".to_owned(), ..program(2) });
+    until(&mut reader, |ticked| matches!(ticked, Err(Error::WrongRuleset { .. })));
+    assert_eq!(reader.evaluator().unwrap().version().digest, first);
+
+    std::fs::remove_file(&file).unwrap();
+    let second = ship(&file, &program(2));
+    until_told(&mut reader);
+    assert_eq!(reader.evaluator().unwrap().version().digest, second);
+    assert_eq!(reader.pin().scope(), &scope);
+}
+
+#[test]
+fn a_followed_fallback_bundle_yields_to_the_first_generation_of_an_agent() {
+    let state = private_dir();
+    let file = state.path().join("game.bundle");
+    ship(&file, &program(1));
+    let version = Version::shipped(&file, Scope::default()).unwrap();
+    let rebuilt = ship(&file, &program(2));
+    let mut reader = Reader::starting_with(version, state.path(), CHANNEL).unwrap();
+    until_told(&mut reader);
+    assert_eq!(reader.pin().digest, rebuilt);
+    let live = activate(state.path(), 1, &program(3));
+    until_told(&mut reader);
+    assert_eq!(reader.pin().digest, live.digest);
+}
+
 #[test]
 fn a_game_may_wait_for_its_agent() {
     let state = private_dir();

@@ -2,6 +2,7 @@
 //! against the shared cases and the manual.
 #![allow(clippy::disallowed_methods, reason = "real processes run on the real clock")]
 
+mod cross;
 mod dotnet;
 mod events;
 mod java;
@@ -44,11 +45,16 @@ struct Project {
 
 impl Project {
     fn start(rules: fn(&Path) -> Result<PathBuf>) -> Result<Project> {
+        Project::start_with(Path::new(CAIRN), rules)
+    }
+
+    /// Like [`Project::start`], with another binary for `cairn dev`.
+    fn start_with(binary: &Path, rules: fn(&Path) -> Result<PathBuf>) -> Result<Project> {
         let folder = tempfile::Builder::new().prefix("cairn-game").tempdir()?;
         let rules = rules(folder.path())?;
         let ready = folder.path().join("ready.json");
         let log = folder.path().join("dev.log");
-        let mut dev = Command::new(CAIRN)
+        let mut dev = Command::new(binary)
             .arg("dev")
             .arg(rules)
             .args(["--nodes", "1", "--ready-file"])

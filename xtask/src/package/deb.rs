@@ -3,8 +3,8 @@
 
 use std::process::Command;
 
-use super::{Package, VERSION, arch, epoch, put, read};
-use crate::step::{root, run};
+use super::{Package, VERSION, epoch, put, read};
+use crate::step::{output, root, run, text};
 
 const SCRIPTS: [&str; 3] = ["postinst", "prerm", "postrm"];
 
@@ -12,19 +12,29 @@ impl Package {
     pub(super) fn deb(&self) -> Result<(), String> {
         let meta = self.tree.join("DEBIAN");
         let libc = libc_version(&read(&self.tree.join("usr/bin/cairn"))?);
+        let (arch, maintainer) = (self.target.debian_arch(), maintainer());
+        let files =
+            text(Command::new("find").arg(&self.tree).args(["-type", "f", "-printf", "%P\n"]))?;
+        let mut files: Vec<&str> = files.lines().collect();
+        files.sort_unstable();
+        let checksums = output(Command::new("md5sum").current_dir(&self.tree).args(&files))?;
+        let sizes = files.iter().filter_map(|file| self.tree.join(file).metadata().ok());
+        let size_kib: u64 = sizes.map(|file| file.len().div_ceil(1024)).sum();
         let control = format!(
             "Package: cairn\n\
              Version: {VERSION}\n\
-             Architecture: {}\n\
-             Maintainer: The Cairn contributors\n\
+             Architecture: {arch}\n\
+             Maintainer: {maintainer}\n\
+             Installed-Size: {size_kib}\n\
              Section: net\n\
              Priority: optional\n\
              Depends: libc6 (>= {libc}), libgcc-s1, systemd | systemd-standalone-sysusers\n\
              Description: rules for live games, distributed without a restart\n \
-             The agent of Cairn receives signed rule sets and events from its peers and serves them\n \
-             to the game servers of this machine. The same program authors, releases and rolls back.\n",
-            arch()
+             The agent of Cairn receives signed rule sets and events from its peers and\n \
+             serves them to the game servers of this machine. The same program authors,\n \
+             releases and rolls back.\n"
         );
+        put(&meta.join("md5sums"), &checksums, 0o644)?;
         put(&meta.join("control"), control.as_bytes(), 0o644)?;
         put(&meta.join("conffiles"), b"/etc/cairn/cairn.toml\n", 0o644)?;
         for script in SCRIPTS {
@@ -38,13 +48,32 @@ impl Package {
             .args(compression)
             .args(["--root-owner-group", "--build"])
             .arg(&self.tree)
-            .arg(self.into.join(format!("cairn_{VERSION}_{}.deb", arch())));
+            .arg(self.into.join(format!("cairn_{VERSION}_{arch}.deb")));
         let built = run("deb", &mut build);
         // The other packages hold the same tree.
         std::fs::remove_dir_all(&meta)
             .map_err(|error| format!("cannot remove {}: {error}", meta.display()))?;
         built
     }
+}
+
+/// The packager, from the variables that Debian's tools read. Policy requires an address; the default
+/// is in a domain reserved for examples.
+fn maintainer() -> String {
+    let name = std::env::var("DEBFULLNAME").unwrap_or_else(|_| "The Cairn contributors".into());
+    let address = std::env::var("DEBEMAIL").unwrap_or_else(|_| "cairn@example.org".into());
+    if address.contains('<') { address } else { format!("{name} <{address}>") }
+}
+
+/// A changelog in Debian's format, which refers to the project's own.
+pub(super) fn changelog() -> Result<String, String> {
+    let date = format!("--date=@{}", epoch()?);
+    let date = text(Command::new("date").args(["--utc", "--rfc-email", &date]))?;
+    Ok(format!(
+        "cairn ({VERSION}) unstable; urgency=medium\n\n  \
+         * See /usr/share/doc/cairn/NEWS.gz for the changes.\n\n -- {}  {date}",
+        maintainer()
+    ))
 }
 
 /// The newest version of glibc of which the program names a symbol.

@@ -1,44 +1,51 @@
-//! `package games`: the SDK packages for game servers. Those with native code target Linux on x86-64 with
-//! glibc 2.28 or later; the others are portable.
+//! `package games`: the SDK packages for game servers. Those with native code are built per target; the
+//! others are portable.
 //!
-//! One native library is packaged in several forms. Zig links it against a glibc that may be older than the
-//! build machine's; its cargo subcommand and the wheel's build tool come from PyPI.
+//! One native library is packaged in several forms. Zig links it, on Linux against a glibc that may be older
+//! than the build machine's.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::{VERSION, epoch, fresh, java, nuget, portable, put, read};
-use crate::step::{root, run};
-use crate::tools;
+use super::{VERSION, epoch, fresh, java, nuget, portable, put, put_licences, read};
+use crate::step::{root, run, target_dir};
+use crate::target::{Os, Target};
+use crate::{toolchain, tools};
 
 pub(super) const USAGE: &str = "\
 Usage: cargo xtask package games [c|csharp|nuget|java|wheel|go|npm]... [--library FILE] [--into DIR]
 
-  c               cairn-c-VERSION-linux-x86_64.tar.gz: headers for C and C++, libraries, pkg-config
-  csharp          cairn-csharp-VERSION-linux-x86_64.tar.gz: Cairn.cs and the shared library
+  c               cairn-c-VERSION-OS-ARCH.tar.gz: headers for C and C++, libraries, pkg-config
+  csharp          cairn-csharp-VERSION-OS-ARCH.tar.gz: Cairn.cs and the shared library
   nuget           Cairn.Game.VERSION.nupkg: the same for .NET, compiled
   java            cairn-game-VERSION.jar with the shared library inside, its sources and its POM
-  wheel           cairn_game-VERSION-py3-none-manylinux_2_28_x86_64.whl
+  wheel           cairn_game-VERSION-py3-none-PLATFORM.whl
   go              cairn-go-VERSION.tar.gz: a module of source code
   npm             cairn-VERSION.tgz: JavaScript and its types
-  --library FILE  package this shared library instead of building (faster; no static library)
+  --library FILE  package this shared library instead of building (faster; no static library);
+                  with several targets, give one for each, in the same order
+  --target TRIPLE build for this platform, not for this machine; may be repeated. `package --help`
+                  lists the triples. Archives for Windows are .zip files
   --into DIR      output directory (default: target/package/games)
 ";
 
-const TARGET: &str = "x86_64-unknown-linux-gnu";
-/// The oldest glibc that the library runs on. The wheel's tag says the same.
-const GLIBC: &str = "2.28";
-
 struct Library {
+    target: Target,
     shared: PathBuf,
     fixed: Option<PathBuf>,
 }
 
 impl Library {
-    /// Lays the shared one somewhere, without what only a debugger reads.
+    /// Copies the shared library into `directory`, under the name that games load.
+    fn put_in(&self, directory: &Path) -> Result<(), String> {
+        self.put(&directory.join(self.target.library("cairn")))
+    }
+
+    /// Copies the shared library without its debug information.
     fn put(&self, to: &Path) -> Result<(), String> {
         put(to, &read(&self.shared)?, 0o755)?;
-        run("strip", Command::new("strip").arg("--strip-unneeded").arg(to))
+        // The other platforms keep debug information in separate files.
+        if self.target.os == Os::Linux { toolchain::strip(self.target, to) } else { Ok(()) }
     }
 }
 
@@ -47,15 +54,17 @@ impl Library {
 /// # Errors
 /// A misuse, or the first step that failed.
 pub(super) fn package(args: &[String]) -> Result<(), String> {
-    let (mut kinds, mut shared, mut into) = (Vec::new(), None, root().join("target/package/games"));
+    let (mut kinds, mut targets, mut given) = (Vec::new(), Vec::new(), Vec::new());
+    let mut into = root().join("target/package/games");
     let mut args = args.iter();
     while let Some(arg) = args.next() {
         let mut value = || {
             let value = args.next().map(PathBuf::from);
-            value.ok_or_else(|| format!("{arg} takes a path\n\n{USAGE}"))
+            value.ok_or_else(|| format!("{arg} takes a value\n\n{USAGE}"))
         };
         match arg.as_str() {
-            "--library" => shared = Some(value()?),
+            "--target" => targets.push(Target::parse(&value()?.to_string_lossy())?),
+            "--library" => given.push(value()?),
             "--into" => into = value()?,
             kind @ ("c" | "csharp" | "nuget" | "java" | "wheel" | "go" | "npm") => kinds.push(kind),
             _ => return Err(format!("`{arg}` is not an argument of package games\n\n{USAGE}")),
@@ -71,84 +80,122 @@ pub(super) fn package(args: &[String]) -> Result<(), String> {
     if !["c", "csharp", "nuget", "java", "wheel"].into_iter().any(wants) {
         return Ok(());
     }
-    let library = match shared {
-        Some(shared) => Library { shared, fixed: None },
-        None => build()?,
-    };
-    if wants("c") {
-        c(&library, &into)?;
-    }
-    if wants("csharp") {
-        csharp(&library, &into)?;
+    let libraries = libraries(&targets, given)?;
+    for library in &libraries {
+        if wants("c") {
+            c(library, &into)?;
+        }
+        if wants("csharp") {
+            csharp(library, &into)?;
+        }
+        if wants("wheel") {
+            wheel(library, &into)?;
+        }
     }
     if wants("nuget") || wants("java") {
-        let stripped = into.join("libcairn.stripped");
-        library.put(&stripped)?;
+        let staged = into.join("libraries.stripped");
+        let paths: Vec<PathBuf> =
+            libraries.iter().map(|one| staged.join(one.target.triple)).collect();
+        let mut stripped = Vec::new();
+        for (library, path) in libraries.iter().zip(&paths) {
+            library.put(path)?;
+            stripped.push((library.target.triple, path.as_path()));
+        }
         if wants("nuget") {
-            nuget::package(&[(TARGET, &stripped)], &into)?;
+            nuget::package(&stripped, &into)?;
         }
         if wants("java") {
-            java::package(&[(TARGET, &stripped)], &into)?;
+            java::package(&stripped, &into)?;
         }
-        std::fs::remove_file(&stripped)
-            .map_err(|error| format!("cannot remove {}: {error}", stripped.display()))?;
-    }
-    if wants("wheel") {
-        wheel(&library, &into)?;
+        std::fs::remove_dir_all(&staged)
+            .map_err(|error| format!("cannot remove {}: {error}", staged.display()))?;
     }
     Ok(())
 }
 
-/// With the profile that ships, against the oldest glibc that is promised.
-fn build() -> Result<Library, String> {
-    let tools = tools::zig()?;
-    let mut build = Command::new(tools.join("bin/cargo-zigbuild"));
-    build
-        .current_dir(root())
-        .env("PYTHONPATH", &tools)
-        .args(["rustc", "--locked", "-p", "cairn-c", "--lib", "--profile", "dist"])
-        .args(["--crate-type", "cdylib,staticlib", "--target"])
-        .arg(format!("{TARGET}.{GLIBC}"));
-    run("libcairn", &mut build)?;
-    let target = std::env::var_os("CARGO_TARGET_DIR");
-    let target = target.map_or_else(|| root().join("target"), PathBuf::from);
-    let made = target.join(TARGET).join("dist");
-    Ok(Library { shared: made.join("libcairn_c.so"), fixed: Some(made.join("libcairn_c.a")) })
+/// One library for each target: the given files, or else new builds.
+fn libraries(targets: &[Target], given: Vec<PathBuf>) -> Result<Vec<Library>, String> {
+    let targets = if targets.is_empty() { &[Target::HOST] } else { targets };
+    if given.is_empty() {
+        return targets.iter().copied().map(build).collect();
+    }
+    if given.len() != targets.len() {
+        let (given, wanted) = (given.len(), targets.len());
+        return Err(format!("give one --library for each --target: found {given}, not {wanted}"));
+    }
+    let checked = |(&target, shared): (&Target, PathBuf)| {
+        target.check(&shared).map(|()| Library { target, shared, fixed: None })
+    };
+    targets.iter().zip(given).map(checked).collect()
+}
+
+/// Builds with the profile that ships. Only Linux gets a static library: MSVC could not link the one for
+/// Windows, and editors load plugins dynamically.
+fn build(target: Target) -> Result<Library, String> {
+    let is_linux = target.os == Os::Linux;
+    let mut build = toolchain::zigbuild("rustc", target)?;
+    build.args(["-p", "cairn-c", "--lib", "--profile", "dist", "--crate-type"]);
+    run("libcairn", build.arg(if is_linux { "cdylib,staticlib" } else { "cdylib" }))?;
+    let made = target_dir().join(target.triple).join("dist");
+    let fixed = is_linux.then(|| made.join("libcairn_c.a"));
+    Ok(Library { target, shared: made.join(target.library("cairn_c")), fixed })
 }
 
 fn c(library: &Library, into: &Path) -> Result<(), String> {
-    let name = format!("cairn-c-{VERSION}-linux-x86_64");
+    let name = format!("cairn-c-{VERSION}-{}", library.target.label());
     let tree = into.join(&name);
     fresh(&tree)?;
     copy("sdk/c/include/cairn.h", &tree.join("include/cairn.h"))?;
     copy("sdk/cpp/cairn.hpp", &tree.join("include/cairn.hpp"))?;
-    copy("LICENSE", &tree.join("LICENSE"))?;
-    library.put(&tree.join("lib/libcairn.so"))?;
+    put_licences("cairn-c", library.target, &tree)?;
+    library.put_in(&tree.join("lib"))?;
+    if library.target.os == Os::Windows {
+        import_library(&tree.join("lib"))?;
+    }
     if let Some(fixed) = &library.fixed {
         put(&tree.join("lib/libcairn.a"), &read(fixed)?, 0o644)?;
     }
     // Where it is unpacked is where it is.
-    let about = format!(
+    let mut about = format!(
         "prefix=${{pcfiledir}}/../..\n\
          Name: cairn\n\
          Description: game rules from local memory\n\
          Version: {VERSION}\n\
          Cflags: -I${{prefix}}/include\n\
-         Libs: -L${{prefix}}/lib -lcairn\n\
-         Libs.private: -lgcc_s -lpthread -lm -ldl -lc\n"
+         Libs: -L${{prefix}}/lib -lcairn\n"
     );
+    if library.target.os == Os::Linux {
+        about += "Libs.private: -lgcc_s -lpthread -lm -ldl -lc\n";
+    }
     put(&tree.join("lib/pkgconfig/cairn.pc"), about.as_bytes(), 0o644)?;
-    archive(into, &name)
+    archive_for(library.target, into, &name)
+}
+
+/// Writes `cairn.lib` for MSVC and MinGW. Cargo's own import library would load `cairn_c.dll`.
+fn import_library(directory: &Path) -> Result<(), String> {
+    let header = read(&root().join("sdk/c/include/cairn.h"))?;
+    let header = String::from_utf8_lossy(&header);
+    // cbindgen starts each declaration in the first column.
+    let functions: Vec<&str> = header
+        .lines()
+        .filter(|line| line.starts_with(char::is_alphabetic) && !line.starts_with("typedef"))
+        .filter_map(|line| line.split_once('(')?.0.rsplit([' ', '*']).next())
+        .collect();
+    let definition = format!("LIBRARY cairn.dll\nEXPORTS\n{}\n", functions.join("\n"));
+    put(&directory.join("cairn.def"), definition.as_bytes(), 0o644)?;
+    let mut dlltool = Command::new(toolchain::zig()?);
+    dlltool.args(["dlltool", "-m", "i386:x86-64", "-d", "cairn.def", "-l", "cairn.lib"]);
+    run("import library", dlltool.current_dir(directory))
 }
 
 fn csharp(library: &Library, into: &Path) -> Result<(), String> {
-    let name = format!("cairn-csharp-{VERSION}-linux-x86_64");
+    let name = format!("cairn-csharp-{VERSION}-{}", library.target.label());
     let tree = into.join(&name);
     fresh(&tree)?;
     copy("sdk/csharp/Cairn.cs", &tree.join("Cairn.cs"))?;
-    copy("LICENSE", &tree.join("LICENSE"))?;
-    library.put(&tree.join("libcairn.so"))?;
-    archive(into, &name)
+    put_licences("cairn-c", library.target, &tree)?;
+    library.put_in(&tree)?;
+    archive_for(library.target, into, &name)
 }
 
 fn wheel(library: &Library, into: &Path) -> Result<(), String> {
@@ -168,8 +215,8 @@ fn wheel(library: &Library, into: &Path) -> Result<(), String> {
     ] {
         copy(&format!("sdk/python/{file}"), &tree.join(file))?;
     }
-    copy("LICENSE", &tree.join("LICENSE"))?;
-    library.put(&tree.join("src/cairn_game/libcairn.so"))?;
+    put_licences("cairn-c", library.target, &tree)?;
+    library.put_in(&tree.join("src/cairn_game"))?;
     let mut build = Command::new("python3");
     build
         .args(["-m", "pip", "wheel", "--quiet", "--no-index", "--no-deps", "--no-build-isolation"])
@@ -177,6 +224,7 @@ fn wheel(library: &Library, into: &Path) -> Result<(), String> {
         .arg(into)
         .arg(&tree)
         .env("PYTHONPATH", tools)
+        .env("CAIRN_WHEEL_PLATFORM", library.target.wheel_tag())
         .env("SOURCE_DATE_EPOCH", epoch()?);
     run("wheel", &mut build)?;
     std::fs::remove_dir_all(&tree)
@@ -186,6 +234,24 @@ fn wheel(library: &Library, into: &Path) -> Result<(), String> {
 /// A file of the repository.
 pub(super) fn copy(from: &str, to: &Path) -> Result<(), String> {
     put(to, &read(&root().join(from))?, 0o644)
+}
+
+/// Like [`archive`], but a zip file for Windows.
+pub(super) fn archive_for(target: Target, into: &Path, name: &str) -> Result<(), String> {
+    /// The earliest time that a zip file can record: 1980.
+    const ZIP_EPOCH: u64 = 315_532_800;
+    if target.os != Os::Windows {
+        return archive(into, name);
+    }
+    let tree = into.join(name);
+    let time = epoch()?.parse::<u64>().map_err(|error| format!("SOURCE_DATE_EPOCH: {error}"))?;
+    let date = format!("--date=@{}", time.max(ZIP_EPOCH));
+    run("timestamps", Command::new("find").arg(&tree).args(["-exec", "touch", &date, "{}", "+"]))?;
+    let mut zip = Command::new("python3");
+    zip.env("TZ", "UTC").args(["-m", "zipfile", "--create"]).arg(into.join(format!("{name}.zip")));
+    run("archive", zip.arg(&tree))?;
+    std::fs::remove_dir_all(&tree)
+        .map_err(|error| format!("cannot remove {}: {error}", tree.display()))
 }
 
 /// One folder as an archive beside it.

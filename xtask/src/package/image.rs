@@ -4,9 +4,10 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::{Package, VERSION, arch, epoch, fresh, make, put, read};
+use super::{Package, VERSION, epoch, fresh, make, notices, put, read};
 use crate::step::{output, root, run};
-use crate::tools;
+use crate::target::Target;
+use crate::{emulators, tools};
 
 const TAG: &str = "localhost/cairn";
 
@@ -17,20 +18,30 @@ impl Package {
         let inside = context.join("root");
         let program = self.tree.join("usr/bin/cairn");
         put(&inside.join("usr/bin/cairn"), &read(&program)?, 0o755)?;
-        for library in libraries(&program)? {
-            let to = inside.join(library.strip_prefix("/").unwrap_or(&library));
-            put(&to, &read(&library)?, 0o755)?;
+        let (system, libraries) = if self.target == Target::HOST {
+            (PathBuf::from("/"), libraries(&program)?)
+        } else {
+            (emulators::linux_root(self.target)?, foreign_libraries(&program)?)
+        };
+        for library in &libraries {
+            let library = library.strip_prefix("/").unwrap_or(library);
+            put(&inside.join(library), &read(&system.join(library))?, 0o755)?;
+        }
+        for file in ["LICENSE", notices::FILE] {
+            let file = Path::new("usr/share/doc/cairn").join(file);
+            put(&inside.join(&file), &read(&self.tree.join(&file))?, 0o644)?;
         }
         make(&context.join("state"))?;
 
         let podman = tools::podman()?;
         let file = root().join("packaging/Containerfile");
-        let archive = self.into.join(format!("cairn-{VERSION}-{}.oci.tar", arch()));
+        let arch = self.target.debian_arch();
+        let archive = self.into.join(format!("cairn-{VERSION}-{arch}.oci.tar"));
         let _ = std::fs::remove_file(&archive);
         let tag = format!("{TAG}:{VERSION}");
         let mut build = Command::new(&podman);
         build.args(["build", "--layers=false", "--timestamp", &epoch()?, "--tag", &tag, "--file"]);
-        run("image", build.arg(file).arg(&context))?;
+        run("image", build.arg(file).arg(format!("--platform=linux/{arch}")).arg(&context))?;
         let mut save = Command::new(&podman);
         save.args(["save", "--quiet", "--format", "oci-archive", "--output"]);
         run("archive", save.arg(archive).arg(&tag))?;
@@ -47,5 +58,19 @@ fn libraries(program: &Path) -> Result<Vec<PathBuf>, String> {
         .lines()
         .filter_map(|line| line.split_whitespace().find(|word| word.starts_with('/')))
         .map(PathBuf::from)
+        .collect())
+}
+
+/// Like [`libraries`] for another architecture, where `ldd` does not work. Direct dependencies suffice:
+/// the parts of glibc and libgcc need only libc and the loader.
+fn foreign_libraries(program: &Path) -> Result<Vec<PathBuf>, String> {
+    let mut readelf = Command::new("readelf");
+    let listed = output(readelf.env("LC_ALL", "C").args(["--segments", "--dynamic"]).arg(program))?;
+    Ok(String::from_utf8_lossy(&listed)
+        .lines()
+        .filter_map(|line| {
+            line.split_once("Shared library: [").or(line.split_once("interpreter: "))
+        })
+        .map(|(_, name)| Path::new("/lib").join(name.trim_end_matches(']')))
         .collect())
 }

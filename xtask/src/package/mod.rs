@@ -1,6 +1,7 @@
 //! `package`: builds the Debian package, the archive and the container image.
 //!
-//! All three contain the same binary, which generates its own completions and man pages.
+//! All three contain the same binary, which generates its own completions and man pages. Windows and
+//! macOS get only an archive.
 
 mod deb;
 mod games;
@@ -8,6 +9,7 @@ mod image;
 mod java;
 mod native;
 mod nuget;
+mod notices;
 mod portable;
 
 use std::fs;
@@ -15,16 +17,22 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::step::{cargo, output, root, run};
+use crate::step::{cargo, output, root, run, target_dir};
+use crate::target::{Os, Target};
 use crate::version::VERSION;
+use crate::{emulators, toolchain};
 
 pub(crate) const USAGE: &str = "\
-Usage: cargo xtask package [deb|tar|image]... [--binary FILE] [--into DIR]
+Usage: cargo xtask package [deb|tar|image]... [--target TRIPLE] [--binary FILE] [--into DIR]
        cargo xtask package games [c|csharp|nuget|java|wheel|go|npm]... [--library FILE] [--into DIR]
 
   deb            cairn_VERSION_ARCH.deb: binary, unit, configuration file, completions, man pages
-  tar            the same files for other systems, as cairn-VERSION-ARCH.tar.gz
+  tar            the same files for other systems, as cairn-VERSION-ARCH.tar.gz;
+                 for macOS and Windows, the binary in cairn-VERSION-OS-ARCH.tar.gz or .zip
   image          cairn-VERSION-ARCH.oci.tar, for `podman load` and `docker load`
+  --target TRIPLE
+                 x86_64-unknown-linux-gnu, aarch64-unknown-linux-gnu, x86_64-pc-windows-gnu or
+                 aarch64-apple-darwin (default: this machine)
   --binary FILE  package this binary instead of building the release one (faster, but larger)
   --into DIR     output directory (default: target/package)
   games          the game SDK packages, in target/package/games; see `package games --help`
@@ -37,6 +45,7 @@ struct Package {
     /// Everything as it is installed, from `/`.
     tree: PathBuf,
     into: PathBuf,
+    target: Target,
     /// Seconds of compression are for releases.
     quick: bool,
 }
@@ -55,26 +64,34 @@ pub(crate) fn package(args: &[String]) -> Result<(), String> {
         _ => {}
     }
     let (mut kinds, mut binary, mut into) = (Vec::new(), None, root().join("target/package"));
+    let mut target = None;
     let mut args = args.iter();
     while let Some(arg) = args.next() {
-        let mut value = || {
-            let value = args.next().map(PathBuf::from);
-            value.ok_or_else(|| format!("{arg} takes a path\n\n{USAGE}"))
-        };
+        let mut value = || args.next().ok_or_else(|| format!("{arg} takes a value\n\n{USAGE}"));
         match arg.as_str() {
-            "--binary" => binary = Some(value()?),
-            "--into" => into = value()?,
+            "--target" if target.is_some() => return Err("package takes one --target".to_owned()),
+            "--target" => target = Some(Target::parse(value()?)?),
+            "--binary" => binary = Some(PathBuf::from(value()?)),
+            "--into" => into = value()?.into(),
             kind if KINDS.contains(&kind) => kinds.push(kind),
             _ => return Err(format!("`{arg}` is not an argument of package\n\n{USAGE}")),
         }
+    }
+    let target = target.unwrap_or(Target::HOST);
+    if let Some(kind) = kinds.iter().find(|kind| **kind != "tar" && target.os != Os::Linux) {
+        return Err(format!("`{kind}` is only for Linux; {} has only `tar`", target.triple));
     }
     let wants = |kind| kinds.is_empty() || kinds.contains(&kind);
     let quick = binary.is_some();
     let binary = match binary {
         Some(binary) => binary,
-        None => ship()?,
+        None => ship(target)?,
     };
-    let package = Package { tree: into.join("tree"), into, quick };
+    target.check(&binary)?;
+    if target.os != Os::Linux {
+        return workstation_archive(target, &binary, &into);
+    }
+    let package = Package { tree: into.join("tree"), into, target, quick };
     package.lay_out(&binary)?;
     if wants("deb") {
         package.deb()?;
@@ -89,20 +106,30 @@ pub(crate) fn package(args: &[String]) -> Result<(), String> {
 }
 
 /// Builds the program with the profile that ships.
-fn ship() -> Result<PathBuf, String> {
-    let profile = ["build", "--locked", "-p", "cairn", "--bin", "cairn", "--profile", "dist"];
-    run("cairn", cargo().args(profile))?;
-    let target = std::env::var_os("CARGO_TARGET_DIR");
-    Ok(target.map_or_else(|| root().join("target"), PathBuf::from).join("dist/cairn"))
+fn ship(target: Target) -> Result<PathBuf, String> {
+    let selection = ["-p", "cairn", "--bin", "cairn", "--profile", "dist"];
+    if target == Target::HOST {
+        run("cairn", cargo().args(["build", "--locked"]).args(selection))?;
+        return Ok(target_dir().join("dist/cairn"));
+    }
+    run("cairn", toolchain::zigbuild("zigbuild", target)?.args(selection))?;
+    Ok(target_dir().join(target.triple).join("dist").join(target.binary()))
 }
 
-/// The architecture as Debian and the registries of images call it.
-fn arch() -> &'static str {
-    match std::env::consts::ARCH {
-        "x86_64" => "amd64",
-        "aarch64" => "arm64",
-        other => other,
-    }
+/// The archive for Windows or macOS, where no service is installed.
+fn workstation_archive(target: Target, binary: &Path, into: &Path) -> Result<(), String> {
+    let name = format!("cairn-{VERSION}-{}", target.label());
+    let tree = into.join(&name);
+    fresh(&tree)?;
+    put(&tree.join(target.binary()), &read(binary)?, 0o755)?;
+    put_licences("cairn", target, &tree)?;
+    games::archive_for(target, into, &name)
+}
+
+/// Writes Cairn's licence, and the notices for the crate `package`.
+fn put_licences(package: &str, target: Target, directory: &Path) -> Result<(), String> {
+    games::copy("LICENSE", &directory.join("LICENSE"))?;
+    put(&directory.join(notices::FILE), notices::collect(package, target)?.as_bytes(), 0o644)
 }
 
 impl Package {
@@ -110,7 +137,7 @@ impl Package {
         fresh(&self.tree)?;
         let program = self.tree.join("usr/bin/cairn");
         put(&program, &read(binary)?, 0o755)?;
-        run("strip", Command::new("strip").arg(&program))?;
+        toolchain::strip(self.target, &program)?;
 
         let share = self.tree.join("usr/share");
         for (shell, file) in [
@@ -118,11 +145,11 @@ impl Package {
             ("zsh", "zsh/vendor-completions/_cairn"),
             ("fish", "fish/vendor_completions.d/cairn.fish"),
         ] {
-            put(&share.join(file), &said(&program, &["completions", shell])?, 0o644)?;
+            put(&share.join(file), &said(self.target, &program, &["completions", shell])?, 0o644)?;
         }
         let man = share.join("man/man1");
         make(&man)?;
-        said(&program, &["__man", &man.to_string_lossy()])?;
+        said(self.target, &program, &["__man", &man.to_string_lossy()])?;
         let mut pages = list(&man)?;
         pages.sort();
         run("man pages", Command::new("gzip").arg("-9n").args(&pages))?;
@@ -136,11 +163,20 @@ impl Package {
         }
         // Its files are secrets of the agent.
         make(&self.tree.join("etc/cairn/trust"))?;
-        put(&share.join("doc/cairn/copyright"), &read(&root().join("LICENSE"))?, 0o644)
+
+        let doc = share.join("doc/cairn");
+        games::copy("packaging/debian/copyright", &doc.join("copyright"))?;
+        games::copy("CHANGELOG.md", &doc.join("NEWS"))?;
+        put(&doc.join("changelog"), deb::changelog()?.as_bytes(), 0o644)?;
+        run(
+            "changelog",
+            Command::new("gzip").current_dir(&doc).args(["-9n", "NEWS", "changelog"]),
+        )?;
+        put_licences("cairn", self.target, &doc)
     }
 
     fn tar(&self) -> Result<(), String> {
-        let name = format!("cairn-{VERSION}-{}", arch());
+        let name = format!("cairn-{VERSION}-{}", self.target.debian_arch());
         let level = if self.quick { "gzip -1n" } else { "gzip -9n" };
         let mut tar = Command::new("tar");
         tar.args(["--create", "--sort=name", "--owner=0", "--group=0", "--numeric-owner"])
@@ -167,8 +203,8 @@ fn epoch() -> Result<String, String> {
 }
 
 /// What the program prints, whatever the settings of whoever packages it.
-fn said(program: &Path, args: &[&str]) -> Result<Vec<u8>, String> {
-    let mut command = Command::new(program);
+fn said(target: Target, program: &Path, args: &[&str]) -> Result<Vec<u8>, String> {
+    let mut command = emulators::linux_command(target, program)?;
     for (name, _) in std::env::vars_os() {
         if name.to_string_lossy().starts_with("CAIRN_") {
             command.env_remove(name);
@@ -193,7 +229,7 @@ fn make(dir: &Path) -> Result<(), String> {
 }
 
 /// Makes a directory anew.
-fn fresh(dir: &Path) -> Result<(), String> {
+pub(crate) fn fresh(dir: &Path) -> Result<(), String> {
     if dir.exists() {
         fs::remove_dir_all(dir)
             .map_err(|error| format!("cannot remove {}: {error}", dir.display()))?;

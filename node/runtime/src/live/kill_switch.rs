@@ -1,18 +1,10 @@
 //! The disabled rules of a channel, for readers in this process and in games on this machine.
 
-use std::fs::OpenOptions;
-use std::os::unix::fs::FileExt as _;
-use std::path::Path;
-use std::sync::Arc;
-
 use cairn_bundle::ir::On;
 use cairn_merkle::Digest;
 use cairn_sdk::Kills;
-use cairn_sdk::kills::{encode, kills_path};
-use cairn_sdk::live::{generation_path, word};
-use cairn_store::{StateDir, StoreError};
 
-use super::{Live, LiveTable};
+use super::Live;
 
 /// What is switched off on a channel, and how often that changed: the files of readers say both.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -87,75 +79,6 @@ impl Live {
     pub(super) fn tag_of_kills(&self) -> Option<Digest> {
         let names: Vec<&[u8]> = self.kills.names().iter().map(|name| name.as_bytes()).collect();
         (!names.is_empty()).then(|| Digest::derive("cairn 2026 kills v1", &names))
-    }
-}
-
-impl LiveTable {
-    /// Switch off exactly these on a channel. Who reads in this process obeys at once, also when the
-    /// files for the others could not be written.
-    pub fn switch(
-        &self,
-        channel: &str,
-        switched: &Switched,
-        dir: &StateDir,
-    ) -> Result<(), StoreError> {
-        let Some(slot) = self.slots.get(channel) else { return Ok(()) };
-        // What goes live later is told what is off when it does.
-        let Some(live) = slot.load_full() else { return Ok(()) };
-        if *live.kills() != switched.kills {
-            slot.store(Some(Arc::new(live.under(&switched.kills))));
-        }
-        let written = dir.write_at_once(|| {
-            write_kills(channel, switched, dir)?;
-            write_word(channel, live.generation(), switched, dir)
-        });
-        // After the files: games of other users read copies of them.
-        self.changes.send_modify(|count| *count += 1);
-        written
-    }
-}
-
-/// The names, by rename. Where nothing was ever switched off there is no file.
-pub(super) fn write_kills(
-    channel: &str,
-    switched: &Switched,
-    dir: &StateDir,
-) -> Result<(), StoreError> {
-    let path = kills_path(dir.root(), channel);
-    // One may be left of kills that are not believed any more.
-    if *switched == Switched::default() && !path.exists() {
-        return Ok(());
-    }
-    let bytes = encode(channel, &switched.kills);
-    match std::fs::read(&path).is_ok_and(|found| found == bytes) {
-        true => Ok(()),
-        false => dir.write_cached(&path, &bytes),
-    }
-}
-
-/// A restart finds what it left: nothing is written again.
-pub(super) fn write_changed(path: &Path, bytes: &[u8], dir: &StateDir) -> Result<(), StoreError> {
-    if std::fs::read(path).is_ok_and(|found| found == bytes) {
-        return Ok(());
-    }
-    dir.write_cached(path, bytes)
-}
-
-/// The word that makes readers look, after what they are to see.
-pub(super) fn write_word(
-    channel: &str,
-    generation: u64,
-    switched: &Switched,
-    dir: &StateDir,
-) -> Result<(), StoreError> {
-    let path = generation_path(dir.root(), channel);
-    let word = word(generation, switched.changes).to_le_bytes();
-    match OpenOptions::new().write(true).open(&path) {
-        // In place: readers have it mapped, and a rename would leave them on the old file.
-        Ok(file) if file.metadata().is_ok_and(|about| about.len() == word.len() as u64) => {
-            file.write_all_at(&word, 0).map_err(StoreError::io("write", &path))
-        }
-        _ => dir.write_cached(&path, &word),
     }
 }
 

@@ -1,8 +1,6 @@
 //! Evaluation on a bundle that was just built, without an agent: what `cairn eval --rules` uses.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
-use std::process::ExitCode;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cairn_bundle::image;
@@ -10,12 +8,12 @@ use cairn_bundle::ir::On;
 use cairn_bundle::manifest::{FragmentKind, Manifest};
 use cairn_core::ActivationRecord;
 use cairn_merkle::Digest;
-use cairn_sdk::{Code, Engine, Evaluator, Kills, Scope, Version};
+use cairn_sdk::{Code, Engine, Evaluator, Kills, Version};
 use cairn_types::text::with_sources;
 use prometheus_client::metrics::histogram::Histogram;
 
 use super::{Heard, Live};
-use crate::stage::{self, Lacking, Loaded};
+use crate::stage::Loaded;
 
 /// The channel and generation that such a version answers with: it is on no record.
 const CHANNEL: &str = "local";
@@ -53,6 +51,9 @@ impl Live {
     ) -> Result<Live, String> {
         let engine = Engine::new().map_err(|error| error.to_string())?;
         let loaded = match code {
+            #[cfg(windows)]
+            Some(_) => return Live::interpreted(image, version, digest),
+            #[cfg(unix)]
             Some(code) => compiled(code, &image, &engine)?,
             None => {
                 let version = Version::open(0, image).map_err(|error| error.to_string())?;
@@ -150,11 +151,18 @@ impl Live {
     }
 }
 
+#[cfg(unix)]
 fn compiled(
     fragments: &[(Digest, &[u8])],
     image: &[u8],
     engine: &Engine,
 ) -> Result<Loaded, String> {
+    use std::collections::BTreeSet;
+    use std::path::PathBuf;
+    use std::process::ExitCode;
+
+    use crate::stage::{self, Lacking};
+
     let failed = |error: std::io::Error| format!("cannot write a temporary file: {error}");
     let dir = tempfile::Builder::new().prefix("cairn-eval-").tempdir().map_err(failed)?;
     let mut jobs: Vec<PathBuf> = Vec::new();
@@ -174,7 +182,7 @@ fn compiled(
     let path = dir.path().join("image");
     std::fs::write(&path, image).map_err(failed)?;
     // The mapping outlives the file's name.
-    let (checked, home) = (BTreeSet::new(), Scope::default());
+    let (checked, home) = (BTreeSet::new(), cairn_sdk::Scope::default());
     Loaded::open(engine, &path, dir.path(), &checked, home, Lacking::Refused)
         .map_err(|error| error.to_string())
 }

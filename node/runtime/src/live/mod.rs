@@ -4,6 +4,8 @@
 //! version, digest) until it loads again. Evaluation goes through the same SDK that games use, on a pool of
 //! sandboxes that belongs to the version.
 
+#[cfg(unix)]
+mod activation;
 mod error;
 mod error_rate;
 mod evaluate;
@@ -17,6 +19,7 @@ mod params;
 mod parts;
 mod pity;
 mod place;
+#[cfg(unix)]
 mod preview;
 mod roll;
 mod traffic;
@@ -28,19 +31,17 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
 use arc_swap::ArcSwapOption;
-use cairn_bundle::image::{IMAGE_FORMAT, IMAGE_FORMAT_NEWEST};
 use cairn_bundle::meta::FragmentMeta;
 use cairn_core::ActivationRecord;
 use cairn_merkle::Digest;
-use cairn_sdk::live::{LiveRecord, format_record_path};
 use cairn_sdk::{Kills, Scope};
-use cairn_store::{StateDir, StoreError};
 use prometheus_client::metrics::histogram::Histogram;
 use tokio::sync::watch;
 
-use crate::stage::{Loaded, StageError, Staged};
-use kill_switch::{write_changed, write_kills, write_word};
+use crate::stage::Loaded;
 
+#[cfg(unix)]
+pub use activation::read_by_older_games;
 pub use error::EvalError;
 pub use evaluate::wall_ms;
 pub use evaluate::{EvalRequest, Evaluated, Given, Outcome};
@@ -226,173 +227,5 @@ impl LiveTable {
     /// The last contact with peers and the coordinator.
     pub fn heard(&self) -> &Heard {
         &self.heard
-    }
-
-    /// Make a staged version live. Readers of the files see it first, then, with one atomic
-    /// store, readers of this process. When the files cannot be written both go on with what they
-    /// have; only where nothing answers yet, this process does.
-    pub fn activate(
-        &self,
-        channel: &str,
-        record: &ActivationRecord,
-        staged: &Staged,
-        switched: &Switched,
-        dir: &StateDir,
-    ) -> Result<(), StageError> {
-        let Some(slot) = self.slots.get(channel) else { return Ok(()) };
-        let format = staged.loaded.version().image().format();
-        let write = || write_files(channel, record, format, switched, dir);
-        let written = dir.write_at_once(write);
-        // A full disk may stay so for long: who asks this agent is not kept on the version before.
-        if written.as_ref().is_err_and(|error| !error.is_full()) && slot.load().is_some() {
-            return Ok(written?);
-        }
-        let figures = slot.load().as_ref().map_or_else(Figures::default, |before| {
-            Figures::after(before.figures(), before.digest() == record.digest)
-        });
-        let live = Live {
-            channel: channel.to_owned(),
-            record: record.clone(),
-            heard: self.heard.clone(),
-            latency: self.latency.clone(),
-            figures: Arc::new(figures),
-            kills: switched.kills.clone(),
-            loaded: staged.loaded.clone(),
-            digests: Arc::default(),
-            traffic: self
-                .usage
-                .get(channel)
-                .map(|usage| Arc::new(traffic::Traffic::new(usage.clone()))),
-        };
-        slot.load().iter().for_each(|before| live.succeed(before));
-        let before = slot.swap(Some(Arc::new(live)));
-        if let Some(before) = before.filter(|before| !Arc::ptr_eq(&before.loaded, &staged.loaded)) {
-            if before.loaded.is_awake() {
-                let next = staged.loaded.clone();
-                tokio::task::spawn_blocking(move || next.wake());
-            }
-            before.loaded.rest();
-        }
-        self.changes.send_modify(|count| *count += 1);
-        Ok(written?)
-    }
-}
-
-/// What readers on this machine map: what is switched off, before the version that it is off of, and
-/// the word that makes them look.
-fn write_files(
-    channel: &str,
-    record: &ActivationRecord,
-    format: u32,
-    switched: &Switched,
-    dir: &StateDir,
-) -> Result<(), StoreError> {
-    write_kills(channel, switched, dir)?;
-    let live = LiveRecord {
-        channel: channel.to_owned(),
-        generation: record.generation,
-        digest: record.digest,
-        version: record.version.clone(),
-        image: format!("{}.img", record.digest),
-    };
-    // Games that cannot read this image keep the record of the last one that they can.
-    write_changed(&format_record_path(dir.root(), channel, format), &live.encode(), dir)?;
-    write_word(channel, record.generation, switched, dir)
-}
-
-/// What games on this machine read that are linked with an older SDK: the live version, or the last one
-/// before it whose image they can read.
-pub fn read_by_older_games(channel: &str, dir: &StateDir) -> Vec<Digest> {
-    let mut records: Vec<LiveRecord> = Vec::new();
-    for format in IMAGE_FORMAT..IMAGE_FORMAT_NEWEST {
-        let bytes = std::fs::read(format_record_path(dir.root(), channel, format));
-        let record = bytes.ok().and_then(|bytes| LiveRecord::decode(&bytes).ok());
-        // An SDK also reads the formats before its own, and takes the highest generation.
-        let highest = records.last().map(|record| record.generation);
-        records.extend(record.filter(|record| Some(record.generation) >= highest));
-    }
-    records.iter().map(|record| record.digest).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const RULES: &str = r#"
-ruleset "hunt" {
-  dialect = 1
-  context = "hunt@1"
-}
-trigger "kill" { fields = {} }
-rule "cheer" {
-  on = kill
-  emit "shout" {}
-}
-"#;
-
-    #[tokio::test]
-    async fn only_a_version_that_is_asked_is_ready_to_evaluate_and_the_next_one_then_is_too() {
-        let folder = tempfile::tempdir().unwrap();
-        let dir = StateDir::open(&folder.path().join("state")).unwrap();
-        let channel = "hunt/prod".to_owned();
-        let table = LiveTable::new(std::slice::from_ref(&channel), Histogram::new([]), true);
-        let source = cairn_ruleset::lang::Source {
-            name: "hunt.rules.hcl".to_owned(),
-            text: RULES.to_owned(),
-        };
-        let program = cairn_ruleset::lang::check(&[source]).program.unwrap();
-        let staged = |generation: u64| {
-            let version = format!("{generation}.0.0");
-            let provenance = cairn_bundle::manifest::Provenance {
-                revision: "test".to_owned(),
-                builder: "test".to_owned(),
-            };
-            let built = cairn_ruleset::emit::bundle(&program, &version, provenance).unwrap();
-            let digest = Digest::of(version.as_bytes());
-            let loaded = Live::local(&built.manifest, &built.blobs, digest, true).unwrap().loaded;
-            let record = ActivationRecord { generation, digest, version };
-            table
-                .activate(&channel, &record, &Staged { loaded }, &Switched::default(), &dir)
-                .unwrap();
-            table.load(&channel).unwrap()
-        };
-        let kill = || EvalRequest { trigger: Some("kill".to_owned()), ..EvalRequest::default() };
-        let (first, second) = (staged(1), staged(2));
-        assert!(!first.loaded.is_awake() && !second.loaded.is_awake());
-        assert_eq!(second.evaluate(&[kill()])[0].as_ref().unwrap().fired, ["cheer"]);
-        assert!(second.loaded.is_awake());
-        let third = staged(3);
-        assert!(!second.loaded.is_awake());
-        while !third.loaded.is_awake() {
-            tokio::task::yield_now().await;
-        }
-        // Whoever still holds it is answered.
-        assert_eq!(second.evaluate(&[kill()])[0].as_ref().unwrap().fired, ["cheer"]);
-    }
-
-    #[test]
-    fn games_that_cannot_read_an_image_keep_the_record_of_the_last_one_that_they_can() {
-        let folder = tempfile::tempdir().unwrap();
-        let dir = StateDir::open(&folder.path().join("state")).unwrap();
-        let channel = "hunt/prod";
-        let read = |path: std::path::PathBuf| {
-            let bytes = std::fs::read(path).ok()?;
-            LiveRecord::decode(&bytes).ok().map(|record| record.generation)
-        };
-        let digest_of = |generation: &u64| Digest::of(&generation.to_le_bytes());
-        for (generation, format, seen, kept) in [
-            (1, 3, [Some(1), None, None], &[1][..]),
-            (2, 4, [Some(1), Some(2), None], &[1, 2]),
-            (3, 5, [Some(1), Some(2), Some(3)], &[1, 2]),
-            (4, 3, [Some(4), Some(2), Some(3)], &[4]),
-        ] {
-            let (digest, version) = (digest_of(&generation), "1.0.0".to_owned());
-            let record = ActivationRecord { generation, digest, version };
-            write_files(channel, &record, format, &Switched::default(), &dir).unwrap();
-            let path = |ending| dir.root().join(format!("live/hunt_prod.{ending}"));
-            assert_eq!(["live", "live4", "live5"].map(path).map(read), seen);
-            let kept: Vec<Digest> = kept.iter().map(digest_of).collect();
-            assert_eq!(read_by_older_games(channel, &dir), kept, "generation {generation}");
-        }
     }
 }

@@ -40,7 +40,13 @@ pub const COMPILE_VERB: &str = "__compile";
 
 /// The program that runs here, also when its file was replaced since it was started: machine code of
 /// another build may not load.
-const THIS_PROGRAM: &str = "/proc/self/exe";
+fn this_program() -> PathBuf {
+    match cfg!(target_os = "linux") {
+        true => "/proc/self/exe".into(),
+        // Only `cairn dev` runs elsewhere. An empty path fails to start, which is reported.
+        false => std::env::current_exe().unwrap_or_default(),
+    }
+}
 
 /// How the child ends when a fragment is at fault: the code of findings.
 const REFUSED: u8 = 3;
@@ -72,7 +78,7 @@ pub(super) async fn run(
 }
 
 async fn child(program: Option<&Path>, jobs: &[Job], limit: Duration) -> Result<(), StageError> {
-    let program = program.unwrap_or(Path::new(THIS_PROGRAM)).to_owned();
+    let program = program.map_or_else(this_program, Path::to_owned);
     let mut args: Vec<OsString> = vec![COMPILE_VERB.into()];
     for (from, to) in jobs {
         args.push(from.into());

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use cairn_core::StageFault;
 use cairn_merkle::Digest;
-use cairn_store::StoreError;
 use cairn_types::status::{CHECK_CODE, is_of_host};
 use cairn_types::text::with_sources;
 use thiserror::Error;
@@ -131,8 +130,9 @@ pub enum StageError {
         reason: String,
     },
     /// The disk failed.
+    #[cfg(unix)]
     #[error("disk")]
-    Store(#[from] StoreError),
+    Store(#[from] cairn_store::StoreError),
     /// A task of ours died.
     #[error("staging was interrupted: {reason}")]
     Interrupted {
@@ -160,6 +160,7 @@ impl StageError {
             | StageError::CompileEnded { .. } => "host.compiler",
             StageError::Code { .. } => "host.code",
             StageError::Engine { .. } => "host.sandbox",
+            #[cfg(unix)]
             StageError::Store(_) => "host.disk",
             StageError::Interrupted { .. } => "host.interrupted",
         }

@@ -33,8 +33,9 @@ pub(super) fn source(folder: &Path, name: &str, carried: &Path) -> Result<Source
 
 /// The commands that lead to a published version of the rule set `name` in `folder`.
 pub(super) fn next(name: &str, folder: &str) -> String {
+    let edit_loop = super::edit_loop(name, folder);
     format!(
-        "cairn check {folder}\n  cairn dev {folder}\n\
+        "cairn check {folder}\n  {edit_loop}\n\
          on a fleet, with CAIRN_ADDR and CAIRN_KEYS set:\n  \
          cairn publish {folder} --version 1.0.0\n  cairn rollout 1.0.0 --channel {name}/prod --reason \"first version\""
     )
@@ -66,15 +67,18 @@ fn block(folder: &Path, carried: &Path) -> Result<String, Failure> {
         Failure::usage(format!("{shown} is not below {} or its parent", folder.display()))
             .hint(beside())
     })?;
-    let is_plain = |from: &&str| {
+    let is_plain = |from: &String| {
         !from.contains(|c: char| c.is_control() || "\"\\:".contains(c))
             && !from.contains("${")
             && !from.contains("%{")
     };
-    let from = from.to_str().filter(is_plain).ok_or_else(|| {
-        Failure::usage(format!("the path {shown} cannot be written in a rule file"))
-            .hint("rename the folder: use UTF-8, and none of \" \\ : ${ %{")
-    })?;
+    let from =
+        from.to_str().map(|_| cairn_platform::with_slashes(&from)).filter(is_plain).ok_or_else(
+            || {
+                Failure::usage(format!("the path {shown} cannot be written in a rule file"))
+                    .hint("rename the folder: use UTF-8, and none of \" \\ : ${ %{")
+            },
+        )?;
     let name = import::word(&real.file_name().unwrap_or_default().to_string_lossy());
     Ok(format!(
         "# Every version carries this folder byte for byte, as {name}/PATH. Versions are signed, not secret:\n\
@@ -91,7 +95,8 @@ fn resolve(folder: &Path) -> std::io::Result<PathBuf> {
             Component::ParentDir => drop(real.pop()),
             other => real.push(other),
         }
-        if real.exists() {
+        // A drive without its root, such as `C:`, names that drive's working directory.
+        if !matches!(component, Component::Prefix(_)) && real.exists() {
             real = fs::canonicalize(real)?;
         }
     }

@@ -121,8 +121,9 @@ fn add(folder: &Path, file: &Path, sheet: Option<&str>, format: Format) -> Resul
 
 /// The path of `file` from `folder`, if it is below that folder or its parent.
 fn relative(folder: &Path, file: &Path) -> Option<String> {
-    match file.strip_prefix(folder) {
-        Ok(below) => below.to_str().map(str::to_owned),
-        Err(_) => Some(format!("../{}", file.strip_prefix(folder.parent()?).ok()?.to_str()?)),
-    }
+    let path = match file.strip_prefix(folder) {
+        Ok(below) => below.to_owned(),
+        Err(_) => Path::new("..").join(file.strip_prefix(folder.parent()?).ok()?),
+    };
+    path.to_str().map(|_| cairn_platform::with_slashes(&path))
 }

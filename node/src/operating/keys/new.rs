@@ -1,7 +1,5 @@
 //! `cairn keys new` and `cairn keys make`: generate the keys of a cluster, or a personal key pair.
 
-use std::fs;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use cairn_client::keys::failed;
@@ -101,7 +99,7 @@ pub(super) fn make(args: &MakeArgs, format: Format) -> Result<Exit, Failure> {
 /// A new secret key in a new file, and the private folder for it.
 pub(super) fn create(path: &Path) -> Result<SecretKey, Failure> {
     if let Some(folder) = path.parent().filter(|folder| !folder.as_os_str().is_empty()) {
-        let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(folder);
+        let made = cairn_platform::create_private_dir(folder);
         made.map_err(|error| {
             Failure::usage(format!("cannot create {}: {error}", folder.display()))
                 .hint("choose another file")

@@ -1,15 +1,13 @@
 //! `cairn keys show`: lists the keys of a directory, the operations that it allows, and its problems.
 
-use std::os::unix::fs::PermissionsExt as _;
+use std::fmt;
 use std::path::{Path, PathBuf};
-use std::{fmt, fs};
 
 use cairn_client::keys::failed;
 use cairn_merkle::Digest;
 use cairn_ruleset::key::PublicKey;
 use cairn_ruleset::trust::{Keyring, Role, digest_of};
 use cairn_trust::directory::{self, ClusterSecrets, TrustDirError};
-use rustix::fs::StatVfsMountFlags;
 use serde::{Serialize, Serializer};
 
 use super::{Exit, Failure, Format, Key};
@@ -133,11 +131,6 @@ pub fn problems(dir: &Path) -> Result<Vec<Problem>, Failure> {
     Ok(examine(dir, &keyring)?.problems)
 }
 
-/// Whether the directory is mounted read-only, like a Kubernetes secret, whose mode is always 1777.
-fn is_read_only(dir: &Path) -> bool {
-    rustix::fs::statvfs(dir).is_ok_and(|mount| mount.f_flag.contains(StatVfsMountFlags::RDONLY))
-}
-
 /// A secret key in the directory.
 struct Held {
     file: String,
@@ -160,13 +153,9 @@ fn examine(dir: &Path, keyring: &Keyring) -> Result<Shown, Failure> {
             Vec::new()
         }
     };
-    let mode = fs::metadata(dir).map_or(0, |about| about.permissions().mode() & 0o777);
-    if mode & 0o022 != 0 && !is_read_only(dir) {
-        let dir = dir.display();
-        problems.push(Problem {
-            cause: format!("{dir} has mode {mode:04o}: others can replace its files"),
-            fix: format!("chmod go-w {dir}"),
-        });
+    if let Ok(Some(exposed)) = cairn_platform::exposed_dir(dir) {
+        let cause = format!("{} {}: others can replace its files", dir.display(), exposed.found);
+        problems.push(Problem { cause, fix: exposed.fix });
     }
     let file_of = |wanted: &dyn Fn(&PublicKey) -> bool| {
         held.iter().find(|held| wanted(&held.key)).map(|held| held.file.clone())

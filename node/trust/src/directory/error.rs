@@ -24,12 +24,12 @@ pub enum TrustDirError {
         reason: String,
     },
     /// A secret that others on this machine can read.
-    #[error("{} has mode {mode:04o}: others can read this secret key", path.display())]
+    #[error("{} {}: others can read this secret key", path.display(), permissions.found)]
     Exposed {
         /// Which.
         path: PathBuf,
         /// Its permissions.
-        mode: u32,
+        permissions: cairn_platform::BadPermissions,
     },
     /// The directory for new keys has something in it.
     #[error("{} is not empty", path.display())]
@@ -77,8 +77,8 @@ impl TrustDirError {
             TrustDirError::Content { .. } => {
                 "restore the file from the original key directory".to_owned()
             }
-            TrustDirError::Exposed { path, .. } => {
-                format!("chmod 600 {} and consider the key leaked", path.display())
+            TrustDirError::Exposed { permissions, .. } => {
+                format!("{} and consider the key leaked", permissions.fix)
             }
             TrustDirError::NotEmpty { .. } => {
                 "choose a new directory: keys are never overwritten".to_owned()

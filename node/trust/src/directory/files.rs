@@ -1,9 +1,8 @@
 //! File access in a trust directory: bounded reads, owner-only permissions for secrets, and atomic
 //! replacement.
 
-use std::fs::{self, File, OpenOptions, TryLockError};
+use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read as _, Write as _};
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown};
 use std::path::Path;
 
 use zeroize::Zeroizing;
@@ -24,19 +23,14 @@ pub fn read(path: &Path) -> Result<Vec<u8>, TrustDirError> {
 
 /// The content of a file that only its owner may read.
 ///
-/// Kubernetes mounts a secret as root's and lets a pod read it by its group (`fsGroup`). So the
-/// group may read a file that is not our own: that is how we read it ourselves.
-///
 /// # Errors
 /// `File`, `Exposed`, or `Content` when it is longer than 64 KiB.
 pub fn read_secret(path: &Path) -> Result<Zeroizing<Vec<u8>>, TrustDirError> {
     let source = File::open(path).map_err(|error| file(path, &error))?;
     // Of the file that is read, whatever the path names by now.
-    let about = source.metadata().map_err(|error| file(path, &error))?;
-    let mode = about.permissions().mode() & 0o777;
-    let own = about.uid() == rustix::process::geteuid().as_raw();
-    if mode & if own { 0o077 } else { 0o037 } != 0 {
-        return Err(TrustDirError::Exposed { path: path.to_owned(), mode });
+    let exposed = cairn_platform::exposed_secret(&source, path);
+    if let Some(permissions) = exposed.map_err(|error| file(path, &error))? {
+        return Err(TrustDirError::Exposed { path: path.to_owned(), permissions });
     }
     read_from(source, path).map(Zeroizing::new)
 }
@@ -53,13 +47,9 @@ fn read_from(source: File, path: &Path) -> Result<Vec<u8>, TrustDirError> {
     Ok(bytes)
 }
 
-/// Creates a file of mode 0600 that did not exist, and fsyncs it.
+/// Creates a private file that did not exist, and fsyncs it.
 pub(super) fn create(path: &Path, bytes: &[u8]) -> Result<(), TrustDirError> {
-    OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(path)
+    cairn_platform::create_private_file(path)
         .and_then(|mut target| target.write_all(bytes).and_then(|()| target.sync_all()))
         .map_err(|error| match error.kind() {
             ErrorKind::AlreadyExists => TrustDirError::Exists { path: path.to_owned() },
@@ -68,7 +58,7 @@ pub(super) fn create(path: &Path, bytes: &[u8]) -> Result<(), TrustDirError> {
 }
 
 /// Gives a file other bytes: whoever reads it sees the old ones or the new ones, also after a
-/// crash. It keeps its owner and its permissions; one that was not there gets mode 0600.
+/// crash. On Unix it keeps its owner and its mode; otherwise, or if it was not there, it is private.
 pub(super) fn replace(path: &Path, bytes: &[u8]) -> Result<(), TrustDirError> {
     let failed = |error: io::Error| refused(path, &error);
     // The file itself, where the name is a link to it.
@@ -77,35 +67,28 @@ pub(super) fn replace(path: &Path, bytes: &[u8]) -> Result<(), TrustDirError> {
         real => real.map_err(failed)?,
     };
     let folder = real.parent().unwrap_or(Path::new("/"));
-    let mut target = tempfile::NamedTempFile::new_in(folder).map_err(failed)?;
+    let target = tempfile::Builder::new().make_in(folder, cairn_platform::create_private_file);
+    let mut target = target.map_err(failed)?;
     target.write_all(bytes).map_err(failed)?;
     if let Ok(before) = fs::metadata(&real) {
-        let made = target.as_file().metadata().map_err(failed)?;
-        if (made.uid(), made.gid()) != (before.uid(), before.gid()) {
-            let owned = fchown(target.as_file(), Some(before.uid()), Some(before.gid()));
-            owned.map_err(failed)?;
-        }
+        cairn_platform::copy_owner(&before, target.as_file()).map_err(failed)?;
         // After the owner: changing that one takes permissions away.
         target.as_file().set_permissions(before.permissions()).map_err(failed)?;
     }
     target.as_file().sync_all().map_err(failed)?;
-    target.persist(&real).map_err(|error| failed(error.error))?;
+    cairn_platform::rename_over(&target.into_temp_path(), &real).map_err(failed)?;
     sync(folder)
 }
 
 /// Makes the names in a directory durable.
 pub(super) fn sync(dir: &Path) -> Result<(), TrustDirError> {
-    File::open(dir).and_then(|dir| dir.sync_all()).map_err(|error| file(dir, &error))
+    cairn_platform::sync_dir(dir).map_err(|error| file(dir, &error))
 }
 
 /// Keeps other processes from changing the directory until it is dropped.
 pub(super) fn lock(dir: &Path) -> Result<File, TrustDirError> {
-    let held = File::open(dir).map_err(|error| file(dir, &error))?;
-    match held.try_lock() {
-        Err(TryLockError::WouldBlock) => Err(TrustDirError::Busy { path: dir.to_owned() }),
-        // A file system without locks: replacing stays atomic, two people at once are rare.
-        Ok(()) | Err(TryLockError::Error(_)) => Ok(held),
-    }
+    let held = cairn_platform::try_lock_dir(dir).map_err(|error| file(dir, &error))?;
+    held.ok_or_else(|| TrustDirError::Busy { path: dir.to_owned() })
 }
 
 fn refused(path: &Path, error: &io::Error) -> TrustDirError {

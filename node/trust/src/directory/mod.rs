@@ -13,7 +13,6 @@
 //! | `bridge.key`, `bridge.policy` | the Kubernetes bridge; the policy limits what it may release |
 
 use std::fs;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
 use cairn_bundle::key::{PublicKey, SecretKey};
@@ -57,7 +56,7 @@ pub fn key_file(role: Role) -> &'static str {
 /// `NotEmpty`, or the file that could not be written.
 pub fn create(dir: &Path) -> Result<Keyring, TrustDirError> {
     let failed = |error: std::io::Error| file(dir, &error);
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(failed)?;
+    cairn_platform::create_private_dir(dir).map_err(failed)?;
     if fs::read_dir(dir).map_err(failed)?.next().is_some() {
         return Err(TrustDirError::NotEmpty { path: dir.to_owned() });
     }
@@ -159,7 +158,7 @@ mod tests {
         let key = one.path().join("operator.key");
         fs::set_permissions(&key, fs::Permissions::from_mode(0o640)).unwrap();
         let error = secret(one.path(), Role::Operator).unwrap_err();
-        assert!(matches!(error, TrustDirError::Exposed { mode: 0o640, .. }));
+        assert!(error.to_string().contains("has mode 0640: others can read"), "{error}");
         fs::copy(two.path().join("keys.list"), one.path().join("keys.list")).unwrap();
         assert!(matches!(open_with(one.path(), None), Err(TrustDirError::Content { .. })));
     }

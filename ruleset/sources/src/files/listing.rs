@@ -14,6 +14,8 @@ use crate::input::{self, Stamp};
 const ENTRIES_MAX: usize = 200_000;
 /// Entries with these names are left out. `.git` is a file in a submodule or a worktree.
 const VERSION_CONTROL: [&str; 7] = [".git", ".hg", ".svn", ".bzr", ".jj", ".pijul", "_darcs"];
+/// Also left out: Finder and Explorer create these unasked, which would change the digest on one machine.
+const FILE_MANAGERS: [&str; 3] = [".DS_Store", "Thumbs.db", "desktop.ini"];
 
 /// The selection of one block. It stops growing at one file over the limit.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -49,6 +51,11 @@ impl Listing {
         name.strip_prefix(&self.prefix).is_some_and(|path| self.files.contains_key(path))
     }
 
+    /// The real paths of the files.
+    pub(crate) fn paths(&self) -> impl Iterator<Item = PathBuf> {
+        self.files.keys().map(|path| self.folder.join(path))
+    }
+
     /// A file's name relative to the rule set's folder.
     pub(super) fn name(&self, path: &str) -> String {
         format!("{}{path}", self.prefix)
@@ -80,7 +87,9 @@ impl Listing {
                 let entry = entry.map_err(failed)?;
                 let leaf = entry.file_name().to_string_lossy().into_owned();
                 let path = format!("{parent}{leaf}");
-                if VERSION_CONTROL.contains(&leaf.as_str()) || exclude.matches(&path) {
+                let is_ignored =
+                    VERSION_CONTROL.iter().chain(&FILE_MANAGERS).any(|name| *name == leaf);
+                if is_ignored || exclude.matches(&path) {
                     continue;
                 }
                 let is_wanted = set.include.is_empty() || include.matches(&path);
@@ -112,7 +121,8 @@ impl Listing {
         if let Err(error) = check_path(&format!("{}/{path}", set.name)) {
             return refuse(&error.to_string(), rename);
         }
-        let about = entry.metadata().map_err(|error| input::unreadable(&name, &error))?;
+        let about =
+            crate::platform::metadata(entry).map_err(|error| input::unreadable(&name, &error))?;
         if about.is_symlink() {
             let help = "replace it with a copy of its target, or add it to `exclude`";
             refuse("a version cannot carry a symbolic link", help)

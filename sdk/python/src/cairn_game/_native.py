@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import enum
+import sys
 from ctypes import (
     CDLL,
     POINTER,
@@ -252,7 +253,9 @@ Handle = c_void_p
 
 
 def _load() -> CDLL:
-    library = CDLL(str(Path(__file__).with_name("libcairn.so")))
+    names = {"win32": "cairn.dll", "darwin": "libcairn.dylib"}
+    name = names.get(sys.platform, "libcairn.so")
+    library = CDLL(str(Path(__file__).with_name(name)))
     text, kept = c_char_p, (POINTER(Misses), c_size_t)
     functions = {
         "cairn_open": (text, text, text, text, text, POINTER(Handle)),

@@ -1,0 +1,34 @@
+//! The operating system services of the command line that `std` has no portable form for: private files,
+//! file identity and ownership, directory locks, and terminals.
+//!
+//! `unix.rs` and `windows/` export the same functions, so callers need no `cfg`. The agent's crates are not
+//! built for Windows, and call Unix directly.
+//!
+//! This crate is internal to Cairn: its API can change in any release.
+
+#[cfg(unix)]
+mod unix;
+#[cfg(windows)]
+mod windows;
+
+use std::path::{MAIN_SEPARATOR, Path};
+
+#[cfg(unix)]
+pub use unix::*;
+#[cfg(windows)]
+pub use windows::*;
+
+/// Permissions that stand in the way of an operation, in the platform's terms.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BadPermissions {
+    /// A phrase that follows the file's name, such as "has mode 0644".
+    pub found: String,
+    /// The command that corrects them.
+    pub fix: String,
+}
+
+/// A path with `/` between its components, as rule files, URIs and CI systems write it.
+#[must_use]
+pub fn with_slashes(path: &Path) -> String {
+    path.to_string_lossy().replace(MAIN_SEPARATOR, "/")
+}

@@ -1,0 +1,118 @@
+//! Linux and macOS.
+
+use std::fs::{self, DirBuilder, File, Metadata, OpenOptions, TryLockError};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, fchown};
+use std::path::Path;
+
+use rustix::fs::{StatVfsMountFlags, statvfs};
+use rustix::process::geteuid;
+
+use crate::BadPermissions;
+
+/// Creates a file of mode 0600 for writing. It must not exist.
+pub fn create_private_file(path: &Path) -> io::Result<File> {
+    OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)
+}
+
+/// Creates a directory and its parents with mode 0700. Existing ones are unchanged.
+pub fn create_private_dir(path: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(path)
+}
+
+/// Whether other users have access to a secret, which was opened from `path`.
+///
+/// Kubernetes mounts a secret as root's and lets a pod read it through its group (`fsGroup`), so the group
+/// may read a file that another user owns.
+pub fn exposed_secret(file: &File, path: &Path) -> io::Result<Option<BadPermissions>> {
+    let about = file.metadata()?;
+    let forbidden = if about.uid() == geteuid().as_raw() { 0o077 } else { 0o037 };
+    Ok((about.mode() & forbidden != 0).then(|| bad_mode(&about, "600", path)))
+}
+
+/// Whether other users can replace the files of a directory.
+pub fn exposed_dir(path: &Path) -> io::Result<Option<BadPermissions>> {
+    let about = fs::metadata(path)?;
+    // A Kubernetes secret always has mode 1777, and is mounted read-only.
+    let is_read_only =
+        statvfs(path).is_ok_and(|mount| mount.f_flag.contains(StatVfsMountFlags::RDONLY));
+    Ok((about.mode() & 0o022 != 0 && !is_read_only).then(|| bad_mode(&about, "go-w", path)))
+}
+
+fn bad_mode(about: &Metadata, wanted: &str, path: &Path) -> BadPermissions {
+    BadPermissions {
+        found: format!("has mode {:04o}", about.mode() & 0o777),
+        fix: format!("chmod {wanted} {}", path.display()),
+    }
+}
+
+/// Whether a file is marked read-only.
+pub fn read_only(about: &Metadata) -> Option<BadPermissions> {
+    about.permissions().readonly().then(|| BadPermissions {
+        found: format!("is read-only, mode {:03o}", about.mode() & 0o777),
+        fix: "chmod u+w".to_owned(),
+    })
+}
+
+/// Gives a new file the owner of the one that it will replace. Set permissions afterwards: this clears some.
+///
+/// # Errors
+/// The message is a phrase that follows the file's name.
+pub fn copy_owner(old: &Metadata, new: &File) -> io::Result<()> {
+    let (user, group) = (old.uid(), old.gid());
+    if new.metadata().is_ok_and(|made| (made.uid(), made.gid()) == (user, group)) {
+        return Ok(());
+    }
+    fchown(new, Some(user), Some(group)).map_err(|error| {
+        let message = format!("belongs to {user}:{group}, which cannot be kept: {error}");
+        io::Error::new(error.kind(), message)
+    })
+}
+
+/// The number of hard links to a file.
+pub fn link_count(path: &Path) -> io::Result<u64> {
+    Ok(fs::metadata(path)?.nlink())
+}
+
+/// The device and inode of the file or directory that a path resolves to.
+pub fn file_id(path: &Path) -> io::Result<(u64, u64)> {
+    fs::metadata(path).map(|about| (about.dev(), about.ino()))
+}
+
+/// Makes the names in a directory durable.
+pub fn sync_dir(path: &Path) -> io::Result<()> {
+    File::open(path)?.sync_all()
+}
+
+/// Atomically renames a file over another, which other processes may be reading.
+pub fn rename_over(from: &Path, to: &Path) -> io::Result<()> {
+    fs::rename(from, to)
+}
+
+/// Takes a directory's advisory lock until the result is dropped; `None` if it is taken.
+pub fn try_lock_dir(path: &Path) -> io::Result<Option<File>> {
+    let held = File::open(path)?;
+    match held.try_lock() {
+        Err(TryLockError::WouldBlock) => Ok(None),
+        // On a file system without locks, replacement is still atomic and concurrent changes are rare.
+        Ok(()) | Err(TryLockError::Error(_)) => Ok(Some(held)),
+    }
+}
+
+/// The user's name according to the environment, or else the user's number.
+pub fn user_name() -> String {
+    let named = |name| std::env::var(name).ok().filter(|value| !value.trim().is_empty());
+    let name = ["USER", "LOGNAME"].into_iter().find_map(named);
+    name.unwrap_or_else(|| format!("uid {}", geteuid().as_raw()))
+}
+
+/// The columns and rows of the terminal on stdout.
+pub fn terminal_size() -> Option<(usize, usize)> {
+    let size = rustix::termios::tcgetwinsize(io::stdout()).ok()?;
+    (size.ws_col > 0).then_some((size.ws_col.into(), size.ws_row.into()))
+}
+
+/// Runs the body of `main`. Unix needs no preparation.
+pub fn run_main<T: Send + 'static>(main: fn() -> T) -> T {
+    main()
+}

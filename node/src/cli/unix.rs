@@ -1,0 +1,86 @@
+//! The entry point on Linux and macOS, and the subcommands that need the agent's crates.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use cairn_agent::agent::Defects;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use clap::{ArgMatches, Subcommand};
+
+use super::{command, execute, needs_linux, refused};
+use crate::executor::runtime;
+use crate::output::{self, Format};
+use crate::serving::settings::Settings;
+use crate::serving::{host_directory, wait};
+
+// The subcommands, also re-exported at their former paths.
+#[doc(hidden)]
+pub use crate::serving::{agent, bridge, config, coordinator, dev, doctor};
+
+#[derive(Debug, Subcommand)]
+pub(super) enum Verb {
+    Dev(dev::Args),
+    Agent(agent::Args),
+    Bridge(bridge::Args),
+    /// Show and validate the agent's effective configuration, with the source of each value
+    #[command(before_help = config::EXAMPLES)]
+    Config(agent::Args),
+    Doctor(doctor::Args),
+    Wait(wait::Args),
+    #[command(name = "__host-directory", hide = true)]
+    HostDirectory(host_directory::Args),
+    /// Compile fragments to machine code (used by the agent itself)
+    #[command(name = "__compile", hide = true)]
+    Compile {
+        /// Pairs of input and output files.
+        #[arg(required = true)]
+        files: Vec<PathBuf>,
+    },
+}
+
+/// Runs the command line of this process.
+pub fn main() -> ExitCode {
+    main_with(Defects::default())
+}
+
+/// Runs the command line with seeded defects in the agents that it starts. Only tests do that.
+#[doc(hidden)]
+pub fn main_with(defects: Defects) -> ExitCode {
+    execute(parse, |verb, settings, format| run(verb, settings, format, defects))
+}
+
+fn parse(arguments: &[OsString]) -> Result<(ArgMatches, Settings), Exit> {
+    config::parse(command, arguments).map_err(|refusal| match refusal {
+        config::Refused::Line(error) => refused(&error, arguments),
+        config::Refused::File(failure, output) => {
+            output::failure(output.of_errors(), &failure);
+            output::ending(failure.exit)
+        }
+    })
+}
+
+fn run(verb: Verb, settings: &Settings, format: Format, defects: Defects) -> Result<Exit, Failure> {
+    match verb {
+        Verb::Dev(args) => runtime()?.block_on(dev::run(args.options(format, defects))),
+        Verb::Agent(_) if !cfg!(target_os = "linux") => {
+            Err(needs_linux("agent").hint("for local work, run `cairn dev RULES`"))
+        }
+        Verb::Agent(args) => {
+            runtime()?.block_on(agent::run(args, settings, command, format, defects))
+        }
+        Verb::Bridge(args) => runtime()?.block_on(bridge::run(args, format)),
+        Verb::Config(args) => config::run(&args, settings, format),
+        Verb::Doctor(args) => runtime()?.block_on(doctor::run(&args, settings, format)),
+        Verb::Wait(args) => wait::run(&args, format),
+        Verb::HostDirectory(args) => host_directory::run(&args),
+        Verb::Compile { files } => {
+            // Its exit code is a message to the agent that started it.
+            let code = cairn_runtime::stage::compile_main(&files);
+            let all = [Exit::Ok, Exit::Usage, Exit::Findings];
+            let exit = all.into_iter().find(|exit| ExitCode::from(*exit) == code);
+            Ok(exit.unwrap_or(Exit::Internal))
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! The entry point on Windows, where the subcommands that need the agent's crates only name an alternative.
+
+use std::ffi::OsString;
+use std::process::ExitCode;
+
+use cairn_types::failure::Failure;
+use clap::Subcommand;
+
+use super::{command, execute, needs_linux, refused};
+use crate::output::{self, Format};
+
+#[derive(Debug, Subcommand)]
+pub(super) enum Verb {
+    /// Not on Windows: use `cairn build --watch --out FILE`, or WSL2
+    Dev(Ignored),
+    /// Not on Windows: the production agent runs only on Linux
+    Agent(Ignored),
+    /// Not on Windows: the Kubernetes controller runs in the cluster
+    Bridge(Ignored),
+    /// Not on Windows: shows the configuration of an agent's host
+    Config(Ignored),
+    /// Not on Windows: diagnoses an agent's host
+    Doctor(Ignored),
+    /// Not on Windows: waits for an agent on the same host
+    Wait(Ignored),
+}
+
+// Accepts any arguments, so that the user sees the refusal and not a complaint about a flag.
+#[derive(Debug, clap::Args)]
+pub(super) struct Ignored {
+    #[arg(hide = true, allow_hyphen_values = true)]
+    arguments: Vec<OsString>,
+}
+
+/// Runs the command line of this process.
+pub fn main() -> ExitCode {
+    let parse = |arguments: &[OsString]| match command().try_get_matches_from(arguments) {
+        Ok(matches) => Ok((matches, super::wants_json(arguments))),
+        Err(error) => Err(refused(&error, arguments)),
+    };
+    execute(parse, |verb, wants_json, format| {
+        // `Ignored` may have swallowed `-o json`.
+        let failure = refusal(&verb);
+        output::failure(if *wants_json { Format::Json } else { format }, &failure);
+        Ok(failure.exit)
+    })
+}
+
+fn refusal(verb: &Verb) -> Failure {
+    let name = match verb {
+        Verb::Dev(_) => {
+            return Failure::usage("`cairn dev` runs agents, which Windows does not support").hint(
+                "run `cairn build --watch --out FILE RULES` and let the game open FILE, which it \
+                 then follows; or run `cairn dev` in WSL2",
+            );
+        }
+        Verb::Agent(_) => "agent",
+        Verb::Bridge(_) => "bridge",
+        Verb::Config(_) => "config",
+        Verb::Doctor(_) => "doctor",
+        Verb::Wait(_) => "wait",
+    };
+    needs_linux(name)
+        .hint("run it on a Linux host or in WSL2; `cairn status` checks a fleet from here")
+}

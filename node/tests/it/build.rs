@@ -1,0 +1,202 @@
+//! `cairn build`: the edit loop without an agent, and digests that do not depend on the checkout.
+
+use std::fs;
+use std::io::{BufRead as _, BufReader};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::sync::mpsc::{self, Receiver};
+use std::time::Duration;
+
+use cairn_harness::signal::{self, Signal};
+use cairn_sdk::Reader;
+use serde_json::Value;
+use tempfile::TempDir;
+
+const RULES: &str = r#"ruleset "hunt" {
+  dialect = 1
+  context = "hunt@1"
+}
+param "gold" {
+  type    = int
+  range   = [0, 99]
+  default = 10
+}
+files "config" { from = "config" }
+"#;
+
+fn rule_set() -> TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    fs::create_dir(dir.path().join("config")).unwrap();
+    fs::write(dir.path().join("config/motd.txt"), "hello\n").unwrap();
+    fs::write(dir.path().join("a.rules.hcl"), RULES).unwrap();
+    dir
+}
+
+/// A command without the user's settings for Cairn and Git.
+fn isolated(program: &str, dir: &Path) -> Command {
+    let mut command = Command::new(program);
+    command.env_clear().env("PATH", std::env::var_os("PATH").unwrap_or_default());
+    command.env("GIT_CONFIG_NOSYSTEM", "1").current_dir(dir);
+    command
+}
+
+fn build(dir: &Path) -> Command {
+    let mut command = isolated(env!("CARGO_BIN_EXE_cairn"), dir);
+    command.args(["build", ".", "-o", "json"]);
+    command
+}
+
+/// The digest and the warnings.
+fn built(dir: &Path) -> (String, String) {
+    let output = build(dir).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+    (report["digest"].as_str().unwrap().to_owned(), String::from_utf8(output.stderr).unwrap())
+}
+
+struct Watcher(Child, Receiver<String>);
+
+impl Watcher {
+    fn start(dir: &Path, out: &str) -> Watcher {
+        let mut child =
+            build(dir).args(["--watch", "--out", out]).stdout(Stdio::piped()).spawn().unwrap();
+        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
+        let (sender, receiver) = mpsc::channel();
+        std::thread::spawn(move || lines.try_for_each(|line| sender.send(line.unwrap())));
+        Watcher(child, receiver)
+    }
+
+    fn report(&self) -> Value {
+        serde_json::from_str(&self.1.recv_timeout(Duration::from_secs(60)).unwrap()).unwrap()
+    }
+}
+
+impl Drop for Watcher {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+#[test]
+fn a_game_follows_the_file_of_a_watching_build() {
+    let dir = rule_set();
+    let save = |name: &str, text: &str| {
+        fs::write(dir.path().join("draft"), text).unwrap();
+        fs::rename(dir.path().join("draft"), dir.path().join(name)).unwrap();
+    };
+    let switch = |game: &mut Reader, report: Value| {
+        let digest = report["digest"].as_str().expect("a successful build");
+        while !game.tick().unwrap() {
+            std::thread::yield_now();
+        }
+        assert_eq!(game.pin().digest.to_string(), digest);
+    };
+    let out = dir.path().join("hunt.bundle");
+    save("a.rules.hcl", "broken");
+    let mut watcher = Watcher::start(dir.path(), "hunt.bundle");
+    assert_eq!(watcher.report()["error"]["code"], "findings");
+    save("a.rules.hcl", RULES);
+    assert_eq!(watcher.report()["digest"], built(dir.path()).0);
+    let mut game = Reader::open(&out, "hunt/dev").unwrap();
+    assert_eq!(game.pin().param_raw(0), Some(10));
+
+    let good = fs::read(&out).unwrap();
+    save("a.rules.hcl", &RULES.replace("10", "100"));
+    assert_eq!(watcher.report()["error"]["code"], "findings");
+    assert_eq!(fs::read(&out).unwrap(), good);
+
+    save("a.rules.hcl", &RULES.replace("10", "20"));
+    switch(&mut game, watcher.report());
+    assert_eq!(game.pin().param_raw(0), Some(20));
+    save("config/motd.txt", "bye\n");
+    switch(&mut game, watcher.report());
+    assert_eq!(game.pin().file("config/motd.txt").unwrap(), b"bye\n");
+
+    signal::send(watcher.0.id(), Signal::INT).unwrap();
+    assert!(watcher.0.wait().unwrap().success());
+}
+
+#[test]
+fn a_watching_build_ends_if_its_output_is_unusable() {
+    let dir = rule_set();
+    assert_eq!(build(dir.path()).arg("--watch").output().unwrap().status.code(), Some(2));
+    for (out, code, message) in [
+        ("config", 2, "not a regular file"),
+        ("missing/hunt.bundle", 1, "cannot write"),
+        ("config/hunt.bundle", 2, "a `files` block carries"),
+    ] {
+        let mut watcher = Watcher::start(dir.path(), out);
+        assert!((0..2).any(|_| watcher.report().to_string().contains(message)), "{out}");
+        assert_eq!(watcher.0.wait().unwrap().code(), Some(code), "{out}");
+    }
+}
+
+/// Copies a rule set with the litter of file managers, and with CRLF except in the plain files of `config`.
+fn copy_with_crlf(from: &Path, to: &Path, is_plain: bool) {
+    fs::create_dir_all(to).unwrap();
+    for litter in [".DS_Store", "Thumbs.db", "desktop.ini"] {
+        fs::write(to.join(litter), "").unwrap();
+    }
+    for name in fs::read_dir(from).unwrap().map(|entry| entry.unwrap().file_name()) {
+        let (from, to) = (from.join(&name), to.join(&name));
+        match fs::read_to_string(&from) {
+            _ if from.is_dir() => copy_with_crlf(&from, &to, is_plain || name == "config"),
+            Ok(text) if !is_plain => {
+                fs::write(to, text.replace("\r\n", "\n").replace('\n', "\r\n")).unwrap()
+            }
+            _ => drop(fs::copy(from, to).unwrap()),
+        }
+    }
+}
+
+#[test]
+fn line_endings_of_rules_and_tables_do_not_change_the_digest() {
+    let multiline = rule_set();
+    for (kind, text) in
+        [("csv", "id,note\nx,\"a\nb\"\n"), ("yaml", "- id: x\n  note: |\n    a\n    b\n")]
+    {
+        let table = format!(
+            "data_table \"{kind}\" {{\n from = \"t.{kind}\"\n key = \"id\"\n\
+             column \"id\" {{ type = text }}\n column \"note\" {{ type = text }}\n}}\n"
+        );
+        fs::write(multiline.path().join(format!("t.{kind}")), text).unwrap();
+        fs::write(multiline.path().join(format!("{kind}.rules.hcl")), table).unwrap();
+    }
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    for rules in
+        [&root.join("tests/golden/digest"), &root.join("../sdk/cases/rules"), multiline.path()]
+    {
+        let copy = tempfile::tempdir().unwrap();
+        copy_with_crlf(rules, copy.path(), false);
+        assert_eq!(built(copy.path()).0, built(rules).0, "{rules:?}");
+    }
+}
+
+#[test]
+#[ignore = "needs git"]
+fn plain_files_that_git_converted_are_reported() {
+    let dir = rule_set();
+    let git = |line: &str| {
+        let output = isolated("git", dir.path()).args(line.split(' ')).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    };
+    fs::write(dir.path().join("config/run.bat"), "committed with CRLF\r\n").unwrap();
+    let (original, _) = built(dir.path());
+    git("init");
+    git("add .");
+    for (attributes, is_same, is_reported) in
+        [("", false, true), ("*.txt eol=crlf", false, false), ("* text=auto eol=lf", true, false)]
+    {
+        fs::write(dir.path().join(".gitattributes"), attributes).unwrap();
+        fs::remove_dir_all(dir.path().join("config")).unwrap();
+        git("-c core.autocrlf=true checkout -- config");
+        let (digest, warnings) = built(dir.path());
+        assert_eq!(
+            (digest == original, !warnings.is_empty()),
+            (is_same, is_reported),
+            "{warnings}"
+        );
+        assert_eq!(warnings.contains("1 plain file, such as config/motd.txt"), is_reported);
+    }
+}

@@ -1,0 +1,46 @@
+//! Access to a local agent's files and sockets on Linux and macOS.
+
+use std::fs::Metadata;
+use std::io;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+
+use socket2::{Domain, SockAddr, Socket, Type};
+
+use crate::{Error, Result};
+
+/// A connection to a socket in the file system.
+pub(crate) type LocalStream = std::os::unix::net::UnixStream;
+
+/// The device and the inode.
+pub(crate) type FileId = (u64, u64);
+
+pub(crate) fn file_id(about: &Metadata) -> FileId {
+    (about.dev(), about.ino())
+}
+
+/// Machine code must belong to the current user or to root.
+pub(crate) fn check_code_owner(path: &Path, about: &Metadata) -> Result<()> {
+    let (owner, expected) = (about.uid(), rustix::process::geteuid().as_raw());
+    if owner != expected && owner != 0 {
+        return Err(Error::Owner { path: path.to_owned(), owner, expected });
+    }
+    Ok(())
+}
+
+/// Only the owner may write. The error recommends the mode `wanted`.
+pub(crate) fn check_mode(path: &Path, about: &Metadata, wanted: u32) -> Result<()> {
+    let mode = about.mode() & 0o7777;
+    if mode & 0o022 != 0 {
+        return Err(Error::Mode { path: path.to_owned(), mode, wanted });
+    }
+    Ok(())
+}
+
+/// `UnixStream::connect` would block while the agent's backlog is full.
+pub(crate) fn connect(path: &Path) -> io::Result<LocalStream> {
+    let socket = Socket::new(Domain::UNIX, Type::STREAM, None)?;
+    socket.set_nonblocking(true)?;
+    socket.connect(&SockAddr::unix(path)?)?;
+    Ok(socket.into())
+}

@@ -1,0 +1,33 @@
+//! Windows has no local agent: there is no machine code to load and no socket to connect to.
+
+use std::fs::Metadata;
+use std::io;
+use std::os::windows::fs::MetadataExt as _;
+use std::path::Path;
+
+use crate::{Error, Result};
+
+/// Never constructed, because [`connect`] fails.
+pub(crate) type LocalStream = std::net::TcpStream;
+
+/// The creation time; `std` does not expose the file index.
+pub(crate) type FileId = u64;
+
+pub(crate) fn file_id(about: &Metadata) -> FileId {
+    about.creation_time()
+}
+
+/// No agent can have written machine code here, so none is trusted.
+pub(crate) fn check_code_owner(path: &Path, _about: &Metadata) -> Result<()> {
+    let source = io::Error::new(io::ErrorKind::Unsupported, "rules are interpreted on Windows");
+    Err(Error::Read { path: path.to_owned(), source })
+}
+
+/// Data is trusted like the game's other files.
+pub(crate) fn check_mode(_path: &Path, _about: &Metadata, _wanted: u32) -> Result<()> {
+    Ok(())
+}
+
+pub(crate) fn connect(_path: &Path) -> io::Result<LocalStream> {
+    Err(io::ErrorKind::Unsupported.into())
+}

@@ -1,0 +1,94 @@
+//! Linux on ARM64, under qemu. Emulation on x86-64 does not show ARM's weaker memory ordering.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+use cairn_harness::deadline;
+use cairn_tests::fleet::{Fleet, example};
+use cairn_tests::http;
+use serde_json::json;
+
+use super::{VERSION, check_wheel, compile, provided, source, unpack};
+use crate::control::fixture::items;
+use crate::languages::{CAIRN, Project, run, shared};
+
+/// Replaces an ARM64 program with a launcher that runs it under qemu.
+fn emulate(program: &Path) -> Result<()> {
+    std::fs::rename(program, program.with_extension("arm64"))?;
+    Ok(std::os::unix::fs::symlink(source("arm.sh"), program)?)
+}
+
+/// Extracts the Debian package, and returns a launcher for its binary.
+fn install(into: &Path) -> Result<PathBuf> {
+    let package = provided("CAIRN_PACKAGES")?.join(format!("cairn_{VERSION}_arm64.deb"));
+    run(Command::new("dpkg-deb").arg("--extract").arg(package).arg(into))?;
+    let binary = into.join("usr/bin/cairn");
+    emulate(&binary)?;
+    Ok(binary)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "cross: qemu"]
+async fn an_arm_agent_serves_in_an_x86_fleet() -> Result<()> {
+    const X86: usize = 0;
+    const ARM: usize = 2;
+    let _serial = deadline::lock();
+    let mut fleet = Fleet::start_embedded(Path::new(CAIRN), 3, 1, &[]).await?;
+    let binary = install(&fleet.directory().join("arm"))?;
+    fleet.agents[ARM].stop().await?;
+    fleet.agents[ARM].set_binary(binary);
+    fleet.agents[ARM].start().await?;
+
+    fleet.release(&example(), "1.0.0").await?;
+    fleet.agents[ARM].ready().await?;
+    let mut find = Command::new("find");
+    let code = run(find.arg(fleet.agents[ARM].state()).args(["-name", "*.cwasm"]))?;
+    ensure!(code.contains("-aarch64-"), "no ARM64 machine code in: {code}");
+
+    let send = async |agent: usize, method: &str, path: &str, body: String| {
+        http::send(fleet.agents[agent].api()?, method, path, &[], body).await?.ok()
+    };
+    let digest = async |agent| {
+        anyhow::Ok(send(agent, "GET", "/v1/ruleset", String::new()).await?["digest"].take())
+    };
+    let (x86, arm) = (digest(X86).await?, digest(ARM).await?);
+    ensure!(x86.is_string() && x86 == arm, "{x86} and {arm}");
+
+    for (from, to) in [(X86, ARM), (ARM, X86)] {
+        let consumer = format!("/v1/events?consumer=game-{to}&topics=greeting");
+        send(to, "GET", &consumer, String::new()).await?;
+        let event = json!({"topic": "greeting", "payload": from});
+        send(from, "POST", "/v1/events", event.to_string()).await?;
+        let page = send(to, "GET", &format!("{consumer}&wait=25s"), String::new()).await?;
+        ensure!(matches!(items(&page["events"]), [event] if event["payload"] == from), "{page}");
+    }
+    Ok(())
+}
+
+/// The rule compiler, the agent, the library and the game all run on ARM64.
+#[test]
+#[ignore = "cross: qemu"]
+fn an_arm_game_answers_the_shared_cases() -> Result<()> {
+    let _serial = deadline::lock();
+    let installed = tempfile::tempdir()?;
+    let project = Project::start_with(&install(installed.path())?, shared)?;
+    let package = unpack("cairn-c", "linux-aarch64.tar.gz", project.path())?;
+    project.generate("cpp", ["cases.hpp", "earlier.hpp"])?;
+    // The driver's sources must be beside the generated headers.
+    run(Command::new("cp").arg("-r").arg(source("../.")).arg(project.path()))?;
+    let driver = project.path().join("driver");
+    compile(&driver.with_extension("cpp"), "aarch64-linux-gnu.2.28", &package, &driver)?;
+    emulate(&driver)?;
+    project.answers(&|| {
+        let mut driver = project.command(&driver)?;
+        driver.env("LD_LIBRARY_PATH", package.join("lib"));
+        Ok(driver)
+    })
+}
+
+#[test]
+#[ignore = "cross: pip"]
+fn pip_installs_the_arm_wheel() -> Result<()> {
+    check_wheel("manylinux_2_28_aarch64", "libcairn.so")
+}
