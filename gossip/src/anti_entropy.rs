@@ -161,7 +161,7 @@ impl AntiEntropy {
     pub(crate) fn summarise(
         &mut self,
         to: Peer,
-        (root, state): (Digest, JoinState),
+        ours: (Digest, JoinState),
         log: &Log,
         reply: bool,
         fx: &mut Fx<'_>,
@@ -182,8 +182,20 @@ impl AntiEntropy {
         if holder != Some(to) {
             self.lease = Some((to, fx.now.plus(LEASE)));
         }
+        self.send_vector(&asked, ours, log, reply, fx);
+    }
+
+    /// Sends our vector, whoever is repairing us.
+    pub(crate) fn send_vector(
+        &self,
+        to: &[Peer],
+        (root, state): (Digest, JoinState),
+        log: &Log,
+        reply: bool,
+        fx: &mut Fx<'_>,
+    ) {
         let pages = pages(&log.lives.short(&log.vector), fx.config.summary_streams_max.max(1));
-        for peer in asked {
+        for &peer in to {
             let part = self.part_of(&peer);
             for page in pages.iter().cloned() {
                 fx.send(peer, Body::Summary { part, root, page, reply, state }, Class::Event);

@@ -570,7 +570,12 @@ impl Core {
             self.compared(peer, state, fx);
         } else {
             let ours = (root, self.present.state(&self.log.vector));
-            self.anti.summarise(peer, ours, &self.log, true, fx);
+            // A joining peer's consumers wait for this, and in a busy fleet some repair is nearly always running.
+            if (state, ours.1) == (JoinState::Joining, JoinState::Current) {
+                self.anti.send_vector(&[peer], ours, &self.log, true, fx);
+            } else {
+                self.anti.summarise(peer, ours, &self.log, true, fx);
+            }
         }
         // A peer of our view hears from us anyway; another one would never learn what it lacks.
         let differs = !same_root || !same_vector;

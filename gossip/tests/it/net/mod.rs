@@ -408,7 +408,9 @@ impl Net {
         if !self.links.contains(&(n.min(to), n.max(to))) {
             self.connect(n, to, None);
         }
-        let delay = 1_000 + self.random(500) + self.lateness.1 + queued;
+        // As on a real link, nothing overtakes a notice: it has the highest priority.
+        let jitter = self.random(if matches!(frame.body, Body::Notice(_)) { 1 } else { 500 });
+        let delay = 1_000 + jitter + self.lateness.1 + queued;
         let received = Input::Received { from: self.peer(n), frame };
         self.later(to, delay, Happening::Input(Box::new(received)));
     }
