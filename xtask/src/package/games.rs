@@ -7,7 +7,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::{VERSION, epoch, fresh, java, nuget, portable, put, put_licences, read};
+use super::{VERSION, epoch, fresh, java, notices, nuget, portable, put, put_licences, read};
 use crate::step::{root, run, target_dir};
 use crate::target::{Os, Target};
 use crate::{toolchain, tools};
@@ -101,11 +101,13 @@ pub(super) fn package(args: &[String]) -> Result<(), String> {
             library.put(path)?;
             stripped.push((library.target.triple, path.as_path()));
         }
+        let targets: Vec<Target> = libraries.iter().map(|library| library.target).collect();
+        let notices = notices::collect("cairn-c", &targets)?;
         if wants("nuget") {
-            nuget::package(&stripped, &into)?;
+            nuget::package(&stripped, &notices, &into)?;
         }
         if wants("java") {
-            java::package(&stripped, &into)?;
+            java::package(&stripped, &notices, &into)?;
         }
         std::fs::remove_dir_all(&staged)
             .map_err(|error| format!("cannot remove {}: {error}", staged.display()))?;
@@ -209,8 +211,10 @@ fn wheel(library: &Library, into: &Path) -> Result<(), String> {
         "src/cairn_game/__init__.py",
         "src/cairn_game/_content.py",
         "src/cairn_game/_error.py",
+        "src/cairn_game/_events_native.py",
         "src/cairn_game/_native.py",
         "src/cairn_game/_values.py",
+        "src/cairn_game/events.py",
         "src/cairn_game/py.typed",
     ] {
         copy(&format!("sdk/python/{file}"), &tree.join(file))?;

@@ -4,17 +4,22 @@ use std::path::Path;
 use std::process::Command;
 
 use super::games::copy;
-use super::{VERSION, fresh, list, native, put};
+use super::{VERSION, fresh, list, native, notices, put};
 use crate::managed;
 use crate::step::{root, run};
 
 /// Builds `cairn-game-VERSION.jar` from stripped libraries, each with its Rust target triple.
-pub(super) fn package(libraries: &[(&str, &Path)], into: &Path) -> Result<(), String> {
+pub(super) fn package(
+    libraries: &[(&str, &Path)],
+    notices: &str,
+    into: &Path,
+) -> Result<(), String> {
     let (bin, sources) = (managed::jdk()?.join("bin"), root().join("sdk/java/src/main/java"));
     let (name, tree) = (format!("cairn-game-{VERSION}"), into.join("jar"));
     let classes = tree.join("classes");
     fresh(&tree)?;
     native::lay_out(libraries, &classes.join("cairn/game"))?;
+    put(&classes.join("META-INF").join(notices::FILE), notices.as_bytes(), 0o644)?;
     copy("LICENSE", &classes.join("META-INF/LICENSE"))?;
     copy("sdk/java/pom.xml", &classes.join("META-INF/maven/example.cairn/cairn-game/pom.xml"))?;
     let manifest = tree.join("MANIFEST.MF");

@@ -8,8 +8,8 @@ mod games;
 mod image;
 mod java;
 mod native;
-mod nuget;
 mod notices;
+mod nuget;
 mod portable;
 
 use std::fs;
@@ -129,7 +129,7 @@ fn workstation_archive(target: Target, binary: &Path, into: &Path) -> Result<(),
 /// Writes Cairn's licence, and the notices for the crate `package`.
 fn put_licences(package: &str, target: Target, directory: &Path) -> Result<(), String> {
     games::copy("LICENSE", &directory.join("LICENSE"))?;
-    put(&directory.join(notices::FILE), notices::collect(package, target)?.as_bytes(), 0o644)
+    put(&directory.join(notices::FILE), notices::collect(package, &[target])?.as_bytes(), 0o644)
 }
 
 impl Package {

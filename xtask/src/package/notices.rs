@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::{list, read};
 use crate::step::{cargo, text};
-use crate::target::{Os, Target};
+use crate::target::Target;
 use crate::tools;
 
 /// The name of the notices in every package.
@@ -28,11 +28,11 @@ LLVM's compiler-rt and libunwind
     https://github.com/llvm/llvm-project
 ";
 
-/// Collects the notices of every crate that `package` links on `target`.
+/// Collects the notices of every crate that `package` links on any of `targets`.
 ///
 /// # Errors
 /// If cargo fails, or a crate has neither a licence expression nor a licence file.
-pub(super) fn collect(package: &str, target: Target) -> Result<String, String> {
+pub(super) fn collect(package: &str, targets: &[Target]) -> Result<String, String> {
     let mut notices = PREAMBLE.to_owned();
     // Most crates share their text with others, so each text appears once.
     let mut users: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
@@ -41,7 +41,7 @@ pub(super) fn collect(package: &str, target: Target) -> Result<String, String> {
         users.entry(licence).or_default().insert(name.to_owned());
         Ok::<(), String>(())
     };
-    for about in linked_crates(package, target)? {
+    for about in linked_crates(package, targets)? {
         let [name, version, manifest] =
             ["name", "version", "manifest_path"].map(|key| about[key].as_str().unwrap_or_default());
         let files = licence_files(&Path::new(manifest).with_file_name(""))?;
@@ -54,7 +54,7 @@ pub(super) fn collect(package: &str, target: Target) -> Result<String, String> {
         }
         files.iter().try_for_each(|file| add(name, file))?;
     }
-    if target.os == Os::Windows {
+    if targets.contains(&Target::WINDOWS) {
         add("the MinGW-w64 runtime", &tools::zig()?.join("ziglang/lib/libc/mingw/COPYING"))?;
     }
     for (licence, names) in users {
@@ -66,16 +66,17 @@ pub(super) fn collect(package: &str, target: Target) -> Result<String, String> {
 
 /// The metadata of the third-party crates that `package` links. `cargo metadata` alone would resolve
 /// the features of the whole workspace, tests included.
-fn linked_crates(package: &str, target: Target) -> Result<Vec<Value>, String> {
+fn linked_crates(package: &str, targets: &[Target]) -> Result<Vec<Value>, String> {
+    let each = |flag| targets.iter().flat_map(move |target| [flag, target.triple]);
     let mut tree = cargo();
     tree.args(["tree", "--locked", "--edges", "normal,no-proc-macro", "--prefix", "none"]);
-    let tree = text(tree.args(["--package", package, "--target", target.triple]))?;
+    let tree = text(tree.args(["--package", package]).args(each("--target")))?;
     let linked: BTreeSet<(&str, &str)> =
         tree.lines().filter_map(|line| line.split_once(" v")).collect();
 
     let mut metadata = cargo();
-    metadata.args(["metadata", "--locked", "--format-version", "1", "--filter-platform"]);
-    let metadata: Value = serde_json::from_str(&text(metadata.arg(target.triple))?)
+    metadata.args(["metadata", "--locked", "--format-version", "1"]);
+    let metadata: Value = serde_json::from_str(&text(metadata.args(each("--filter-platform")))?)
         .map_err(|error| format!("cannot parse `cargo metadata`: {error}"))?;
     let crates = metadata["packages"].as_array().ok_or("`cargo metadata` lists no packages")?;
     let is_linked = |about: &&Value| {
@@ -110,7 +111,7 @@ mod tests {
     #[test]
     fn notices_cover_exactly_what_is_linked() {
         let [binary, library] =
-            ["cairn", "cairn-c"].map(|name| collect(name, Target::HOST).unwrap());
+            ["cairn", "cairn-c"].map(|name| collect(name, &[Target::HOST]).unwrap());
         for (text, in_binary, in_library) in [
             ("/crates/wasmtime/", true, true),
             ("/crates/foca/", true, false),

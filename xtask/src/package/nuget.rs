@@ -3,15 +3,20 @@
 use std::path::Path;
 use std::process::Command;
 
-use super::{VERSION, fresh, native, portable, put, read};
+use super::{VERSION, fresh, native, notices, portable, put, read};
 use crate::managed;
 use crate::step::run;
 
 /// Builds `Cairn.Game.VERSION.nupkg` from stripped libraries, each with its Rust target triple.
-pub(super) fn package(libraries: &[(&str, &Path)], into: &Path) -> Result<(), String> {
+pub(super) fn package(
+    libraries: &[(&str, &Path)],
+    notices: &str,
+    into: &Path,
+) -> Result<(), String> {
     let (name, tree) = (format!("Cairn.Game.{VERSION}.nupkg"), into.join("nuget"));
     fresh(&tree)?;
     portable::files("sdk/csharp", &tree)?;
+    put(&tree.join(notices::FILE), notices.as_bytes(), 0o644)?;
     native::lay_out(libraries, &tree.join("runtimes"))?;
     let mut pack = Command::new(managed::dotnet()?);
     pack.current_dir(&tree).args(["pack", "--verbosity", "quiet", "--output", "out"]);

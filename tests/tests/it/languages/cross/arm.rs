@@ -77,14 +77,23 @@ fn an_arm_game_answers_the_shared_cases() -> Result<()> {
     project.generate("cpp", ["cases.hpp", "earlier.hpp"])?;
     // The driver's sources must be beside the generated headers.
     run(Command::new("cp").arg("-r").arg(source("../.")).arg(project.path()))?;
-    let driver = project.path().join("driver");
-    compile(&driver.with_extension("cpp"), "aarch64-linux-gnu.2.28", &package, &driver)?;
-    emulate(&driver)?;
-    project.answers(&|| {
-        let mut driver = project.command(&driver)?;
-        driver.env("LD_LIBRARY_PATH", package.join("lib"));
-        Ok(driver)
-    })
+    let (backend, driver) = (project.path().join("backend"), project.path().join("driver"));
+    for (source, program) in
+        [(source("backend.c"), &backend), (driver.with_extension("cpp"), &driver)]
+    {
+        compile(&source, "aarch64-linux-gnu.2.28", &package, program)?;
+        emulate(program)?;
+    }
+    let command = |program: &Path| {
+        let mut command = project.command(program)?;
+        command.env("LD_LIBRARY_PATH", package.join("lib"));
+        anyhow::Ok(command)
+    };
+    // The interpreter would pass the cases too.
+    let channel = [project.said("/nodes/0/state")?, project.said("/channel")?];
+    let backend = run(command(&backend)?.args(channel))?;
+    ensure!(["machine-code ()", "mixed ()"].contains(&backend.as_str()), "{backend}");
+    project.answers(&|| command(&driver))
 }
 
 #[test]
