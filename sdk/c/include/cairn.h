@@ -7,6 +7,7 @@
  * - Input strings are NUL-terminated UTF-8. The library copies those that it needs later.
  * - The handle owns the memory that a result points to, until the next call on it. Copy what you keep.
  *   Results of pinned content are the exception: they stay valid until `cairn_unpin`.
+ * - Publishers and consumers of events document their own rules for threads and results.
  * - An output pointer may be null if the result is not needed.
  * - Once warm, an evaluation allocates nothing and makes no system call.
  * - Nothing calls back into the game, and no exception or signal leaves the library.
@@ -44,6 +45,18 @@ typedef enum cairn_status {
      * A rule failed, or the library had an internal error.
      */
     CAIRN_FAULT = 4,
+    /**
+     * The publisher's queue is full, and the event was not queued. The call can be retried.
+     */
+    CAIRN_FULL = 5,
+    /**
+     * A flush ran out of time.
+     */
+    CAIRN_TIMEOUT = 6,
+    /**
+     * The subscription has ended permanently. The message begins with the problem code.
+     */
+    CAIRN_ENDED = 7,
 } cairn_status;
 
 /**
@@ -141,10 +154,66 @@ typedef enum cairn_cell_type {
 } cairn_cell_type;
 
 /**
+ * Whether an event was stored.
+ */
+typedef enum cairn_receipt_kind {
+    /**
+     * No receipt is waiting.
+     */
+    CAIRN_RECEIPT_NONE = 0,
+    /**
+     * The event is durable.
+     */
+    CAIRN_RECEIPT_STORED = 1,
+    /**
+     * It was not stored. Publishing it again is safe.
+     */
+    CAIRN_RECEIPT_FAILED = 2,
+    /**
+     * It may have been stored. Publishing it again is safe only if it has a key.
+     */
+    CAIRN_RECEIPT_UNKNOWN = 3,
+} cairn_receipt_kind;
+
+/**
+ * The content of a message.
+ */
+typedef enum cairn_message_kind {
+    /**
+     * No message is waiting.
+     */
+    CAIRN_MESSAGE_NONE = 0,
+    /**
+     * An event.
+     */
+    CAIRN_MESSAGE_EVENT = 1,
+    /**
+     * Events expired before they were delivered.
+     */
+    CAIRN_MESSAGE_GAP = 2,
+    /**
+     * The consumer has connected or reconnected.
+     */
+    CAIRN_MESSAGE_SUBSCRIBED = 3,
+} cairn_message_kind;
+
+/**
+ * Receives each event once and in order, across lost connections and agent restarts. Threads may
+ * share it, but only one at a time may take messages, and closing must not overlap another call.
+ */
+typedef struct cairn_consumer cairn_consumer;
+
+/**
  * The data tables, plain files, and text and list parameters of one version. Obtained from
  * `cairn_pin`, released by `cairn_unpin`. It is immutable, so any number of threads may read it.
  */
 typedef struct cairn_content cairn_content;
+
+/**
+ * Publishes events in order, with batching, idempotency keys and retries. Threads may share it, but
+ * only one at a time may take receipts, and closing must not overlap another call.
+ */
+typedef struct cairn_publisher cairn_publisher;
 
 /**
  * The rules of one channel, for one thread of a game. Opened by `cairn_open`, closed by `cairn_close`.
@@ -203,6 +272,20 @@ typedef struct cairn_version {
      */
     uint64_t stale_ms;
 } cairn_version;
+
+/**
+ * The back end that executes a handle's rules. Results are identical on all; speed differs.
+ */
+typedef struct cairn_backend {
+    /**
+     * `machine-code`, `interpreter` or `mixed`.
+     */
+    struct cairn_text name;
+    /**
+     * The reason for a fallback to the interpreter; empty if every fragment runs at full speed.
+     */
+    struct cairn_text reason;
+} cairn_backend;
 
 /**
  * A parameter, or a value of an outcome.
@@ -442,6 +525,130 @@ typedef struct cairn_row {
     const void *opaque[6];
 } cairn_row;
 
+/**
+ * An event to publish. Zero it, then set `topic` and any other fields.
+ */
+typedef struct cairn_event {
+    /**
+     * Up to 128 bytes.
+     */
+    const char *topic;
+    /**
+     * JSON text of up to 16 KiB.
+     */
+    const char *payload;
+    /**
+     * Delivers it only to consumers of the channel `RULESET/NAME`.
+     */
+    const char *channel;
+    /**
+     * With `key_n`, deduplicates it across games and agents. Up to 128 bytes.
+     */
+    const char *key_scope;
+    /**
+     * The key's number.
+     */
+    uint64_t key_n;
+    /**
+     * Orders it after all events that this cursor has seen.
+     */
+    const char *after;
+} cairn_event;
+
+/**
+ * The final result of one publish.
+ */
+typedef struct cairn_receipt {
+    /**
+     * The result.
+     */
+    enum cairn_receipt_kind kind;
+    /**
+     * The number from `cairn_publish`.
+     */
+    uint64_t ticket;
+    /**
+     * The id of a stored event.
+     */
+    struct cairn_text id;
+    /**
+     * The problem code of any other, such as `unreachable`.
+     */
+    struct cairn_text code;
+    /**
+     * A description of the problem.
+     */
+    struct cairn_text detail;
+} cairn_receipt;
+
+/**
+ * The state of a publisher or a consumer, for logs and metrics.
+ */
+typedef struct cairn_health {
+    /**
+     * Events that have no receipt yet, or that the game has taken and not acknowledged.
+     */
+    uint64_t pending;
+    /**
+     * The current obstacle as `CODE: DETAIL`, truncated and NUL-terminated; empty while healthy.
+     */
+    char problem[256];
+} cairn_health;
+
+/**
+ * An event, or a notice about the subscription. Fields of other kinds are zero or empty.
+ */
+typedef struct cairn_message {
+    /**
+     * The content.
+     */
+    enum cairn_message_kind kind;
+    /**
+     * For `CAIRN_MESSAGE_SUBSCRIBED`: the agent had no cursor under this name.
+     */
+    bool new_consumer;
+    /**
+     * Counts this consumer's messages from 1, for `cairn_consumer_ack`.
+     */
+    uint64_t sequence;
+    /**
+     * The position after this message, valid at any agent.
+     */
+    struct cairn_text cursor;
+    /**
+     * The event's id.
+     */
+    struct cairn_text id;
+    /**
+     * Its topic.
+     */
+    struct cairn_text topic;
+    /**
+     * Its channel; empty if it is for all.
+     */
+    struct cairn_text channel;
+    /**
+     * Its payload, as JSON text.
+     */
+    struct cairn_text payload;
+    /**
+     * The scope of its key; empty without a key.
+     */
+    struct cairn_text key_scope;
+    /**
+     * The number of its key.
+     */
+    uint64_t key_n;
+    /**
+     * Milliseconds since 1970, by the publishing agent's clock.
+     */
+    uint64_t time_ms;
+    /**
+     * For `CAIRN_MESSAGE_GAP`: the number of expired events of all topics, or -1 if it is unknown.
+     */
+    int64_t missed;
+} cairn_message;
+
 #ifdef __cplusplus
 extern "C" {
 #endif // __cplusplus
@@ -493,6 +700,11 @@ enum cairn_status cairn_signal(struct cairn_rules *rules,
  * Reports the handle's version, whether the agent is running, and how stale the rules may be.
  */
 enum cairn_status cairn_live(struct cairn_rules *rules, struct cairn_version *version);
+
+/**
+ * Reports whether the handle's version runs as machine code or is interpreted, and why.
+ */
+enum cairn_status cairn_rules_backend(struct cairn_rules *rules, struct cairn_backend *backend);
 
 /**
  * Reads a parameter's value in the handle's zone and shard. For text and lists, see `cairn_pin`.
@@ -676,6 +888,98 @@ enum cairn_status cairn_row_cell(const struct cairn_row *row,
  */
 bool cairn_list_next(struct cairn_cell *list,
                      struct cairn_cell *item);
+
+/**
+ * Opens a publisher; the agent may start later. `agent` is the directory of `cairn_open`, `unix:PATH`
+ * or `http://HOST:PORT`. Null selects `CAIRN_ADDR`, then `CAIRN_GAMES`, then `http://127.0.0.1:7600`.
+ * An event counts as stored once the agent and `replicas` other nodes have it on disk. It is retried
+ * for `timeout_ms`, or for 60 s if that is 0. On failure, `publisher` is set to null.
+ */
+enum cairn_status cairn_publisher_open(const char *agent,
+                                       uint32_t replicas,
+                                       uint32_t timeout_ms,
+                                       struct cairn_publisher **publisher);
+
+/**
+ * Queues a copy of an event without blocking. `ticket` identifies its receipt, and counts from 1.
+ * Returns `CAIRN_REFUSED` for an invalid event, and `CAIRN_FULL` while 4,096 events have no receipt.
+ */
+enum cairn_status cairn_publish(struct cairn_publisher *publisher,
+                                const struct cairn_event *event,
+                                uint64_t *ticket);
+
+/**
+ * Takes the next receipt, in ticket order, waiting up to `wait_ms`; pass 0 in a frame. The latest
+ * 8,192 receipts are kept. Its strings are valid until the next call of this function on the handle.
+ */
+enum cairn_status cairn_publisher_next(struct cairn_publisher *publisher,
+                                       uint32_t wait_ms,
+                                       struct cairn_receipt *receipt);
+
+/**
+ * Waits until every event published so far has a receipt, or returns `CAIRN_TIMEOUT`. Returns
+ * `CAIRN_REFUSED`, once, if an event failed whose receipt the game has not taken.
+ */
+enum cairn_status cairn_publisher_flush(struct cairn_publisher *publisher, uint32_t timeout_ms);
+
+/**
+ * Reports the number of events without a receipt, and the problem of the last attempt.
+ */
+enum cairn_status cairn_publisher_health(struct cairn_publisher *publisher,
+                                         struct cairn_health *health);
+
+/**
+ * Flushes, then frees the handle whatever the status. Accepts null.
+ */
+enum cairn_status cairn_publisher_close(struct cairn_publisher *publisher, uint32_t timeout_ms);
+
+/**
+ * Subscribes in the background. `agent` is as for `cairn_publisher_open`. Each running consumer at an
+ * agent needs its own `name`. Without `topics` it gets all, and without `channels` the agent's. It
+ * resumes after `cursor` or, if that is null, after the name's last acknowledgement. On failure,
+ * `consumer` is set to null.
+ */
+enum cairn_status cairn_consumer_open(const char *agent,
+                                      const char *name,
+                                      const char *const *topics,
+                                      size_t topic_count,
+                                      const char *const *channels,
+                                      size_t channel_count,
+                                      const char *cursor,
+                                      struct cairn_consumer **consumer);
+
+/**
+ * Takes the next message, waiting up to `wait_ms`; pass 0 in a frame. Its strings are valid until the
+ * next call of this function on the handle. Transient errors are retried in the background; after a
+ * permanent one, every call returns `CAIRN_ENDED`.
+ */
+enum cairn_status cairn_consumer_next(struct cairn_consumer *consumer,
+                                      uint32_t wait_ms,
+                                      struct cairn_message *message);
+
+/**
+ * Acknowledges all messages up to `sequence`, without blocking. Delivery pauses at 256 unacknowledged
+ * events, also for a game that stores its own cursor.
+ */
+enum cairn_status cairn_consumer_ack(struct cairn_consumer *consumer,
+                                     uint64_t sequence);
+
+/**
+ * Waits until the acknowledgements so far are on the agent's disk, or returns `CAIRN_TIMEOUT` or
+ * `CAIRN_ENDED`.
+ */
+enum cairn_status cairn_consumer_flush(struct cairn_consumer *consumer, uint32_t timeout_ms);
+
+/**
+ * Reports the number of unacknowledged events, and any obstacle to delivery.
+ */
+enum cairn_status cairn_consumer_health(struct cairn_consumer *consumer,
+                                        struct cairn_health *health);
+
+/**
+ * Flushes, then frees the handle whatever the status. Accepts null.
+ */
+enum cairn_status cairn_consumer_close(struct cairn_consumer *consumer, uint32_t timeout_ms);
 
 #ifdef __cplusplus
 }  // extern "C"
