@@ -1,5 +1,5 @@
 //! Keeps the DLL loaded, as `-z nodelete` does on Linux. An editor that unloaded it would remove the code of a
-//! reader's thread, which outlives `cairn_close` for a moment.
+//! background thread, which outlives its handle for a moment.
 
 use windows_sys::Win32::System::LibraryLoader::{
     GET_MODULE_HANDLE_EX_FLAG_FROM_ADDRESS, GET_MODULE_HANDLE_EX_FLAG_PIN, GetModuleHandleExW,

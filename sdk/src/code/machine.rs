@@ -57,6 +57,7 @@ impl Code {
     /// Loads what is lacking of a version.
     pub(crate) fn add(&mut self, engine: &Engine, state: &Path, version: &Version) -> Result<()> {
         let trusted = private::check_dir(state, Holds::Code);
+        let is_bundle = state.is_file();
         self.absence = None;
         for fragment in version.image().fragments() {
             let digest = fragment.digest;
@@ -64,6 +65,7 @@ impl Code {
                 continue;
             }
             let loaded = match &trusted {
+                Ok(()) if is_bundle => Ok(false),
                 Ok(()) => self.load_file(engine, digest, &path(state, &digest)),
                 // Whose it is was seen when the version was read.
                 Err(_) => Ok(false),
@@ -118,6 +120,9 @@ impl Code {
 
 /// Explains why a directory has no machine code for this process.
 fn absence(state: &Path, trusted: &Result<()>) -> String {
+    if cfg!(windows) || state.is_file() {
+        return "machine code needs a local agent".to_owned();
+    }
     if let Err(error) = trusted {
         return error.to_string();
     }

@@ -34,6 +34,8 @@ pub unsafe extern "C" fn cairn_consumer_open(
     cursor: *const c_char,
     consumer: *mut *mut cairn_consumer,
 ) -> cairn_status {
+    #[cfg(windows)]
+    crate::resident::pin_library();
     // SAFETY: The game passes NUL-terminated strings or null.
     let text = |pointer, what| unsafe { given::optional(pointer, what) };
     let texts = |first, count, what| -> Result<Vec<&str>> {

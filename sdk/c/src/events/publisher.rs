@@ -30,6 +30,8 @@ pub unsafe extern "C" fn cairn_publisher_open(
     timeout_ms: u32,
     publisher: *mut *mut cairn_publisher,
 ) -> cairn_status {
+    #[cfg(windows)]
+    crate::resident::pin_library();
     let make = || {
         // SAFETY: The game passes a NUL-terminated string or null.
         let agent = unsafe { given::optional(agent, "agent") }?;
