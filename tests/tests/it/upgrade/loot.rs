@@ -24,7 +24,7 @@ async fn roll_out(cluster: &mut Cluster) -> Result<()> {
     std::fs::write(folder.join("loot.rules.hcl"), table)?;
     cluster.run(via, &format!("publish {} --version 2.0.0", folder.display())).await?;
 
-    let refused = cluster.try_run(via, "rollout 2.0.0").await?;
+    let refused = cluster.try_run(via, "rollout 2.0.0 --reason test").await?;
     let stderr = String::from_utf8_lossy(&refused.stderr);
     let expected = ["an SDK before 0.5", "count from 0 needs Cairn 0.5", cluster.name(0)];
     ensure!(refused.status.code() == Some(2), "{refused:?}");
