@@ -585,7 +585,8 @@ public:
         if (raw.kind == CAIRN_MESSAGE_NONE) return std::nullopt;
         return EventMessage(raw);
     }
-    /// Acknowledges a message and all earlier ones, without blocking. Delivery pauses at 256 unacknowledged events.
+    /// Acknowledges a message and all earlier ones, without blocking. It must be from this consumer, since its last
+    /// `open`. Delivery pauses at 256 unacknowledged events.
     cairn_status ack(const EventMessage& message) { return cairn_consumer_ack(handle_.get(), message.sequence); }
     /// The number of unacknowledged events, and any obstacle to delivery.
     std::optional<cairn_health> health() const {

@@ -1043,8 +1043,10 @@ namespace Cairn
     public sealed class EventMessage
     {
         internal readonly ulong Sequence;
-        internal EventMessage(NativeEvents.Message raw)
+        internal readonly SafeHandle Owner;
+        internal EventMessage(NativeEvents.Message raw, SafeHandle owner)
         {
+            Owner = owner;
             Sequence = raw.Sequence;
             Kind = (EventMessageKind)raw.Kind;
             Cursor = Rules.Read(raw.Cursor);
@@ -1134,12 +1136,16 @@ namespace Cairn
         /// <summary>Takes the next receipt, or returns null. By default it does not wait.</summary>
         public EventReceipt Poll(TimeSpan wait = default(TimeSpan))
         {
-            lock (handle)
-            using (new Content.Hold(handle))
+            if (!NativeEvents.TryLock(handle, wait)) return null;
+            try
             {
-                Rules.Check(NativeEvents.cairn_publisher_next(handle, NativeEvents.Millis(wait), out NativeEvents.Receipt raw));
-                return raw.Kind == 0 ? null : new EventReceipt(raw);
+                using (new Content.Hold(handle))
+                {
+                    Rules.Check(NativeEvents.cairn_publisher_next(handle, NativeEvents.Millis(wait), out NativeEvents.Receipt raw));
+                    return raw.Kind == 0 ? null : new EventReceipt(raw);
+                }
             }
+            finally { System.Threading.Monitor.Exit(handle); }
         }
 
         /// <summary>Waits until every event so far has a receipt. Throws CairnException at the timeout, or if
@@ -1187,12 +1193,16 @@ namespace Cairn
         /// CairnException once the subscription has ended permanently.</summary>
         public EventMessage Poll(TimeSpan wait = default(TimeSpan))
         {
-            lock (handle)
-            using (new Content.Hold(handle))
+            if (!NativeEvents.TryLock(handle, wait)) return null;
+            try
             {
-                Rules.Check(NativeEvents.cairn_consumer_next(handle, NativeEvents.Millis(wait), out NativeEvents.Message raw));
-                return raw.Kind == 0 ? null : new EventMessage(raw);
+                using (new Content.Hold(handle))
+                {
+                    Rules.Check(NativeEvents.cairn_consumer_next(handle, NativeEvents.Millis(wait), out NativeEvents.Message raw));
+                    return raw.Kind == 0 ? null : new EventMessage(raw, handle);
+                }
             }
+            finally { System.Threading.Monitor.Exit(handle); }
         }
 
         /// <summary>Acknowledges a message and all earlier ones, without blocking. Delivery pauses at 256
@@ -1200,6 +1210,7 @@ namespace Cairn
         public void Ack(EventMessage message)
         {
             if (message == null) throw new ArgumentNullException(nameof(message));
+            if (message.Owner != handle) throw new CairnException(Status.Refused, "the message is from another consumer");
             Rules.Check(NativeEvents.cairn_consumer_ack(handle, message.Sequence));
         }
 
@@ -1233,6 +1244,12 @@ namespace Cairn
             {
                 // Dispose must not throw, and may be called twice.
             }
+        }
+
+        // A tick's poll must not wait for another thread's.
+        internal static bool TryLock(object handle, TimeSpan wait)
+        {
+            return System.Threading.Monitor.TryEnter(handle, (int)Math.Min(Millis(wait), (uint)int.MaxValue));
         }
 
         internal static uint Millis(TimeSpan timeout)

@@ -13,13 +13,13 @@ import time
 import weakref
 from collections.abc import Iterator, Sequence
 from ctypes import Array, c_char_p, c_uint64
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any, Generic, Literal, TypeVar
 
 from . import _events_native as native
 from ._events_native import EventsError, check, encode, millis, unsigned
-from ._native import Handle, byref, decode, library
+from ._native import Handle, Status, byref, decode, library
 
 __all__ = [
     "Consumer",
@@ -64,6 +64,7 @@ class Message:
     sequence: int
     cursor: str
     """The position after this message, valid at any agent."""
+    _owner: object = field(repr=False, compare=False)
 
 
 @dataclass(frozen=True)
@@ -122,8 +123,13 @@ class _Client(abc.ABC, Generic[_Item]):
         """Take the next item, if one is waiting or arrives within the timeout."""
         deadline = time.monotonic() + timeout
         while True:
-            with self._handle.borrow() as handle, self._polling:
-                item = self._next(handle, millis(min(timeout, _WAIT_SLICE)))
+            item, wait_ms = None, millis(min(timeout, _WAIT_SLICE))
+            if self._polling.acquire(timeout=wait_ms / 1000):
+                try:
+                    with self._handle.borrow() as handle:
+                        item = self._next(handle, wait_ms)
+                finally:
+                    self._polling.release()
             timeout = deadline - time.monotonic()
             if item is not None or timeout <= 0:
                 return item
@@ -231,6 +237,7 @@ class Consumer(_Client[Message]):
         The defaults are all topics, the agent's channels, and the cursor that the agent stores.
         ``agent`` is as for :class:`Publisher`.
         """
+        self._id = os.urandom(8).hex()
         filters = (*_array(topics), *_array(channels))
         super().__init__("consumer", agent, encode(name), *filters, encode(cursor))
 
@@ -239,12 +246,14 @@ class Consumer(_Client[Message]):
 
         Delivery pauses at 256 unacknowledged events, also for a game that stores its own cursor.
         """
+        if message._owner != self._id:
+            raise EventsError(Status.REFUSED, "the message is from another consumer")
         self._handle.call("ack", message.sequence)
 
     def _next(self, handle: Handle, wait_ms: int) -> Message | None:
         raw = native.Message()
         check(library.cairn_consumer_next(handle, wait_ms, byref(raw)))
-        position = raw.sequence, decode(raw.cursor)
+        position = raw.sequence, decode(raw.cursor), self._id
         if raw.kind == _GAP:
             return Gap(*position, None if raw.missed < 0 else raw.missed)
         if raw.kind == _SUBSCRIBED:

@@ -58,7 +58,8 @@ public static class EventsDriver
         using (var consumer = new EventConsumer("fields", new[] { "other", "dräche" }, new[] { channel }, agent: state))
         using (var rules = new Rules(state, channel))
         {
-            publisher.Publish("dräche", "[1]", channel, "raid", ulong.MaxValue, consumer.Poll(Limit).Cursor);
+            EventMessage start = consumer.Poll(Limit);
+            publisher.Publish("dräche", "[1]", channel, "raid", ulong.MaxValue, start.Cursor);
             publisher.Publish("dräche", channel: "no/such");
             EventMessage got = consumer.Poll(Limit);
             Console.WriteLine($"event {got.Topic} {got.Channel} {got.Payload} {got.KeyScope} {got.KeyNumber} pending {consumer.Health().Pending}");
@@ -68,8 +69,10 @@ public static class EventsDriver
             Console.WriteLine("problem " + publisher.Health().Problem.Split(':')[0]);
 
             offline.Publish("t");
-            using (new EventConsumer("fields"))
+            using (var successor = new EventConsumer("fields"))
             {
+                successor.Poll(Limit);
+                if (StatusOf(() => successor.Ack(start)) == 0) Console.WriteLine("acknowledged another consumer's message");
                 Action[] calls = { () => publisher.Publish("t\0"), () => offline.Close(TimeSpan.Zero), () => consumer.Poll(Limit) };
                 Console.WriteLine("statuses " + string.Join(" ", Array.ConvertAll(calls, StatusOf)));
             }

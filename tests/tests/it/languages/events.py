@@ -61,7 +61,8 @@ def _fields(state: str, channel: str) -> None:
     print("problem", str(publisher.health().problem).partition(":")[0])
 
     offline.publish("t")
-    with Consumer("fields"):
+    with Consumer("fields") as successor:
+        assert successor.poll(TIMEOUT) and _status(successor.ack, start)
         ended = _status(consumer.poll, TIMEOUT)
     print("statuses", _status(publisher.publish, "t\0"), _status(offline.close, 0), ended)
     backend = Rules(state, channel).backend()
