@@ -24,13 +24,21 @@ pub fn ruleset(sources: &[Source]) -> Option<(String, String)> {
 /// do not replace. They would repeat declarations, or keep ones that the documents no longer have.
 #[must_use]
 pub fn superseded<'s>(found: &'s [Source], files: &[Source]) -> Vec<&'s Source> {
-    let origins: BTreeSet<&str> =
-        files.iter().filter_map(|file| source::origin(&file.text)).collect();
+    let origins: BTreeSet<String> = files.iter().filter_map(origin).collect();
     let is_superseded = |old: &&Source| {
-        source::origin(&old.text).is_some_and(|origin| origins.contains(origin))
+        origin(old).is_some_and(|path| origins.contains(&path))
             && files.iter().all(|file| file.name != old.name)
     };
     found.iter().filter(is_superseded).collect()
+}
+
+fn origin(file: &Source) -> Option<String> {
+    source::origin(&file.text).map(normalized)
+}
+
+/// One spelling for `db/a.yml`, `./db/a.yml` and `db\a.yml`.
+fn normalized(path: &str) -> String {
+    path.split(['/', '\\']).filter(|part| *part != ".").collect::<Vec<_>>().join("/")
 }
 
 /// What stays of them.
@@ -54,10 +62,9 @@ impl<'s> Beside<'s> {
         if let Some((actual, _)) = ruleset(found).filter(|(name, _)| *name != target.ruleset) {
             return Err(ImportError::OtherRuleset { actual, expected: target.ruleset.clone() });
         }
-        let again: BTreeSet<String> = paths.iter().map(|path| source::remark(path)).collect();
-        let stays = |source: &&Source| {
-            source::origin(&source.text).is_none_or(|path| !again.contains(path))
-        };
+        let again: BTreeSet<String> =
+            paths.iter().map(|path| normalized(&source::remark(path))).collect();
+        let stays = |source: &&Source| origin(source).is_none_or(|path| !again.contains(&path));
         let mut sources: Vec<&Source> = found.iter().filter(stays).collect();
         let blocks = |sources: &[&Source]| {
             let blocks = sources.iter().flat_map(|source| written(&source.text));

@@ -126,8 +126,14 @@ fn scalar(text: &str, kind: Kind) -> Value {
     match (kind, quoted) {
         (Kind::Ini, Some(text)) => Value::Text(text.to_owned()),
         (Kind::Ini, None) => {
-            let end = [" ;", " //", "\t//"].iter().filter_map(|sign| text.find(sign)).min();
-            yaml::plain(text[..end.unwrap_or(text.len())].trim_end())
+            let text = text.split(" ;").next().unwrap_or(text).trim_end();
+            // `#` and `//` may be part of a string, but not of a number or a bool.
+            let end = ["#", "//", ";"].iter().filter_map(|sign| text.find(sign)).min();
+            let value = end.map(|end| &text[..end]).filter(|value| value.ends_with([' ', '\t']));
+            match value.map(|value| yaml::plain(value.trim_end())) {
+                Some(value @ (Value::Number(_) | Value::Bool(_))) => value,
+                _ => yaml::plain(text),
+            }
         }
         (Kind::Properties, _) => yaml::plain(text),
     }

@@ -289,6 +289,6 @@ fn unit(heading: &str) -> (&str, Option<u64>) {
 }
 
 /// Lowercase letters and digits: `Min_Count` and `MinCount` are `mincount`.
-fn tidy(heading: &str) -> String {
+pub(super) fn tidy(heading: &str) -> String {
     heading.to_lowercase().replace(|c: char| !c.is_alphanumeric(), "")
 }

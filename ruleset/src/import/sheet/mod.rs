@@ -232,8 +232,14 @@ pub fn tables_with(
         return Err(reader.asked);
     }
     let unit = reader.unit(&groups).map_err(|question| vec![question])?;
-    let mut tables = Vec::new();
+    let (mut tables, mut spellings) = (Vec::new(), BTreeMap::new());
     for (name, rows) in groups {
+        if let Some(other) = spellings.insert(heading::tidy(&name), name.clone()) {
+            reader.left_out.push(format!(
+                "{}: the rows of `{name}` are not part of `{other}` (effect: odds, if both mean the same table)",
+                sheet.name
+            ));
+        }
         match reader.table(name, rows, unit) {
             Ok(table) => tables.push(table),
             Err(question) => reader.asked.push(question),

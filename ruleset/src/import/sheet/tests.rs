@@ -470,6 +470,9 @@ fn independent_chances_are_imported_and_updated_in_place() {
 
 #[test]
 fn tables_are_matched_by_id() {
+    let similar = found("Table|Item|Weight\nwolf|a|1\nWolf.|b|1", &reading()).left_out;
+    assert!(similar[0].contains("`Wolf.` are not part of `wolf`"), "{similar:?}");
+
     let sources = &mut Vec::new();
     let mut add = |rows: &str| {
         import(

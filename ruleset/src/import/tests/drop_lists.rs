@@ -163,9 +163,11 @@ items: [{name: sword, weight: 3.5}, {name: sword, weight: 4}]
 
 #[test]
 fn other_formats_are_not_read_as_yaml() {
-    for text in
-        ["// Note: percent\nexp_rate: 150 // doubled\n", "[exp]\nrate = 150\n", "<exp rate='150'/>"]
-    {
+    for text in [
+        "// Note: percent\nexp_rate: 150 // doubled\n",
+        "; rates\n[exp]\nrate = 150 # checked\n",
+        "<exp rate='150'/>",
+    ] {
         let program = program(&check_suggested("server.conf", text, "", &[]));
         let params: Vec<_> =
             program.params.iter().map(|param| (param.name.as_str(), param.value)).collect();
@@ -177,4 +179,18 @@ fn other_formats_are_not_read_as_yaml() {
         let error = suggest(&file("server.conf", text)).unwrap_err();
         assert!(error.reason.contains("cairn init --files"), "{error}");
     }
+}
+
+#[test]
+fn a_second_import_replaces_its_tables_or_fails() {
+    let text = "[{item: a, weight: 1}]";
+    let first = check_suggested("db/x.yaml", text, "x: a 1", &[]);
+    let mapping = file("map.yaml", "map: [{path: /, drops: x, item: item, weight: weight}]");
+    let again = |path: &str| values(&file(path, text), &mapping, &target(), &first.files);
+    for path in ["./db/x.yaml", "db\\x.yaml"] {
+        assert_eq!(again(path).unwrap().files[0].name, "loot.rules.hcl");
+    }
+    assert!(
+        again("/srv/db/x.yaml").unwrap_err().to_string().contains("already has a loot table `x`")
+    );
 }

@@ -101,8 +101,10 @@ fn metadata_and_repeated_references_are_reported() {
 
 #[test]
 fn a_list_over_a_compiler_limit_is_left_out_alone() {
-    let nest = |inner, _| json!({"Type": "Choice", "RollsMax": 100, "Containers": [inner]});
-    let imported = convert(&[("A", (0..4).fold(single("a", 1.0), nest)), ("B", single("b", 1.0))]);
+    let nest =
+        |inner, _| json!({"Type": "Choice", "RollsMin": 0, "RollsMax": 2, "Containers": [inner]});
+    let deep = |inner| (0..10).fold(inner, nest);
+    let imported = convert(&[("A", deep(reference("B"))), ("B", deep(single("b", 1.0)))]);
     assert_eq!(imported.report.missing, ["Drops/A.json"]);
     assert_eq!(means(&program(&imported)), "B: b 1");
 }

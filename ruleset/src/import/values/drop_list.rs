@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::fields::{self, field};
 use super::mapping::{Draw, DropFields};
 use super::{Carry, TABLE};
+use crate::import::DocumentError;
 use crate::import::document::{Node, Value};
 use crate::import::drops::{self, Candidate, Count, Drops};
 use crate::import::naming::no_id;
@@ -135,6 +136,24 @@ impl<'a> Carry<'a> {
         }
     }
 
+    /// Rejects an id that the existing rules have: the game would keep rolling the old table.
+    pub(super) fn check_ids(&self) -> Result<(), DocumentError> {
+        let taken = self.lists.iter().find(|list| self.table_names.find(&list.id).is_some());
+        let Some(list) = taken else { return Ok(()) };
+        let place = list.records.first().map_or(self.document.root.place, |record| record.place);
+        let reason = format!(
+            "the rule set already has a loot table `{}`; to replace it, pass the path in the first \
+             line of its file, or remove it",
+            list.id
+        );
+        Err(DocumentError {
+            path: self.document.path.clone(),
+            line: place.line,
+            column: place.column,
+            reason,
+        })
+    }
+
     /// Writes the tables, once all ids are known.
     pub(super) fn drop_tables(&mut self) {
         for DropList { id, drops, records, used } in std::mem::take(&mut self.lists) {
@@ -142,7 +161,7 @@ impl<'a> Carry<'a> {
             let (name, own_id) = self.table_names.claim(&id);
             let tables = drops.map(|drops| drops.tables(&name, own_id, &mut self.table_names));
             if let Err(reason) = tables.and_then(|tables| self.add_tables(&tables)) {
-                records.iter().for_each(|record| self.left(record, &reason, HINT));
+                records.iter().chain(&used).for_each(|node| self.left(node, &reason, HINT));
                 continue;
             }
             let to = format!("loot_table {name}");

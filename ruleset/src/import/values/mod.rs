@@ -53,6 +53,7 @@ pub fn values(
         let known = refused.clone();
         let mut carry = Carry::new(&document, &mapping, &beside, &known);
         carry.node(&document.root, &mut Vec::new());
+        carry.check_ids().map_err(|error| ImportError::Unreadable(vec![error]))?;
         let ids = carry.tables.keys().chain(carry.lists.iter().map(|list| &list.id));
         ids.for_each(|id| carry.table_names.reserve(id));
         carry.tables();
