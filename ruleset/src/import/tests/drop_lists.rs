@@ -70,10 +70,11 @@ fn an_rathena_database_needs_no_edits() {
     let text = "
 Header: {Type: MOB_DB, Version: 3}
 Body:
-  - {Id: 1, AegisName: BLOB, Hp: 5, Drops: [{Item: a, Rate: 9000}, {Item: b, Rate: 1, StealProtected: true}]}
+  - {Id: 1, AegisName: BLOB, Ai: 02, Drops: [{Item: a, Rate: 9000}, {Item: b, Rate: 1, StealProtected: true}]}
   - {Id: 2, AegisName: STONE, Modes: {Aggressive: true}}
   - Id: 3
     AegisName: BLOB_
+    Ai: 19
     Drops: [{Item: a, Rate: 10000, RandomOptionGroup: X}]
     MvpDrops: [{Item: c, Rate: 6000}, {Item: d, Rate: 5000}, {Item: e, Rate: 1}]
 Footer: {Imports: [{Path: more.yml}]}

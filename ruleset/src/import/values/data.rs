@@ -78,20 +78,38 @@ impl<'a> Carry<'a> {
 
 /// YAML with one record a line.
 fn table_source(rows: &[(String, Row<'_>)], is_keyed: bool) -> String {
+    // A column has one type, so a single word or a code such as `02` makes all of it text.
+    let text_columns: BTreeSet<&String> = (rows.iter().flat_map(|(_, row)| row))
+        .filter(|(_, cell)| is_text(cell))
+        .map(|(heading, _)| heading)
+        .collect();
     let line = |(key, row): &(String, Row<'_>)| {
-        let cells =
-            row.iter().map(|(heading, cell)| format!("{}: {}", yaml::quoted(heading), value(cell)));
+        let cells = row.iter().map(|(heading, cell)| {
+            format!("{}: {}", yaml::quoted(heading), value(cell, text_columns.contains(heading)))
+        });
         let lead = if is_keyed { yaml::quoted(key) + ":" } else { "-".to_owned() };
         format!("{lead} {{{}}}\n", cells.collect::<Vec<_>>().join(", "))
     };
     rows.iter().map(line).collect()
 }
 
-fn value(node: &Node) -> String {
+fn is_text(node: &Node) -> bool {
     match &node.value {
+        Value::Text(text) => !text.is_empty(),
+        Value::Number(text) => matches!(text.as_bytes(), [b'0', b'0'..=b'9', ..]),
+        _ => node.list().iter().any(is_text),
+    }
+}
+
+fn value(node: &Node, as_text: bool) -> String {
+    match &node.value {
+        Value::Number(_) | Value::Bool(_) if as_text => yaml::quoted(&node.canonical()),
         Value::Text(text) => yaml::quoted(text),
         Value::List(items) => {
-            format!("[{}]", items.iter().map(value).collect::<Vec<_>>().join(", "))
+            format!(
+                "[{}]",
+                items.iter().map(|item| value(item, as_text)).collect::<Vec<_>>().join(", ")
+            )
         }
         _ => node.canonical(),
     }
