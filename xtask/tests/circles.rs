@@ -40,16 +40,19 @@ fn a_circle_is_seen() {
     let write = |name: &str, text: &str| {
         fs::write(folder.path().join(name), text).expect("a file");
     };
-    write("lib.rs", "mod a; pub mod b; mod c; mod d; pub use b::{Shown, deeper::Other as Else};");
+    write(
+        "lib.rs",
+        "mod a; pub mod b; #[cfg_attr(unix, path = \"unix.rs\")] mod c; mod d; pub use b::{Shown, deeper::Other as Else};",
+    );
     write("a.rs", "use std::{fmt, crate_like}; fn f() { g!(x => super::c::g(\"crate::d\")) }");
     write("b.rs", "mod deeper { use super::super::{d, a::X}; }");
     write(
-        "c.rs",
+        "unix.rs",
         "//! See [`crate::a`].\nuse crate::{Else};\n#[cfg(test)] mod tests { use crate::a; }",
     );
     write("d.rs", "use super::d as own; #[cfg(test)] use crate::b::Shown;");
     let shown: Vec<String> = circles(&needs(folder.path())).collect();
-    assert_eq!(shown, ["a needs c (a.rs), c needs b (c.rs), b needs a (b.rs)"]);
+    assert_eq!(shown, ["a needs c (a.rs), c needs b (unix.rs), b needs a (b.rs)"]);
 }
 
 /// The folders of the workspace's crates.
@@ -98,8 +101,10 @@ fn needs(source: &Path) -> Needs {
     let root = root.iter().find(|path| path.exists()).expect("a library or a program");
     let tokens = without_tests(read(root));
     let mut reading = Reading { names: exported(&tokens), needs: Needs::new() };
-    for module in modules(&tokens) {
-        reading.file(&module, source, &module, 1);
+    for (at, pair) in tokens.windows(2).enumerate() {
+        if let Some(module) = word(&pair[1]).filter(|_| is_word(&pair[0], "mod")) {
+            reading.module(&module, source, &module, &tokens[..at], 1);
+        }
     }
     let own = |(module, needed): (_, BTreeMap<String, _>)| {
         let others = needed.into_iter().filter(|(name, _)| *name != module).collect();
@@ -144,6 +149,14 @@ fn is_for_tests(attribute: &str) -> bool {
 fn modules(tokens: &[TokenTree]) -> Vec<String> {
     let pairs = tokens.windows(2).filter(|pair| is_word(&pair[0], "mod"));
     pairs.filter_map(|pair| word(&pair[1])).collect()
+}
+
+/// The files that `path` attributes name for the item that follows `before`: one for each platform.
+fn path_attributes(before: &[TokenTree]) -> Vec<String> {
+    let item = before.iter().rev().take_while(|token| !is_mark(token, ';'));
+    let texts = item.map(|token| token.to_string().replace(' ', ""));
+    let path = |text: String| Some(text.split_once("path=\"")?.1.split_once('"')?.0.to_owned());
+    texts.filter(|text| text.starts_with("[cfg_attr(")).filter_map(path).collect()
 }
 
 /// Names at the crate's root that are those of a module's items: name → module.
@@ -196,11 +209,18 @@ struct Reading {
 impl Reading {
     /// A module's file and those below it. `top` is the module that it belongs to, `depth` how many
     /// modules stand between it and the root, itself included.
-    fn file(&mut self, top: &str, folder: &Path, name: &str, depth: usize) {
+    fn module(&mut self, top: &str, folder: &Path, name: &str, before: &[TokenTree], depth: usize) {
+        let variants = path_attributes(before);
+        for path in variants.iter().map(|variant| folder.join(variant)) {
+            let tokens = without_tests(read(&path));
+            self.tokens(top, &path, path.parent().expect("a folder"), &tokens, depth);
+        }
         let (plain, nested) = (folder.join(format!("{name}.rs")), folder.join(name).join("mod.rs"));
         let path = if plain.exists() { plain } else { nested };
-        let tokens = without_tests(read(&path));
-        self.tokens(top, &path, &folder.join(name), &tokens, depth);
+        if variants.is_empty() || path.exists() {
+            let tokens = without_tests(read(&path));
+            self.tokens(top, &path, &folder.join(name), &tokens, depth);
+        }
     }
 
     fn tokens(
@@ -218,7 +238,7 @@ impl Reading {
                 && let Some(name) = word(name)
             {
                 if is_mark(body, ';') {
-                    self.file(top, folder, &name, depth + 1);
+                    self.module(top, folder, &name, &tokens[..at], depth + 1);
                 } else if let TokenTree::Group(body) = body {
                     let body = without_tests(body.stream());
                     self.tokens(top, path, &folder.join(&name), &body, depth + 1);
