@@ -21,6 +21,7 @@ use cairn_types::failure::Failure;
 use cairn_types::text::plural;
 use serde::Serialize;
 
+use super::compile::Judged;
 use super::follow::follow;
 use super::local;
 use crate::flags::KeyArgs;
@@ -87,7 +88,9 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         return watch(args, out, format);
     }
     let started = Instant::now();
-    let built = local::build(&args.rules, &args.version, &args.revision)?;
+    let judged = local::judged(&args.rules)?;
+    check_out(args, &judged)?;
+    let built = local::bundle(&args.rules, judged, &args.version, &args.revision)?;
     let key = publisher_key(args)?;
     finish(args, built, key.as_ref(), started, format, |path, bytes| fs::write(path, bytes))
 }
@@ -100,12 +103,8 @@ fn watch(args: &Args, out: &Path, format: Format) -> Result<Exit, Failure> {
             .hint("pass --out the name of the bundle file"));
     }
     follow(&args.rules, cairn_sources::read, Options::default(), |judged, started| {
-        // Each build would otherwise contain the previous one, and trigger the next.
-        if let (Ok(judged), Ok(real)) = (&judged, fs::canonicalize(out))
-            && judged.inputs.plain_files().any(|path| path == real)
-        {
-            return Err(Failure::usage(format!("a `files` block carries {}", out.display()))
-                .hint("delete it and choose another --out, or add it to `exclude`"));
+        if let Ok(judged) = &judged {
+            check_out(args, judged)?;
         }
         let bundle = |judged| local::bundle(&args.rules, judged, &args.version, &args.revision);
         match judged.and_then(bundle) {
@@ -118,6 +117,21 @@ fn watch(args: &Args, out: &Path, format: Format) -> Result<Exit, Failure> {
             }
         }
     })
+}
+
+/// Refuses an output that is also an input. It would destroy a source, or make each bundle carry the last one.
+fn check_out(args: &Args, judged: &Judged) -> Result<(), Failure> {
+    let Some(out) = &args.out else { return Ok(()) };
+    let real = fs::canonicalize(out).unwrap_or_else(|_| out.clone());
+    let mut inputs = judged.inputs.paths().chain(judged.inputs.plain_files());
+    if cairn_sources::is_ours(&real) || inputs.any(|path| path == real) {
+        return Err(Failure::usage(format!(
+            "--out {} names an input of a rule set",
+            out.display()
+        ))
+        .hint("choose another file, outside the folders of `files` blocks"));
+    }
+    Ok(())
 }
 
 /// Replaces a file, or the target of a link, so that a reader sees the old bytes or the new ones.

@@ -124,12 +124,23 @@ fn a_watching_build_ends_if_its_output_is_unusable() {
     for (out, code, message) in [
         ("config", 2, "not a regular file"),
         ("missing/hunt.bundle", 1, "cannot write"),
-        ("config/hunt.bundle", 2, "a `files` block carries"),
+        ("config/hunt.bundle", 2, "names an input"),
     ] {
         let mut watcher = Watcher::start(dir.path(), out);
         assert!((0..2).any(|_| watcher.report().to_string().contains(message)), "{out}");
         assert_eq!(watcher.0.wait().unwrap().code(), Some(code), "{out}");
     }
+}
+
+#[test]
+fn a_build_does_not_overwrite_its_inputs() {
+    let dir = rule_set();
+    let before = built(dir.path());
+    for out in ["a.rules.hcl", "./config/motd.txt"] {
+        let output = build(dir.path()).args(["--out", out]).output().unwrap();
+        assert_eq!(output.status.code(), Some(2), "{output:?}");
+    }
+    assert_eq!(built(dir.path()), before);
 }
 
 /// Copies a rule set with the litter of file managers, and with CRLF except in the plain files of `config`.
