@@ -3,6 +3,8 @@ public static class Program
 {
     public static int Main(string[] arguments)
     {
-        return arguments[0] == nameof(Driver) ? Driver.Main(arguments[1..]) : EventsDriver.Main(arguments[1..]);
+        if (arguments[0] == nameof(Driver)) return Driver.Main(arguments[1..]);
+        EventsDriver.Main(arguments[1..]);
+        return 0;
     }
 }

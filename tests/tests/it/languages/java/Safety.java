@@ -64,7 +64,8 @@ final class Safety {
     private static void inputs(String channel) {
         equal(0xb6680701fc8c52d3L, Rules.playerId(UUID.fromString("123e4567-e89b-12d3-a456-426614174000")));
         fails(Status.NOT_LIVE, "cases/other", () -> Rules.open(GAMES, "cases/other"));
-        try (Rules rules = Rules.open(GAMES, "cases/other", new Rules.Options().bundle(Path.of("cases.bundle")))) {
+        var shipped = new Rules.Options().bundle(Path.of("cases.bundle"));
+        try (Rules rules = Rules.open(Path.of("no-agent"), channel, shipped)) {
             equal(0L, rules.live().generation());
             equal("interpreter", rules.backend().name());
         }
@@ -80,6 +81,21 @@ final class Safety {
             fails(Status.REFUSED, "101, expected 1 to 100", () -> new Cases.BossKillContext().setLevel(101));
             rules.begin("boss_kill", 0, -1, new UUID(1, 2)).set("first", true).set("zone", "crypt");
             fails(Status.REFUSED, "moon", () -> rules.set("zone", "moon"));
+        }
+    }
+
+    private static void tickFollowsTheAgent(String channel) throws Exception {
+        try (Rules rules = Rules.open(GAMES, channel)) {
+            for (String command : List.of("kill", "unkill")) {
+                var cairn = new ProcessBuilder("bin/cairn", command, "night_luck", "--reason", "test");
+                equal(0, cairn.inheritIO().start().waitFor());
+                Instant deadline = Instant.now().plus(TIMEOUT);
+                while (!rules.tick()) {
+                    equal(true, Instant.now().isBefore(deadline));
+                    Thread.yield();
+                }
+                equal(command.equals("kill"), rules.eval(new Cases.LoginContext()).off().contains("night_luck"));
+            }
         }
     }
 
@@ -176,8 +192,9 @@ final class Safety {
         waiting.join();
     }
 
-    public static void main(String[] arguments) throws InterruptedException {
+    public static void main(String[] arguments) throws Exception {
         inputs(arguments[0]);
+        tickFollowsTheAgent(arguments[0]);
         closeDuringACall(arguments[0]);
         closeWhileThreadsRead(arguments[0]);
         eventFields(arguments[0]);
