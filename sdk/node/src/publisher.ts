@@ -173,8 +173,9 @@ export class Publisher {
     });
     for (let retries = 0; leftMs() > 0; retries++) {
       try {
-        const timeoutMs = Math.max(Math.min(leftMs(), REQUEST_TIMEOUT_MS), 1);
-        const { ids = [] } = (await this.#client.json({ ...call, timeoutMs })) as { ids?: string[] };
+        // An attempt may outlast the deadline: cutting it short would leave its outcome unknown.
+        const response = await this.#client.json({ ...call, timeoutMs: REQUEST_TIMEOUT_MS });
+        const { ids = [] } = response as { ids?: string[] };
         if (!Array.isArray(ids) || ids.length !== batch.length) {
           throw new Error("the response does not have one id for each event");
         }
@@ -185,7 +186,6 @@ export class Publisher {
       }
       result = new PublishError(this.#problem, result.maybeStored || this.#problem.isAmbiguous);
       const pauseMs = backoffMs(retries);
-      // An attempt right at the deadline would only turn a certain failure into an unknown outcome.
       if (this.#problem.isFinal || pauseMs >= leftMs()) {
         break;
       }
