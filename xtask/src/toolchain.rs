@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::fetch::{conda, tools_dir};
-use crate::step::{cargo, in_workspace, run, text};
+use crate::step::{cargo, in_workspace, root, run, text};
 use crate::target::{GLIBC, Os, Target};
 use crate::tools::{self, launchers};
 
@@ -37,7 +37,30 @@ pub(crate) fn zigbuild(subcommand: &str, target: Target) -> Result<Command, Stri
     if target.os == Os::Macos && std::env::var_os("SDKROOT").is_none() {
         build.env("CARGO_TARGET_AARCH64_APPLE_DARWIN_RUSTFLAGS", "-Lframework=packaging/macos");
     }
+    if target.os == Os::Windows {
+        // See `sdk/c/build.rs`.
+        build.env("CAIRN_DLL_EXPORTS", dll_exports()?);
+    }
     Ok(build)
+}
+
+/// Writes a module-definition file with the functions of `cairn.h`, and returns its path.
+///
+/// # Errors
+/// If the header cannot be read, or the file cannot be written.
+pub(crate) fn dll_exports() -> Result<PathBuf, String> {
+    let file = tools::zig()?.join("cairn.def");
+    let failed = |error: std::io::Error| format!("cannot generate {}: {error}", file.display());
+    let header = std::fs::read_to_string(root().join("sdk/c/include/cairn.h")).map_err(failed)?;
+    // cbindgen starts each declaration in the first column.
+    let functions: Vec<&str> = header
+        .lines()
+        .filter(|line| line.starts_with(char::is_alphabetic) && !line.starts_with("typedef"))
+        .filter_map(|line| line.split_once('(')?.0.rsplit([' ', '*']).next())
+        .collect();
+    let definition = format!("LIBRARY cairn.dll\nEXPORTS\n{}\n", functions.join("\n"));
+    std::fs::write(&file, definition).map_err(failed)?;
+    Ok(file)
 }
 
 /// A launcher for Zig itself, with its cache below `target/tools`.
@@ -83,8 +106,8 @@ pub(crate) fn check_windows() -> Result<(), String> {
     let archiver = "for word; do case $word in *.a) : > \"${word#-out:}\";; esac; done";
     launchers(&bin, &[("empty-archive", archiver.to_owned())])?;
     check
-        .env(format!("CC_{TRIPLE}"), "true")
-        .env(format!("AR_{TRIPLE}"), bin.join("empty-archive"));
+        .env("CC_x86_64_pc_windows_msvc", "true")
+        .env("AR_x86_64_pc_windows_msvc", bin.join("empty-archive"));
     run("Windows type check", &mut check)
 }
 

@@ -175,18 +175,10 @@ fn c(library: &Library, into: &Path) -> Result<(), String> {
 
 /// Writes `cairn.lib` for MSVC and MinGW. Cargo's own import library would load `cairn_c.dll`.
 fn import_library(directory: &Path) -> Result<(), String> {
-    let header = read(&root().join("sdk/c/include/cairn.h"))?;
-    let header = String::from_utf8_lossy(&header);
-    // cbindgen starts each declaration in the first column.
-    let functions: Vec<&str> = header
-        .lines()
-        .filter(|line| line.starts_with(char::is_alphabetic) && !line.starts_with("typedef"))
-        .filter_map(|line| line.split_once('(')?.0.rsplit([' ', '*']).next())
-        .collect();
-    let definition = format!("LIBRARY cairn.dll\nEXPORTS\n{}\n", functions.join("\n"));
-    put(&directory.join("cairn.def"), definition.as_bytes(), 0o644)?;
     let mut dlltool = Command::new(toolchain::zig()?);
-    dlltool.args(["dlltool", "-m", "i386:x86-64", "-d", "cairn.def", "-l", "cairn.lib"]);
+    dlltool
+        .args(["dlltool", "-m", "i386:x86-64", "-l", "cairn.lib", "-d"])
+        .arg(toolchain::dll_exports()?);
     run("import library", dlltool.current_dir(directory))
 }
 

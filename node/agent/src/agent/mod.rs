@@ -25,8 +25,8 @@
 
 mod activation;
 mod advertised;
-mod archive;
 mod api_file;
+mod archive;
 mod aside;
 mod bundle_intake;
 mod cache;
