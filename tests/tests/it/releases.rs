@@ -154,7 +154,16 @@ async fn a_version_that_running_games_do_not_fit_goes_back_from_its_first_step()
         text.replace("trigger.level + 1", "trigger.level + trigger.luck"),
     )?;
     publish(&fleet, &luck, "2.0.0").await?;
-    let steps = ["--steps", "10%,50%,100%", "--bake", "30s", "--watch", "--reason", "luck"];
+    let steps = [
+        "--steps",
+        "10%,50%,100%",
+        "--bake",
+        "30s",
+        "--watch",
+        "--reason",
+        "luck",
+        "--allow-breaking",
+    ];
     let gone =
         timeout(PATIENCE, fleet.cairn(2, &[&["rollout", "2.0.0"][..], &steps].concat())).await??;
     let said = String::from_utf8_lossy(&gone.stderr).into_owned();

@@ -10,7 +10,7 @@ use super::cluster::{Cluster, Release};
 use crate::control::fixture::{assert_contains, eventually};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd and a build of the previous release"]
+#[ignore = "long: needs etcd and a build of the previous release"]
 async fn an_event_with_a_channel_is_refused_while_older_agents_would_ignore_it() -> Result<()> {
     let _serial = deadline::lock();
     let mut cluster = Cluster::start().await?;
