@@ -144,7 +144,7 @@ pub fn json<T: Serialize>(value: &T) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Writes a document of any size to stdout in pieces, escaped as by [`line`]. Each write must be whole
+/// Writes a document of any size to stdout in pieces, escaped as by [`line()`]. Each write must be whole
 /// characters and colour sequences. Writes fail once nobody reads, which ends the producer early.
 #[derive(Default)]
 pub struct Stream(Vec<u8>);

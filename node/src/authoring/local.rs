@@ -62,7 +62,7 @@ pub fn overlooked(found: &[Overlooked]) {
 /// A folder, a rule file or a bundle file, ready to be asked.
 ///
 /// # Errors
-/// As [`program`]; exit code 3 for a bundle that does not hold, too.
+/// As `program`; exit code 3 for a bundle that does not hold, too.
 pub fn live(path: &Path, evaluates: bool) -> Result<Live, Failure> {
     if let Some(upload) = version::upload(path)? {
         return of_upload(upload, evaluates);
