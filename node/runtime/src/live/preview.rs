@@ -27,7 +27,7 @@ impl Live {
     }
 
     /// Evaluates the sample on this version and on `candidate`, under the same kill switches. Nothing of that is
-    /// counted as traffic. It blocks for up to [`BUDGET`].
+    /// counted as traffic. It blocks for up to `BUDGET`.
     ///
     /// # Errors
     /// If a sandbox cannot be created, or the candidate belongs to another rule set.

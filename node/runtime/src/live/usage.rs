@@ -25,7 +25,7 @@ const SAMPLE_COUNT_MAX: usize = 1_024;
 const SAMPLE_BYTES_MAX: usize = 512 << 10;
 const SAMPLE_AGE_MAX: Duration = Duration::from_secs(15 * 60);
 
-/// See the [module](self).
+/// See the module.
 pub struct ChannelUsage {
     pub(super) is_sampling: bool,
     state: Mutex<State>,
