@@ -154,7 +154,7 @@ pub const TEST_SUFFIX: &str = ".test.hcl";
 /// memory are bounded by [`limits`] whatever the sources hold.
 ///
 /// This function and its variants return no content: `files` and `data_table` blocks are errors, and
-/// text and list parameters are only checked. Use [`compile`] to build a version.
+/// text and list parameters are only checked. Use [`compile()`] to build a version.
 pub fn check(sources: &[Source]) -> Checked {
     compile::run(sources, Access::Refuse, Options::default()).tested.checked
 }

@@ -6,7 +6,7 @@ use cairn_merkle::Digest;
 
 use crate::status::ActivationRecord;
 
-/// See the [module](self).
+/// See the module.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Arrival {
     /// A new version. The check must accept it.

@@ -4,7 +4,7 @@ use super::lines::{self, Kind};
 use super::{DOCUMENT_BYTES_MAX, Node, Value, json, toml, xml, yaml};
 use crate::import::report::Place;
 
-/// Largest JSON, YAML or XML document of [`crate::import::values`]; a monster database has 2 MiB.
+/// Largest JSON, YAML or XML document of [`crate::import::values()`]; a monster database has 2 MiB.
 pub const VALUES_BYTES_MAX: usize = 8 << 20;
 /// Most values of such a document.
 const VALUES_NODE_COUNT_MAX: usize = 500_000;
