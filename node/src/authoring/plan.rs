@@ -162,12 +162,19 @@ fn print(
     Ok(if is_fine { Exit::Ok } else { Exit::Findings })
 }
 
-/// The last line of a plan, and up to `odds_max` of its largest changes of odds.
+/// The last line of a plan, and up to `odds_max` of its largest changes of odds. A rollout waits for this,
+/// so it tries fewer inputs than `cairn plan`.
 ///
 /// # Errors
 /// Exit code 1 if a version's image is invalid.
 pub fn summary(old: &Version, new: &Version, odds_max: usize) -> Result<Vec<String>, Failure> {
-    let comparison = compare(old, new, instant(None)?)?;
+    let (mut before, mut after) = (old.machine(), new.machine());
+    let comparison = Comparison::quick(
+        (&old.contents, &mut *before),
+        (&new.contents, &mut *after),
+        instant(None)?,
+    )
+    .map_err(incomparable)?;
     let odds = odds_changes(&old.contents, &new.contents, comparison.plan());
     let odds = odds.iter().take(odds_max).map(|change| format!("  {}", odds_line(change)));
     let first = format!("{} → {}. {}", old.label, new.label, comparison.summary());
@@ -199,7 +206,12 @@ pub fn markup(old: &Version, new: &Version) -> Result<Markup, Failure> {
 fn compare<'a>(old: &'a Version, new: &'a Version, at_ms: i64) -> Result<Comparison<'a>, Failure> {
     let (mut before, mut after) = (old.machine(), new.machine());
     Comparison::new((&old.contents, &mut *before), (&new.contents, &mut *after), at_ms)
-        .map_err(|error| Failure::internal(format!("cannot compare the versions: {error}")))
+        .map_err(incomparable)
+}
+
+/// The failure of a comparison.
+pub fn incomparable(cause: impl std::fmt::Display) -> Failure {
+    Failure::internal(format!("cannot compare the versions: {cause}"))
 }
 
 /// What the shares of loot tables are shares of.

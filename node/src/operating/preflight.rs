@@ -81,7 +81,10 @@ pub(super) async fn check(
             digest: of.digest,
             contents,
         };
-        let lines = plan::summary(&version(old, &baseline), &version(new, target), SHOWN_MAX)?;
+        let (old, new) = (version(old, &baseline), version(new, target));
+        // The console runs all its changes on one task, and a kill must not wait for this.
+        let summary = tokio::task::spawn_blocking(move || plan::summary(&old, &new, SHOWN_MAX));
+        let lines = summary.await.map_err(plan::incomparable)??;
         lines.iter().for_each(|line| output::note(&words(line)));
         if rules_only {
             output::note(&format!(

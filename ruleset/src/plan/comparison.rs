@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::compiled::Budget;
 use super::content::{ContentChange, Extent, Totals};
 use super::data_table::Tables;
 use super::file::{self, Unified};
@@ -45,6 +46,28 @@ impl<'a> Comparison<'a> {
         new: (&'a Contents, &mut dyn Machine),
         at_ms: i64,
     ) -> Result<Comparison<'a>, ImageError> {
+        Comparison::within(old, new, at_ms, Budget::FULL)
+    }
+
+    /// As [`Comparison::new`], but runs compiled rules on a few hundred inputs instead of thousands. A rule
+    /// that differs only on rare inputs may be reported as a changed fragment, without a witness.
+    ///
+    /// # Errors
+    /// As [`Comparison::new`].
+    pub fn quick(
+        old: (&'a Contents, &mut dyn Machine),
+        new: (&'a Contents, &mut dyn Machine),
+        at_ms: i64,
+    ) -> Result<Comparison<'a>, ImageError> {
+        Comparison::within(old, new, at_ms, Budget::QUICK)
+    }
+
+    fn within(
+        old: (&'a Contents, &mut dyn Machine),
+        new: (&'a Contents, &mut dyn Machine),
+        at_ms: i64,
+        budget: Budget,
+    ) -> Result<Comparison<'a>, ImageError> {
         let images = (Image::open(&old.0.image[..])?, Image::open(&new.0.image[..])?);
         let (was, is) = (images.0.content(), images.1.content());
         let mut lookups = Lookups::default();
@@ -65,7 +88,7 @@ impl<'a> Comparison<'a> {
         let params = params::changes(&params::of(old.0, Some(was)), &params::of(new.0, Some(is)));
         let before = Version { contents: old.0, machine: &mut *old.1 };
         let after = Version { contents: new.0, machine: &mut *new.1 };
-        let plan = super::assemble(before, after, at_ms, params, findings, &lookups);
+        let plan = super::assemble(before, after, at_ms, params, findings, &lookups, budget);
         Ok(Comparison { plan, old: images.0, new: images.1, entries })
     }
 

@@ -22,18 +22,31 @@ use crate::meta::{FragmentMeta, OutcomeMeta, RuleMeta};
 use crate::rng;
 use crate::value::Value;
 
-/// Bytes of modules that all searches of one plan may run together.
-const WORK_MAX: u64 = 2_000_000_000;
 /// Inputs on which a rule fires that are kept to vary.
 const NEAR_COUNT_MAX: usize = 4;
 /// Numbers taken from a module.
 const CONSTANTS_MAX: usize = 256;
+
+/// The limits of the searches of one plan.
+#[derive(Clone, Copy)]
+pub(super) struct Budget {
+    /// Inputs for each fragment.
+    tries: u64,
+    /// Bytes of modules that all searches may run together.
+    bytes: u64,
+}
+
+impl Budget {
+    pub(super) const FULL: Budget = Budget { tries: TRIES_MAX, bytes: 2_000_000_000 };
+    pub(super) const QUICK: Budget = Budget { tries: 500, bytes: 20_000_000 };
+}
 
 pub(super) fn changes<'v>(
     old: &mut Version<'v>,
     new: &mut Version<'v>,
     at_ms: i64,
     lookups: &Lookups,
+    mut left: Budget,
 ) -> Vec<Change> {
     let (before, after) = (old.contents, new.contents);
     let (rules_old, rules_new) = (before.rules(), after.rules());
@@ -65,7 +78,6 @@ pub(super) fn changes<'v>(
             (None, None) => {}
         }
     }
-    let mut left = WORK_MAX;
     for ((was, is), mut pending) in shared {
         let (Some(a), Some(b)) = (before.fragments.get(was), after.fragments.get(is)) else {
             continue;
@@ -286,7 +298,7 @@ fn compare<'v>(
     pending: &mut [Pending<'_>],
     at_ms: i64,
     lookups: &Lookups,
-    left: &mut u64,
+    left: &mut Budget,
 ) -> Result<u64, String> {
     let (before, after) = (old.0.contents, new.0.contents);
     let on = after.on_name(new.2.meta.on);
@@ -305,14 +317,14 @@ fn compare<'v>(
         return Err(format!("no value of {input} suits both versions"));
     }
     let bytes = (old.2.wasm.len() + new.2.wasm.len()).max(1) as u64;
-    let tries_max = TRIES_MAX.min(*left / bytes);
+    let tries_max = left.tries.min(left.bytes / bytes);
     if tries_max == 0 {
         return Err("the plan has spent its searches on the changes above".to_owned());
     }
     let shapes = (OutShape::of(&old.2.meta), OutShape::of(&new.2.meta));
     let mut bench = Bench { old, new, space, shapes, on, tries: 0, buffer: Vec::new() };
     let result = bench.search(pending, tries_max);
-    *left = left.saturating_sub(bench.tries.saturating_mul(bytes));
+    left.bytes = left.bytes.saturating_sub(bench.tries.saturating_mul(bytes));
     result.map(|()| bench.tries)
 }
 

@@ -41,6 +41,7 @@ use crate::breaking::{self, Finding};
 use crate::contents::Contents;
 pub use crate::kind::{AnyKind, Kind};
 pub use comparison::Comparison;
+use compiled::Budget;
 pub use content::{ContentChange, Extent, Totals};
 use lookups::Lookups;
 pub use odds_change::{OddsChange, odds_changes};
@@ -210,7 +211,7 @@ fn summary(count: impl Fn(Action) -> usize, differing: usize, breaking: usize) -
 pub fn plan<'v>(old: Version<'v>, new: Version<'v>, at_ms: i64) -> Plan {
     let params = params::changes(&params::of(old.contents, None), &params::of(new.contents, None));
     let findings = breaking::compare(old.contents, new.contents);
-    assemble(old, new, at_ms, params, findings, &Lookups::default())
+    assemble(old, new, at_ms, params, findings, &Lookups::default(), Budget::FULL)
 }
 
 /// Completes a plan, given the parts that depend on content: the `changes` to parameters and the `findings`.
@@ -221,11 +222,12 @@ fn assemble<'v>(
     mut changes: Vec<Change>,
     findings: Vec<Finding>,
     lookups: &Lookups,
+    budget: Budget,
 ) -> Plan {
     changes.extend(schema::changes(old.contents, new.contents));
     changes.extend(timers::changes(old.contents, new.contents, at_ms));
     changes.extend(loot::changes(old.contents, new.contents));
-    changes.extend(rules::changes(&mut old, &mut new, at_ms, lookups));
+    changes.extend(rules::changes(&mut old, &mut new, at_ms, lookups, budget));
     for order in rules::orders(old.contents, new.contents) {
         match changes.iter_mut().find(|c| (c.kind, &c.name) == (order.kind, &order.name)) {
             Some(change) => change.details.extend(order.details),

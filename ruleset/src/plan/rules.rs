@@ -39,10 +39,11 @@ pub(super) fn changes<'v>(
     new: &mut Version<'v>,
     at_ms: i64,
     lookups: &Lookups,
+    budget: compiled::Budget,
 ) -> Vec<Change> {
     let (before, after) = (old.contents, new.contents);
     let (Some(was), Some(is)) = (&before.source, &after.source) else {
-        return compiled::changes(old, new, at_ms, lookups);
+        return compiled::changes(old, new, at_ms, lookups, budget);
     };
     let mut work = Work::new(at_ms, lookups.clone());
     let mut found = clauses::conditions((before, was), (after, is), &mut work);

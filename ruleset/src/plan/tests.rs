@@ -102,6 +102,21 @@ fn between(old: &str, new: &str, sources: bool) -> Plan {
     )
 }
 
+#[test]
+fn a_quick_comparison_tries_few_inputs_and_finds_a_common_difference() {
+    let new = edited("bucket(100) < 20", "bucket(100) < 60");
+    let (before, after) = (contents(BASE, false), contents(&new, false));
+    let (mut a, mut b) = (Hidden(contents(BASE, true)), Hidden(contents(&new, true)));
+    let quick = Comparison::quick((&before, &mut a), (&after, &mut b), AT).unwrap();
+    assert_eq!(quick.plan().differing(), 1);
+    // The unchanged rule of the same fragment uses up the budget.
+    let tried = quick.plan().changes.iter().find_map(|change| match change.decision {
+        Some(Decision::NoDifferenceFound { inputs }) => Some(inputs),
+        _ => None,
+    });
+    assert!(matches!(tried, Some(1..=500)), "{tried:?}");
+}
+
 fn edited(from: &str, to: &str) -> String {
     assert_eq!(BASE.matches(from).count(), 1, "{from}");
     BASE.replace(from, to)

@@ -119,8 +119,7 @@ fn an_operator_releases_goes_back_and_kills_with_the_keyboard_alone() {
     let [december, odds] = &files;
     for line in [
         format!("publish {EXAMPLE} --version 2.0.0"),
-        // The same rules: `rollout` compares changed code, which takes an unoptimised build minutes.
-        format!("publish {EXAMPLE} --version 3.0.0"),
+        format!("publish {hostile} --version 3.0.0"),
         format!("calendar {hostile} --from 2026-12-01 --to 2026-12-31 --page {december}"),
         format!("sim hostile_chest --rules {hostile} --runs 10000 --page {odds}"),
     ] {
