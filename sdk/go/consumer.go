@@ -5,9 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"strings"
+	"sync/atomic"
+	"time"
 )
+
+// An abandoned request may reach the agent after its retry, and replace the retry's session. Within
+// reorderWindow of such a retry, a replacement is not attributed to another consumer.
+const reorderWindow = 2 * time.Second
 
 // ErrConsumerClosed is returned by calls on a closed Consumer.
 var ErrConsumerClosed = errors.New("the consumer is closed")
@@ -173,15 +180,21 @@ func (consumer *Consumer) Close(ctx context.Context) error {
 func (consumer *Consumer) run(ctx context.Context, query url.Values) {
 	defer close(consumer.stopped)
 	defer consumer.client.transport.CloseIdleConnections()
-	ended := ErrConsumerClosed
+	ended, isUnanswered := ErrConsumerClosed, false
 	for retries := 0; ctx.Err() == nil; retries++ {
-		wasSubscribed, err := consumer.session(ctx, query)
-		if isFinal(err) {
+		// Acknowledgements use the same context, on another goroutine.
+		var connections int32
+		trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { atomic.AddInt32(&connections, 1) }}
+		opened, err := consumer.session(httptrace.WithClientTrace(ctx, trace), query)
+		// The only final error of an open session is its replacement.
+		isReordered := isUnanswered && time.Since(opened) < reorderWindow
+		if isFinal(err) && !isReordered {
 			ended = err
 			break
 		}
-		if wasSubscribed {
-			retries = 0
+		isUnanswered = isUnanswered || atomic.LoadInt32(&connections) > 0 && !storedNothing(err)
+		if !opened.IsZero() {
+			retries, isUnanswered = 0, false
 		}
 		backOff(ctx, retries)
 	}
@@ -191,8 +204,9 @@ func (consumer *Consumer) run(ctx context.Context, query url.Values) {
 	consumer.state.notify()
 }
 
-// session runs one connection, which resumes after the last message that the game has taken.
-func (consumer *Consumer) session(ctx context.Context, query url.Values) (wasSubscribed bool, err error) {
+// session runs one connection, which resumes after the last message that the game has taken. It returns
+// when the agent opened the session, or the zero time.
+func (consumer *Consumer) session(ctx context.Context, query url.Values) (opened time.Time, err error) {
 	consumer.state.Lock()
 	query.Set("cursor", consumer.taken.cursor)
 	consumer.barrier = consumer.lastEffect
@@ -204,15 +218,19 @@ func (consumer *Consumer) session(ctx context.Context, query url.Values) (wasSub
 		defer close(done)
 		consumer.acknowledge(ctx, session)
 	}()
-	err = consumer.client.stream(ctx, "/v1/events?"+query.Encode(), consumer.receive)
+	err = consumer.client.stream(ctx, "/v1/events?"+query.Encode(), func(message Message) error {
+		if message.Kind == MessageSubscribed {
+			opened = time.Now()
+		}
+		return consumer.receive(message)
+	})
 
 	consumer.state.Lock()
-	wasSubscribed = consumer.isSubscribed
 	consumer.queue, consumer.isSubscribed, consumer.problem = nil, false, err
 	consumer.state.Unlock()
 	end()
 	<-done
-	return wasSubscribed, err
+	return opened, err
 }
 
 func (consumer *Consumer) receive(message Message) error {

@@ -14,6 +14,11 @@ import { backoffMs, Condition } from "./wait.js";
 const SILENCE_MS_MAX = 30_000;
 /** Far above the agent's limit of unacknowledged events. A session that exceeds it is restarted. */
 const QUEUE_COUNT_MAX = 4_096;
+/**
+ * An abandoned request may reach the agent after its retry, and replace the retry's session. Within this time
+ * of such a retry, a replacement is not attributed to another consumer.
+ */
+const REORDER_WINDOW_MS = 2_000;
 
 export interface ConsumerOptions extends AgentOptions {
   /** Identifies the cursor that the agent keeps. Each running instance needs its own. */
@@ -194,6 +199,7 @@ export class Consumer implements AsyncIterable<Message> {
 
   /** Runs one session after another. Each resumes after the last message that the game has taken. */
   async #run(): Promise<void> {
+    let isUnanswered = false;
     for (let retries = 0; !this.#ended; retries++) {
       this.#query.set("cursor", this.#taken.cursor);
       this.#barrier = this.#lastEffect;
@@ -203,25 +209,31 @@ export class Consumer implements AsyncIterable<Message> {
         timeoutMs: SILENCE_MS_MAX,
       };
       let acknowledging: Promise<void> | undefined;
+      let openedMs: number | undefined;
       let failure = Failure.of("the agent ended the stream");
       try {
         for await (const message of messages(await this.#client.send(call))) {
           this.#receive(message);
           if (message.kind === "subscribed") {
             acknowledging ??= this.#acknowledge();
+            openedMs = performance.now();
             retries = 0;
           }
         }
       } catch (error) {
         failure = Failure.of(error);
       }
+      // The only final failure of an open session is its replacement.
+      const isReordered =
+        isUnanswered && openedMs !== undefined && performance.now() - openedMs < REORDER_WINDOW_MS;
+      isUnanswered = openedMs === undefined && (isUnanswered || failure.isAmbiguous);
       this.#queue = [];
       this.#isSubscribed = false;
       this.#changed.notify();
       // A request in flight could otherwise arrive in the next session and bypass its barrier.
       await acknowledging;
       this.#problem = failure;
-      if (failure.isFinal) {
+      if (failure.isFinal && !isReordered) {
         this.#end(failure);
       }
       await this.#changed.until(() => this.#ended !== undefined, backoffMs(retries));

@@ -8,6 +8,7 @@
 //! - `fields`, in wrappers of the C library: see [`check_wrapper`].
 
 mod proxy;
+mod reorder;
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -154,7 +155,8 @@ pub(super) fn check(driver: Driver<'_>) -> Result<()> {
         let error = invalid.finish().await.err().context("an invalid cursor was accepted")?;
         ensure!(error.to_string().contains("bad-cursor"), "{error}");
         by_name.finish().await?;
-        by_cursor.finish().await
+        by_cursor.finish().await?;
+        reorder::check(driver, cluster.api(0)?).await
     })
 }
 
