@@ -8,6 +8,7 @@ mod frozen;
 mod large;
 mod laws;
 mod limits;
+mod members;
 mod net;
 mod replicas;
 mod retention;

@@ -1,7 +1,7 @@
 //! The cost of a broadcast in messages, bytes and time.
 
 use bytes::Bytes;
-use cairn_gossip::{ChannelRecord, Input, Level};
+use cairn_gossip::{Body, ChannelRecord, Frame, Input, Level};
 
 use crate::net::{Net, directive, event};
 
@@ -116,6 +116,34 @@ fn a_changed_number_costs_little_on_the_wire() {
     }
     assert!(bytes(&net) <= 3_000, "{} bytes a node: {:?}", bytes(&net), net.sent);
     assert!(net.roots_agree());
+}
+
+#[test]
+fn content_is_fetched_if_its_announced_delta_is_wrong() {
+    let mut elsewhere = Net::new(1, |_| {});
+    let next = elsewhere.add_version(1, 2).bundle;
+    let blobs = &elsewhere.nodes[&1].disk.blobs;
+
+    let mut net = Net::new(2, |_| {});
+    net.until(20_000, "both join", Net::joined);
+    let first = net.add_version(1, 1).bundle.digest;
+    net.until(5_000, "the base arrives", |net| net.nodes[&2].stored.contains(&first));
+    let held = &net.nodes[&2].disk.blobs;
+    let old = *held.keys().find(|digest| !blobs.contains_key(digest)).unwrap();
+    let new = *blobs.keys().find(|digest| !held.contains_key(digest)).unwrap();
+    // Each patch copies its base unchanged, so only the digest of the result is wrong.
+    let copy = |count: u64| postcard::to_extend(&("", 0_i64, count), Vec::new()).unwrap().into();
+    let parts = vec![
+        (next.digest, first, copy(next.envelope_bytes.into())),
+        (new, old, copy(blobs[&new].len() as u64)),
+    ];
+    let frame = Frame::new(Body::Delta { bundle: next.digest, parts });
+    net.input(2, Input::Received { from: net.peer(1), frame });
+
+    net.add_version(1, 2);
+    net.until(5_000, "it arrives", |net| net.nodes[&2].stored.contains(&next.digest));
+    assert_eq!(net.nodes[&2].disk.blobs[&new], blobs[&new]);
+    assert_eq!(net.nodes[&2].rejected, []);
 }
 
 /// A fleet whose trees have grown, and a directive that goes back.

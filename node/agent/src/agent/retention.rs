@@ -223,6 +223,9 @@ mod tests {
             Trouble::of(&LogStatus { set_aside: 3, ..short.clone() }),
             Some(Trouble::SetAside)
         );
+        let names = |consumers| LogStatus { consumers, consumers_max: 4_096, ..well.clone() };
+        assert_eq!(Trouble::of(&names(3_071)), None);
+        assert_eq!(Trouble::of(&names(3_072)), Some(Trouble::Consumers));
         let many = LogStatus { streams: 12_288, set_aside: 3, ..well };
         assert_eq!(Trouble::of(&many), Some(Trouble::Streams));
     }

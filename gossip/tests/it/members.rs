@@ -1,0 +1,38 @@
+//! Member lists that exceed one packet, or the limit.
+
+use cairn_gossip::{Alarm, Body, Frame, Input, NodeId, Peer};
+use cairn_merkle::Digest;
+
+use crate::net::{Disk, Net, addr, stranger};
+
+/// Tells node 1 of members that the test does not run.
+fn introduce(net: &mut Net, count: u32) {
+    let entries = (0..count).flat_map(|n| {
+        let peer = Peer { node: NodeId::of_key(Digest::of(&n.to_le_bytes()).as_bytes()), boot: 1 };
+        let (format, rejoins) = (1_u8, 0_u32);
+        let member = foca::Member::alive((format, (peer, rejoins, addr(90))));
+        postcard::to_extend(&member, Vec::new()).unwrap()
+    });
+    let frame = Frame::new(Body::Members { after: None, through: None, list: entries.collect() });
+    net.input(1, Input::Received { from: stranger(99), frame });
+}
+
+#[test]
+fn a_joining_node_fetches_a_long_list_in_pages() {
+    let mut net = Net::new(1, |_| {});
+    introduce(&mut net, 5_000);
+    net.boot(2, Disk::default());
+    net.until(1_000, "it knows all", |net| net.nodes[&2].replica.members().len() == 5_002);
+    assert!(net.sent["members"].0 > 1, "{:?}", net.sent);
+}
+
+#[test]
+fn members_beyond_the_limit_raise_one_alarm() {
+    let mut net = Net::new(1, |config| config.members_max = 10);
+    introduce(&mut net, 10);
+    assert!(net.nodes[&1].alarms.is_empty());
+    introduce(&mut net, 20);
+    let node = &net.nodes[&1];
+    assert!(matches!(node.alarms[..], [Alarm::MemberLimit { members_max: 10 }]));
+    assert_eq!(node.replica.members().len(), 11, "ten others, and the node itself");
+}
