@@ -4,6 +4,7 @@
 use std::fs;
 use std::net::TcpListener;
 use std::path::Path;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use cairn_harness::deadline;
@@ -68,6 +69,29 @@ fn a_running_game_follows_dev_over_a_restart_and_a_crash() {
     dev.end(Signal::TERM);
     dev.restart(&["--nodes", "2"]);
     assert!(dev.until(&["activated"]).contains("0.0.3 on 2/2"));
+    dev.stop(Signal::INT);
+}
+
+#[test]
+#[ignore = "needs tar"]
+fn a_directory_of_release_0_5_opens_whole() {
+    let _serial = deadline::lock();
+    let home = tempfile::tempdir().unwrap();
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/samples/0.5.0/data.tar.gz");
+    let unpacked = Command::new("tar").args(["-xzf", sample, "-C"]).arg(home.path()).status();
+    assert!(unpacked.unwrap().success());
+    fs::create_dir(home.path().join("tmp")).unwrap();
+    let arguments = ["--nodes", "1", "--state", "state", "--api", "127.0.0.1:0"];
+    let (child, lines) = Dev::spawn(home.path(), &arguments);
+    let mut dev = Dev { child, lines, home, said: Vec::new() };
+    let line = dev.until(&["activated"]);
+    assert!(line.contains("0.0.1 on 1/1") && line.contains("generation 1, restart"), "{line}");
+    dev.until(&["watching"]);
+
+    let api = &apis(&dev.ready())[0];
+    let consumer = &get(api, "/v1/consumers")["consumers"][0];
+    assert!(consumer["idle_ms"].as_u64().unwrap() >= 60_000, "{consumer}");
+    assert_eq!(get(api, "/v1/events?consumer=away&wait=30s")["events"][0]["topic"], "kept");
     dev.stop(Signal::INT);
 }
 
