@@ -69,10 +69,11 @@ async fn release_under_load(nodes: usize) -> Result<()> {
         Ok(printed)
     };
     let copy = |name| Rules::at_rest(home.path().join(name));
-    let hide = ("bosses.rules.hcl", r#""torn_hide" { weight = 300 }"#);
+    // Most boss kills roll this entry's table, however fast the players are.
+    let draught = |weight: u32| format!("\"healing_draught\" {{\n    weight = {weight}");
     copy("2.0.0")?.add_chest_field()?;
-    copy("3.0.0")?.replace(hide, r#""torn_hide" { weight = 300000 }"#)?;
-    copy("4.0.0")?.replace(hide, r#""torn_hide" { weight = 310 }"#)?;
+    copy("3.0.0")?.replace(("bosses.rules.hcl", &draught(300)), &draught(300_000))?;
+    copy("4.0.0")?.replace(("bosses.rules.hcl", &draught(300)), &draught(310))?;
     for version in ["2.0.0", "3.0.0", "4.0.0"] {
         cairn(&format!("publish {version} --version {version}"), 0).await?;
     }
@@ -101,7 +102,7 @@ async fn release_under_load(nodes: usize) -> Result<()> {
             shown.contains("missing field `luck`") && shown.contains(&format!("on {nodes} nodes"))
         );
         let shown = cairn(&format!("preview 3.0.0 {limits}"), 3).await?;
-        ensure!(shown.contains("item torn_hide") && shown.contains("limit 3x"));
+        ensure!(shown.contains("item healing_draught") && shown.contains("limit 3x"));
         cairn(&format!("preview 4.0.0 {limits}"), 0).await?;
 
         let steps = "--steps 1%,100% --bake 1s --min-evaluations 200 --watch --reason test";
