@@ -14,7 +14,7 @@ use std::process::{Child, Command, Stdio};
 use anyhow::{Context as _, Result, ensure};
 use cairn_ruleset::layout::MADE_FOR_AT;
 use cairn_tests::cpu::cpu_nanos;
-use cairn_tests::fleet::example;
+use cairn_tests::rules::Rules;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -112,8 +112,9 @@ impl Agent {
     fn start(binary: &Path) -> Result<Agent> {
         let home = tempfile::tempdir()?;
         let ready = home.path().join("ready.json");
+        let rules = Rules::at_rest(home.path().join("rules"))?.without_content()?;
         let mut command = Command::new(binary);
-        command.arg("dev").arg(example()).args(["--nodes", "1", "--ready-file"]).arg(&ready);
+        command.arg("dev").arg(rules.folder()).args(["--nodes", "1", "--ready-file"]).arg(&ready);
         command.env("TMPDIR", home.path()).env("RUST_LOG", "off");
         let mut dev = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
         let mut lines = BufReader::new(dev.stdout.take().context("its output")?).lines();

@@ -29,6 +29,15 @@ impl Rules {
         Ok(rules)
     }
 
+    /// Removes the data table and the plain files, which releases before 0.5 cannot compile.
+    ///
+    /// # Errors
+    /// The folder cannot be written.
+    pub fn without_content(self) -> Result<Rules> {
+        std::fs::remove_file(self.folder.join("content.rules.hcl"))?;
+        Ok(self)
+    }
+
     /// Where they are.
     #[must_use]
     pub fn folder(&self) -> &Path {

@@ -90,7 +90,7 @@ pub(crate) async fn start(binary: &Path, count: usize) -> Result<(Machine, Messa
     let publisher = Publisher::Agent(Connection::new(agent.clone()));
     let operator = Operator { binary: binary.to_owned(), keys, agent };
     let messages = Messages { publisher, arrived, nodes: count };
-    let rules = Rules::at_rest(at.join("rules"))?;
+    let rules = Rules::at_rest(at.join("rules"))?.without_content()?;
     let mut releases = Releases { operator, rules, live, nodes: count };
     releases.first().await?;
     Ok((machine, messages, releases))
