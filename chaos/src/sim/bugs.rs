@@ -89,7 +89,7 @@ pub const BUGS: [Planted; 27] = [
         "seen_before_fsync",
         "events count as seen when their write begins",
         &["I1", "I2", "I4", "I10"],
-        4,
+        9,
     ),
     planted(
         Bug::AcceptLowerGeneration,
@@ -132,14 +132,14 @@ pub const BUGS: [Planted; 27] = [
         "snapshot_reuses_ids",
         "real: a node restored from a snapshot gives out ids that it had given out before",
         &["I2", "I4", "I10"],
-        178,
+        283,
     ),
     planted(
         Bug::DamagedCountsAsHeld,
         "damaged_counts_as_held",
         "real: a fragment that the disk damaged counts as held and is never fetched again",
         &["I10"],
-        56,
+        641,
     ),
     planted(
         Bug::TornImageIsServed,
@@ -160,7 +160,7 @@ pub const BUGS: [Planted; 27] = [
         "rejection_unloads",
         "a version that fails takes the live one down",
         &["I8"],
-        0,
+        1,
     ),
     planted(
         Bug::PassingFaultRejects,
@@ -240,14 +240,14 @@ pub const BUGS: [Planted; 27] = [
         "forward_without_key",
         "an ephemeral node forwards a publish without its key, so a failover stores it twice",
         &["I1", "I5"],
-        0,
+        8,
     ),
     planted(
         Bug::PollsWaitForever,
         "polls_wait_forever",
         "real: each poll restarts the wait for an event that was lost with its host",
         &["I19"],
-        0,
+        5,
     ),
     planted(Bug::LiePanics, "lie_panics", "a forged frame ends the process", &["I16"], 4),
     Planted {
