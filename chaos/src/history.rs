@@ -44,7 +44,7 @@ pub enum Happened {
         node: NodeIndex,
         /// The publisher's idempotency key: one attempt and all of its retries share it.
         attempt: u128,
-        /// Where the event is stored.
+        /// The event's position in the log.
         dot: Dot,
         /// The id that was answered. It differs from `dot` for an event of an ephemeral node.
         id: Dot,

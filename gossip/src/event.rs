@@ -25,7 +25,7 @@ pub const TOPIC_BYTES_MAX: usize = 128;
 pub const SCOPE_BYTES_MAX: usize = 128;
 /// Most bytes of a channel's name. More is refused when it is published.
 pub const CHANNEL_BYTES_MAX: usize = 256;
-/// How the key scopes of timers begin. They include their channel.
+/// The prefix of the key scopes of timers. They include their channel.
 pub const TIMER_SCOPE: &str = "timer/";
 /// Most bytes of an encoded batch, so that it always fits one frame. A larger one is refused.
 pub const BATCH_BYTES_MAX: usize = 48 * 1024;
@@ -59,7 +59,7 @@ pub struct Event {
     pub routing: Routing,
 }
 
-/// Where an event goes, and how it entered the log.
+/// An event's destination, and how it entered the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Routing {
     /// Only consumers of this channel receive it; without one, all do.
@@ -69,7 +69,7 @@ pub struct Routing {
 }
 
 impl EventKey {
-    /// What a node's index stores in place of the key.
+    /// The value that a node's index stores in place of the key.
     pub(crate) fn digest(&self) -> [u8; 16] {
         short(Digest::derive(
             "cairn 2026 event key v1",

@@ -8,6 +8,6 @@ use crate::id::Peer;
 pub struct Member {
     /// Which run of which node.
     pub peer: Peer,
-    /// Where it can be dialled.
+    /// Its gossip address.
     pub addr: Address,
 }

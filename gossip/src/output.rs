@@ -122,7 +122,7 @@ pub enum Write {
 /// A publish that succeeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Published {
-    /// Where the event is in the log; for a retry, where the first attempt is.
+    /// The event's position in the log; for a retry, that of the first attempt.
     pub dot: Dot,
     /// See [`crate::Event::id`].
     pub id: Dot,
@@ -206,13 +206,13 @@ pub enum PublishError {
     /// An ephemeral node has found no host that takes the event. Nothing was written.
     #[error("this agent is ephemeral, and {reason}")]
     NoHost {
-        /// What happened last.
+        /// The most recent cause.
         reason: String,
     },
     /// An ephemeral node has forwarded the event, and no host has confirmed it. The outcome is unknown.
     #[error("the event was forwarded but not confirmed in time: {reason}")]
     Unanswered {
-        /// What happened last.
+        /// The most recent cause.
         reason: String,
     },
     /// Another node uses this one's key. Nothing was written.

@@ -19,7 +19,7 @@ const SILENT_FOR: Duration = Duration::from_secs(45);
 /// After how long without progress the rest of a catch-up counts as lost with its host.
 const STALLED_FOR: Duration = Duration::from_secs(120);
 
-/// How far a node is with the events that the fleet had when it started.
+/// A node's progress in fetching the events that the fleet had when it started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JoinState {
     /// It has them. Releases before 0.5 do not say, and count as this.
@@ -35,7 +35,7 @@ pub enum JoinState {
 #[derive(Debug, Default)]
 pub(crate) struct Present {
     is_known: bool,
-    /// What peers had at the last comparison, until all of it is here.
+    /// The events that peers had at the last comparison, until all have arrived.
     awaited: VersionVector,
     /// The peers that were joining when they compared.
     joining: BTreeSet<Peer>,

@@ -26,7 +26,7 @@ const IDEMPOTENCY_KEY: &str = "idempotency-key";
 /// Most bytes of a batch's idempotency key: each event's index and the count are appended to it.
 const BATCH_KEY_BYTES_MAX: usize = IDEMPOTENCY_BYTES_MAX - 8;
 
-/// What the events of one request share.
+/// The options that the events of one request share.
 struct Settings {
     level: Level,
     timeout: Duration,

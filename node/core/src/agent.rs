@@ -328,7 +328,7 @@ impl Agent {
         self.activation.status()
     }
 
-    /// How many consumer names there are, and may be.
+    /// The number of consumer names, and its limit.
     #[must_use]
     pub fn consumers_count(&self) -> (usize, usize) {
         self.consumers.count()

@@ -85,7 +85,7 @@ impl Consumers {
         self.cursors.start(self.now);
     }
 
-    /// How many names there are, and may be.
+    /// The number of names, and its limit.
     pub(crate) fn count(&self) -> (usize, usize) {
         self.cursors.count()
     }

@@ -27,7 +27,7 @@ pub(crate) enum Waiting {
 
 #[derive(Debug, Default)]
 struct Consumer {
-    /// What is durable or on its way there; `None` while it is being removed.
+    /// The cursor that is durable or being written; `None` while it is being removed.
     at: Option<Cursor>,
     /// When it was last used, or this node started.
     used: Time,
@@ -97,7 +97,7 @@ impl Cursors {
         self.known.values_mut().for_each(|consumer| consumer.used = now);
     }
 
-    /// How many names there are, and may be.
+    /// The number of names, and its limit.
     pub(crate) fn count(&self) -> (usize, usize) {
         (self.known.len(), self.consumers_max)
     }

@@ -12,7 +12,7 @@ use crate::loot::Chance;
 /// An inclusive range of equally likely numbers.
 pub(super) type Count = (u32, u32);
 
-/// What one roll gives.
+/// The drops of one roll.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Drops {
     Nothing,
@@ -35,7 +35,7 @@ pub(super) enum Drops {
 pub(super) struct Candidate<'a> {
     pub(super) odds: Ratio,
     pub(super) drops: Drops,
-    /// Where rounding is reported.
+    /// The location for reports of rounding.
     pub(super) node: &'a Node,
 }
 

@@ -17,7 +17,7 @@ use super::error::{ConsumeError, PublishError};
 /// Most bytes of an idempotency key.
 pub const IDEMPOTENCY_BYTES_MAX: usize = 256;
 
-/// What decides whether clients may name a channel of events.
+/// The facts that decide whether clients may name a channel of events.
 #[derive(Debug, Clone)]
 pub struct EventChannel {
     /// Whether this node has a record of it.
@@ -84,7 +84,7 @@ impl PublishEvent {
 /// An accepted event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Published {
-    /// Where it is in the log.
+    /// Its position in the log.
     pub dot: Dot,
     /// The id that clients see: see [`Event::id`].
     pub id: Dot,
@@ -112,7 +112,7 @@ pub struct ConsumeRequest {
 /// One event for one consumer.
 #[derive(Debug, Clone)]
 pub struct Delivery {
-    /// Where it is in the log. [`Event::id`] makes its id from this.
+    /// Its position in the log. [`Event::id`] makes its id from this.
     pub dot: Dot,
     /// The event.
     pub event: Event,

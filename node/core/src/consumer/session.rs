@@ -24,7 +24,7 @@ pub(super) struct Session {
     pub(super) phase: Phase,
     /// Since when it waits for this node to catch up, if it does.
     pub(super) waits: Option<Time>,
-    /// What the consumer has seen elsewhere and this node does not have.
+    /// Events that the consumer has seen elsewhere and this node does not have.
     pub(super) ahead: VersionVector,
     /// The same as `cursor`, once streaming.
     pub(super) seen: VersionVector,

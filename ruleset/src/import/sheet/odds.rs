@@ -55,7 +55,7 @@ impl Number {
     }
 }
 
-/// What the bare numbers of a column mean.
+/// The unit of a column's bare numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Unit {
     /// The number that means 100%.

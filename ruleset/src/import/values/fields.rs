@@ -4,7 +4,7 @@ use crate::data::amount::{self, Mark, Says};
 use crate::import::document::Node;
 use crate::import::ratio::{Ratio, split_fraction};
 
-/// What a field probably means, judging by its name.
+/// A field's probable meaning, judging by its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
     Item,

@@ -40,7 +40,7 @@ pub(super) enum What {
     },
 }
 
-/// Where the records of a drop list keep their values.
+/// The fields that hold the values of a drop list's records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct DropFields {
     /// The template of the table's id.

@@ -13,7 +13,7 @@ pub(super) fn is_condition(node: &Node) -> bool {
         && (has("all") || has("any") || has("not") || (has("field") && has("op")))
 }
 
-/// What conditions ask of a field.
+/// The tests that conditions apply to a field.
 #[derive(Default)]
 pub(super) struct Field {
     numbers: Vec<Exact>,

@@ -75,7 +75,7 @@ pub(super) struct Proposal {
     pub(super) fields: String,
     /// The field that assigns each record to a table.
     pub(super) owner: Option<String>,
-    /// What the author should check.
+    /// Notes for the author to check.
     pub(super) note: &'static str,
 }
 
