@@ -106,7 +106,7 @@ pub fn page(view: &View, frame: &Frame) -> String {
                     div role="status" { (of(&["verdict"])) }
                     (of(&["acts", "deeds"]))
                     div class="columns" {
-                        div { (of(&["troubles", "release", "fleet", "traffic", "off"])) }
+                        div { (of(&["troubles", "release", "fleet", "off", "traffic"])) }
                         div { (of(&["history", "news"])) }
                     }
                 }
@@ -165,8 +165,8 @@ pub fn sections(view: &View, frame: &Frame) -> Vec<(&'static str, String)> {
         ("troubles", troubles(view)),
         ("release", release(view.release.as_ref())),
         ("fleet", fleet(&view.fleet, view.spread.as_ref())),
-        ("traffic", traffic::section(view)),
         ("off", off(view, frame)),
+        ("traffic", traffic::section(view)),
         ("history", history(view, frame)),
         ("news", news(view)),
     ];
