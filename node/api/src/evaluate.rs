@@ -2,15 +2,15 @@
 
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::HeaderMap;
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
-use cairn_runtime::live::json::refused;
-use cairn_runtime::live::{EvalRequest, Evaluated};
+use cairn_runtime::live::json::{borrowed, refused};
 use cairn_types::body::{BODY_BYTES_MAX, from_json};
-use cairn_types::evaluate::{Answer, Batch, answered};
+use cairn_types::evaluate::{Answer, Batch, Payload, answered};
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
 use serde::Deserialize;
+use serde_json::value::to_raw_value;
 
 use crate::{Api, body};
 
@@ -50,14 +50,14 @@ pub async fn evaluate(
     body: Body,
 ) -> Result<Response, Problem> {
     let bytes = body::read(&headers, body, BODY_BYTES_MAX).await?;
-    let batch: Batch = from_json(&bytes).map_err(hint_at_wrapper)?;
+    let batch: Batch<'_> = from_json(&bytes).map_err(hint_at_wrapper)?;
     let given = batch.requests.items("requests")?;
     let count = given.len();
     let live = api.live(which.channel())?;
     let mut all: Vec<Option<Result<_, Problem>>> = (0..count).map(|_| None).collect();
     let (mut requests, mut places) = (Vec::with_capacity(count), Vec::with_capacity(count));
     for ((index, request), answer) in given.into_iter().enumerate().zip(&mut all) {
-        match EvalRequest::try_from(request) {
+        match borrowed(request) {
             Ok(request) => {
                 requests.push(request);
                 places.push(index);
@@ -68,17 +68,24 @@ pub async fn evaluate(
             }
         }
     }
-    for (index, result) in places.into_iter().zip(live.evaluate(&requests)) {
-        let result = result.map(Evaluated::into_body::<&str>).map_err(|error| {
+    let encoded =
+        live.evaluate_and(&requests, |one| to_raw_value(&one.into_body::<Payload<'_>, _>()));
+    for (index, result) in places.into_iter().zip(encoded) {
+        let result = result.map_err(|error| {
             let problem = refused(&error);
             let field = problem.place.field.as_deref().unwrap_or_default();
             let place = format!("requests[{index}]{field}");
             problem.field(place)
         });
         if let Some(answer) = all.get_mut(index) {
-            *answer = Some(result);
+            *answer = Some(result.and_then(|json| json.map_err(|error| unencodable(&error))));
         }
     }
     let results = answered(all.into_iter().flatten().collect())?;
     Ok(body::answer(&Answer { served: live.served(), results }))
+}
+
+fn unencodable(error: &serde_json::Error) -> Problem {
+    Problem::of(StatusCode::INTERNAL_SERVER_ERROR, "internal", "cannot encode the result")
+        .detail(error.to_string())
 }

@@ -1,6 +1,6 @@
 //! JSON request bodies, with errors that name the field, line and column.
 
-use serde::de::DeserializeOwned;
+use serde::Deserialize;
 
 use crate::problem::Problem;
 
@@ -11,10 +11,10 @@ pub const BODY_BYTES_MAX: usize = 1 << 20;
 ///
 /// # Errors
 /// 400 with the field, the line and the column.
-pub fn from_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Problem> {
+pub fn from_json<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, Problem> {
     let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
     // To keep track of the place costs more than reading: only what does not fit is read again for it.
-    if let Ok(value) = serde_json::from_slice(bytes) {
+    if let Ok(Ok(value)) = str::from_utf8(bytes).map(serde_json::from_str) {
         return Ok(value);
     }
     let mut decoder = serde_json::Deserializer::from_slice(bytes);
@@ -44,7 +44,6 @@ fn wrong(error: &serde_json::Error, field: Option<String>) -> Problem {
 mod tests {
     use std::collections::BTreeMap;
 
-    use serde::Deserialize;
     use serde_json::value::RawValue;
 
     use super::*;

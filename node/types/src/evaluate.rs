@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 use serde_json::value::RawValue;
 
 use crate::bits::{Player, Seed};
@@ -19,22 +19,31 @@ pub const REQUESTS_COUNT_MAX: usize = 1_024;
 /// The request body.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Batch {
+pub struct Batch<'a> {
     /// The evaluations.
-    pub requests: Bounded<Request, REQUESTS_COUNT_MAX>,
+    #[serde(borrow)]
+    pub requests: Bounded<Request<Fields<'a>>, REQUESTS_COUNT_MAX>,
 }
+
+/// A context that borrows from the body. Copying its names and values costs more than evaluating it.
+pub type Fields<'a> = BTreeMap<FieldName<'a>, &'a RawValue>;
+
+/// A field's name, which is copied only if it has escapes.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(transparent)]
+pub struct FieldName<'a>(#[serde(borrow)] pub Cow<'a, str>);
 
 /// One evaluation, as a client asks for it.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Request {
+pub struct Request<C = BTreeMap<String, Box<RawValue>>> {
     /// What happened. May be left out when a rule is named.
     pub trigger: Option<String>,
     /// Only this rule.
     pub rule: Option<String>,
     /// The trigger's fields.
     #[serde(default)]
-    pub context: BTreeMap<String, Box<RawValue>>,
+    pub context: C,
     /// What chance is drawn from.
     #[serde(default)]
     pub seed: Seed,
@@ -136,6 +145,24 @@ pub struct Emitted<P, S = String> {
     pub loot: Vec<Dropped>,
     /// Its fields.
     pub payload: P,
+}
+
+/// A payload that is only written. It is ordered by name like a map, and cheaper to build.
+#[derive(Debug)]
+pub struct Payload<'a>(Vec<(&'a str, Shown)>);
+
+impl<'a> FromIterator<(&'a str, Shown)> for Payload<'a> {
+    fn from_iter<I: IntoIterator<Item = (&'a str, Shown)>>(fields: I) -> Self {
+        let mut fields = Vec::from_iter(fields);
+        fields.sort_unstable_by_key(|(name, _)| *name);
+        Payload(fields)
+    }
+}
+
+impl Serialize for Payload<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(self.0.iter().map(|(name, value)| (name, value)))
+    }
 }
 
 /// An item of a loot roll.

@@ -1,7 +1,8 @@
 //! Batch evaluation: many requests on one sandbox, each succeeding or failing independently.
 
+use std::borrow::Borrow;
 use std::collections::BTreeMap;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use cairn_bundle::ir::{Audience, On, Slot, Type};
 use cairn_bundle::value::{self, ValueError};
@@ -18,24 +19,35 @@ use super::roll::Rolled;
 /// A value as a caller wrote it, before the field's type is known. Numbers stay text, so that no
 /// floating point ever stands between.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Given {
+pub enum Given<S = String> {
     /// `true` or `false`.
     Bool(bool),
     /// A number's exact text.
-    Number(String),
+    Number(S),
     /// Any other text.
-    Text(String),
+    Text(S),
 }
 
-/// One thing that happened in a game instance.
+impl<S> Given<S> {
+    /// The same value with another type of text.
+    pub(super) fn map<'a, T>(&'a self, convert: impl FnOnce(&'a S) -> T) -> Given<T> {
+        match self {
+            Given::Bool(value) => Given::Bool(*value),
+            Given::Number(text) => Given::Number(convert(text)),
+            Given::Text(text) => Given::Text(convert(text)),
+        }
+    }
+}
+
+/// One thing that happened in a game instance. `S` is the type of the text in its context.
 #[derive(Debug, Clone, Default)]
-pub struct EvalRequest {
+pub struct EvalRequest<S = String> {
     /// What happened. May be left out when `rule` says it.
     pub trigger: Option<String>,
     /// Answer for this rule alone.
     pub rule: Option<String>,
     /// The trigger's fields, all of them.
-    pub context: BTreeMap<String, Given>,
+    pub context: BTreeMap<S, Given<S>>,
     /// Of every draw.
     pub seed: u64,
     /// Whose event it is.
@@ -82,7 +94,7 @@ pub struct Outcome<'a> {
     pub payload: Vec<(&'a str, Value)>,
 }
 
-/// What the requests of one batch on one version share.
+/// The state that the requests of one batch on one version share.
 #[derive(Default)]
 pub(super) struct Scratch {
     outcome: cairn_sdk::Outcome,
@@ -94,7 +106,17 @@ pub(super) struct Scratch {
 impl Live {
     /// Evaluate a batch on one version. One answer per request, in order.
     pub fn evaluate(&self, requests: &[EvalRequest]) -> Vec<Result<Evaluated<'_>, EvalError>> {
-        let began = std::time::Instant::now();
+        self.evaluate_and(requests, |evaluated| evaluated)
+    }
+
+    /// As [`Live::evaluate`], but passes each result to `finish` at once. If that encodes it, the next
+    /// evaluation reuses its memory. The time of `finish` does not count as evaluation time.
+    pub fn evaluate_and<'a, S: Borrow<str> + Ord, T>(
+        &'a self,
+        requests: &[EvalRequest<S>],
+        finish: impl Fn(Evaluated<'a>) -> T,
+    ) -> Vec<Result<T, EvalError>> {
+        let (began, mut finishing) = (Instant::now(), Duration::ZERO);
         // Place by place: a sandbox moves once for each, however they are mixed.
         let mut order: Vec<usize> = (0..requests.len()).collect();
         order.sort_by_key(|at| requests.get(*at).map(|request| &request.place));
@@ -103,12 +125,15 @@ impl Live {
             let mut answers: Vec<_> = requests.iter().map(|_| None).collect();
             for at in order {
                 if let (Some(one), Some(answer)) = (requests.get(at), answers.get_mut(at)) {
-                    *answer = Some(self.evaluate_one(one, evaluator, &mut scratch));
+                    let result = self.evaluate_one(one, evaluator, &mut scratch);
+                    let evaluated = Instant::now();
+                    *answer = Some(result.map(&finish));
+                    finishing += evaluated.elapsed();
                 }
             }
             answers
         });
-        let took = began.elapsed();
+        let took = began.elapsed().saturating_sub(finishing);
         self.latency.observe(took.as_secs_f64());
         let answers: Vec<_> = match answered {
             Ok(answers) => answers.into_iter().flatten().collect(),
@@ -123,9 +148,9 @@ impl Live {
         answers
     }
 
-    pub(super) fn evaluate_one(
+    pub(super) fn evaluate_one<S: Borrow<str> + Ord>(
         &self,
-        request: &EvalRequest,
+        request: &EvalRequest<S>,
         evaluator: &mut Evaluator,
         Scratch { outcome, context, hints }: &mut Scratch,
     ) -> Result<Evaluated<'_>, EvalError> {
@@ -177,7 +202,7 @@ impl Live {
     }
 
     /// The trigger or timer that a request is about.
-    fn asked_for(&self, hints: &Hints, request: &EvalRequest) -> Result<On, EvalError> {
+    fn asked_for<S>(&self, hints: &Hints, request: &EvalRequest<S>) -> Result<On, EvalError> {
         let version = self.loaded.version();
         let of_rule = match &request.rule {
             None => None,
@@ -233,11 +258,11 @@ impl Live {
         Ok(context)
     }
 
-    fn fill(
+    fn fill<S: Borrow<str> + Ord>(
         &self,
         hints: &Hints,
         (on, context): (On, &mut Context),
-        request: &EvalRequest,
+        request: &EvalRequest<S>,
         reads: &dyn Fn(u16) -> bool,
     ) -> Result<(), EvalError> {
         let from_sdk = |error: cairn_sdk::Error| EvalError::from_sdk(&error);
@@ -251,6 +276,7 @@ impl Live {
         };
         let mut known_count = 0;
         for (name, given) in &request.context {
+            let (name, given): (&str, _) = (name.borrow(), given.map(S::borrow));
             let Some((field, index)) = fields.iter().find(|(field, _)| field.name == name) else {
                 let known = fields.iter().map(|(field, _)| field.name);
                 wrong.push(
@@ -304,7 +330,13 @@ impl Live {
     }
 
     /// A caller's value in its field's representation, within its range.
-    fn raw(&self, hints: &Hints, name: &str, slot: &Slot, given: &Given) -> Result<i64, EvalError> {
+    fn raw(
+        &self,
+        hints: &Hints,
+        name: &str,
+        slot: &Slot,
+        given: Given<&str>,
+    ) -> Result<i64, EvalError> {
         let at = |error: EvalError| error.at(format!(".context.{name}"));
         let wanted = match slot.ty {
             Type::Bool => "true or false",
@@ -318,7 +350,7 @@ impl Live {
             Type::Symbol => "a symbol",
         };
         let text = match (slot.ty, given) {
-            (Type::Bool, Given::Bool(value)) => return Ok(i64::from(*value)),
+            (Type::Bool, Given::Bool(value)) => return Ok(i64::from(value)),
             // Milliseconds are a number. In quotes a number is more likely a year, which would be
             // taken for the first seconds of 1970.
             (Type::Instant, Given::Text(text)) if text.parse::<i64>().is_ok() => {
@@ -326,10 +358,10 @@ impl Live {
             }
             // Many programs have floats alone, and a 64-bit id fits into none: it stands in quotes.
             (Type::Int | Type::Instant, Given::Number(text)) => without_zeros(text),
-            (Type::Int, Given::Text(text)) if text.parse::<i64>().is_ok() => text.as_str(),
+            (Type::Int, Given::Text(text)) if text.parse::<i64>().is_ok() => text,
             (Type::Decimal, Given::Number(text))
             | (Type::Decimal | Type::Duration | Type::Instant, Given::Text(text))
-            | (Type::Enum(_) | Type::Symbol, Given::Text(text)) => text.as_str(),
+            | (Type::Enum(_) | Type::Symbol, Given::Text(text)) => text,
             (_, Given::Bool(_)) => return Err(at(EvalError::kind(name, wanted, "true or false"))),
             (_, Given::Number(_)) => return Err(at(EvalError::kind(name, wanted, "a number"))),
             (_, Given::Text(_)) => return Err(at(EvalError::kind(name, wanted, "a string"))),

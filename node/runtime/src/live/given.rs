@@ -1,5 +1,7 @@
 //! Rule-language values as clients pass them in JSON.
 
+use std::borrow::Cow;
+
 use cairn_types::number;
 use serde_json::value::RawValue;
 
@@ -24,18 +26,15 @@ pub fn given(raw: &RawValue) -> Result<Given, String> {
     }
 }
 
-/// As [`given`], but reuses the text of a plain number, or of a string without escapes.
-pub(super) fn take_given(raw: Box<RawValue>) -> Result<Given, String> {
+/// As [`given`], but borrows the text of a plain number, or of a string without escapes.
+pub(super) fn borrow_given(raw: &RawValue) -> Result<Given<Cow<'_, str>>, String> {
     let text = raw.get();
     if text.bytes().all(|byte| byte.is_ascii_digit() || matches!(byte, b'-' | b'.')) {
-        Ok(Given::Number(Box::<str>::from(raw).into()))
-    } else if text.starts_with('"') && !text.contains('\\') {
-        let mut text = String::from(Box::<str>::from(raw));
-        text.pop();
-        text.remove(0);
-        Ok(Given::Text(text))
-    } else {
-        given(&raw)
+        return Ok(Given::Number(text.into()));
+    }
+    match text.strip_prefix('"').and_then(|text| text.strip_suffix('"')) {
+        Some(text) if !text.contains('\\') => Ok(Given::Text(text.into())),
+        _ => Ok(given(raw)?.map(|text| text.clone().into())),
     }
 }
 
@@ -52,6 +51,16 @@ mod tests {
         assert_eq!(given(&raw("false")), Ok(Given::Bool(false)));
         for wrong in ["null", "[]", "{}", "1e999"] {
             assert!(given(&raw(wrong)).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn borrowed_values_equal_copied_ones() {
+        for text in ["-1.50", "1e3", "1e999", "true", "null", r#""""#, r#""ä""#, r#""a\"\u0062""#]
+        {
+            let raw = RawValue::from_string(text.to_owned()).unwrap();
+            let borrowed = borrow_given(&raw).map(|value| value.map(ToString::to_string));
+            assert_eq!(borrowed, given(&raw), "{text}");
         }
     }
 }

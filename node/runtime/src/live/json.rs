@@ -3,10 +3,11 @@
 //! The server and the commands that evaluate locally (`--rules`) both use these, so they accept and
 //! print the same JSON.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use cairn_bundle::ir::Audience;
-use cairn_types::evaluate::{self, Dropped, Emitted, Outcome, Unknown, misses};
+use cairn_types::evaluate::{self, Dropped, Emitted, FieldName, Fields, Outcome, Unknown, misses};
 use cairn_types::number;
 use cairn_types::problem::Problem;
 use cairn_types::roll::{self, Absent, Fallen};
@@ -14,7 +15,7 @@ use cairn_types::served::Served;
 use cairn_types::value::Shown;
 use serde_json::value::RawValue;
 
-use super::given::{given, take_given};
+use super::given::{borrow_given, given};
 use super::{
     EvalError, EvalRequest, Evaluated, Given, LeftOut, Live, Place, RollRequest, Spoils,
     UnknownPity,
@@ -41,18 +42,37 @@ impl TryFrom<evaluate::Request> for EvalRequest {
     type Error = BadValue;
 
     fn try_from(body: evaluate::Request) -> Result<EvalRequest, BadValue> {
-        Ok(EvalRequest {
-            trigger: body.trigger,
-            rule: body.rule,
-            context: take_fields(body.context)?,
-            seed: body.seed.0,
-            player: body.player.0,
-            place: Place { zone: body.zone, shard: body.shard },
-            now_ms: body.now_ms.map(|now_ms| now_ms.0),
-            counters: number::by_name(body.counters),
-            active: body.active,
-            pity: misses(body.pity),
-        })
+        Ok(request(fields("context", &body.context)?, body))
+    }
+}
+
+/// A request of a batch, whose context still borrows from the body.
+///
+/// # Errors
+/// As [`fields`].
+pub fn borrowed(
+    mut body: evaluate::Request<Fields<'_>>,
+) -> Result<EvalRequest<Cow<'_, str>>, BadValue> {
+    let mut context = Vec::with_capacity(body.context.len());
+    for (FieldName(name), raw) in std::mem::take(&mut body.context) {
+        let value = borrow_given(raw).map_err(|reason| (format!("context.{name}"), reason))?;
+        context.push((name, value));
+    }
+    Ok(request(context.into_iter().collect(), body))
+}
+
+fn request<S, C>(context: BTreeMap<S, Given<S>>, body: evaluate::Request<C>) -> EvalRequest<S> {
+    EvalRequest {
+        trigger: body.trigger,
+        rule: body.rule,
+        context,
+        seed: body.seed.0,
+        player: body.player.0,
+        place: Place { zone: body.zone, shard: body.shard },
+        now_ms: body.now_ms.map(|now_ms| now_ms.0),
+        counters: number::by_name(body.counters),
+        active: body.active,
+        pity: misses(body.pity),
     }
 }
 
@@ -63,8 +83,8 @@ impl From<Evaluated<'_>> for Outcome {
 }
 
 impl<'a> Evaluated<'a> {
-    /// The outcome in a response, with names of type `S`.
-    pub fn into_body<S: From<&'a str> + Ord>(self) -> Outcome<BTreeMap<S, Shown>, S> {
+    /// The outcome in a response, with payloads of type `P` and names of type `S`.
+    pub fn into_body<P: FromIterator<(S, Shown)>, S: From<&'a str>>(self) -> Outcome<P, S> {
         let outcomes = self.outcomes.into_iter().map(|outcome| Emitted {
             rule: outcome.rule.into(),
             name: outcome.name.into(),
@@ -105,16 +125,6 @@ pub fn fields(
             Err(reason) => Err((format!("{of}.{name}"), reason)),
         })
         .collect()
-}
-
-/// As [`fields`] for a request's context, without copying it.
-fn take_fields(raw: BTreeMap<String, Box<RawValue>>) -> Result<BTreeMap<String, Given>, BadValue> {
-    let mut fields = BTreeMap::new();
-    for (name, raw) in raw {
-        let value = take_given(raw).map_err(|reason| (format!("context.{name}"), reason))?;
-        fields.insert(name, value);
-    }
-    Ok(fields)
 }
 
 /// An evaluation's error as a problem; its field is relative to the request.

@@ -75,7 +75,10 @@ impl Live {
     /// caller may replace what it keeps, or take over only what is named.
     pub(super) fn kept(&self, pity: &Pity, given: &PityMap) -> PityMap {
         let mut kept = given.clone();
-        for (table, entry, misses) in pity.iter(self.loaded.version()) {
+        // Most counts are 0, and reading their names is the main cost.
+        let counts = (0..).zip(pity.counts());
+        for (slot, &misses) in counts.filter(|(_, misses)| **misses > 0 || !given.is_empty()) {
+            let Some((table, entry)) = self.image().pity_name(slot) else { continue };
             let known = given.get(table).is_some_and(|known| known.contains_key(entry));
             if misses > 0 || known {
                 let entries = kept.entry(table.to_owned()).or_default();
