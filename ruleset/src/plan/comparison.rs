@@ -49,7 +49,7 @@ impl<'a> Comparison<'a> {
         Comparison::within(old, new, at_ms, Budget::FULL)
     }
 
-    /// As [`Comparison::new`], but runs compiled rules on a few hundred inputs instead of thousands. A rule
+    /// As [`Comparison::new`], but runs compiled rules on 20 to 500 inputs instead of 20,000. A rule
     /// that differs only on rare inputs may be reported as a changed fragment, without a witness.
     ///
     /// # Errors
@@ -59,7 +59,8 @@ impl<'a> Comparison<'a> {
         new: (&'a Contents, &mut dyn Machine),
         at_ms: i64,
     ) -> Result<Comparison<'a>, ImageError> {
-        Comparison::within(old, new, at_ms, Budget::QUICK)
+        let budget = Budget::quick(old.0, new.0);
+        Comparison::within(old, new, at_ms, budget)
     }
 
     fn within(

@@ -38,7 +38,13 @@ pub(super) struct Budget {
 
 impl Budget {
     pub(super) const FULL: Budget = Budget { tries: TRIES_MAX, bytes: 2_000_000_000 };
-    pub(super) const QUICK: Budget = Budget { tries: 500, bytes: 20_000_000 };
+
+    /// About a fiftieth of that. Larger versions get fewer inputs, so that every fragment has its turn.
+    pub(super) fn quick(old: &Contents, new: &Contents) -> Budget {
+        let fragments = old.fragments.iter().chain(&new.fragments);
+        let bytes: u64 = fragments.map(|code| code.wasm.len() as u64).sum();
+        Budget { tries: (Budget::FULL.bytes / 50 / bytes.max(1)).clamp(20, 500), ..Budget::FULL }
+    }
 }
 
 pub(super) fn changes<'v>(
