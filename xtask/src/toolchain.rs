@@ -35,7 +35,8 @@ pub(crate) fn zigbuild(subcommand: &str, target: Target) -> Result<Command, Stri
         build.arg("-Zbuild-std=std,panic_unwind");
     }
     if target.os == Os::Macos && std::env::var_os("SDKROOT").is_none() {
-        build.env("CARGO_TARGET_AARCH64_APPLE_DARWIN_RUSTFLAGS", "-Lframework=packaging/macos");
+        let flags = std::env::var("RUSTFLAGS").unwrap_or_default();
+        build.env("RUSTFLAGS", format!("{flags} -Lframework=packaging/macos"));
     }
     if target.os == Os::Windows {
         // See `sdk/c/build.rs`.

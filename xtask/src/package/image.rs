@@ -10,6 +10,13 @@ use crate::target::Target;
 use crate::{emulators, tools};
 
 const TAG: &str = "localhost/cairn";
+/// The licences of the libraries in the image, below `/usr/share`. They are the same for every architecture.
+const LIBRARY_LICENCES: [&str; 4] = [
+    "doc/libc6/copyright",
+    "doc/libgcc-s1/copyright",
+    "common-licenses/LGPL-2.1",
+    "common-licenses/GPL-3",
+];
 
 impl Package {
     pub(super) fn image(&self) -> Result<(), String> {
@@ -30,6 +37,12 @@ impl Package {
         for file in ["LICENSE", notices::FILE] {
             let file = Path::new("usr/share/doc/cairn").join(file);
             put(&inside.join(&file), &read(&self.tree.join(&file))?, 0o644)?;
+        }
+        for file in LIBRARY_LICENCES.map(|file| Path::new("usr/share").join(file)) {
+            match read(&Path::new("/").join(&file)) {
+                Ok(text) => put(&inside.join(file), &text, 0o644)?,
+                Err(error) => eprintln!("warning: the image lacks a library's licence: {error}"),
+            }
         }
         make(&context.join("state"))?;
 

@@ -58,7 +58,8 @@ fn exposed(file: &File, path: &Path, rights: u32, own: &str) -> io::Result<Optio
         found: format!("grants access to {}", others.join(", ")),
         fix: format!(
             "icacls \"{}\" /inheritance:r /grant:r \"*{user}:{own}\" /remove:g *{}",
-            path.display(),
+            // A trailing backslash would escape the quote.
+            path.components().as_path().display(),
             others.join(" *")
         ),
     }))
