@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cairn_core::files::Reloader;
 use cairn_core::{ActivationRecord, StageFault};
-use cairn_gossip::{Gates, Notice};
+use cairn_gossip::{Notice, Rollout};
 use cairn_types::status::Rejection;
 use cairn_types::traffic::Usage;
 
@@ -22,7 +22,7 @@ pub trait Host {
     }
 
     /// The first gate that the version being served on a channel fails.
-    fn failed_gate(&self, channel: &str, gates: &Gates) -> Option<Rejection>;
+    fn failed_gate(&self, channel: &str, rollout: &Rollout) -> Option<Rejection>;
 
     /// The successful evaluations since the version that is being served on a channel went live.
     fn evaluations(&self, channel: &str) -> u64;

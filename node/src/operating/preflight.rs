@@ -38,11 +38,11 @@ pub(super) const EXTENDED_LOOT: &str = "games linked with an SDK before 0.5 stay
 pub(super) async fn check(
     client: &Client,
     (now, status): (&Channel, &Status),
-    target: &BundleRef,
+    (target, is_staged): (&BundleRef, bool),
     is_allowed: bool,
     format: Format,
 ) -> Result<(), Failure> {
-    let Some(baseline) = breaking::baseline(now, target) else { return Ok(()) };
+    let Some(baseline) = breaking::baseline(now, target, is_staged) else { return Ok(()) };
     let is_guarded = !is_allowed && breaking::is_guarded(now, target, status);
     let history = format!("`cairn history {} {}`", baseline.version, target.version);
     let rules_only = baseline.envelope_bytes.max(target.envelope_bytes) > SMALL_ENVELOPE_BYTES;

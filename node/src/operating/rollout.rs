@@ -164,14 +164,15 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
         |now: &Channel| command::release(now, target.clone(), strategy.clone(), args.overrides);
     // Its refusals need no download, and come first.
     decide(&operation.now)?;
-    preflight::check(&client, (&operation.now, &status), &target, args.allow_breaking, format)
+    let release = (&target, strategy.is_some());
+    preflight::check(&client, (&operation.now, &status), release, args.allow_breaking, format)
         .await?;
     let wait = operation.wait();
     let (goal, change) = operation.record(Retry::Never, decide).await?;
     warn_without_leader(change.as_ref(), &status);
     let before = &operation.now;
     if let (Some(_), Some(version)) = (&before.rollout, &before.version)
-        && before.digest != Some(goal.digest)
+        && (before.digest != Some(goal.digest) || !goal.is_staged)
     {
         output::note(&format!("warning: this ends the staged rollout of {version}"));
     }

@@ -7,7 +7,7 @@ use crate::timeline::evaluations_in;
 use cairn_control::kill::Barrier;
 use cairn_control::{Control, Facts, Host};
 use cairn_core::{ActivationRecord, Agent, StageFault};
-use cairn_gossip::{Directive, Gates, Notice, SignedDirective, Time};
+use cairn_gossip::{Directive, Notice, Rollout, SignedDirective, Time};
 use cairn_merkle::Digest;
 use cairn_types::channels::Channel;
 use cairn_types::failure::Failure;
@@ -87,7 +87,7 @@ impl Host for SimHost {
         None
     }
 
-    fn failed_gate(&self, channel: &str, _gates: &Gates) -> Option<Rejection> {
+    fn failed_gate(&self, channel: &str, _rollout: &Rollout) -> Option<Rejection> {
         self.is_failing(channel, self.now).then(|| Rejection {
             code: "gate.refused".to_owned(),
             reason: "too many evaluations fail".to_owned(),

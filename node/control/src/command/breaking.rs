@@ -6,6 +6,7 @@ use cairn_types::status::Status;
 use cairn_types::text::words;
 use cairn_types::traffic::Usage;
 
+use super::release::is_rolling_back;
 use crate::report::names;
 
 /// One finding of `cairn breaking`.
@@ -18,9 +19,12 @@ pub struct Break {
 }
 
 /// The version to compare `target` with: the one that the whole channel has. `None` if there is none, or if
-/// `target` is on record already.
-pub fn baseline(now: &Channel, target: &BundleRef) -> Option<BundleRef> {
-    let live = now.standing().into_iter().next().filter(|_| now.digest != Some(target.digest))?;
+/// the release repeats the one on record. A release without steps of a canary's version is no repetition: it
+/// skips the remaining gates.
+pub fn baseline(now: &Channel, target: &BundleRef, is_staged: bool) -> Option<BundleRef> {
+    let skips_gates = now.rollout.is_some() && !is_staged && !is_rolling_back(now);
+    let is_repeated = now.digest == Some(target.digest) && !skips_gates;
+    let live = now.standing().into_iter().next().filter(|_| !is_repeated)?;
     (live.digest != target.digest).then_some(live)
 }
 
@@ -44,6 +48,7 @@ pub fn refusal(
         let mut nodes: Vec<String> = hit.map(|(name, _)| name).collect();
         // Each agent lists itself first, but all bridges must give the same message.
         nodes.sort();
+        nodes.dedup();
         (!nodes.is_empty()).then_some((&one.what, nodes))
     });
     let harmful: Vec<_> = harmful.collect();
@@ -126,7 +131,7 @@ mod tests {
 
     #[test]
     fn a_repeated_command_has_nothing_to_compare() {
-        assert_eq!(baseline(&channel(), &version(3)), Some(version(2)));
-        assert_eq!(baseline(&channel(), &version(2)), None);
+        assert_eq!(baseline(&channel(), &version(3), false), Some(version(2)));
+        assert_eq!(baseline(&channel(), &version(2), false), None);
     }
 }

@@ -118,7 +118,7 @@ fn started_by(now: &Channel) -> Option<&str> {
 }
 
 /// Whether the running rollout is known to be a staged rollback.
-fn is_rolling_back(now: &Channel) -> bool {
+pub(super) fn is_rolling_back(now: &Channel) -> bool {
     started_by(now) == Some(ROLLBACK)
 }
 

@@ -64,7 +64,7 @@ impl Gatekeeper {
         let failed = match earlier {
             Some((of, failure)) if of == identity => Some(failure),
             _ if is_canary => {
-                failed_reload(host, channel).or_else(|| host.failed_gate(channel, &rollout.gates))
+                failed_reload(host, channel).or_else(|| host.failed_gate(channel, rollout))
             }
             _ => None,
         };

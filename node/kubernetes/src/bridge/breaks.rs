@@ -19,10 +19,10 @@ impl Breaks {
         &mut self,
         agent: &Client,
         (now, status): (&Channel, &Status),
-        target: &BundleRef,
+        (target, is_staged): (&BundleRef, bool),
         is_allowed: bool,
     ) -> Result<(), Report> {
-        let Some(baseline) = breaking::baseline(now, target) else { return Ok(()) };
+        let Some(baseline) = breaking::baseline(now, target, is_staged) else { return Ok(()) };
         // A rollback must not wait for a download.
         if !breaking::is_guarded(now, target, status) && now.standing().contains(target) {
             return Ok(());

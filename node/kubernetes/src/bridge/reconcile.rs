@@ -114,7 +114,8 @@ impl Reconciliation {
         let Some(change) = request.change(now, status, target, policy, channel::seed())? else {
             return Ok(None);
         };
-        self.breaks.check(agent, (now, status), &change.target, spec.allow_breaking).await?;
+        let release = (&change.target, change.rollout.is_some());
+        self.breaks.check(agent, (now, status), release, spec.allow_breaking).await?;
         // The watch may be behind, and an outdated object must not replace a newer one's version.
         let newest = server.object(&object.metadata.name).await;
         let newest = newest.map_err(|error| Report::tentative("Unreachable", error.to_string()))?;

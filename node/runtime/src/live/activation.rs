@@ -36,7 +36,7 @@ impl LiveTable {
             return Ok(written?);
         }
         let figures = slot.load().as_ref().map_or_else(Figures::default, |before| {
-            Figures::after(before.figures(), before.digest() == record.digest)
+            Figures::after(before.figures(), before.digest(), record.digest)
         });
         let live = Live {
             channel: channel.to_owned(),

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use cairn_gossip::Gates;
 use cairn_gossip::rollout::WHOLE;
+use cairn_merkle::Digest;
 use cairn_types::duration;
 use cairn_types::traffic::{Counts, total};
 
@@ -20,6 +21,8 @@ const BUCKET_COUNT: usize = 256;
 
 /// Most games whose alarms are kept apart. The alarms of further games last until another version is live.
 const ALARMS_MAX: usize = 256;
+/// Most earlier versions whose error rates are kept. Any other baseline counts as free of errors.
+const EARLIER_MAX: usize = 8;
 
 /// Counted since a version became live at a generation.
 pub struct Figures {
@@ -35,9 +38,10 @@ struct Errors {
     /// Successful evaluations, including those of earlier generations of this version.
     succeeded: u64,
     generation: ErrorRates,
-    /// This version's latest evaluations, which are the next version's baseline.
+    /// This version's latest evaluations, which may become another version's baseline.
     recent: ErrorRates,
-    baseline: ErrorRates,
+    /// The same for earlier versions, newest first. The newest is not a rollout's baseline if it was a canary.
+    earlier: Vec<(Digest, ErrorRates)>,
     /// The message of the latest error.
     message: String,
 }
@@ -73,11 +77,13 @@ impl Default for Figures {
 }
 
 impl Figures {
-    /// Begins anew where `before` was live; `same` says that it was the same version.
-    pub(super) fn after(before: &Figures, same: bool) -> Figures {
+    /// The figures for a new generation with the version `new`. `before` are those of `old`.
+    pub(super) fn after(before: &Figures, old: Digest, new: Digest) -> Figures {
         let errors = before.errors().clone();
-        if !same {
-            let errors = Errors { baseline: errors.recent, ..Errors::default() };
+        if old != new {
+            let earlier = std::iter::once((old, errors.recent)).chain(errors.earlier);
+            let errors =
+                Errors { earlier: earlier.take(EARLIER_MAX).collect(), ..Errors::default() };
             return Figures { errors: Mutex::new(errors), ..Figures::default() };
         }
         let errors = Mutex::new(Errors { generation: ErrorRates::default(), ..errors });
@@ -124,13 +130,18 @@ impl Figures {
         self.alarms.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The first gate that is not held.
-    pub fn judge(&self, gates: &Gates) -> Option<Failed> {
+    /// The first gate that is not held. Errors are compared with those of the version `baseline`.
+    pub fn judge(&self, gates: &Gates, baseline: Digest) -> Option<Failed> {
         if let Some(reason) = self.alarms().values().next().cloned() {
             return Some(Failed { gate: "signal", reason });
         }
         let (errors, allowed) = (self.errors(), f64::from(gates.refused_max) / f64::from(WHOLE));
-        if let Some(risen) = errors.generation.regression(&errors.baseline, allowed) {
+        let (unknown, known) = (
+            ErrorRates::default(),
+            errors.earlier.iter().find(|(version, _)| *version == baseline),
+        );
+        let baseline = known.map_or(&unknown, |(_, rates)| rates);
+        if let Some(risen) = errors.generation.regression(baseline, allowed) {
             return Some(Failed {
                 gate: "refused",
                 reason: format!("{}; {risen}", errors.message),
@@ -180,6 +191,9 @@ fn least(bucket: usize) -> u64 {
 mod tests {
     use super::*;
 
+    const OLD: Digest = Digest([1; 32]);
+    const NEW: Digest = Digest([2; 32]);
+
     fn gates(refused_max: u16, p99_us_max: Option<u32>) -> Gates {
         Gates { failing_max: 0, refused_max, p99_us_max }
     }
@@ -192,7 +206,7 @@ mod tests {
     }
 
     fn failed(figures: &Figures, gates: &Gates) -> Option<&'static str> {
-        figures.judge(gates).map(|failed| failed.gate)
+        figures.judge(gates, OLD).map(|failed| failed.gate)
     }
 
     #[test]
@@ -201,19 +215,32 @@ mod tests {
         let old = Figures::default();
         answer(&old, 900, 100, quick);
         // The start of a rollout gives the old version a new generation, which does not reset the baseline.
-        let new = Figures::after(&Figures::after(&old, true), false);
+        let new = Figures::after(&Figures::after(&old, OLD, OLD), OLD, NEW);
         answer(&new, 90, 10, quick);
         assert_eq!(failed(&new, &gates(100, None)), None);
         answer(&new, 0, 100, quick);
         assert_eq!(failed(&new, &gates(5_000, None)), None);
         assert_eq!(
-            new.judge(&gates(100, None)).unwrap().reason,
+            new.judge(&gates(100, None), OLD).unwrap().reason,
             "why; 110 of 200 evaluations failed"
         );
         // The next step of the same version counts anew, against the same version before.
-        let next = Figures::after(&new, true);
+        let next = Figures::after(&new, NEW, NEW);
         answer(&next, 90, 10, quick);
         assert_eq!(failed(&next, &gates(100, None)), None);
+    }
+
+    #[test]
+    fn a_superseded_canary_is_no_baseline() {
+        let (old, canary) = (Figures::default(), Digest([3; 32]));
+        answer(&old, 900, 100, Duration::ZERO);
+        let superseded = Figures::after(&old, OLD, canary);
+        answer(&superseded, 200, 800, Duration::ZERO);
+        let new = Figures::after(&superseded, canary, NEW);
+        answer(&new, 90, 10, Duration::ZERO);
+        assert_eq!(failed(&new, &gates(100, None)), None);
+        answer(&new, 20, 80, Duration::ZERO);
+        assert_eq!(failed(&new, &gates(100, None)), Some("refused"));
     }
 
     #[test]
@@ -232,9 +259,9 @@ mod tests {
         let figures = Figures::default();
         figures.signal(Signaller::Reader(1), Some("players leave".to_owned()));
         figures.signal(Signaller::Reader(2), None);
-        let next = Figures::after(&figures, true);
+        let next = Figures::after(&figures, OLD, OLD);
         assert_eq!(failed(&next, &gates(0, None)), Some("signal"));
-        assert_eq!(failed(&Figures::after(&next, false), &gates(0, None)), None);
+        assert_eq!(failed(&Figures::after(&next, OLD, NEW), &gates(0, None)), None);
         next.signal(Signaller::Reader(1), None);
         assert_eq!(failed(&next, &gates(0, None)), None);
     }

@@ -26,8 +26,8 @@ impl Live {
         Ok(usage.ok_or("it runs with --no-sampling")?.state().has_sample())
     }
 
-    /// Evaluates the sample on this version and on `candidate`, under the same kill switches. Nothing of that is
-    /// counted as traffic. It blocks for up to `BUDGET`.
+    /// Evaluates the sample on this version and on `candidate`. Kill switches are ignored, because the candidate
+    /// is often the fix for a disabled rule. Nothing is counted as traffic. It blocks for up to `BUDGET`.
     ///
     /// # Errors
     /// If a sandbox cannot be created, or the candidate belongs to another rule set.
@@ -38,17 +38,17 @@ impl Live {
         let sample = self.channel_usage().map(|usage| usage.state().sample()).unwrap_or_default();
         let both = [&self.loaded, &candidate.loaded];
         let were_awake = both.map(|loaded| loaded.is_awake());
-        let totals = compare(&self.shadow(both[0]), &self.shadow(both[1]), &sample);
+        let totals = compare(&shadow(both[0]), &shadow(both[1]), &sample);
         for (loaded, _) in both.into_iter().zip(were_awake).filter(|(_, was_awake)| !was_awake) {
             loaded.rest();
         }
         totals.map_err(|error| error.to_string())
     }
+}
 
-    fn shadow(&self, loaded: &Arc<Loaded>) -> Live {
-        let version = loaded.version();
-        Live::on_no_record(loaded.clone(), &version.version, version.digest).under(self.kills())
-    }
+fn shadow(loaded: &Arc<Loaded>) -> Live {
+    let version = loaded.version();
+    Live::on_no_record(loaded.clone(), &version.version, version.digest)
 }
 
 fn compare(live: &Live, candidate: &Live, sample: &[Arc<[u8]>]) -> cairn_sdk::Result<Totals> {

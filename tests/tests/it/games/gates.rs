@@ -37,6 +37,24 @@ async fn a_break_of_a_trigger_in_use_is_refused_and_fails_its_canary_if_forced()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_forced_canary_does_not_exempt_a_release_without_steps() -> Result<()> {
+    let _serial = deadline::lock();
+    let cluster = baseline(&[&[], &[]]).await?;
+    let (cli, mut game) = (cluster.cli(0)?, Game::at(&cluster, 2)?);
+    game.play(0..20);
+    await_users(&cluster, 1).await?;
+    publish(&cluster, "2.0.0", &[ADD_FIELD]).await?;
+    let staged = "rollout 2.0.0 --steps label=node-1,100% --bake 10m --reason test";
+    cli.ok(&format!("{staged} --allow-breaking")).await?;
+    cli.ok(staged).await?;
+
+    assert_contains(&cli.stderr(exit::FINDINGS, "rollout 2.0.0 --reason test").await?, &["luck"])?;
+    cluster.assert_serves(2, PROD, "1.0.0").await?;
+    let notes = cli.stderr(exit::OK, "rollout 2.0.0 --allow-breaking --reason test").await?;
+    assert_contains(&notes, &["this ends the staged rollout"])
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn other_breaks_are_warned_of_and_a_rollback_is_never_refused() -> Result<()> {
     let _serial = deadline::lock();
     let cluster = baseline(&[&[]]).await?;

@@ -65,6 +65,8 @@ async fn the_totals_equal_those_of_a_batch_evaluation_of_the_same_inputs() -> Re
     }
     await_evaluations(&cluster, 1, 100).await?;
 
+    // A kill switch must not hide what the rule will do once it is enabled again.
+    cli.ok("kill loot --reason test").await?;
     let shown = cli.exits(exit::FINDINGS, "preview 2.0.0 --max-odds-change 3x").await?;
     assert_contains(&shown, &["200 inputs on 2 of 3 nodes", "! crown on open"])?;
     let shown = cli.exits(exit::FINDINGS, "preview 3.0.0").await?;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cairn_control::{Facts, Host};
 use cairn_core::files::Reloader;
 use cairn_core::{ActivationRecord, StageFault};
-use cairn_gossip::{Gates, Notice};
+use cairn_gossip::{Notice, Rollout};
 use cairn_runtime::live::LiveTable;
 use cairn_types::clock::wall_ms;
 use cairn_types::status::Rejection;
@@ -63,8 +63,9 @@ impl Host for Components {
         self.activator.files.reloader(channel)
     }
 
-    fn failed_gate(&self, channel: &str, gates: &Gates) -> Option<Rejection> {
-        let failed = self.live.load(channel)?.figures().judge(gates)?;
+    fn failed_gate(&self, channel: &str, rollout: &Rollout) -> Option<Rejection> {
+        let failed =
+            self.live.load(channel)?.figures().judge(&rollout.gates, rollout.from.digest)?;
         Some(Rejection { code: format!("gate.{}", failed.gate), reason: failed.reason })
     }
 
