@@ -5,13 +5,26 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 use cairn_harness::deadline;
-use cairn_tests::fleet::{Fleet, example};
+use cairn_tests::fleet::Fleet;
 use cairn_tests::http;
 use serde_json::json;
 
 use super::{VERSION, check_wheel, compile, provided, source, unpack};
 use crate::control::fixture::items;
 use crate::languages::{CAIRN, Project, run, shared};
+
+/// One rule: an unoptimised compiler under emulation is too slow for the example.
+const RULES: &str = r#"
+ruleset "treasure_hunt" {
+  dialect = 1
+  context = "treasure_hunt@1"
+}
+trigger "kill" { fields = { level = int(1, 100) } }
+rule "reward" {
+  on = kill
+  emit "coins" { amount = trigger.level * 3 }
+}
+"#;
 
 /// Replaces an ARM64 program with a launcher that runs it under qemu.
 fn emulate(program: &Path) -> Result<()> {
@@ -40,7 +53,9 @@ async fn an_arm_agent_serves_in_an_x86_fleet() -> Result<()> {
     fleet.agents[ARM].set_binary(binary);
     fleet.agents[ARM].start().await?;
 
-    fleet.release(&example(), "1.0.0").await?;
+    let rules = tempfile::tempdir()?;
+    std::fs::write(rules.path().join("game.rules.hcl"), RULES)?;
+    fleet.release(rules.path(), "1.0.0").await?;
     fleet.agents[ARM].ready().await?;
     let mut find = Command::new("find");
     let code = run(find.arg(fleet.agents[ARM].state()).args(["-name", "*.cwasm"]))?;
@@ -54,6 +69,9 @@ async fn an_arm_agent_serves_in_an_x86_fleet() -> Result<()> {
     };
     let (x86, arm) = (digest(X86).await?, digest(ARM).await?);
     ensure!(x86.is_string() && x86 == arm, "{x86} and {arm}");
+    let request = json!({"requests": [{"trigger": "kill", "context": {"level": 7}}]});
+    let answer = send(ARM, "POST", "/v1/evaluate", request.to_string()).await?;
+    ensure!(answer["results"][0]["outcomes"][0]["payload"]["amount"] == 21, "{answer}");
 
     for (from, to) in [(X86, ARM), (ARM, X86)] {
         let consumer = format!("/v1/events?consumer=game-{to}&topics=greeting");
