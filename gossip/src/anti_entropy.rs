@@ -30,6 +30,9 @@ const LEASE: Duration = Duration::from_millis(300);
 const IDLE_MAX: Duration = Duration::from_secs(60);
 /// Shortest pause between two pulses to one peer.
 const PULSE_PAUSE: Duration = Duration::from_millis(100);
+/// Most time that one comparison adds to the age of a difference. Pulses go to random peers, so two comparisons can be
+/// far apart and each see another release in transit.
+const UNOBSERVED_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 struct Knowledge {
@@ -50,8 +53,9 @@ struct Knowledge {
     heard: Time,
     watched: bool,
     pulsed: Option<Time>,
-    /// Time out of contact is taken out: see [`Knowledge::met`].
-    differs_since: Option<Time>,
+    /// If the last comparison found different roots: the age of the difference then, and when that was. Time out of
+    /// contact is taken out: see [`Knowledge::met`].
+    difference: Option<(Duration, Time)>,
     alarmed: bool,
     /// Since when the peer is out of reach.
     parted: Option<Time>,
@@ -133,8 +137,7 @@ impl AntiEntropy {
     /// none.
     pub(crate) fn differs_for(&self, now: Time) -> Duration {
         let met = self.peers.values().filter(|peer| peer.parted.is_none());
-        let since = met.filter_map(|peer| peer.differs_since).min();
-        since.map_or(Duration::ZERO, |since| now.since(since))
+        met.map(|peer| peer.differs_for(now)).max().unwrap_or_default()
     }
 
     /// A peer's content root is or is not ours. A difference that stays is divergence: reported
@@ -145,10 +148,11 @@ impl AntiEntropy {
         let Some(peer) = self.peer(id, fx) else { return };
         peer.met(now);
         if same {
-            (peer.differs_since, peer.alarmed) = (None, false);
+            (peer.difference, peer.alarmed) = (None, false);
             return;
         }
-        let age = now.since(*peer.differs_since.get_or_insert(now));
+        let age = peer.differs_for(now);
+        peer.difference = Some((age, now));
         if age >= limit && !peer.alarmed {
             peer.alarmed = true;
             let for_ms = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
@@ -460,8 +464,12 @@ impl Knowledge {
     fn met(&mut self, now: Time) {
         if let Some(parted) = self.parted.take() {
             let apart = now.since(parted);
-            self.differs_since = self.differs_since.map(|since| since.plus(apart).min(now));
+            self.difference = self.difference.map(|(age, at)| (age, at.plus(apart).min(now)));
         }
+    }
+
+    fn differs_for(&self, now: Time) -> Duration {
+        self.difference.map_or(Duration::ZERO, |(age, at)| age + now.since(at).min(UNOBSERVED_MAX))
     }
 }
 
@@ -565,9 +573,21 @@ mod tests {
         for second in 114..130 {
             anti.disconnected(id, at(second));
             anti.connected(id, at(second));
+            assert_eq!(age(&mut anti, second), (second - 100, false));
         }
         assert_eq!(age(&mut anti, 130), (30, true));
         assert_eq!(age(&mut anti, 131), (31, false), "said once");
+    }
+
+    #[test]
+    fn two_distant_comparisons_are_no_divergence() {
+        let (mut world, mut anti) = (crate::fx::Surroundings::new(), AntiEntropy::default());
+        let id = Peer { node: NodeId([1; 16]), boot: 1 };
+        let alarms = [0, 40_000, 80_000, 120_000].map(|millis| {
+            anti.root_compared(id, false, &mut world.fx(Time::from_millis(millis)));
+            world.out.drain(..).any(|out| matches!(out, Output::Alarm(_)))
+        });
+        assert_eq!(alarms, [false, false, false, true]);
     }
 
     #[test]
