@@ -197,8 +197,10 @@ fn unserved(timeline: &Timeline, loss: &Loss, at: Time) -> Option<String> {
         then.records.iter().find_map(|(channel, record)| {
             let state = node.served(channel).filter(|state| !state.is_revoked)?;
             let directive = state.directive.as_ref().filter(|one| one.rollout.is_none())?;
+            // If the record's signer is revoked before any node has it again, a later release may reuse its generation.
             let is_due = !record.is_revoked
-                && directive.generation == record.generation
+                && (directive.generation, directive.target.digest)
+                    == (record.generation, record.target)
                 && archived.contains(&record.target);
             (is_due && !node.serves(channel, &record.target)).then(|| {
                 format!("{} does not serve {} on {channel}", node.name, directive.target.version)
@@ -217,6 +219,9 @@ fn unreported(timeline: &Timeline, check: &StatusCheck) -> Option<String> {
         recent.all(|other| other.unarchived.contains(digest))
     })?;
     let agent = steady(timeline, check.at).find(|node| node.process == check.agent)?;
+    // A restored etcd keeps an outdated record while the fleet's newer one is revoked.
+    let mut directives = agent.channels.values().filter_map(|state| state.directive.as_ref());
+    directives.find(|directive| directive.target.digest == *digest)?;
     timeline.is_calm(*period.start(), check.at).then_some(())?;
     has_recovered(timeline, check.at).then(|| {
         format!("{} does not report that the desired version {digest:?} is not in etcd", agent.name)

@@ -20,7 +20,9 @@ const EPOCHS_KEPT: usize = 8;
 /// in two hours; the run has some more of both, and each of six nodes begins a life with each epoch.
 fn allowed(epoch: Duration) -> Sizes {
     let epochs = usize::try_from(epoch.as_secs() / SHORT.as_secs()).expect("it is an epoch");
-    let (lives, hosts) = ((27 * epochs + 6) * EPOCHS_KEPT, (8 * epochs + 1) * EPOCHS_KEPT);
+    // With long epochs the workload replaces a host every 700 s, to make up for the weeks in which some are away.
+    let replaced = if epoch > SHORT { 10 } else { 8 };
+    let (lives, hosts) = ((27 * epochs + 6) * EPOCHS_KEPT, (replaced * epochs + 1) * EPOCHS_KEPT);
     Sizes {
         vector: lives,
         // However often it started, a host has one entry: a tag of 8 bytes and a small number.
