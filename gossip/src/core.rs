@@ -251,7 +251,7 @@ impl Core {
             Input::Content { digest, bytes } => self.transfer.recent.keep(digest, &bytes),
             Input::SetStatus(bytes) => self.statuses.set(bytes, fx),
             Input::Leaving => self.tell_statuses(true, fx),
-            Input::FlushStatuses => self.tell_statuses(false, fx),
+            Input::FlushStatuses => self.statuses.flush(&self.view.up().collect::<Vec<_>>(), fx),
             Input::KeysChanged => self.keys_changed(fx),
             Input::Seeds(seeds) => self.membership.learn(seeds, fx),
             Input::Notice(notice) => self.noticed(None, notice, Some(self.own.node), fx),
@@ -492,6 +492,11 @@ impl Core {
             Body::StatusSum { sum, ranges } => self.statuses.compared(peer, sum, &ranges, fx),
             Body::StatusKnown(places) => self.statuses.others_know(peer, &places, fx),
             Body::StatusAsk(runs) => self.statuses.asked_for(peer, &runs, fx),
+            Body::StatusBackup(status) => {
+                self.statuses.keep_backup(peer, status, fx);
+                let peers: Vec<_> = self.view.up().collect();
+                self.statuses.restore_backups(&peers, self.membership.others(), fx);
+            }
             Body::Missing(told) => {
                 self.statuses.told_missing(peer, told, self.membership.others(), fx);
             }
@@ -518,6 +523,7 @@ impl Core {
         }
         self.statuses.members(self.membership.take_changed(), self.membership.others(), fx.now);
         let fed: Vec<_> = self.view.up().collect();
+        self.statuses.restore_backups(&fed, self.membership.others(), fx);
         let joined = self.view.update(self.own.node, self.membership.others(), fx);
         // Whoever answers there runs with our key.
         for Member { peer, addr } in self.membership.twins() {

@@ -427,12 +427,14 @@ pub enum Body {
         /// For its envelope and its new blobs: their digest, that of a base, and the patch.
         parts: Vec<(Digest, Digest, Bytes)>,
     },
+    /// A status that takes effect only once its node is down. Releases before 0.5.1 skip it.
+    StatusBackup(NodeStatus),
 }
 
 /// Most lives in a [`Body::Gone`], so that it fits a frame. The rest follows in others.
 pub const GONE_MAX: usize = 512;
 /// How many kinds of frames this release knows.
-pub const KINDS: u8 = 42;
+pub const KINDS: u8 = 43;
 /// Their names, for figures.
 pub const KIND_NAMES: [&str; KINDS as usize] = [
     "hello",
@@ -477,6 +479,7 @@ pub const KIND_NAMES: [&str; KINDS as usize] = [
     "members_ask",
     "members",
     "delta",
+    "status_backup",
 ];
 /// A whole frame of a kind that is never given out: everybody skips it. It says that a link is
 /// wanted while there is nothing else to say.

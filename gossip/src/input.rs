@@ -151,8 +151,8 @@ pub enum Input {
     },
     /// The node is about to stop: what waits to be told is told now.
     Leaving,
-    /// Statuses that gather go their usual way now. Peers beside that way would know a record that bulletins skip,
-    /// and could make nothing of the next change.
+    /// Sends the pending statuses along their tree now, and a backup of this node's own to every peer of its view, so
+    /// that it survives if this node and the next hop crash together.
     FlushStatuses,
     /// What this node says about itself from now on, at most
     /// [`crate::status::STATUS_BYTES_MAX`] opaque bytes. Reaches every member.

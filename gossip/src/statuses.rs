@@ -6,6 +6,7 @@
 //! the link. They only determine when a staged rollout advances or rolls back, and there a missing node
 //! counts only if this node knew it as a member.
 
+mod backup;
 mod compare;
 mod table;
 mod telling;
@@ -69,6 +70,8 @@ pub(crate) struct Statuses {
     bulletins: BTreeMap<NodeId, (u64, u64)>,
     /// Runs that a peer was asked for, and when.
     asked: BTreeMap<u32, Time>,
+    /// See [`backup`].
+    backups: BTreeMap<NodeId, NodeStatus>,
 }
 
 impl Statuses {
@@ -97,6 +100,7 @@ impl Statuses {
             bulletins_count: 0,
             bulletins: BTreeMap::new(),
             asked: BTreeMap::new(),
+            backups: BTreeMap::new(),
         }
     }
 

@@ -374,6 +374,8 @@ fn frames_of_protocols_2_to_4() {
         Body::Summary { part: Part::WHOLE, root, page, reply: true, state: JoinState::CatchingUp },
         Body::StatusSum { sum: 1 << 60, ranges: "sums".into() },
         Body::Status(vec![NodeStatus { is_ephemeral: true, ..status(2, "two") }]),
+        // Release 0.5.1.
+        Body::StatusBackup(status(2, "two")),
     ];
     let written = frames.iter().map(|body| hex(&Frame::new(body.clone()).encode().unwrap()));
     let written: Vec<String> = written.collect();

@@ -189,6 +189,34 @@ fn statuses_that_are_flushed_hold_up_none_that_follow() {
 }
 
 #[test]
+fn a_flushed_status_survives_the_crash_of_its_node_and_any_other() {
+    const COUNT: u8 = 8;
+    let pairs = (1..=COUNT).flat_map(|canary| (1..=COUNT).map(move |other| (canary, other)));
+    for (canary, other) in pairs.filter(|(canary, other)| canary != other) {
+        // With a small view, some nodes are not peers of the canary.
+        let mut net = Net::new(COUNT, |config| config.active_view_max = 4);
+        net.until(20_000, "all join", Net::joined);
+        // The tree forms with the first updates.
+        for generation in 1..=3 {
+            (1..=COUNT).for_each(|n| net.input(n, Input::SetStatus(state(n, generation))));
+            net.run(2_000);
+        }
+        let node = net.peer(canary).node;
+        net.input(canary, Input::SetStatus(state(canary, 4)));
+        net.input(canary, Input::FlushStatuses);
+        net.crash(other);
+        net.run(15);
+        net.crash(canary);
+        net.until(30_000, "both are declared down", Net::joined);
+        net.run(100);
+        for (n, survivor) in &net.nodes {
+            let status = survivor.replica.status(&node).unwrap();
+            assert_eq!(status.bytes, state(canary, 4), "at {n}, without {canary} and {other}");
+        }
+    }
+}
+
+#[test]
 fn a_directive_reaches_all_when_its_proposer_is_gone() {
     let (mut net, back) = before_a_rollback();
     net.crash(7);
