@@ -33,7 +33,7 @@ pub(crate) const LEVEL: u8 = LEVEL_CONTENT;
 pub(crate) fn count_pause(replica: &Replica) -> Duration {
     (Duration::from_millis(20) * replica.others_count() as u32).max(Duration::from_millis(500))
 }
-/// Most characters of a reason in a report; the rest is cut.
+/// Most characters of a reason in a report. A longer one ends with an ellipsis.
 const REASON_CHARS_MAX: usize = 160;
 /// The same for a reason that ends with a command's output, whose last words matter most.
 const OUTPUT_CHARS_MAX: usize = 400;
@@ -60,6 +60,8 @@ pub(crate) struct Report {
     pub(crate) keyless: bool,
     /// It is shutting down.
     pub(crate) leaves: bool,
+    /// Its previous run ended without a graceful stop. Releases before 0.5.1 do not report that.
+    pub(crate) follows_crash: bool,
     pub(crate) disk_full: bool,
     /// Empty without one.
     pub(crate) zone: String,
@@ -72,7 +74,7 @@ pub(crate) struct Report {
     pub(crate) labels: Option<Vec<String>>,
     /// Why the coordinator refuses this node's writes.
     pub(crate) read_only: Option<String>,
-    /// The failures in running rollouts that it remembers, if it watches the coordinator.
+    /// The failures in running rollouts that it repeats.
     pub(crate) witnessed: Vec<Witnessed>,
     /// The URL of its API, if it is a controller.
     pub(crate) api: Option<String>,
@@ -247,8 +249,8 @@ impl Report {
             (reason, if has_output { output_chars_max } else { chars_max })
         });
         for (reason, chars_max) in coded.chain(others.map(|reason| (reason, chars_max))) {
-            if let Some((end, _)) = reason.char_indices().nth(chars_max) {
-                reason.truncate(end);
+            if reason.chars().count() > chars_max {
+                *reason = reason.chars().take(chars_max - 1).chain(['…']).collect();
             }
         }
     }
@@ -261,7 +263,14 @@ impl Report {
             (&self.name, &self.channels, self.sight, &self.rollouts, self.kills, &self.addr),
             (&self.root, self.keyless, self.leaves, added_by, self.disk_full, &self.zone),
             (self.level, self.truncated, self.no_games, &self.labels, steps, &self.read_only),
-            (&self.witnessed, &self.api, &self.stored, &self.usage, evaluations),
+            (
+                &self.witnessed,
+                &self.api,
+                &self.stored,
+                &self.usage,
+                evaluations,
+                self.follows_crash,
+            ),
         );
         // Serialising these types into memory cannot fail.
         postcard::to_extend(&fields, vec![FORMAT]).unwrap_or_default()
@@ -279,7 +288,7 @@ impl Report {
         let (no_games, labels, steps) = (appended(rest), appended(rest), appended(rest));
         let (read_only, witnessed) = (appended(rest), appended(rest));
         let (api, stored, usage) = (appended(rest), appended(rest), appended(rest));
-        let evaluations: Vec<u32> = appended(rest);
+        let (evaluations, follows_crash): (Vec<u32>, bool) = (appended(rest), appended(rest));
         let mut report = Report {
             name,
             channels,
@@ -290,6 +299,7 @@ impl Report {
             root,
             keyless,
             leaves,
+            follows_crash,
             disk_full,
             zone,
             level,
@@ -372,6 +382,7 @@ mod tests {
             root: "r".repeat(32),
             keyless: true,
             leaves: true,
+            follows_crash: true,
             disk_full: true,
             zone: "eu-west".to_owned(),
             level: LEVEL,

@@ -17,11 +17,14 @@ const DIR_MODE: u32 = 0o700;
 const FILE_MODE: u32 = 0o600;
 /// Directories in it that every agent needs.
 const DIRS: [&str; 5] = ["bundles", "fragments", "images", "live", "tmp"];
+/// See [`StateDir::mark_running`].
+const RUNNING: &str = "running";
 
 /// An opened and locked state directory.
 ///
 /// ```text
 /// STATE/lock                        held for as long as the agent runs; holds its process id
+/// STATE/running                     empty; exists from a start until a graceful stop
 /// STATE/origin.key                  ed25519 key of the events accepted here
 /// STATE/keys.list                   the last key list that was taken while the agent ran
 /// STATE/fleet                       the id of the fleet that this directory belongs to
@@ -59,6 +62,31 @@ impl StateDir {
         dir.drop_torn()?;
         sync_dir(root)?;
         Ok(dir)
+    }
+
+    /// Records that an agent runs, and returns whether the previous one ended without [`StateDir::mark_stopped`].
+    /// A failure is only logged, so that an agent can start on a full disk.
+    pub fn mark_running(&self) -> bool {
+        let path = self.path(RUNNING);
+        if path.exists() {
+            return true;
+        }
+        let created = OpenOptions::new().write(true).create_new(true).mode(FILE_MODE).open(&path);
+        if let Err(error) =
+            created.map_err(StoreError::io("create", &path)).and_then(|_| sync_dir(&self.root))
+        {
+            tracing::warn!(%error, "the next start cannot report a crash of this run");
+        }
+        false
+    }
+
+    /// Records a graceful stop.
+    pub fn mark_stopped(&self) {
+        let path = self.path(RUNNING);
+        let removed = fs::remove_file(&path).map_err(StoreError::io("remove", &path));
+        if let Err(error) = removed.and_then(|()| sync_dir(&self.root)) {
+            tracing::warn!(%error, "the next start may report this stop as a crash");
+        }
     }
 
     /// The directory itself.
@@ -282,6 +310,16 @@ mod tests {
         assert!(error.hint().unwrap().contains(&pid));
         drop(held);
         StateDir::open(&state).unwrap();
+    }
+
+    #[test]
+    fn a_start_finds_out_whether_the_previous_run_crashed() {
+        let dir = tempfile::tempdir().unwrap();
+        let open = || StateDir::open(&dir.path().join("state")).unwrap();
+        assert!(!open().mark_running());
+        assert!(open().mark_running());
+        open().mark_stopped();
+        assert!(!open().mark_running());
     }
 
     #[test]

@@ -57,6 +57,7 @@ impl Cluster {
                 .then(|| self.keys.key(Holder::Controller)),
             keys: if chance.percent(50) { self.keys.clone() } else { KeyList::default() },
             history: BTreeMap::new(),
+            has_crashed: false,
             has_failed: BTreeSet::new(),
             kills_seen: BTreeSet::new(),
         }
@@ -110,6 +111,7 @@ impl Cluster {
             channels,
             role: if machine.is_controller { NodeRole::Controller } else { NodeRole::Agent },
             api: None,
+            follows_crash: machine.has_crashed,
             defects,
         };
         let control = Control::new(profile, kills, node.clock(now));
@@ -189,6 +191,9 @@ impl Cluster {
     /// Ends the process in a slot at once, and returns its name if there was one.
     pub(super) fn end_process(&mut self, slot: usize) -> Option<String> {
         let process = self.processes[slot].take()?;
+        if let Some(machine) = &mut self.machines[slot] {
+            machine.has_crashed = !process.host.is_leaving;
+        }
         self.world.fail(slot);
         self.announce_seeds();
         Some(process.truth.name.clone())

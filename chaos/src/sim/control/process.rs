@@ -33,6 +33,8 @@ pub(super) struct Machine {
     pub(super) keys: KeyList,
     /// The directives that it has stored, by channel and generation.
     pub(super) history: BTreeMap<String, BTreeMap<u64, SignedDirective>>,
+    /// Whether its last agent ended without a graceful stop.
+    pub(super) has_crashed: bool,
     /// The versions whose one-time flaw has occurred here.
     pub(super) has_failed: BTreeSet<Digest>,
     /// The kill records that it has ever stored.

@@ -179,7 +179,13 @@ impl Disk {
     }
 
     /// Finishes the submitted writes, so that a graceful shutdown loses nothing that was accepted.
-    pub(super) async fn finish(self) {
-        let _ = tokio::task::spawn_blocking(move || self.writer.finish()).await;
+    pub(super) async fn finish(self, is_graceful: bool) {
+        let finish = move || {
+            self.writer.finish();
+            if is_graceful {
+                self.store.dir().mark_stopped();
+            }
+        };
+        let _ = tokio::task::spawn_blocking(finish).await;
     }
 }

@@ -43,6 +43,12 @@ impl Member {
         self.report.as_ref().is_some_and(|report| report.sight.is_some())
     }
 
+    /// The boot number of the run that wrote its report, if that run follows a crash.
+    pub(crate) fn boot_after_crash(&self) -> Option<u64> {
+        let (boot, _) = self.version?;
+        self.report.as_ref()?.follows_crash.then_some(boot)
+    }
+
     /// The version that it serves on a channel.
     pub(crate) fn active(&self, channel: &str) -> Option<Digest> {
         self.report.as_ref()?.served(channel)?.active_digest
@@ -171,6 +177,10 @@ impl Fleet {
             }
         }
         Some(member)
+    }
+
+    pub(crate) fn contains(&self, node: &NodeId) -> bool {
+        self.members.contains_key(node)
     }
 
     /// The live members, then those that are down; each group in order of ids.

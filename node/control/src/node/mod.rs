@@ -58,6 +58,8 @@ pub struct Profile {
     pub role: NodeRole,
     /// The URL of its API, if it has one.
     pub api: Option<String>,
+    /// Whether its previous run ended without a graceful stop.
+    pub follows_crash: bool,
     /// Planted bugs.
     #[doc(hidden)]
     pub defects: Defects,
@@ -276,6 +278,7 @@ impl Control {
             root: facts.root,
             keyless: !facts.has_controller_key,
             leaves: facts.leaving,
+            follows_crash: self.profile.follows_crash,
             disk_full: facts.disk_low,
             zone: who.zone.unwrap_or_default().to_owned(),
             level: LEVEL,
@@ -283,18 +286,16 @@ impl Control {
             no_games: !who.has_games,
             labels: Some(who.labels.to_vec()),
             read_only: self.election.own_read_only().cloned(),
-            // Leaders come from the watchers, and a failure must not change every node's report.
-            witnessed: match self.election.watches() && !self.profile.defects.forget_failures {
-                true => self.rollouts.witnessed(),
-                false => Vec::new(),
+            witnessed: match self.profile.defects.forget_failures {
+                false => self.rollouts.witnessed(self.election.watches()),
+                true => Vec::new(),
             },
         };
-        let becomes_canary = report.rollouts.iter().any(|part| {
-            part.included
-                && self
-                    .own
-                    .rollout(&part.channel)
-                    .is_none_or(|known| known.generation != part.generation)
+        let becomes_canary = report.rollouts.iter().filter(|part| part.included).any(|part| {
+            let known = self.own.rollout(&part.channel).map(|known| known.generation);
+            let active = self.own.served(&part.channel).and_then(|served| served.active_digest);
+            let target = replica.directive(&part.channel).map(|one| one.target.digest);
+            known != Some(part.generation) && active != target
         });
         if !report.rollouts.is_empty() {
             self.next_poll = self.next_poll.min(now.plus(ROLLOUT_PERIOD));

@@ -10,17 +10,14 @@ use cairn_types::channels::Progress;
 use cairn_types::duration::show;
 use cairn_types::status::{Rejection, is_passing};
 
-use super::assessment::{Health, Participant, Stage, assess, at, canaries_count, replacement};
+use super::assessment::{Health, Participant, Stage, assess, at, replacement};
+use super::clock::{StepClock, deadline};
+use super::restarts::{Exposure, Restarts};
 use super::{Identity, identity};
 use crate::defects::Defects;
-use crate::fleet::Fleet;
+use crate::fleet::{Fleet, Member};
 use crate::report::{Participation, Report, Witnessed};
 
-/// How long a step may spend not baking before it is stalled, unless its plan says otherwise. The default of
-/// Kubernetes Deployments.
-pub const PROGRESS_DEADLINE: Duration = Duration::from_secs(600);
-/// Most time that one observation adds. A node that was suspended knows nothing about the gap.
-const OBSERVATION_MAX: Duration = Duration::from_secs(2);
 /// Most failures that a report repeats. Of further ones, a new leader learns only from the canaries.
 const WITNESSED_MAX: usize = 64;
 
@@ -37,81 +34,15 @@ struct Tracked {
     generation: u64,
     /// Name and verdict of every node that has reported a failure. They stay when the node restarts or leaves.
     failures: BTreeMap<NodeId, (String, String)>,
+    /// The failures that nodes have reported themselves, and whether that node or a watcher still reports each.
+    announced: BTreeMap<NodeId, bool>,
+    restarts: Restarts,
     step: StepClock,
     nodes: Vec<Participant>,
     health: Health,
     detail: String,
     /// Whether the step's canaries have seen the evaluations that the plan requires.
     has_traffic: bool,
-}
-
-/// The time that the current step has taken, by this node's monotonic clock.
-#[derive(Debug)]
-struct StepClock {
-    index: u8,
-    began: Time,
-    observed: Time,
-    /// All its canaries have been active at once, so none gets less than the whole bake time for being slow.
-    has_started: bool,
-    /// Whether a canary served at the last observation.
-    is_baking: bool,
-    baked: Duration,
-    /// Time in which it neither baked nor was paused.
-    waited: Duration,
-    canaries_peak: usize,
-}
-
-impl StepClock {
-    fn new(index: u8, now: Time) -> StepClock {
-        StepClock {
-            index,
-            began: now,
-            observed: now,
-            has_started: false,
-            is_baking: false,
-            baked: Duration::ZERO,
-            waited: Duration::ZERO,
-            canaries_peak: 0,
-        }
-    }
-
-    fn advance(
-        &mut self,
-        rollout: &Rollout,
-        is_held: bool,
-        health: Health,
-        nodes: &[Participant],
-        now: Time,
-    ) {
-        let elapsed = now.since(std::mem::replace(&mut self.observed, now)).min(OBSERVATION_MAX);
-        self.has_started |= health == Health::Healthy;
-        self.canaries_peak = self.canaries_peak.max(canaries_count(nodes));
-        let is_served = at(nodes, &Stage::Active).next().is_some();
-        let is_baking = self.has_started && is_served && !is_held && health != Health::Failing;
-        let was_baking = std::mem::replace(&mut self.is_baking, is_baking);
-        if is_held {
-            self.waited = Duration::ZERO;
-        } else if was_baking && is_baking && !self.is_baked(rollout) {
-            self.baked += elapsed;
-        } else {
-            self.waited += elapsed;
-        }
-    }
-
-    fn is_baked(&self, rollout: &Rollout) -> bool {
-        self.baked >= Duration::from_millis(rollout.bake_ms.into())
-    }
-
-    fn is_stalled(&self, rollout: &Rollout) -> bool {
-        self.waited > deadline(rollout)
-    }
-}
-
-fn deadline(rollout: &Rollout) -> Duration {
-    rollout
-        .limits
-        .progress_deadline_ms
-        .map_or(PROGRESS_DEADLINE, |ms| Duration::from_millis(ms.into()))
 }
 
 impl Rollouts {
@@ -163,10 +94,15 @@ impl Rollouts {
         }
     }
 
-    /// The failures that this node remembers, for its report.
-    pub(crate) fn witnessed(&self) -> Vec<Witnessed> {
+    /// The failures to repeat in this node's report. Watchers repeat all, because leaders come from them. A failure
+    /// must not change every node's report, so the others repeat only those that would otherwise be lost.
+    pub(crate) fn witnessed(&self, is_watcher: bool) -> Vec<Witnessed> {
         let all = self.0.iter().flat_map(|(channel, tracked)| {
-            tracked.failures.iter().map(|(node, (name, reason))| Witnessed {
+            let repeated = tracked
+                .failures
+                .iter()
+                .filter(move |(node, _)| is_watcher || tracked.announced.get(node) == Some(&false));
+            repeated.map(|(node, (name, reason))| Witnessed {
                 channel: channel.clone(),
                 generation: tracked.generation,
                 salt: tracked.identity.2,
@@ -250,6 +186,8 @@ impl Tracked {
             first_generation: generations.min().unwrap_or_default(),
             generation: 0,
             failures: BTreeMap::new(),
+            announced: BTreeMap::new(),
+            restarts: Restarts::default(),
             step: StepClock::new(0, now),
             nodes: Vec::new(),
             health: Health::Waiting,
@@ -275,33 +213,8 @@ impl Tracked {
     /// Determines the stage of every node that takes part, or may.
     fn collect(&mut self, directive: &Directive, own: (NodeId, &Report), fleet: &Fleet, now: Time) {
         self.generation = directive.generation;
-        let reports =
-            fleet.all().filter_map(|member| Some((member.node, member.report.as_deref()?)));
-        for (node, report) in reports.chain([own]) {
-            if let Some(Rejection { code, reason }) = self.failure(directive, report) {
-                self.failures
-                    .entry(node)
-                    .or_insert_with(|| (report.name.clone(), format!("{reason} ({code})")));
-            }
-            for one in &report.witnessed {
-                if (&one.channel, one.salt) == (&directive.channel, self.identity.2)
-                    && (self.first_generation..=self.generation).contains(&one.generation)
-                {
-                    let verdict = || (one.name.clone(), one.reason.clone());
-                    self.failures.entry(one.node).or_insert_with(verdict);
-                }
-            }
-        }
-        // The record of an ephemeral node expires within a minute, and the node does not come back.
-        for member in fleet.all().filter(|member| member.is_ephemeral) {
-            if let Some((down, report)) = member.down.zip(member.report.as_deref())
-                && self.died_as_canary(directive, report, down, now)
-            {
-                self.failures
-                    .entry(member.node)
-                    .or_insert_with(|| (member.name(), "it went down (node.down)".to_owned()));
-            }
-        }
+        self.record_failures(directive, own, fleet);
+        self.record_crashes(directive, fleet, now);
         let participant = |node, name, report: Option<&Report>, stage| Participant {
             node,
             name,
@@ -325,8 +238,8 @@ impl Tracked {
             .serving(&directive.channel)
             .map(|member| live(member.node, member.name(), member.report.as_deref()));
         let dead = fleet.all().filter_map(|member| {
-            let (down, report) = (member.down?, member.report.as_deref()?);
-            self.died_as_canary(directive, report, down, now).then(|| {
+            let down = member.down?;
+            (self.exposure(directive, member, now) == Exposure::Down).then(|| {
                 let reason = format!("it has been down for {} (node.down)", show(down.lasts(now)));
                 participant(member.node, member.name(), None, Stage::Failed(reason))
             })
@@ -355,26 +268,70 @@ impl Tracked {
         part.failed.as_ref().or(rejected.filter(|rejected| !is_passing(&rejected.code)))
     }
 
-    /// Whether a node crashed during the step that added it, so that the version may be the cause. One that
-    /// survived its own step does not count: hosts come and go during a long rollout.
-    fn died_as_canary(
-        &self,
-        directive: &Directive,
-        report: &Report,
-        down: Down,
-        now: Time,
-    ) -> bool {
-        // Hearsay about nodes that this one never met decides nothing.
-        let Some(part) =
-            self.canary(directive, report).filter(|_| down.was_member() && !report.leaves)
-        else {
-            return false;
+    /// Adds the failures in the current reports.
+    fn record_failures(&mut self, directive: &Directive, own: (NodeId, &Report), fleet: &Fleet) {
+        self.announced.values_mut().for_each(|is_reported| *is_reported = false);
+        let reports = fleet.all().filter_map(|member| {
+            Some((member.node, member.report.as_deref()?, member.live.is_some()))
+        });
+        for (node, report, is_live) in reports.chain([(own.0, own.1, true)]) {
+            if let Some(Rejection { code, reason }) = self.failure(directive, report) {
+                self.failures
+                    .entry(node)
+                    .or_insert_with(|| (report.name.clone(), format!("{reason} ({code})")));
+                *self.announced.entry(node).or_default() |= is_live;
+            }
+            let is_watcher = is_live && report.sight.is_some_and(|sight| sight.reaches);
+            for one in &report.witnessed {
+                if (&one.channel, one.salt) == (&directive.channel, self.identity.2)
+                    && (self.first_generation..=self.generation).contains(&one.generation)
+                {
+                    let verdict = || (one.name.clone(), one.reason.clone());
+                    self.failures.entry(one.node).or_insert_with(verdict);
+                    self.announced
+                        .entry(one.node)
+                        .and_modify(|is_reported| *is_reported |= is_watcher);
+                }
+            }
+        }
+    }
+
+    /// Adds the crashes that the members' current states will soon stop showing.
+    fn record_crashes(&mut self, directive: &Directive, fleet: &Fleet, now: Time) {
+        for member in fleet.all().filter(|member| member.report.is_some()) {
+            let exposure = self.exposure(directive, member, now);
+            // The record of an ephemeral node expires within a minute, and the node does not come back.
+            let is_gone = member.is_ephemeral && exposure == Exposure::Down;
+            let crash = self.restarts.observe(member.node, member.boot_after_crash(), exposure);
+            if let Some(reason) = crash.or(is_gone.then_some("it went down")) {
+                let verdict = || (member.name(), format!("{reason} (node.down)"));
+                self.failures.entry(member.node).or_insert_with(verdict);
+            }
+        }
+        self.restarts.retain(|node| fleet.contains(node));
+    }
+
+    /// A crash counts during the step that added the node, when the version may be the cause. It does not count
+    /// after that: hosts come and go during a long rollout.
+    fn exposure(&self, directive: &Directive, member: &Member, now: Time) -> Exposure {
+        let report = member.report.as_deref().filter(|report| !report.leaves);
+        let Some(part) = report.and_then(|report| self.canary(directive, report)) else {
+            return Exposure::Exempt;
         };
         let added_by = part.added_by.unwrap_or(0);
+        let is_own_step = added_by == self.step.index;
         // Failure detection takes some seconds, in which the next step may have begun.
-        let was_noticed_late =
-            part.step == Some(added_by) && down.lasts(now) <= now.since(self.step.began);
-        added_by == self.step.index || was_noticed_late
+        let was_noticed_late = |down: Down| {
+            part.step == Some(added_by) && down.lasts(now) <= now.since(self.step.began)
+        };
+        match member.down {
+            None if is_own_step => Exposure::Live,
+            // Hearsay about nodes that this one never met decides nothing.
+            Some(down) if down.was_member() && (is_own_step || was_noticed_late(down)) => {
+                Exposure::Down
+            }
+            _ => Exposure::Exempt,
+        }
     }
 }
 
@@ -390,55 +347,5 @@ fn stage(directive: &Directive, report: &Report) -> Stage {
         false => Stage::Outside,
         true if active == (directive.generation, Some(directive.target.digest)) => Stage::Active,
         true => Stage::Coming,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use cairn_gossip::Step;
-
-    use super::super::assessment::tests::{nodes, rollout};
-    use super::Stage::{Active, Coming, Outside, Silent};
-    use super::*;
-
-    /// The seconds baked and waited after observing these stages, one a second.
-    fn after(rollout: &Rollout, observations: &[&[Stage]]) -> (u64, u64) {
-        let mut clock = StepClock::new(0, Time::ZERO);
-        for (second, stages) in (0..).zip(observations) {
-            let nodes = nodes(stages);
-            let (health, _) = assess(rollout, false, &nodes);
-            clock.advance(
-                rollout,
-                rollout.paused,
-                health,
-                &nodes,
-                Time::from_millis(second * 1_000),
-            );
-        }
-        (clock.baked.as_secs(), clock.waited.as_secs())
-    }
-
-    #[test]
-    fn bake_time_counts_only_while_a_canary_serves() {
-        let rollout = rollout(Step::Part(100));
-        assert_eq!(after(&rollout, &[&[Active], &[Active], &[Active]]), (2, 0));
-        assert_eq!(
-            after(&rollout, &[&[Active], &[Active], &[Outside], &[Coming], &[Active]]),
-            (1, 3)
-        );
-        // It starts when the slowest canary of the step is active.
-        assert_eq!(
-            after(&rollout, &[&[Active, Coming], &[Active, Coming], &[Active, Active]]),
-            (0, 2)
-        );
-        // A node that joins later does not stop it.
-        assert_eq!(after(&rollout, &[&[Active], &[Active, Silent], &[Active, Coming]]), (2, 0));
-    }
-
-    #[test]
-    fn the_deadline_runs_after_the_bake_time_and_not_while_paused() {
-        let (rollout, observations) = (rollout(Step::Part(100)), [&[Active][..]; 6]);
-        assert_eq!(after(&rollout, &observations), (3, 2));
-        assert_eq!(after(&Rollout { paused: true, ..rollout }, &observations), (0, 0));
     }
 }

@@ -1,9 +1,11 @@
-//! Which nodes are canaries, and what happens when one is scaled away.
+//! Which nodes are canaries, and what happens when one is scaled away or crashes.
 
 use anyhow::{Context, Result, ensure};
 use cairn_harness::deadline;
 
-use super::fixture::{Cluster, NO_GAMES, PROD, eventually, items};
+use super::fixture::{
+    Cluster, NO_GAMES, PROD, Role, assert_contains, eventually, exit, find, items,
+};
 
 /// A second channel, whose rollout shows that the leader has been active for some time.
 const REFERENCE: &str = "hunt/reference";
@@ -72,6 +74,84 @@ async fn canary_is_not_replaced_until_a_paused_rollout_resumes() -> Result<()> {
 
     cli.ok("rollout resume --reason test").await?;
     await_replacement(&cluster, spare).await
+}
+
+/// Starts a canary again, and waits until the leader has the report of its new run.
+async fn rejoin(cluster: &mut Cluster, canary: usize) -> Result<()> {
+    cluster.start(canary).await?;
+    eventually(async || {
+        let status = cluster.status(0).await?;
+        let member = find(&status["members"], "name", &format!("node-{canary}"))?;
+        // The leader has no connection to the previous run.
+        ensure!(member["connected"] == true && member["trials"][0]["included"] == true, "{member}");
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn canary_survives_graceful_restarts_and_one_crash_but_not_a_second() -> Result<()> {
+    let _serial = deadline::lock();
+    let (mut cluster, canary, _) = one_canary().await?;
+    for _ in 0..2 {
+        cluster.agent(canary).stop().await?;
+        ensure!(!cluster.state(canary).join("running").exists(), "the stop is not recorded");
+        rejoin(&mut cluster, canary).await?;
+    }
+    cluster.agent(canary).kill().await?;
+    rejoin(&mut cluster, canary).await?;
+    let progress = cluster.get(0, &format!("/v1/channels/{PROD}/rollout")).await?;
+    ensure!(progress["state"] == "holds" || progress["state"] == "waits", "{progress}");
+
+    cluster.agent(canary).kill().await?;
+    cluster.start(canary).await?;
+    let cli = cluster.cli(0)?.channel(PROD);
+    let message = cli.stderr(exit::ROLLED_BACK, "rollout status --watch").await?;
+    assert_contains(&message, &[&format!("node-{canary}: its agent crashed twice")])?;
+    cluster.await_live(PROD, "1.0.0").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn crash_counts_if_the_canary_is_back_before_the_leader_can_act() -> Result<()> {
+    let _serial = deadline::lock();
+    let (mut cluster, canary, _) = one_canary().await?;
+    let cli = cluster.cli(0)?.channel(PROD);
+    cli.ok("rollout freeze --reason test").await?;
+    cluster.agent(canary).kill().await?;
+    cluster.await_membership().await?;
+    cluster.start(canary).await?;
+    let progress = cluster.get(0, &format!("/v1/channels/{PROD}/rollout")).await?;
+    let node = find(&progress["nodes"], "name", cluster.agent(canary).name())?;
+    ensure!(node["reason"] == "it went down and restarted (node.down)", "{progress}");
+
+    // Its exit code depends on whether the rollback overtakes its wait for the nodes.
+    let _unfreeze = cli.spawn("rollout unfreeze --reason test")?;
+    cluster.await_live(PROD, "1.0.0").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn failed_gate_survives_restarts_of_the_canary_and_the_only_controller() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = Cluster::of(1).await?;
+    for _ in 0..2 {
+        cluster.add(Role::SeedsOnly, &[PROD], &[]).await?;
+    }
+    cluster.publish(2).await?;
+    cluster.release(PROD, "1.0.0").await?;
+    cluster.start_canary(1, "2.0.0").await?;
+
+    cluster.stop(0).await?;
+    cluster.signal_failure(1, PROD).await?;
+    eventually(async || {
+        let progress = cluster.get(2, &format!("/v1/channels/{PROD}/rollout")).await?;
+        ensure!(progress["state"] == "fails", "{progress}");
+        Ok(())
+    })
+    .await?;
+    cluster.stop(1).await?;
+    cluster.start(1).await?;
+    cluster.start(0).await?;
+    cluster.await_live(PROD, "1.0.0").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -117,7 +117,7 @@ impl EventLoop {
         self.io.peers.finish().await;
         self.fx.tasks().shutdown().await;
         self.io.activator.finish().await;
-        self.io.disk.finish().await;
+        self.io.disk.finish(self.io.is_leaving).await;
         self.fx.ended().cloned().unwrap_or_default()
     }
 

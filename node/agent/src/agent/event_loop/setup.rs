@@ -184,6 +184,7 @@ pub(in crate::agent) fn launch(
         channels: channels.clone(),
         role,
         api,
+        follows_crash: dir.mark_running(),
         defects: Default::default(),
     };
     let games =

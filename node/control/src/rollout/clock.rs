@@ -1,0 +1,133 @@
+//! The bake time and the progress deadline of a step.
+
+use std::time::Duration;
+
+use cairn_gossip::{Rollout, Time};
+
+use super::assessment::{Health, Participant, Stage, at, canaries_count};
+
+/// How long a step may spend not baking before it is stalled, unless its plan says otherwise. The default of
+/// Kubernetes Deployments.
+pub const PROGRESS_DEADLINE: Duration = Duration::from_secs(600);
+/// Most time that one observation adds. A node that was suspended knows nothing about the gap.
+const OBSERVATION_MAX: Duration = Duration::from_secs(2);
+
+/// The time that the current step has taken, by this node's monotonic clock.
+#[derive(Debug)]
+pub(super) struct StepClock {
+    pub(super) index: u8,
+    pub(super) began: Time,
+    observed: Time,
+    /// All its canaries have been active at once, so none gets less than the whole bake time for being slow.
+    has_started: bool,
+    /// Whether a canary served at the last observation.
+    is_baking: bool,
+    pub(super) baked: Duration,
+    /// Time in which it neither baked nor was paused.
+    pub(super) waited: Duration,
+    pub(super) canaries_peak: usize,
+}
+
+impl StepClock {
+    pub(super) fn new(index: u8, now: Time) -> StepClock {
+        StepClock {
+            index,
+            began: now,
+            observed: now,
+            has_started: false,
+            is_baking: false,
+            baked: Duration::ZERO,
+            waited: Duration::ZERO,
+            canaries_peak: 0,
+        }
+    }
+
+    pub(super) fn advance(
+        &mut self,
+        rollout: &Rollout,
+        is_held: bool,
+        health: Health,
+        nodes: &[Participant],
+        now: Time,
+    ) {
+        let elapsed = now.since(std::mem::replace(&mut self.observed, now)).min(OBSERVATION_MAX);
+        self.has_started |= health == Health::Healthy;
+        self.canaries_peak = self.canaries_peak.max(canaries_count(nodes));
+        let is_served = at(nodes, &Stage::Active).next().is_some();
+        let is_baking = self.has_started && is_served && !is_held && health != Health::Failing;
+        let was_baking = std::mem::replace(&mut self.is_baking, is_baking);
+        if is_held {
+            self.waited = Duration::ZERO;
+        } else if was_baking && is_baking && !self.is_baked(rollout) {
+            self.baked += elapsed;
+        } else {
+            self.waited += elapsed;
+        }
+    }
+
+    pub(super) fn is_baked(&self, rollout: &Rollout) -> bool {
+        self.baked >= Duration::from_millis(rollout.bake_ms.into())
+    }
+
+    pub(super) fn is_stalled(&self, rollout: &Rollout) -> bool {
+        self.waited > deadline(rollout)
+    }
+}
+
+pub(super) fn deadline(rollout: &Rollout) -> Duration {
+    rollout
+        .limits
+        .progress_deadline_ms
+        .map_or(PROGRESS_DEADLINE, |ms| Duration::from_millis(ms.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_gossip::Step;
+
+    use super::super::assessment::assess;
+    use super::super::assessment::tests::{nodes, rollout};
+    use super::Stage::{Active, Coming, Outside, Silent};
+    use super::*;
+
+    /// The seconds baked and waited after observing these stages, one a second.
+    fn after(rollout: &Rollout, observations: &[&[Stage]]) -> (u64, u64) {
+        let mut clock = StepClock::new(0, Time::ZERO);
+        for (second, stages) in (0..).zip(observations) {
+            let nodes = nodes(stages);
+            let (health, _) = assess(rollout, false, &nodes);
+            clock.advance(
+                rollout,
+                rollout.paused,
+                health,
+                &nodes,
+                Time::from_millis(second * 1_000),
+            );
+        }
+        (clock.baked.as_secs(), clock.waited.as_secs())
+    }
+
+    #[test]
+    fn bake_time_counts_only_while_a_canary_serves() {
+        let rollout = rollout(Step::Part(100));
+        assert_eq!(after(&rollout, &[&[Active], &[Active], &[Active]]), (2, 0));
+        assert_eq!(
+            after(&rollout, &[&[Active], &[Active], &[Outside], &[Coming], &[Active]]),
+            (1, 3)
+        );
+        // It starts when the slowest canary of the step is active.
+        assert_eq!(
+            after(&rollout, &[&[Active, Coming], &[Active, Coming], &[Active, Active]]),
+            (0, 2)
+        );
+        // A node that joins later does not stop it.
+        assert_eq!(after(&rollout, &[&[Active], &[Active, Silent], &[Active, Coming]]), (2, 0));
+    }
+
+    #[test]
+    fn the_deadline_runs_after_the_bake_time_and_not_while_paused() {
+        let (rollout, observations) = (rollout(Step::Part(100)), [&[Active][..]; 6]);
+        assert_eq!(after(&rollout, &observations), (3, 2));
+        assert_eq!(after(&Rollout { paused: true, ..rollout }, &observations), (0, 0));
+    }
+}

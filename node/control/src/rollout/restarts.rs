@@ -1,0 +1,86 @@
+//! Detects the crashes of canaries that have restarted since.
+//!
+//! A canary that is down fails only while it stays down, because the observer may be the one that is partitioned. The
+//! crash is certain once the canary's next run reports it.
+
+use std::collections::BTreeMap;
+use std::mem::replace;
+
+use cairn_gossip::NodeId;
+
+/// Whether the end of a node's process would count against the version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Exposure {
+    /// It would not: the current step did not add the node, or it is stopping gracefully.
+    Exempt,
+    /// It would, and the node is live.
+    Live,
+    /// It would, and the node has been declared down.
+    Down,
+}
+
+#[derive(Debug)]
+struct Run {
+    boot: Option<u64>,
+    exposure: Exposure,
+    has_crashed: bool,
+}
+
+/// The last observed run of each node during one rollout.
+#[derive(Debug, Default)]
+pub(super) struct Restarts(BTreeMap<NodeId, Run>);
+
+impl Restarts {
+    /// Records a node's current run, and returns why the node has failed, if it has. `boot` identifies the run if it
+    /// follows a crash. One quick restart is tolerated; a second one is a crash loop.
+    pub(super) fn observe(
+        &mut self,
+        node: NodeId,
+        boot: Option<u64>,
+        exposure: Exposure,
+    ) -> Option<&'static str> {
+        let run = self.0.entry(node).or_insert(Run { boot, exposure, has_crashed: false });
+        let is_new_crash = replace(&mut run.boot, boot) < boot;
+        match (is_new_crash, replace(&mut run.exposure, exposure)) {
+            (true, Exposure::Down) => Some("it went down and restarted"),
+            (true, Exposure::Live) => {
+                replace(&mut run.has_crashed, true).then_some("its agent crashed twice")
+            }
+            _ => None,
+        }
+    }
+
+    /// Forgets the nodes that are no longer known.
+    pub(super) fn retain(&mut self, is_known: impl Fn(&NodeId) -> bool) {
+        self.0.retain(|node, _| is_known(node));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Exposure::{Down, Exempt, Live};
+    use super::*;
+
+    fn fails(observations: &[(Option<u64>, Exposure)]) -> bool {
+        let (mut restarts, node) = (Restarts::default(), NodeId([1; 16]));
+        observations
+            .iter()
+            .any(|(boot, exposure)| restarts.observe(node, *boot, *exposure).is_some())
+    }
+
+    #[test]
+    fn a_detected_crash_outlasts_the_restart_and_a_partition_does_not() {
+        assert!(fails(&[(None, Live), (None, Down), (Some(2), Live)]));
+        assert!(!fails(&[(Some(1), Live), (Some(1), Down), (Some(1), Live)]));
+        assert!(!fails(&[(Some(1), Down), (None, Live)]), "a graceful restart during a partition");
+        assert!(!fails(&[(None, Down), (None, Live), (Some(2), Live)]));
+    }
+
+    #[test]
+    fn the_second_crash_during_the_step_fails() {
+        assert!(fails(&[(None, Live), (Some(2), Live), (Some(3), Live)]));
+        assert!(fails(&[(None, Live), (Some(2), Live), (None, Live), (Some(4), Live)]));
+        assert!(!fails(&[(Some(1), Live), (Some(2), Live), (Some(2), Live)]));
+        assert!(!fails(&[(None, Exempt), (Some(2), Live), (Some(3), Live)]));
+    }
+}
