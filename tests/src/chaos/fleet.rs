@@ -13,7 +13,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::etcd;
 use crate::fleet::CHANNEL;
@@ -133,6 +133,26 @@ impl Fleet {
     pub async fn get(&self, number: u8, path: &str) -> Result<Value> {
         let answer = http::send(self.socket(number), "GET", path, &[], "");
         timeout(PATIENCE, answer).await.context("no answer")??.ok()
+    }
+
+    /// Waits until no running agent lists one of the `killed` hosts as alive.
+    pub(super) async fn await_detection(&self, killed: &BTreeSet<u8>) -> Result<()> {
+        let is_undetected = |member: &Value| {
+            member["alive"] == true
+                && killed.iter().any(|host| member["name"] == format!("host-{host}"))
+        };
+        let detected = async {
+            for (number, _) in (0..).zip(&self.hosts).filter(|(_, host)| host.agent.is_some()) {
+                while let Some(members) = self.status(number).await?["members"].as_array()
+                    && members.iter().any(is_undetected)
+                {
+                    sleep(ASK_AGAIN).await;
+                }
+            }
+            Ok(())
+        };
+        let late = || format!("hosts {killed:?} are not declared down after {PATIENCE:?}");
+        timeout(PATIENCE, detected).await.with_context(late)?
     }
 
     /// All bytes that the hosts have sent to each other and to etcd.

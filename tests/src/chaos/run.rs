@@ -281,7 +281,7 @@ impl Run<'_> {
         let looks = (1..).map(|count| TELL_EVERY * count).take_while(|at| *at < scenario.end());
         times.extend(looks.chain([scenario.end()]).map(|at| (at, usize::MAX, Moment::Ends)));
         times.sort();
-        // Time spent waiting for roles postpones all later steps, so that faults keep their length.
+        // Time spent waiting for roles or detection postpones all later steps, so that faults keep their length.
         let mut postponed = Duration::ZERO;
         for (at, number, moment) in times {
             let at = at + postponed;
@@ -304,7 +304,13 @@ impl Run<'_> {
                 // On a slow machine not all at once afterwards.
                 Moment::Again if now > at + LATE => {}
                 Moment::Again => self.cut(number)?,
-                Moment::Ends => self.end(number, step).await?,
+                Moment::Ends => {
+                    if let Action::Kill { until_detected: true, .. } = step.action {
+                        self.fleet.await_detection(&self.hosts(number)).await?;
+                        postponed += self.began.elapsed().saturating_sub(now);
+                    }
+                    self.end(number, step).await?;
+                }
             }
             if self.marks[number].is_fault {
                 self.marks[number].to = self.began.elapsed();

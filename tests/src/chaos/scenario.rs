@@ -119,6 +119,9 @@ pub enum Action {
     Kill {
         /// Whose.
         hosts: Hosts,
+        /// Delays the restart until all running hosts have declared them down.
+        #[serde(default)]
+        until_detected: bool,
     },
     /// The hosts are gone with their disks, and new ones come instead.
     Replace {
@@ -207,6 +210,7 @@ fn json(value: DeValue<'_>) -> Result<Value> {
     Ok(match value {
         DeValue::String(text) => Value::String(text.into_owned()),
         DeValue::Integer(number) => Value::from(number.as_str().parse::<i64>()?),
+        DeValue::Boolean(value) => Value::Bool(value),
         DeValue::Array(list) => {
             let list = list.into_iter().map(|value| json(value.into_inner()));
             Value::Array(list.collect::<Result<_>>()?)
@@ -453,7 +457,7 @@ impl Action {
             Action::Mute { hosts }
             | Action::Cut { hosts, .. }
             | Action::Pause { hosts }
-            | Action::Kill { hosts }
+            | Action::Kill { hosts, .. }
             | Action::Replace { hosts }
             | Action::Fill { hosts } => std::slice::from_ref(hosts),
             Action::Release { .. } | Action::Back { .. } => &[],

@@ -60,7 +60,7 @@ OPTIONS
 
 [[step]]
 at = "1s"
-for = "DOWN"
+DOWN
 do = "kill"
 hosts = ["leader", "canary"]
 "#;
@@ -121,16 +121,16 @@ async fn a_planted_bug_is_found_by_a_scenario() -> Result<()> {
 async fn a_staged_rollout_tolerates_the_loss_of_its_leader_and_a_canary() -> Result<()> {
     let _serial = deadline::lock();
     let options = "bake = \"3s\"\nmax_failing = 2\nexpect = \"completed\"";
-    canary_scenario_holds(options, "8s", "live everywhere after").await
+    canary_scenario_holds(options, "for = \"8s\"", "live everywhere after").await
 }
 
-/// The canary stays down until a new leader has noticed, and the bake time outlasts that.
+/// The canary stays down until the others have noticed, and the bake time outlasts that.
 #[tokio::test]
 #[ignore = "needs root, etcd and ip"]
 async fn a_new_leader_rolls_back_when_a_canary_was_killed_with_the_old_one() -> Result<()> {
     let _serial = deadline::lock();
     let options = "bake = \"1m\"\nexpect = \"rolled_back\"";
-    canary_scenario_holds(options, "25s", "rolled back after").await
+    canary_scenario_holds(options, "until_detected = true", "rolled back after").await
 }
 
 async fn canary_scenario_holds(options: &str, down: &str, ending: &str) -> Result<()> {
