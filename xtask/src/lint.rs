@@ -37,8 +37,12 @@ pub(crate) fn clippy() -> Result<(), String> {
 /// If there is a finding, or a linter cannot be fetched.
 pub(crate) fn scripts() -> Result<(), String> {
     let shellcheck = conda("shellcheck", &["shellcheck=0.11"])?.join("bin/shellcheck");
-    let scripts =
-        [".ci/run", "tests/kubernetes/cluster.sh", "tests/tests/it/languages/cross/arm.sh"];
+    let scripts = [
+        ".ci/run",
+        "tests/kubernetes/cluster.sh",
+        "tests/samples/dev.sh",
+        "tests/tests/it/languages/cross/arm.sh",
+    ];
     run("shell lints", Command::new(shellcheck).current_dir(root()).args(scripts))?;
     let [_, luacheck] = tools::lua()?;
     let failed =
