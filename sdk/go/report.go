@@ -14,7 +14,7 @@ import (
 )
 
 // sdk is this package's name in `cairn status`.
-const sdk = "go 0.5.0"
+const sdk = "go 0.5.1"
 
 // signal is the body of POST /v1/signals.
 type signal struct {

@@ -9,7 +9,7 @@ import { type About, Version } from "./version.js";
 
 const PROTOCOL = "cairn/1";
 /** This package's name in `cairn status`. */
-const SDK = "node 0.5.0";
+const SDK = "node 0.5.1";
 const VERSION = 16;
 const REFUSED = 19;
 const PIECE = 20;

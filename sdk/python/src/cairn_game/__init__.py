@@ -25,7 +25,7 @@ from ._values import EPOCH, MILLISECOND, Plain, Value
 if TYPE_CHECKING:
     from types import TracebackType
 
-__version__ = "0.5.0"
+__version__ = "0.5.1"
 __all__ = [
     "Agent",
     "Answer",
