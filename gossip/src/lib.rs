@@ -60,6 +60,8 @@ mod forward;
 pub mod frame;
 mod frontier;
 mod fx;
+#[cfg(test)]
+mod golden;
 pub mod head;
 mod header;
 pub mod id;

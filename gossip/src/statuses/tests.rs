@@ -289,3 +289,11 @@ fn in_a_large_fleet_only_the_ranges_that_differ_are_listed() {
     talk(&mut nodes, around, Time::ZERO);
     assert_eq!(nodes[0].0.of(&record(0, 1).node), Some(&record(0, 1)));
 }
+
+/// Peers compare these checksums, so they must equal those of release 0.5.1.
+#[test]
+fn golden_range_checksum() {
+    let mut sums = table::Sums([0; 64]);
+    sums.add(&status(200));
+    assert_eq!(sums.0[50], 0xa02d_f349_b93d_eab9);
+}

@@ -394,6 +394,15 @@ fn frames_of_protocols_2_to_4() {
 }
 
 #[test]
+fn golden_hello_with_a_fleet_id() {
+    let sample = bytes(include_str!("frozen/hello-fleet.hex"));
+    let frame = Frame::decode(&mut sample.clone()[4..]).unwrap().unwrap();
+    let Body::Hello(hello) = &frame.body else { panic!("{frame:?}") };
+    assert_eq!(hello.fleet, Some("33".repeat(16).parse().unwrap()));
+    assert_eq!(hex(&frame.encode().unwrap()), hex(&sample));
+}
+
+#[test]
 fn an_epoch() {
     let epoch = Epoch { number: 12, floor: 8 };
     let body = Bytes::from(postcard::to_stdvec(&epoch).unwrap());

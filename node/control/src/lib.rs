@@ -26,6 +26,8 @@ pub mod durability;
 pub mod election;
 mod epoch;
 mod fleet;
+#[cfg(test)]
+mod golden;
 mod host;
 pub mod kill;
 mod node;

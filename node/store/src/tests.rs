@@ -1,5 +1,7 @@
 //! Recovery from crashes, torn writes and flipped bits.
 
+mod golden;
+
 use std::fs;
 use std::path::Path;
 use std::sync::mpsc;

@@ -16,6 +16,8 @@
 )]
 
 pub mod directory;
+#[cfg(test)]
+mod golden;
 pub mod identity;
 pub mod kill;
 pub mod timer_checkpoint;

@@ -19,7 +19,7 @@ use cairn_ruleset::manifest::{FragmentKind, MANIFEST_FORMAT};
 use cairn_ruleset::meta::{self, LootTables, Params, Schema, Segment, Timers};
 use cairn_ruleset::trust::{KeyEntry, KeyList, Role, SignedKeyList, Trust};
 use cairn_ruleset::upload::{UPLOAD_FORMAT, Upload};
-use cairn_sdk::{Context, Evaluator, On, Outcome, Pity, Scope, Slot, Version};
+use cairn_sdk::{Context, Evaluator, On, Outcome, Pity, Scope, Slot, Version, Window};
 use serde::{Deserialize, Serialize};
 
 use crate::support::{Fixture, Stream, build, fill};
@@ -260,6 +260,34 @@ fn every_format_gives_what_it_gave() {
     let corpora = corpora();
     assert!(!corpora.is_empty());
     corpora.iter().for_each(|corpus| replay(corpus));
+}
+
+#[test]
+fn released_images_give_the_results_of_their_corpus() {
+    for (format, suffix) in [(3_u32, ""), (4, "-beside3"), (5, "-beside3-loot4")] {
+        let path = format!("../../../tests/samples/0.5.1/image-{format}.img");
+        let image = fs::read(folder().join(path)).unwrap();
+        assert_eq!(image[8..12], format.to_le_bytes());
+        let version = Arc::new(Version::open(1, image).unwrap());
+        let mut evaluator = Evaluator::interpreted(&version).unwrap();
+        let corpus = format!("upload1-envelope1-manifest1-segments2-params3{suffix}-abi1-dialect1");
+        let cases = fs::read(folder().join(corpus).join(CASES)).unwrap();
+        for case in serde_json::from_slice::<Vec<Case>>(&cases).unwrap() {
+            assert_eq!(observe(&mut evaluator, &case), case.expect, "image format {format}");
+        }
+    }
+}
+
+#[test]
+fn exported_counter_imports_and_is_still_written() {
+    let golden = fs::read(folder().join("counter-1.bin")).unwrap();
+    let mut window = Window::new(60_000);
+    for now_ms in [1_000_000, 1_000_001, 1_030_000] {
+        window.add(now_ms);
+    }
+    assert_eq!(window.export(), golden, "counter-1.bin");
+    let mut imported = Window::import(&golden).unwrap();
+    assert_eq!([1_030_000, 1_060_000, 1_090_000].map(|now_ms| imported.count(now_ms)), [3, 1, 0]);
 }
 
 #[test]

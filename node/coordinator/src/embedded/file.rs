@@ -157,6 +157,16 @@ mod tests {
     }
 
     #[test]
+    fn golden_file_decodes_and_is_still_written() {
+        let golden = include_bytes!("../../../../tests/samples/0.5.1/coordinator.state");
+        let durable = decode(golden).unwrap();
+        assert_eq!((durable.epoch, durable.versions.len(), durable.channels.len()), (2, 4, 4));
+        assert!(durable.versions.contains_key(&("hunt".to_owned(), "1.0.0".to_owned())));
+        assert_eq!(durable.channels["hunt/prod"].number, durable.number);
+        assert_eq!(encode(&durable).unwrap(), golden);
+    }
+
+    #[test]
     fn any_cut_and_any_flipped_bit_is_damage() {
         let bytes = encode(&sample()).unwrap();
         assert_eq!(decode(&bytes), Ok(sample()));

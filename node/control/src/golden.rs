@@ -1,0 +1,121 @@
+//! Golden files of release 0.5.1 for status reports and kill notices.
+
+use cairn_gossip::notice::Signed;
+use cairn_gossip::{NodeId, Notice, Signature};
+use cairn_merkle::Digest;
+use cairn_types::durability::{ContentUsage, Skipped};
+use cairn_types::kills::Seen;
+use cairn_types::status::Rejection;
+use cairn_types::traffic::{Games, Usage};
+
+use crate::archive::marks::{Marks, mark};
+use crate::kill::{Kill, Record, Register};
+use crate::report::{Participation, Report, Served, Sight, Stored, Witnessed};
+
+/// Reads a golden file, which must equal `written`.
+#[track_caller]
+fn golden(name: &str, written: &[u8]) -> Vec<u8> {
+    let bytes = std::fs::read(format!("{}/src/golden/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap();
+    assert_eq!(written, bytes, "{name}");
+    bytes
+}
+
+/// A report with every field set. Its booleans are the bits of `flags`.
+fn report(flags: u16) -> Report {
+    let flag = |bit: u8| flags & (1 << bit) != 0;
+    let rejection = |code: &str| Some(Rejection { code: code.into(), reason: "too slow".into() });
+    Report {
+        name: "game-1".into(),
+        channels: vec![Served {
+            channel: "hunt/prod".into(),
+            generation: 301,
+            active_generation: 300,
+            active_digest: Some(Digest([1; 32])),
+            rejected: rejection("stage"),
+        }],
+        sight: Some(Sight { reaches: flag(0), leads: flag(1), failures: 302, keyless: false }),
+        rollouts: vec![Participation {
+            channel: "hunt/beta".into(),
+            generation: 303,
+            included: flag(2),
+            failed: rejection("gate.slow"),
+            added_by: Some(1),
+            step: Some(2),
+            evaluations: 304,
+        }],
+        kills: 305,
+        addr: "game-1:7601".into(),
+        root: "root-id".into(),
+        keyless: flag(3),
+        leaves: flag(4),
+        follows_crash: flag(5),
+        disk_full: flag(6),
+        zone: "eu-west".into(),
+        level: 3,
+        truncated: flag(7),
+        no_games: flag(8),
+        labels: Some(vec!["canary".into()]),
+        read_only: Some("no space".into()),
+        witnessed: vec![Witnessed {
+            channel: "hunt/beta".into(),
+            generation: 306,
+            salt: 307,
+            node: NodeId([2; 16]),
+            name: "game-2".into(),
+            reason: "crashed".into(),
+        }],
+        api: Some("https://game-1:7600".into()),
+        stored: Some(Stored {
+            marks: Marks { channels: mark([Digest([3; 32])].into_iter()), kills: 308, keys: 309 },
+            content: Some(ContentUsage {
+                bytes: 310,
+                budget_bytes: 311,
+                versions: 312,
+                over_budget: 313,
+                desired_unstored: 314,
+            }),
+            skipped: vec![Skipped { key: "v2/other".into(), reason: "empty value".into() }],
+            error: Some("timeout".into()),
+        }),
+        usage: vec![Usage {
+            channel: "hunt/prod".into(),
+            games: vec![Games {
+                program: "server".into(),
+                sdk: "0.5.1".into(),
+                stuck_on: Some("1.0.0".into()),
+                count: 315,
+            }],
+            triggers: vec!["boss_kill".into()],
+        }],
+    }
+}
+
+#[test]
+fn status_reports() {
+    // Any two booleans differ in one of the reports, so swapped fields are detected.
+    let reports = [0b1_0101_0101, 0b0_0110_0110, 0b0_0111_1000, 0b1_1000_0000].map(report);
+    for (index, report) in reports.into_iter().enumerate() {
+        let bytes = golden(&format!("report-{index}.bin"), &report.clone().encode(false));
+        assert_eq!(Report::decode(&bytes), Some(report));
+    }
+}
+
+#[test]
+fn expiry_merged_with_a_concurrent_kill() {
+    let sign = |kill: Kill| {
+        let body = kill.encode().unwrap();
+        Record::new(Signed { body, key: [1; 32], signature: Signature([2; 64]) }).unwrap()
+    };
+    let [expired, concurrent] = [Some(60_000), None].map(|lasts_ms| {
+        let (channel, rule, seen) = ("hunt/prod".into(), "drop".into(), Some(Seen::default()));
+        sign(Kill { channel, rule, counter: 1, off: true, lasts_ms, seen, ..Kill::default() })
+    });
+    let expiry = sign(expired.expiry("leader", 300));
+    let merged = Register::merge_notices(&expiry.notice(), &concurrent.notice()).unwrap();
+
+    let body = golden("merged-kill.bin", &merged.body).into();
+    let register = Register::decode(&Notice { kind: 3, body }).unwrap();
+    assert_eq!(register.records().collect::<Vec<_>>(), [&expiry, &concurrent]);
+    assert_eq!(register.latest().expired(), Ok(Some(expired)));
+    assert_eq!(register.effective(), &concurrent.kill);
+}

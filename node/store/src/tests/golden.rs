@@ -1,0 +1,86 @@
+//! The database rows of release 0.5.1, which a downgraded agent must still be able to read.
+
+use std::time::Duration;
+
+use redb::{Key, ReadTransaction, ReadableDatabase as _, ReadableTable as _, TableDefinition};
+
+use super::*;
+
+/// Returns one line per row: the table, the key, and the value in hexadecimal.
+fn rows<K: Key + 'static>(tx: &ReadTransaction, name: &str) -> Vec<String> {
+    let table = tx.open_table(TableDefinition::<K, &[u8]>::new(name)).unwrap();
+    let mut lines = Vec::new();
+    for row in table.iter().unwrap() {
+        let (key, value) = row.unwrap();
+        let hex: String = value.value().iter().map(|byte| format!("{byte:02x}")).collect();
+        lines.push(format!("{name} {:?} {hex}", key.value()));
+    }
+    lines
+}
+
+#[test]
+fn rows_are_still_written_and_recovered() {
+    let dir = tempfile::tempdir().unwrap();
+    let state = dir.path().join("state");
+    let open_as = |seed: &str| {
+        let key = format!("cairn secret key v1\n{}\n", seed.repeat(32));
+        StateDir::open(&state)
+            .unwrap()
+            .write_whole(&state.join("origin.key"), key.as_bytes())
+            .unwrap();
+        open(&state).unwrap()
+    };
+    open_as("01").store.retire_key().unwrap();
+    let opened = open_as("02");
+    let stream = Stream { origin: opened.identity.node(), life: Life::default() };
+    let (age, dropped) = (Duration::from_secs(300), Dropped { stream, seq: 4, parent: None });
+    let (head, ..) = bundle(b"fragment");
+    let live =
+        ActivationRecord { generation: 3, digest: head.bundle.digest, version: "1.0.0".into() };
+    let cursor = Cursor::from(&VersionVector::from_iter([(stream, 5)]));
+    let notice = Notice { kind: Notice::KILL, body: "notice".into() };
+    let batches = [0, 1, 2].map(|local| Write::Batch { local, batch: opened.batch(local * 2 + 1) });
+    opened.write(batches.into(), vec![]);
+    opened.write(
+        vec![
+            Write::SetAside { places: vec![1] },
+            Write::Drop { first: 2, lives: vec![dropped], lamport: 9, own: vec![], keys_first: 0 },
+            Write::LogAges(vec![(2, age * 2)]),
+            Write::Held { before: 1 },
+            Write::EpochAge(age),
+            Write::Head(head),
+            Write::Channel { name: "hunt/prod".into(), record: record(1) },
+            Write::Notice { kind: notice.kind, name: "hunt/prod drop".into(), notice },
+        ],
+        vec![
+            cairn_core::Write::Cursor { name: "game".into(), cursor },
+            cairn_core::Write::Idle { name: "game".into(), idle: age * 3 },
+            cairn_core::Write::Activations { channel: "hunt/prod".into(), records: vec![live] },
+        ],
+    );
+    drop(opened);
+
+    let written = {
+        let database = redb::Database::open(state.join("cairn.redb")).unwrap();
+        let tx = database.begin_read().unwrap();
+        let named = ["meta", "channels", "cursors", "consumers_idle_s", "activations", "dropped"];
+        [
+            named.map(|name| rows::<&str>(&tx, name)).concat(),
+            rows::<u64>(&tx, "log"),
+            rows::<(u8, &str)>(&tx, "notices"),
+            rows::<&[u8; 32]>(&tx, "heads"),
+            rows::<(&str, &str)>(&tx, "versions"),
+            rows::<(u32, u64, u64)>(&tx, "set_aside"),
+        ]
+        .concat()
+    };
+    let golden = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/src/tests/rows.txt"));
+    assert_eq!(written, golden.unwrap().lines().collect::<Vec<_>>());
+
+    let again = open(&state).unwrap();
+    let found = &again.recovered.replica;
+    assert_eq!(found.former, [Identity::from_seed([1; 32]).node()]);
+    assert_eq!((found.log_first, found.lamport, found.held, found.epoch_age), (2, 9, Some(1), age));
+    assert_eq!((&found.log_ages, &found.dropped), (&vec![(2, age * 2)], &vec![dropped]));
+    assert_eq!(again.store.aside().unwrap(), [((0, 0, 3), again.batch(3))]);
+}
