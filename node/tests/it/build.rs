@@ -1,16 +1,16 @@
 //! `cairn build`: the edit loop without an agent, and digests that do not depend on the checkout.
 
 use std::fs;
-use std::io::{BufRead as _, BufReader};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::sync::mpsc::{self, Receiver};
-use std::time::Duration;
 
-use cairn_harness::signal::{self, Signal};
+use cairn_harness::blocking::Cli;
+use cairn_harness::files::folder;
+use cairn_harness::signal::Signal;
 use cairn_sdk::Reader;
 use serde_json::Value;
 use tempfile::TempDir;
+
+use crate::CAIRN;
 
 const RULES: &str = r#"ruleset "hunt" {
   dialect = 1
@@ -25,57 +25,23 @@ files "config" { from = "config" }
 "#;
 
 fn rule_set() -> TempDir {
-    let dir = tempfile::tempdir().unwrap();
-    fs::create_dir(dir.path().join("config")).unwrap();
-    fs::write(dir.path().join("config/motd.txt"), "hello\n").unwrap();
-    fs::write(dir.path().join("a.rules.hcl"), RULES).unwrap();
-    dir
+    folder(&[("config/motd.txt", "hello\n"), ("a.rules.hcl", RULES)])
 }
 
-/// A command without the user's settings for Cairn and Git.
-fn isolated(program: &str, dir: &Path) -> Command {
-    let mut command = Command::new(program);
-    command.env_clear().env("PATH", std::env::var_os("PATH").unwrap_or_default());
-    command.env("GIT_CONFIG_NOSYSTEM", "1").current_dir(dir);
-    command
+/// Runs `program` without the user's settings for Cairn and Git.
+fn isolated(program: &str, dir: &Path) -> Cli {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    Cli::new(program).env_clear().env("PATH", path).env("GIT_CONFIG_NOSYSTEM", "1").dir(dir)
 }
 
-fn build(dir: &Path) -> Command {
-    let mut command = isolated(env!("CARGO_BIN_EXE_cairn"), dir);
-    command.args(["build", ".", "-o", "json"]);
-    command
+fn build(dir: &Path) -> Cli {
+    isolated(CAIRN, dir).args("build . -o json")
 }
 
 /// The digest and the warnings.
 fn built(dir: &Path) -> (String, String) {
-    let output = build(dir).output().unwrap();
-    assert!(output.status.success(), "{output:?}");
-    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
-    (report["digest"].as_str().unwrap().to_owned(), String::from_utf8(output.stderr).unwrap())
-}
-
-struct Watcher(Child, Receiver<String>);
-
-impl Watcher {
-    fn start(dir: &Path, out: &str) -> Watcher {
-        let mut child =
-            build(dir).args(["--watch", "--out", out]).stdout(Stdio::piped()).spawn().unwrap();
-        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        let (sender, receiver) = mpsc::channel();
-        std::thread::spawn(move || lines.try_for_each(|line| sender.send(line.unwrap())));
-        Watcher(child, receiver)
-    }
-
-    fn report(&self) -> Value {
-        serde_json::from_str(&self.1.recv_timeout(Duration::from_secs(60)).unwrap()).unwrap()
-    }
-}
-
-impl Drop for Watcher {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+    let output = build(dir).run("").ok();
+    (output.json()["digest"].as_str().unwrap().to_owned(), output.stderr)
 }
 
 #[test]
@@ -94,41 +60,40 @@ fn a_game_follows_the_file_of_a_watching_build() {
     };
     let out = dir.path().join("hunt.bundle");
     save("a.rules.hcl", "broken");
-    let mut watcher = Watcher::start(dir.path(), "hunt.bundle");
-    assert_eq!(watcher.report()["error"]["code"], "findings");
+    let mut watcher = build(dir.path()).spawn("--watch --out hunt.bundle");
+    assert_eq!(watcher.next_json()["error"]["code"], "findings");
     save("a.rules.hcl", RULES);
-    assert_eq!(watcher.report()["digest"], built(dir.path()).0);
+    assert_eq!(watcher.next_json()["digest"], built(dir.path()).0);
     let mut game = Reader::open(&out, "hunt/dev").unwrap();
     assert_eq!(game.pin().param_raw(0), Some(10));
 
     let good = fs::read(&out).unwrap();
     save("a.rules.hcl", &RULES.replace("10", "100"));
-    assert_eq!(watcher.report()["error"]["code"], "findings");
+    assert_eq!(watcher.next_json()["error"]["code"], "findings");
     assert_eq!(fs::read(&out).unwrap(), good);
 
     save("a.rules.hcl", &RULES.replace("10", "20"));
-    switch(&mut game, watcher.report());
+    switch(&mut game, watcher.next_json());
     assert_eq!(game.pin().param_raw(0), Some(20));
     save("config/motd.txt", "bye\n");
-    switch(&mut game, watcher.report());
+    switch(&mut game, watcher.next_json());
     assert_eq!(game.pin().file("config/motd.txt").unwrap(), b"bye\n");
 
-    signal::send(watcher.0.id(), Signal::INT).unwrap();
-    assert!(watcher.0.wait().unwrap().success());
+    watcher.stop(Signal::INT).ok();
 }
 
 #[test]
 fn a_watching_build_ends_if_its_output_is_unusable() {
     let dir = rule_set();
-    assert_eq!(build(dir.path()).arg("--watch").output().unwrap().status.code(), Some(2));
+    build(dir.path()).exits(2, "--watch");
     for (out, code, message) in [
         ("config", 2, "not a regular file"),
         ("missing/hunt.bundle", 1, "cannot write"),
         ("config/hunt.bundle", 2, "names an input"),
     ] {
-        let mut watcher = Watcher::start(dir.path(), out);
-        assert!((0..2).any(|_| watcher.report().to_string().contains(message)), "{out}");
-        assert_eq!(watcher.0.wait().unwrap().code(), Some(code), "{out}");
+        let mut watcher = build(dir.path()).spawn(&["--watch", "--out", out]);
+        assert!((0..2).any(|_| watcher.next_json().to_string().contains(message)), "{out}");
+        watcher.wait().exits(code);
     }
 }
 
@@ -137,8 +102,7 @@ fn a_build_does_not_overwrite_its_inputs() {
     let dir = rule_set();
     let before = built(dir.path());
     for out in ["a.rules.hcl", "./config/motd.txt"] {
-        let output = build(dir.path()).args(["--out", out]).output().unwrap();
-        assert_eq!(output.status.code(), Some(2), "{output:?}");
+        build(dir.path()).exits(2, &["--out", out]);
     }
     assert_eq!(built(dir.path()), before);
 }
@@ -188,20 +152,17 @@ fn line_endings_of_rules_and_tables_do_not_change_the_digest() {
 #[ignore = "needs git"]
 fn plain_files_that_git_converted_are_reported() {
     let dir = rule_set();
-    let git = |line: &str| {
-        let output = isolated("git", dir.path()).args(line.split(' ')).output().unwrap();
-        assert!(output.status.success(), "{output:?}");
-    };
+    let git = isolated("git", dir.path());
     fs::write(dir.path().join("config/run.bat"), "committed with CRLF\r\n").unwrap();
     let (original, _) = built(dir.path());
-    git("init");
-    git("add .");
+    git.ok("init");
+    git.ok("add .");
     for (attributes, is_same, is_reported) in
         [("", false, true), ("*.txt eol=crlf", false, false), ("* text=auto eol=lf", true, false)]
     {
         fs::write(dir.path().join(".gitattributes"), attributes).unwrap();
         fs::remove_dir_all(dir.path().join("config")).unwrap();
-        git("-c core.autocrlf=true checkout -- config");
+        git.ok("-c core.autocrlf=true checkout -- config");
         let (digest, warnings) = built(dir.path());
         assert_eq!(
             (digest == original, !warnings.is_empty()),

@@ -1,21 +1,12 @@
 //! The real binary: `cairn calendar` as a table, as JSON and as a file that a calendar program
 //! reads.
 
-use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use cairn_harness::blocking::Cli;
 
-fn cairn(arguments: &[&str]) -> Output {
-    let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/treasure-hunt");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_cairn"));
-    command.arg("calendar").arg(rules).args(arguments).stdin(Stdio::null());
-    command.output().unwrap()
-}
+use crate::{EXAMPLE, cairn};
 
-#[track_caller]
-fn says(arguments: &[&str]) -> String {
-    let output = cairn(arguments);
-    assert_eq!(output.status.code(), Some(0), "{output:?}");
-    String::from_utf8(output.stdout).unwrap()
+fn calendar() -> Cli {
+    cairn().args(&["calendar", EXAMPLE])
 }
 
 const DECEMBER: [&str; 6] =
@@ -23,11 +14,10 @@ const DECEMBER: [&str; 6] =
 
 #[test]
 fn a_month_is_listed_with_its_overlaps() {
-    let text = says(&DECEMBER);
+    let text = calendar().ok(&DECEMBER);
     assert!(text.starts_with("FROM"), "{text}");
     assert!(text.contains("+01:00") && text.contains("OVERLAP"), "{text}");
-    let json: serde_json::Value =
-        serde_json::from_str(&says(&[&DECEMBER[..], &["-o", "json"]].concat())).unwrap();
+    let json = calendar().json(&DECEMBER);
     let windows = json["windows"].as_array().unwrap();
     let last = text.trim_end().lines().last().unwrap();
     let overlaps = json["overlaps"].as_array().unwrap().len();
@@ -45,7 +35,7 @@ fn a_month_is_listed_with_its_overlaps() {
 
 #[test]
 fn the_file_is_one_that_calendars_read() {
-    let text = says(&[&DECEMBER[..], &["--ics"]].concat());
+    let text = calendar().ok(&[&DECEMBER[..], &["--ics"]].concat());
     assert!(
         text.starts_with("BEGIN:VCALENDAR\r\nVERSION:2.0\r\n")
             && text.ends_with("END:VCALENDAR\r\n")
@@ -59,7 +49,7 @@ fn the_file_is_one_that_calendars_read() {
     assert!(text.split("\r\n").all(|line| line.len() <= 75 && !line.contains('\n')));
     assert_eq!(
         text,
-        says(&[&DECEMBER[..], &["--ics"]].concat()),
+        calendar().ok(&[&DECEMBER[..], &["--ics"]].concat()),
         "equal calendars are equal files"
     );
 }
@@ -95,10 +85,7 @@ fn bad_periods_zones_and_timers_are_refused_with_a_hint() {
             "no timer `nothing`",
         ),
     ] {
-        let output = cairn(&arguments);
-        let text = String::from_utf8(output.stderr).unwrap();
-        assert_eq!(output.status.code(), Some(2), "{arguments:?}: {text}");
-        assert!(text.contains(part) && text.contains("hint: "), "{part:?} in {text}");
+        calendar().fails(2, &arguments, &[part, "hint: "]);
     }
 }
 
@@ -109,18 +96,12 @@ fn a_timer_that_overlaps_itself_and_covers_the_period_is_told() {
     let timer = "ruleset \"snow\" {\n  dialect = 1\n  context = \"hunt@1\"\n}\ntimer \"snow\" {\n  \
                  cron = \"0 19 * * *\"\n  zone = \"UTC\"\n  duration = \"2d\"\n}\n";
     std::fs::write(&rules, timer).unwrap();
-    let shown = |format: &str| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_cairn"));
-        command.arg("calendar").arg(&rules).args(["--from", "2026-12-01", "--to", "2026-12-03"]);
-        let output = command.args(["-o", format]).stdin(Stdio::null()).output().unwrap();
-        assert_eq!(output.status.code(), Some(0), "{output:?}");
-        String::from_utf8(output.stdout).unwrap()
-    };
-    let text = shown("table");
+    let calendar = cairn().arg("calendar").arg(&rules).args("--from 2026-12-01 --to 2026-12-03");
+    let text = calendar.ok("-o table");
     assert!(text.contains("snow twice"), "{text}");
     let last: Vec<&str> = text.trim_end().lines().rev().take(2).collect();
     assert_eq!(last, ["5 windows, 1 overlap", "snow is active throughout the period"]);
-    let json: serde_json::Value = serde_json::from_str(&shown("json")).unwrap();
+    let json = calendar.json("");
     assert_eq!(json["always"], serde_json::json!(["snow"]));
     assert_eq!(json["overlaps"][0]["timers"], serde_json::json!(["snow", "snow"]));
 }

@@ -1,29 +1,16 @@
 //! The settings of `cairn agent`: precedence, error messages, and that `cairn config` agrees with the agent.
 
 use std::fs;
-use std::process::{Command, Output};
 
 use serde_json::Value;
 
-fn cairn(args: &[&str], variables: &[(&str, &str)]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_cairn"));
-    for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("CAIRN_") {
-            command.env_remove(name);
-        }
-    }
-    command.args(args).envs(variables.iter().copied()).output().unwrap()
-}
-
-fn text(output: &Output) -> String {
-    String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr)
-}
+use crate::cairn;
 
 /// A file with settings, and a trust directory that they may name.
 fn home(settings: &str) -> (tempfile::TempDir, String) {
     let home = tempfile::tempdir().unwrap();
     let keys = home.path().join("keys").display().to_string();
-    assert_eq!(cairn(&["keys", "new", &keys], &[]).status.code(), Some(0));
+    cairn().ok(&["keys", "new", &keys]);
     let file = home.path().join("cairn.toml");
     fs::write(&file, settings.replace("KEYS", &keys)).unwrap();
     let file = file.display().to_string();
@@ -43,10 +30,8 @@ const GOOD: &str = "state = \"/nowhere/state\"\ntrust = \"KEYS\"\n\n# Two games.
 fn a_flag_wins_over_a_variable_over_the_file_over_the_default() {
     let (_home, file) = home(GOOD);
     let args = ["config", "-o", "json", "--shard", "flag"];
-    let variables = [("CAIRN_CONFIG", file.as_str()), ("CAIRN_SHARD", "v"), ("CAIRN_ZONE", "v")];
-    let output = cairn(&args, &variables);
-    assert_eq!(output.status.code(), Some(0), "{}", text(&output));
-    let document: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let cli = cairn().env("CAIRN_CONFIG", &file).env("CAIRN_SHARD", "v").env("CAIRN_ZONE", "v");
+    let document = cli.run(&args).ok().json();
     assert_eq!(document["file"], file);
     for (key, value, origin) in [
         ("shard", "flag", "flag"),
@@ -64,7 +49,7 @@ fn a_flag_wins_over_a_variable_over_the_file_over_the_default() {
     assert_eq!(setting(&document, "channels")["values"][1], "dig/prod");
     assert_eq!(setting(&document, "name")["line"], 7);
 
-    let table = text(&cairn(&["config", "--config", &file], &[]));
+    let table = cairn().run(&["config", "--config", &file]).text();
     assert!(table.contains(&format!("{file}:5")), "{table}");
 }
 
@@ -72,38 +57,34 @@ fn a_flag_wins_over_a_variable_over_the_file_over_the_default() {
 fn of_two_that_exclude_each_other_the_nearer_one_counts() {
     let (home, file) = home(GOOD);
     let etcd = ["config", "--config", &file, "--etcd", "nonsense"];
-    assert!(text(&cairn(&etcd, &[])).contains("http(s)://host:port"), "the flag is read");
+    assert!(cairn().run(&etcd).text().contains("http(s)://host:port"), "the flag is read");
     fs::write(&file, fs::read_to_string(&file).unwrap() + "etcd_endpoints = [\"http://e:1\"]\n")
         .unwrap();
-    let both = cairn(&["config", "--config", &file], &[]);
-    assert_eq!(both.status.code(), Some(2));
-    assert!(text(&both).contains("embedded and etcd_endpoints are mutually exclusive"), "{both:?}");
+    let both = cairn().run(&["config", "--config", &file]).exits(2);
+    assert!(both.text().contains("embedded and etcd_endpoints are mutually exclusive"), "{both:?}");
 
     let word = home.path().join("password");
     fs::write(&word, "secret-of-the-file\n").unwrap();
     let args = ["config", "-o", "json", "--config", &file, "--etcd", "http://e:1"];
-    let user = [("CAIRN_ETCD_USER", "u"), ("CAIRN_ETCD_PASSWORD", "secret-of-the-variable")];
-    let masked = cairn(&args, &user);
-    assert_eq!(masked.status.code(), Some(0), "{masked:?}");
-    assert!(!text(&masked).contains("secret-of"), "{masked:?}");
+    let user = cairn().env("CAIRN_ETCD_USER", "u");
+    let with_password = user.env("CAIRN_ETCD_PASSWORD", "secret-of-the-variable");
+    let masked = with_password.run(&args).ok();
+    assert!(!masked.text().contains("secret-of"), "{masked:?}");
     let word = word.display().to_string();
-    let named = cairn(&[&args[..], &["--etcd-password-file", &word]].concat(), &user[..1]);
-    assert_eq!(named.status.code(), Some(0), "{named:?}");
-    let gone = cairn(&[&args[..], &["--etcd-password-file", "/nowhere"]].concat(), &user);
-    assert!(text(&gone).contains("CAIRN_ETCD_PASSWORD_FILE: /nowhere"), "{gone:?}");
+    user.ok(&[&args[..], &["--etcd-password-file", &word]].concat());
+    let gone = with_password.run(&[&args[..], &["--etcd-password-file", "/nowhere"]].concat());
+    assert!(gone.text().contains("CAIRN_ETCD_PASSWORD_FILE: /nowhere"), "{gone:?}");
 }
 
 #[test]
 fn a_mistake_names_its_line_the_same_way_to_the_agent() {
     let check = |settings: &str, line: usize, reason: &str, hint: &str| {
         let (_home, file) = home(settings);
-        let found = cairn(&["config", "--config", &file], &[]);
-        let said = text(&found);
-        assert_eq!(found.status.code(), Some(2), "{said}");
+        let said = cairn().run(&["config", "--config", &file]).exits(2).text();
         assert!(said.contains(&format!("{file}:{line}: ")), "{said}");
         assert!(said.contains(reason) && said.contains(hint), "{said}");
-        let agent = cairn(&["agent", "--config", &file], &[]);
-        assert_eq!((agent.status.code(), text(&agent)), (Some(2), said));
+        let agent = cairn().run(&["agent", "--config", &file]);
+        assert_eq!((agent.code(), agent.text()), (Some(2), said));
     };
     check("\nchanels = [\"a/b\"]", 2, "no setting `chanels`", "did you mean `channels`?");
     check("state = true", 1, "`state` is of type boolean", "a quoted string");
@@ -122,21 +103,18 @@ fn a_certificate_and_its_key_count_together_wherever_they_stand() {
     let tls = "tls_cert = \"/c/a.crt\"\ntls_key = \"/c/a.key\"\ntls_ca = \"/c/ca.crt\"\n";
     let (_home, whole) =
         home(&format!("{GOOD}{api}api_key = \"/c/api.key\"\n{tls}tls_names = [\"*.a.example\"]\n"));
-    let output = cairn(&["config", "--config", &whole], &[]);
-    assert_eq!(output.status.code(), Some(0), "{}", text(&output));
+    cairn().ok(&["config", "--config", &whole]);
 
     for (settings, lacks) in
         [(api, "--api-key (CAIRN_API_KEY)"), (tls, "--tls-names (CAIRN_TLS_NAMES)")]
     {
         let (_home, half) = home(&format!("{GOOD}{settings}"));
-        let output = cairn(&["config", "--config", &half], &[]);
-        assert_eq!(output.status.code(), Some(2), "{}", text(&output));
-        assert!(text(&output).contains(&format!("{lacks} is missing")), "{}", text(&output));
+        let output = cairn().run(&["config", "--config", &half]).exits(2);
+        assert!(output.text().contains(&format!("{lacks} is missing")), "{}", output.text());
     }
     // One half from the file, the other from a variable.
     let (_home, half) = home(&format!("{GOOD}{api}"));
-    let output = cairn(&["config", "--config", &half], &[("CAIRN_API_KEY", "/c/api.key")]);
-    assert_eq!(output.status.code(), Some(0), "{}", text(&output));
+    cairn().env("CAIRN_API_KEY", "/c/api.key").ok(&["config", "--config", &half]);
 }
 
 #[test]
@@ -145,7 +123,6 @@ fn a_controllers_key_that_others_can_read_stops_no_agent() {
     let (home, file) = home(GOOD);
     let key = home.path().join("keys/controller.key");
     fs::set_permissions(key, fs::Permissions::from_mode(0o644)).unwrap();
-    let output = cairn(&["config", "--config", &file], &[]);
-    assert_eq!(output.status.code(), Some(0), "{}", text(&output));
-    assert!(text(&output).contains("this agent cannot sign epochs"), "{}", text(&output));
+    let output = cairn().run(&["config", "--config", &file]).ok();
+    assert!(output.text().contains("this agent cannot sign epochs"), "{}", output.text());
 }

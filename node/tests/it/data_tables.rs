@@ -1,10 +1,11 @@
 //! Table sources through the real binary: every format gives one digest, and `init --table` declares them.
 
 use std::fs;
-use std::path::Path;
-use std::process::Command;
 
+use cairn_harness::Output;
 use serde_json::{Value, json};
+
+use crate::cairn;
 
 const RULES: &str = r#"ruleset "armory" {
   dialect = 1
@@ -103,14 +104,6 @@ const SOURCES: [(&str, &[u8]); 6] = [
     ("weapons.yaml", YAML.as_bytes()),
 ];
 
-/// Exit code, stdout, stderr.
-fn cairn(folder: &Path, arguments: &[&str]) -> (i32, String, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_cairn"));
-    let output = command.args(arguments).current_dir(folder).output().unwrap();
-    let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
-    (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
-}
-
 fn folder_with(name: &str, bytes: &[u8]) -> tempfile::TempDir {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join(name), bytes).unwrap();
@@ -120,8 +113,9 @@ fn folder_with(name: &str, bytes: &[u8]) -> tempfile::TempDir {
 fn digest(name: &str, bytes: &[u8]) -> String {
     let folder = folder_with(name, bytes);
     fs::write(folder.path().join("armory.rules.hcl"), RULES.replace("SOURCE", name)).unwrap();
-    let (code, out, err) = cairn(folder.path(), &["build", ".", "-o", "json"]);
-    assert_eq!((code, err.as_str()), (0, ""), "{name}: {out}");
+    let Output { stdout: out, stderr: err, .. } =
+        cairn().dir(folder.path()).run("build . -o json").ok();
+    assert_eq!(err, "", "{name}: {out}");
     serde_json::from_str::<Value>(&out).unwrap()["digest"].as_str().unwrap().to_owned()
 }
 
@@ -137,11 +131,9 @@ fn six_spellings_of_one_sheet_give_one_digest() {
 fn proposal(name: &str, bytes: &[u8]) -> String {
     let folder = folder_with(name, bytes);
     let at = folder.path();
-    let (code, out, err) = cairn(at, &["init", "armory", "--table", name]);
-    assert_eq!(code, 0, "{name}: {out}{err}");
+    cairn().dir(at).ok(&["init", "armory", "--table", name]);
     for command in [&["check", "armory"][..], &["fmt", "--check", "armory"]] {
-        let (code, report, err) = cairn(at, command);
-        assert_eq!(code, 0, "{name}: {out}{report}{err}");
+        cairn().dir(at).ok(command);
     }
     fs::read_to_string(at.join("armory/weapons.rules.hcl")).unwrap()
 }
@@ -187,20 +179,19 @@ fn the_proposal_compiles_for_awkward_headings_and_names_its_doubts() {
 fn init_adds_a_table_to_a_rule_set_and_overwrites_nothing() {
     let folder = folder_with("Level Curve.csv", b"level,xp\n1,0\n2,100\n");
     let at = folder.path();
-    assert_eq!(cairn(at, &["init", "game"]).0, 0);
+    cairn().dir(at).ok("init game");
     let init = ["init", "game", "--table", "Level Curve.csv", "-o", "json"];
-    let (_, out, err) = cairn(at, &init);
-    let written: Value = serde_json::from_str(&out).unwrap_or_else(|_| panic!("{err}"));
+    let written = cairn().dir(at).run(&init).json();
     assert_eq!(written["files"], json!(["level_curve.rules.hcl"]));
-    assert_eq!(cairn(at, &["check", "game"]).0, 0);
-    assert_eq!(cairn(at, &init).0, 7);
+    cairn().dir(at).ok("check game");
+    cairn().dir(at).exits(7, &init);
 
     for (csv, cause) in
         [("a,b\n1,x\n1,x\n", "no column can be the key"), ("a,b\nx,1,500\n", "3 fields")]
     {
         fs::write(at.join("bad.csv"), csv).unwrap();
-        let (code, _, err) = cairn(at, &["init", "other", "--table", "bad.csv"]);
-        assert!(code == 3 && err.contains(cause), "{err}");
+        let err = cairn().dir(at).stderr(3, "init other --table bad.csv");
+        assert!(err.contains(cause), "{err}");
         assert!(!at.join("other").exists());
     }
 }

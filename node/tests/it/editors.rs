@@ -8,7 +8,10 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use cairn_harness::files::copy;
 use cairn_ruleset::lang::ide::vocabulary;
+
+use crate::{CAIRN, EXAMPLE};
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
@@ -45,7 +48,7 @@ fn run(command: &mut Command) -> String {
 fn tools() -> PathBuf {
     let parts: Vec<&[u8]> = FILES.iter().map(|(_, text)| text.as_bytes()).collect();
     let digest = cairn_merkle::Digest::derive("cairn 2026 editor tests v1", &parts).to_string();
-    let target = Path::new(env!("CARGO_BIN_EXE_cairn")).ancestors().nth(2).expect("target");
+    let target = Path::new(CAIRN).ancestors().nth(2).expect("target");
     let place = target.join("tools").join(format!("editors-{}", &digest[..16]));
     if place.is_dir() {
         return place;
@@ -65,19 +68,6 @@ fn tools() -> PathBuf {
     place
 }
 
-fn copy(from: &Path, to: &Path) {
-    std::fs::create_dir_all(to).unwrap();
-    for entry in std::fs::read_dir(from).unwrap() {
-        let entry = entry.unwrap();
-        let target = to.join(entry.file_name());
-        if entry.file_type().unwrap().is_dir() {
-            copy(&entry.path(), &target);
-        } else {
-            std::fs::copy(entry.path(), &target).unwrap();
-        }
-    }
-}
-
 fn rule_files(folder: &Path, found: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
@@ -94,9 +84,9 @@ fn rule_files(folder: &Path, found: &mut Vec<PathBuf>) {
 fn the_client_of_an_editor_is_served() {
     let folder = tempfile::tempdir().unwrap();
     let rules = folder.path().join("rüles with a blank");
-    copy(&Path::new(ROOT).join("examples/treasure-hunt"), &rules);
+    copy(EXAMPLE, &rules);
     let script = tools().join("client.mjs");
-    let steps = run(Command::new("node").arg(script).arg(env!("CARGO_BIN_EXE_cairn")).arg(&rules));
+    let steps = run(Command::new("node").arg(script).arg(CAIRN).arg(&rules));
     assert!(steps.trim_end().ends_with("shutdown and exit"), "{steps}");
 }
 

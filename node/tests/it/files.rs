@@ -1,29 +1,20 @@
 //! Plain files through the real binary: `init --files`, `check`, `build` and `test --watch`.
 
 use std::fs;
-use std::io::{BufRead as _, BufReader};
 use std::path::Path;
-use std::process::{Command, Stdio};
 
 use cairn_ruleset::image::{self, Image};
 use cairn_ruleset::upload::Upload;
 use serde_json::{Value, json};
 
-const YAML: &str = "\u{feff}motd: Hello\r\n";
+use crate::cairn;
 
-fn cairn(folder: &Path, line: &str) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_cairn"));
-    command.args(line.split(' ')).current_dir(folder).env_clear().stdin(Stdio::null());
-    command
-}
+const YAML: &str = "\u{feff}motd: Hello\r\n";
 
 /// Runs a command that must exit with `code`, and returns its stdout followed by its stderr.
 #[track_caller]
 fn run(folder: &Path, line: &str, code: i32) -> String {
-    let output = cairn(folder, line).output().unwrap();
-    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    assert_eq!(output.status.code(), Some(code), "{line}: {text}");
-    text
+    cairn().dir(folder).env_clear().run(line).exits(code).text()
 }
 
 /// A folder `config`, and the rule set `lobby` beside it.
@@ -120,19 +111,14 @@ fn a_watch_follows_files_and_schemas_beside_the_rules() {
     let block =
         "files \"again\" {\n from = \"../config\"\n schemas = { \"*.yaml\" = \"../s.json\" }\n}";
     fs::write(at.join("lobby/again.rules.hcl"), block).unwrap();
-    let mut child = cairn(at, "test lobby --watch").stderr(Stdio::piped()).spawn().unwrap();
-    let mut lines = BufReader::new(child.stderr.take().unwrap()).lines();
-    let mut until = |part: &str| lines.any(|line| line.unwrap().contains(part));
-    let mut seen = until("s.json: there is no such file");
+    let mut watcher = cairn().dir(at).env_clear().spawn("test lobby --watch");
+    watcher.until_stderr("s.json: there is no such file");
     for (name, text, expected) in [
         ("s.json", r#"{"required": ["port"]}"#, "\"port\" is a required property"),
         ("config/a.yaml", "port: 1", "no `test` block"),
         ("config/jobs/new.json", "{", "invalid JSON"),
     ] {
         fs::write(at.join(name), text).unwrap();
-        seen &= until(expected);
+        watcher.until_stderr(expected);
     }
-    child.kill().unwrap();
-    child.wait().unwrap();
-    assert!(seen);
 }

@@ -1,46 +1,16 @@
 //! `cairn fmt` and the formats of `cairn check` through the real binary.
 
 use std::fs;
-use std::io::Write as _;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
-use std::path::Path;
-use std::process::{Command, Output, Stdio};
 
+use cairn_harness::Output;
+use cairn_harness::files::folder;
 use serde_json::Value;
+
+use crate::cairn;
 
 const UGLY: &str = "ruleset   \"hunt\" {\n    dialect=1\n  context = \"hunt@1\" # c\n}\n";
 const TIDY: &str = "ruleset \"hunt\" {\n  dialect = 1\n  context = \"hunt@1\" # c\n}\n";
-
-fn cairn(folder: &Path, arguments: &[&str], stdin: &str) -> Output {
-    let mut child = Command::new(env!("CARGO_BIN_EXE_cairn"))
-        .args(arguments)
-        .current_dir(folder)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    // It may end without reading all of it.
-    let _ = child.stdin.take().unwrap().write_all(stdin.as_bytes());
-    child.wait_with_output().unwrap()
-}
-
-/// Exit code, stdout, stderr.
-fn run(folder: &Path, arguments: &[&str], stdin: &str) -> (i32, String, String) {
-    let output = cairn(folder, arguments, stdin);
-    let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
-    (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
-}
-
-fn folder(files: &[(&str, &str)]) -> tempfile::TempDir {
-    let folder = tempfile::tempdir().unwrap();
-    for (name, text) in files {
-        let path = folder.path().join(name);
-        fs::create_dir_all(path.parent().unwrap()).unwrap();
-        fs::write(path, text).unwrap();
-    }
-    folder
-}
 
 /// A rule set `p/hunt` that imports a file beside it, and `q/link`, which is that rule set.
 fn importing() -> tempfile::TempDir {
@@ -70,22 +40,22 @@ fn what_is_named_is_formatted_once_and_nothing_else() {
         (&["p/hunt/sub/.."], "p/hunt/sub/../a.rules.hcl\np/hunt/sub/../b.rules.hcl\n"),
     ] {
         let at = importing();
-        let (exit, listed, _) = run(at.path(), &[&["fmt", "--check"], arguments].concat(), "");
-        assert_eq!((exit, listed.as_str()), (3, expected), "{arguments:?}");
-        let (exit, written, stderr) = run(at.path(), &[&["fmt"], arguments].concat(), "");
-        assert_eq!((exit, written.as_str()), (0, expected), "{arguments:?} {stderr}");
+        let listed = cairn().dir(&at).exits(3, &[&["fmt", "--check"], arguments].concat());
+        assert_eq!(listed, expected, "{arguments:?}");
+        let written = cairn().dir(&at).ok(&[&["fmt"], arguments].concat());
+        assert_eq!(written, expected, "{arguments:?}");
         for beside in ["p/shared/t.rules.hcl", "q/shared/t.rules.hcl"] {
             assert_eq!(fs::read_to_string(at.path().join(beside)).unwrap(), SHARED);
         }
         let text = fs::read_to_string(at.path().join(a)).unwrap();
         assert!(text.ends_with("\nimport \"../shared/t.rules.hcl\" {}\n"), "{text}");
-        assert_eq!(run(at.path(), &["check", "p/hunt"], "").0, 0);
+        cairn().dir(&at).ok("check p/hunt");
     }
     // Named by an absolute path through the link, too.
     let at = importing();
     let link = at.path().join("q/link").display().to_string();
-    assert_eq!(run(Path::new("/"), &["fmt", &link], "").0, 0);
-    assert_eq!(run(at.path(), &["fmt", "--check", "p/hunt"], "").0, 0);
+    cairn().dir("/").ok(&["fmt", &link]);
+    cairn().dir(&at).ok("fmt --check p/hunt");
 }
 
 #[test]
@@ -95,12 +65,10 @@ fn findings_in_an_imported_file_are_told_where_it_lies() {
     fs::write(at.path().join("p/shared/t.rules.hcl"), wrong).unwrap();
     let absolute = at.path().join("p/hunt/sub/..").display().to_string();
     for way in ["p/hunt", "q/link", "p/hunt/sub/..", &absolute, "q/link/a.rules.hcl"] {
-        let (exit, stdout, stderr) = run(at.path(), &["check", way, "-o", "github"], "");
-        assert_eq!(exit, 3, "{way} {stderr}");
+        let stdout = cairn().dir(&at).exits(3, &["check", way, "-o", "github"]);
         let line = "file=p/shared/t.rules.hcl,line=1,";
         assert!(stdout.contains(line) && !stdout.contains(".."), "{way} {stdout}");
-        let (_, stdout, _) = run(at.path(), &["check", way, "-o", "sarif"], "");
-        let document: Value = serde_json::from_str(&stdout).unwrap();
+        let document = cairn().dir(&at).run(&["check", way, "-o", "sarif"]).json();
         let place = &document["runs"][0]["results"][0]["locations"][0]["physicalLocation"];
         assert_eq!(place["artifactLocation"]["uri"], "p/shared/t.rules.hcl", "{way}");
     }
@@ -113,14 +81,14 @@ fn what_cannot_be_replaced_without_a_loss_is_left_alone_and_told() {
     fs::set_permissions(path("a.rules.hcl"), fs::Permissions::from_mode(0o444)).unwrap();
     fs::hard_link(path("b.rules.hcl"), path("other")).unwrap();
     let unchanged = |name: &str| assert_eq!(fs::read_to_string(path(name)).unwrap(), UGLY);
-    let (exit, stdout, _) = run(at.path(), &["fmt", ".", "-o", "json"], "");
+    let stdout = cairn().dir(&at).exits(3, "fmt . -o json");
     let report: Value = serde_json::from_str(&stdout).expect("one document");
-    assert_eq!((exit, &report["changed"]), (3, &serde_json::json!(["./c.rules.hcl"])));
+    assert_eq!(report["changed"], serde_json::json!(["./c.rules.hcl"]));
     assert_eq!(report["refused"][0]["file"], "./a.rules.hcl");
     assert_eq!(report["refused"][1]["file"], "./b.rules.hcl");
     fs::write(path("c.rules.hcl"), UGLY).unwrap();
-    let (exit, stdout, stderr) = run(at.path(), &["fmt", "."], "");
-    assert_eq!((exit, stdout.as_str()), (3, "./c.rules.hcl\n"));
+    let Output { stdout, stderr, .. } = cairn().dir(&at).run("fmt .").exits(3);
+    assert_eq!(stdout, "./c.rules.hcl\n");
     let read_only = "./a.rules.hcl is read-only, mode 444";
     for part in [read_only, "./b.rules.hcl has 2 names", "chmod u+w", "left as it is"] {
         assert!(stderr.contains(part), "{part}: {stderr}");
@@ -129,8 +97,8 @@ fn what_cannot_be_replaced_without_a_loss_is_left_alone_and_told() {
     // Nor is what is no rule file.
     for name in ["main.tf", "notes.hcl"] {
         fs::write(path(name), UGLY).unwrap();
-        let (exit, _, stderr) = run(at.path(), &["fmt", "c.rules.hcl", name], "");
-        assert!(exit == 2 && stderr.contains(&format!("{name} is not a rule file")), "{stderr}");
+        let stderr = cairn().dir(&at).stderr(2, &["fmt", "c.rules.hcl", name]);
+        assert!(stderr.contains(&format!("{name} is not a rule file")), "{stderr}");
         unchanged(name);
     }
 }
@@ -146,8 +114,8 @@ fn files_are_formatted_in_place_and_others_are_not_touched() {
     let path = |name: &str| at.path().join(name);
     fs::set_permissions(path("a.rules.hcl"), fs::Permissions::from_mode(0o640)).unwrap();
     let untouched = fs::metadata(path("deep/b.rules.hcl")).unwrap().ino();
-    let (exit, stdout, stderr) = run(at.path(), &["fmt", "."], "");
-    assert_eq!((exit, stdout.as_str()), (0, "./a.rules.hcl\n./deep/c.test.hcl\n"), "{stderr}");
+    let Output { stdout, stderr, .. } = cairn().dir(&at).run("fmt .").ok();
+    assert_eq!(stdout, "./a.rules.hcl\n./deep/c.test.hcl\n", "{stderr}");
     assert!(stderr.contains("2 of 3 files formatted"), "{stderr}");
     assert_eq!(fs::read_to_string(path("a.rules.hcl")).unwrap(), TIDY);
     assert_eq!(fs::metadata(path("a.rules.hcl")).unwrap().mode() & 0o777, 0o640);
@@ -157,61 +125,58 @@ fn files_are_formatted_in_place_and_others_are_not_touched() {
     let left: Vec<_> = fs::read_dir(at.path()).unwrap().collect();
     assert_eq!(left.len(), 3, "no temporary file is left: {left:?}");
     // A second run finds nothing.
-    assert_eq!(run(at.path(), &["fmt", "."], ""), (0, String::new(), String::new()));
+    assert_eq!(cairn().dir(&at).run("fmt .").ok().text(), "");
 }
 
 #[test]
 fn check_and_diff_write_nothing_and_say_it_with_their_exit_code() {
     let at = folder(&[("a.rules.hcl", UGLY)]);
     let file = at.path().join("a.rules.hcl");
-    let (exit, stdout, stderr) = run(at.path(), &["fmt", "--check", "a.rules.hcl"], "");
-    assert_eq!((exit, stdout.as_str()), (3, "a.rules.hcl\n"));
+    let Output { stdout, stderr, .. } = cairn().dir(&at).run("fmt --check a.rules.hcl").exits(3);
+    assert_eq!(stdout, "a.rules.hcl\n");
     assert!(stderr.contains("1 of 1 file not formatted"), "{stderr}");
-    let (exit, stdout, _) = run(at.path(), &["fmt", "--diff", "a.rules.hcl"], "");
+    let stdout = cairn().dir(&at).exits(3, "fmt --diff a.rules.hcl");
     let diff = "--- a/a.rules.hcl\n+++ b/a.rules.hcl\n@@ -1,4 +1,4 @@\n-ruleset   \"hunt\" {\n\
                 -    dialect=1\n+ruleset \"hunt\" {\n+  dialect = 1\n   context = \"hunt@1\" # c\n }\n";
-    assert_eq!((exit, stdout.as_str()), (3, diff));
-    let (exit, stdout, _) = run(at.path(), &["fmt", "--check", "-o", "json", "."], "");
-    let report: Value = serde_json::from_str(&stdout).unwrap();
-    assert_eq!((exit, &report["changed"]), (3, &serde_json::json!(["./a.rules.hcl"])));
+    assert_eq!(stdout, diff);
+    let report = cairn().dir(&at).run("fmt --check -o json .").exits(3).json();
+    assert_eq!(report["changed"], serde_json::json!(["./a.rules.hcl"]));
     assert_eq!(fs::read_to_string(&file).unwrap(), UGLY);
     fs::write(&file, TIDY).unwrap();
     for flag in ["--check", "--diff"] {
-        assert_eq!(run(at.path(), &["fmt", flag, "."], "").0, 0);
+        cairn().dir(&at).ok(&["fmt", flag, "."]);
     }
 }
 
 #[test]
 fn stdin_goes_to_stdout() {
     let at = folder(&[]);
-    assert_eq!(run(at.path(), &["fmt", "-"], UGLY), (0, TIDY.to_owned(), String::new()));
-    assert_eq!(run(at.path(), &["fmt", "-"], TIDY), (0, TIDY.to_owned(), String::new()));
-    assert_eq!(run(at.path(), &["fmt", "--check", "-"], UGLY).0, 3);
-    assert_eq!(run(at.path(), &["fmt", "--check", "-"], TIDY).0, 0);
-    let (exit, stdout, _) = run(at.path(), &["fmt", "-", "-o", "json"], UGLY);
-    let report: Value = serde_json::from_str(&stdout).unwrap();
-    assert_eq!((exit, report["text"].as_str()), (0, Some(TIDY)));
-    let (exit, _, stderr) = run(at.path(), &["fmt", "-", "x"], "");
-    assert!(exit == 2 && stderr.contains("stdin"), "{stderr}");
+    for input in [UGLY, TIDY] {
+        let output = cairn().dir(&at).stdin(input).run("fmt -").ok();
+        assert_eq!([output.stdout, output.stderr], [TIDY, ""]);
+    }
+    cairn().dir(&at).stdin(UGLY).exits(3, "fmt --check -");
+    cairn().dir(&at).stdin(TIDY).ok("fmt --check -");
+    let report = cairn().dir(&at).stdin(UGLY).json("fmt -");
+    assert_eq!(report["text"], TIDY);
+    cairn().dir(&at).fails(2, "fmt - x", &["stdin"]);
 }
 
 #[test]
 fn a_file_with_mistakes_is_left_alone_and_the_others_are_formatted() {
     let wrong = "rule   \"x\" {\n  on =\n}\n";
     let at = folder(&[("a.rules.hcl", wrong), ("b.rules.hcl", UGLY)]);
-    let (exit, stdout, stderr) = run(at.path(), &["fmt", "."], "");
-    assert_eq!((exit, stdout.as_str()), (3, "./b.rules.hcl\n"));
+    let Output { stdout, stderr, .. } = cairn().dir(&at).run("fmt .").exits(3);
+    assert_eq!(stdout, "./b.rules.hcl\n");
     for part in ["error[C0201]", "a.rules.hcl:2:", "left as they are", "cairn explain C0201"] {
         assert!(stderr.contains(part), "{part}: {stderr}");
     }
     assert_eq!(fs::read_to_string(at.path().join("a.rules.hcl")).unwrap(), wrong);
     assert_eq!(fs::read_to_string(at.path().join("b.rules.hcl")).unwrap(), TIDY);
-    let (exit, stdout, _) = run(at.path(), &["fmt", "-", "-o", "json"], wrong);
-    let report: Value = serde_json::from_str(&stdout).unwrap();
-    assert_eq!((exit, report["findings"][0]["code"].as_str()), (3, Some("C0201")));
+    let report = cairn().dir(&at).stdin(wrong).run("fmt - -o json").exits(3).json();
+    assert_eq!(report["findings"][0]["code"], "C0201");
     let large = "#".repeat((1 << 20) + 1);
-    let (exit, _, stderr) = run(at.path(), &["fmt", "-"], &large);
-    assert!(exit == 3 && stderr.contains("limit 1048576"), "{exit} {stderr}");
+    cairn().dir(&at).stdin(&large).fails(3, "fmt -", &["limit 1048576"]);
 }
 
 /// Two mistakes in one file of a folder with a blank in its name.
@@ -229,8 +194,8 @@ fn mistaken() -> tempfile::TempDir {
 #[test]
 fn check_annotates_for_github() {
     let at = mistaken();
-    let (exit, stdout, stderr) = run(at.path(), &["check", "my rules", "-o", "github"], "");
-    assert_eq!(exit, 3);
+    let Output { stdout, stderr, .. } =
+        cairn().dir(&at).run(&["check", "my rules", "-o", "github"]).exits(3);
     let lines: Vec<&str> = stdout.lines().collect();
     assert_eq!(lines.len(), 2, "{stdout}");
     assert!(
@@ -241,11 +206,10 @@ fn check_annotates_for_github() {
     );
     assert!(lines[1].contains("line=6,col=8,") && lines[1].contains("%0Afix: "), "{stdout}");
     assert!(stderr.contains("2 errors"), "{stderr}");
-    let (exit, _, stderr) = run(at.path(), &["explain", "-o", "sarif"], "");
-    assert!(exit == 2 && stderr.contains("only `cairn check` supports"), "{stderr}");
+    cairn().dir(&at).fails(2, "explain -o sarif", &["only `cairn check` supports"]);
     let sound = folder(&[("a.rules.hcl", TIDY)]);
-    let (exit, stdout, _) = run(sound.path(), &["check", ".", "-o", "github"], "");
-    assert_eq!((exit, stdout.as_str()), (0, ""));
+    let stdout = cairn().dir(&sound).ok("check . -o github");
+    assert_eq!(stdout, "");
 }
 
 /// What SARIF 2.1.0 requires of the parts that we write: presence, types, ranges, references.
@@ -300,9 +264,7 @@ fn is_sarif(document: &Value) {
 #[test]
 fn check_writes_sarif() {
     let at = mistaken();
-    let (exit, stdout, _) = run(at.path(), &["check", "my rules", "-o", "sarif"], "");
-    let document: Value = serde_json::from_str(&stdout).unwrap();
-    assert_eq!(exit, 3);
+    let document = cairn().dir(&at).run(&["check", "my rules", "-o", "sarif"]).exits(3).json();
     is_sarif(&document);
     let results = document["runs"][0]["results"].as_array().unwrap();
     assert_eq!(results.len(), 2, "{document}");
@@ -312,8 +274,7 @@ fn check_writes_sarif() {
         serde_json::json!({"startLine": 3, "startColumn": 24, "endLine": 3, "endColumn": 25});
     assert_eq!(place["region"], region);
     let sound = folder(&[("a.rules.hcl", TIDY)]);
-    let (exit, stdout, _) = run(sound.path(), &["check", ".", "-o", "sarif"], "");
-    let document: Value = serde_json::from_str(&stdout).unwrap();
+    let document = cairn().dir(&sound).run("check . -o sarif").ok().json();
     is_sarif(&document);
-    assert_eq!((exit, document["runs"][0]["results"].as_array().unwrap().len()), (0, 0));
+    assert_eq!(document["runs"][0]["results"].as_array().unwrap().len(), 0);
 }

@@ -1,7 +1,10 @@
 //! The inputs of `eval` and `roll` (times, timers, misses, numbers) and their error messages, on the real
 //! binary.
 
-use std::process::{Command, Output, Stdio};
+use cairn_harness::Output;
+use cairn_harness::files::folder;
+
+use crate::cairn;
 
 const RULES: &str = r#"ruleset "event" {
   dialect = 1
@@ -55,35 +58,22 @@ struct Folder(tempfile::TempDir);
 
 impl Folder {
     fn new() -> Folder {
-        let dir = tempfile::tempdir().unwrap();
-        std::fs::write(dir.path().join("event.rules.hcl"), RULES).unwrap();
-        Folder(dir)
+        Folder(folder(&[("event.rules.hcl", RULES)]))
     }
 
     fn run(&self, arguments: &[&str]) -> Output {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_cairn"));
-        for (name, _) in std::env::vars_os() {
-            if name.to_string_lossy().starts_with("CAIRN_") {
-                command.env_remove(name);
-            }
-        }
-        command.args(arguments).arg("--rules").arg(self.0.path());
-        command.stdin(Stdio::null()).output().unwrap()
+        cairn().args(arguments).arg("--rules").run(&[self.0.path()])
     }
 
     #[track_caller]
     fn says(&self, arguments: &[&str]) -> (String, String) {
-        let output = self.run(arguments);
-        let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
-        assert_eq!(output.status.code(), Some(0), "{arguments:?}: {output:?}");
-        (text(output.stdout), text(output.stderr))
+        let output = self.run(arguments).ok();
+        (output.stdout, output.stderr)
     }
 
     #[track_caller]
     fn refuses(&self, arguments: &[&str], parts: &[&str]) {
-        let output = self.run(arguments);
-        let text = String::from_utf8(output.stderr).unwrap();
-        assert_eq!(output.status.code(), Some(2), "{arguments:?}: {text}");
+        let text = self.run(arguments).exits(2).stderr;
         assert!(parts.iter().all(|part| text.contains(part)), "{parts:?} in {text}");
     }
 }
@@ -170,9 +160,7 @@ fn a_number_in_quotes_is_no_instant_and_a_date_is_a_time() {
         ("\"-1\"", 2),
         ("\"2025-01-01\"", 2),
     ] {
-        let output = eval(joined);
-        let text = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert_eq!(output.status.code(), Some(code), "{joined}: {text}");
+        let text = eval(joined).exits(code).stderr;
         assert!(code == 0 || text.contains("2026-11-20T20:00:00Z"), "{joined}: {text}");
     }
     folder.refuses(
@@ -267,32 +255,22 @@ fn what_is_out_of_range_is_told_in_the_unit_in_which_it_is_given() {
 #[test]
 fn a_test_states_a_pity_and_a_folder_without_tests_shows_one_that_compiles() {
     let folder = Folder::new();
-    let cairn_test = |more: &[&str]| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_cairn"));
-        command.arg("test").arg(folder.0.path()).args(more).stdin(Stdio::null());
-        let output = command.output().unwrap();
-        let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap();
-        (output.status.code(), text(&output.stdout), text(&output.stderr))
-    };
+    let test = cairn().arg("test").arg(folder.0.path());
     let tests = folder.0.path().join("event.test.hcl");
     // The hint is a test as it is to be written: with names of the folder it runs.
-    let (code, _, error) = cairn_test(&[]);
-    assert_eq!(code, Some(2), "{error}");
+    let error = test.stderr(2, "");
     let from = error.find("test \"what holds\"").unwrap_or_else(|| panic!("{error}"));
     let to = error.rfind('}').unwrap();
     let shown = error[from..=to].replace("= trigger", "= open").replace("[rule]", "[chest]");
     std::fs::write(&tests, shown).unwrap();
-    let (code, text, error) = cairn_test(&[]);
-    assert_eq!(code, Some(0), "{text}{error}");
+    test.ok("");
 
     let pity = "test \"the crown\" {\n  on   = open\n  pity = { chest = { crown = 50 } }\n  \
                 expect \"chest\" {\n    loot   = { crown = 1 }\n    \
                 misses = { chest = { crown = 0 } }\n  }\n}\n";
     std::fs::write(&tests, pity).unwrap();
-    let (code, text, error) = cairn_test(&["--coverage"]);
-    assert_eq!(code, Some(0), "{text}{error}");
+    test.ok("--coverage");
     std::fs::write(&tests, pity.replace("crown = 50", "crown = 7")).unwrap();
-    let (code, text, _) = cairn_test(&[]);
-    assert_eq!(code, Some(3), "{text}");
+    let text = test.exits(3, "");
     assert!(text.contains("chest misses chest.crown") && text.contains("actual 8"), "{text}");
 }

@@ -4,11 +4,13 @@ use std::fs;
 use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::process::Command;
 
+use cairn_harness::Output;
 use serde_json::Value;
 use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
+
+use crate::cairn;
 
 const DOC: &str = include_str!("../../../docs/import.md");
 const CRYPT: &str = include_str!("../../../examples/import/crypt.json");
@@ -16,17 +18,6 @@ const CRYPT: &str = include_str!("../../../examples/import/crypt.json");
 fn block(mark: &str) -> &'static str {
     let (_, after) = DOC.split_once(&format!("```{mark}\n")).unwrap_or_else(|| panic!("{mark}"));
     after.split("```").next().unwrap()
-}
-
-/// Exit code, stdout, stderr.
-fn cairn(folder: &Path, arguments: &[&str]) -> (i32, String, String) {
-    let output = Command::new(env!("CARGO_BIN_EXE_cairn"))
-        .args(arguments)
-        .current_dir(folder)
-        .output()
-        .unwrap();
-    let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
-    (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
 }
 
 fn crypt() -> tempfile::TempDir {
@@ -39,10 +30,8 @@ fn crypt() -> tempfile::TempDir {
 
 /// What `check` and `fmt --check` say of a folder that was written.
 fn accepted(folder: &Path, rules: &str) {
-    let (code, out, err) = cairn(folder, &["check", rules, "--deny-warnings"]);
-    assert_eq!(code, 0, "{out}{err}");
-    let (code, out, err) = cairn(folder, &["fmt", "--check", rules]);
-    assert_eq!(code, 0, "{out}{err}");
+    cairn().dir(folder).ok(&["check", rules, "--deny-warnings"]);
+    cairn().dir(folder).ok(&["fmt", "--check", rules]);
 }
 
 #[test]
@@ -53,12 +42,8 @@ fn a_loot_table_is_written_checked_formatted_and_rolls_with_its_odds() {
     fs::create_dir_all(at.join("data/hunt/recipe")).unwrap();
     fs::write(at.join("data/hunt/recipe/bread.json"), "not even JSON").unwrap();
     let import = ["import", "minecraft", "data", "--out", "rules"];
-    let (code, out, err) = cairn(at, &import);
-    assert_eq!(
-        (code, out.as_str()),
-        (0, "rules/hunt_crypt.rules.hcl\nrules/ruleset.rules.hcl\n"),
-        "{err}"
-    );
+    let Output { stdout: out, stderr: err, .. } = cairn().dir(at).run(&import).ok();
+    assert_eq!(out, "rules/hunt_crypt.rules.hcl\nrules/ruleset.rules.hcl\n", "{err}");
     assert!(err.starts_with(include_str!("../../../examples/import/left-out.txt")), "{err}");
     let written = fs::read_to_string(at.join("rules/hunt_crypt.rules.hcl")).unwrap();
     assert_eq!(written, include_str!("../../../examples/import/hunt_crypt.rules.hcl"));
@@ -67,20 +52,7 @@ fn a_loot_table_is_written_checked_formatted_and_rolls_with_its_odds() {
     assert_eq!(mode & 0o777, 0o644);
 
     // Of 1,000 entries the standard deviation is at most 16; the seed is fixed, the bounds are five.
-    let roll = [
-        "roll",
-        "hunt_crypt_1",
-        "--rules",
-        "rules",
-        "--seed",
-        "7",
-        "--count",
-        "1000",
-        "-o",
-        "json",
-    ];
-    let (_, out, err) = cairn(at, &roll);
-    let rolled: Value = serde_json::from_str(&out).unwrap_or_else(|error| panic!("{error}: {err}"));
+    let rolled = cairn().dir(at).json("roll hunt_crypt_1 --rules rules --seed 7 --count 1000");
     let rows = rolled["loot"].as_array().unwrap();
     let share = |item: &str| {
         rows.iter().filter(|row| row["item"] == item).count() as f64 / rows.len() as f64
@@ -99,9 +71,7 @@ fn files_are_never_replaced_unasked_and_appear_all_or_none() {
     fs::create_dir(at.join("rules")).unwrap();
     fs::write(at.join("rules/ruleset.rules.hcl"), "mine").unwrap();
     let import = ["import", "minecraft", "data", "--out", "rules"];
-    let (code, _, err) = cairn(at, &import);
-    assert_eq!(code, 7, "{err}");
-    assert!(err.contains("ruleset.rules.hcl exists already") && err.contains("--force"), "{err}");
+    cairn().dir(at).fails(7, &import, &["ruleset.rules.hcl exists already", "--force"]);
     let names = || -> Vec<String> {
         let mut names: Vec<String> = fs::read_dir(at.join("rules"))
             .unwrap()
@@ -112,8 +82,7 @@ fn files_are_never_replaced_unasked_and_appear_all_or_none() {
     };
     assert_eq!(names(), ["ruleset.rules.hcl"]);
     assert_eq!(fs::read_to_string(at.join("rules/ruleset.rules.hcl")).unwrap(), "mine");
-    let (code, _, err) = cairn(at, &[&import[..], &["--force"]].concat());
-    assert_eq!(code, 0, "{err}");
+    cairn().dir(at).ok(&[&import[..], &["--force"]].concat());
     assert_eq!(names(), ["hunt_crypt.rules.hcl", "ruleset.rules.hcl"]);
     accepted(at, "rules");
 }
@@ -122,12 +91,13 @@ fn files_are_never_replaced_unasked_and_appear_all_or_none() {
 fn strict_writes_nothing_and_json_lists_everything() {
     let folder = crypt();
     let at = folder.path();
-    let (code, out, err) =
-        cairn(at, &["import", "minecraft", "data", "--out", "rules", "--strict"]);
-    assert_eq!((code, out.as_str()), (3, ""), "{err}");
+    let Output { stdout: out, stderr: err, .. } =
+        cairn().dir(at).run("import minecraft data --out rules --strict").exits(3);
+    assert_eq!(out, "", "{err}");
     assert!(err.contains("--strict writes nothing") && !at.join("rules").exists(), "{err}");
-    let (code, out, err) = cairn(at, &["import", "minecraft", "data", "--all", "-o", "json"]);
-    assert_eq!((code, err.as_str()), (0, ""));
+    let Output { stdout: out, stderr: err, .. } =
+        cairn().dir(at).run("import minecraft data --all -o json").ok();
+    assert_eq!(err, "");
     let document: Value = serde_json::from_str(&out).unwrap();
     assert_eq!(document["written"], false);
     assert_eq!(document["table_count"], 4);
@@ -139,8 +109,7 @@ fn strict_writes_nothing_and_json_lists_everything() {
         (&"left_out".into(), &"odds".into(), &22.into(), &22.into())
     );
     assert_eq!(of("/pools/1/conditions/1/chance")["fate"], "carried");
-    let (_, out, _) = cairn(at, &["import", "minecraft", "data", "-o", "json"]);
-    let document: Value = serde_json::from_str(&out).unwrap();
+    let document = cairn().dir(at).run("import minecraft data -o json").json();
     let items = document["items"].as_array().unwrap();
     assert!(items.iter().all(|item| item["fate"] != "carried"), "{items:?}");
     assert!(!at.join("rules").exists());
@@ -172,8 +141,7 @@ fn an_archive_is_read_like_its_folder_into_rules_that_are_there() {
     pack(&at.join("hunt.zip"), &files);
     pack(&at.join("hunt.jar"), &files);
     let rules = |from: &str, out: &str| {
-        let (code, _, err) = cairn(at, &["import", "minecraft", from, "--out", out]);
-        assert_eq!(code, 0, "{err}");
+        let err = cairn().dir(at).stderr(0, &["import", "minecraft", from, "--out", out]);
         let text = fs::read_to_string(at.join(out).join("hunt_crypt.rules.hcl")).unwrap();
         (text.lines().skip(1).map(str::to_owned).collect::<Vec<_>>(), err)
     };
@@ -188,15 +156,17 @@ fn an_archive_is_read_like_its_folder_into_rules_that_are_there() {
     let vault = table.replace("diamond", "emerald");
     pack(&at.join("more.zip"), &[("data/more/loot_table/vault.json", &vault)]);
     let more = ["import", "minecraft", "more.zip", "--out", "folder"];
-    let (code, out, err) = cairn(at, &more);
-    assert_eq!((code, out.as_str()), (0, "folder/more_vault.rules.hcl\n"), "{err}");
+    let out = cairn().dir(at).ok(&more);
+    assert_eq!(out, "folder/more_vault.rules.hcl\n");
     accepted(at, "folder");
-    let (code, _, err) = cairn(at, &[&more[..], &["--ruleset", "other"]].concat());
-    assert!(code == 7 && err.contains("`imported`, not `other`"), "{code} {err}");
+    cairn().dir(at).fails(
+        7,
+        &[&more[..], &["--ruleset", "other"]].concat(),
+        &["`imported`, not `other`"],
+    );
 
     fs::write(at.join("cut.zip"), &fs::read(at.join("hunt.zip")).unwrap()[..200]).unwrap();
-    let (code, _, err) = cairn(at, &["import", "minecraft", "cut.zip"]);
-    assert!(code == 3 && err.contains("cut.zip: "), "{code} {err}");
+    cairn().dir(at).fails(3, "import minecraft cut.zip", &["cut.zip: "]);
 }
 
 #[test]
@@ -213,13 +183,11 @@ fn values_are_read_in_the_formats_of_games() {
     let mut first = None;
     for (name, text) in files {
         fs::write(at.join(name), text).unwrap();
-        let (code, mapping, err) = cairn(at, &["import", "values", name, "--suggest"]);
-        assert_eq!(code, 0, "{name}: {err}");
+        let mapping = cairn().dir(at).ok(&["import", "values", name, "--suggest"]);
         fs::write(at.join("map.yaml"), mapping).unwrap();
         let out = name.replace('.', "_");
         let import = ["import", "values", name, "--mapping", "map.yaml", "--out", &out, "--strict"];
-        let (code, _, err) = cairn(at, &import);
-        assert_eq!(code, 0, "{name}: {err}");
+        cairn().dir(at).ok(&import);
         let text = fs::read_to_string(at.join(out).join("loot.rules.hcl")).unwrap();
         let rules = text.split_once('\n').unwrap().1.to_owned();
         assert!(rules.contains("entry \"gold\"  { weight = 3 }"), "{name}: {rules}");
@@ -235,33 +203,17 @@ fn what_cannot_be_imported_says_why() {
     fs::write(at.join("bad.json"), "{\n  \"pools\": [\n}").unwrap();
     fs::write(at.join("latin.json"), b"\"\xe9\"").unwrap();
     fs::write(at.join("large.json"), "é".repeat(600_000)).unwrap();
-    let refused = |arguments: &[&str], exit: i32, says: &str| {
-        let (code, out, err) = cairn(at, arguments);
-        assert_eq!(code, exit, "{arguments:?}: {out}{err}");
-        assert!(err.contains(says), "{arguments:?} does not say {says:?}: {err}");
-    };
-    refused(&["import", "minecraft", "bad.json"], 3, "bad.json:3:1: a value belongs here, not `}`");
-    refused(&["import", "minecraft", "latin.json"], 3, "latin.json: byte 1 is not UTF-8");
-    refused(&["import", "minecraft", "large.json"], 3, "limit 1048576");
-    refused(&["import", "minecraft", "gone.json"], 2, "cannot read gone.json");
-    refused(&["import", "minecraft", "empty"], 2, "no *.json file");
-    refused(
-        &["import", "minecraft", "data", "--ruleset", "Hunt"],
-        2,
-        "`Hunt` cannot name a rule set",
-    );
-    refused(
-        &["import", "minecraft", "data", "--context", "hunt"],
-        2,
-        "`hunt` cannot name a context",
-    );
-    refused(
-        &["import", "minecraft", "data", "data/hunt/loot_table/crypt.json", "bad.json"],
-        3,
-        "bad.json:3",
-    );
-    refused(&["import", "minecraft", "data", "--out", "bad.json"], 1, "cannot write");
-    refused(&["import"], 2, "minecraft");
+    let cli = cairn().dir(at);
+    cli.fails(3, "import minecraft bad.json", &["bad.json:3:1: a value belongs here, not `}`"]);
+    cli.fails(3, "import minecraft latin.json", &["latin.json: byte 1 is not UTF-8"]);
+    cli.fails(3, "import minecraft large.json", &["limit 1048576"]);
+    cli.fails(2, "import minecraft gone.json", &["cannot read gone.json"]);
+    cli.fails(2, "import minecraft empty", &["no *.json file"]);
+    cli.fails(2, "import minecraft data --ruleset Hunt", &["`Hunt` cannot name a rule set"]);
+    cli.fails(2, "import minecraft data --context hunt", &["`hunt` cannot name a context"]);
+    cli.fails(3, "import minecraft data data/hunt/loot_table/crypt.json bad.json", &["bad.json:3"]);
+    cli.fails(1, "import minecraft data --out bad.json", &["cannot write"]);
+    cli.fails(2, "import", &["minecraft"]);
 }
 
 #[test]
@@ -271,8 +223,7 @@ fn values_are_written_as_the_document_says_and_a_mapping_is_suggested() {
     fs::write(at.join("game.yaml"), block("yaml game.yaml")).unwrap();
     fs::write(at.join("map.yaml"), block("yaml map.yaml")).unwrap();
     let import = ["import", "values", "game.yaml", "--mapping", "map.yaml", "--out", "rules"];
-    let (code, out, err) = cairn(at, &import);
-    assert_eq!(code, 0, "{out}{err}");
+    let Output { stdout: out, stderr: err, .. } = cairn().dir(at).run(&import).ok();
     assert_eq!(
         out,
         "rules/conditions.rules.hcl\nrules/loot.rules.hcl\nrules/params.rules.hcl\nrules/ruleset.rules.hcl\n"
@@ -280,26 +231,19 @@ fn values_are_written_as_the_document_says_and_a_mapping_is_suggested() {
     assert!(err.contains("left out (nothing): game.yaml:8:8 /notes"), "{err}");
     let written = fs::read_to_string(at.join("rules/params.rules.hcl")).unwrap();
     assert_eq!(written, block("text params.rules.hcl"));
-    let (code, out, err) = cairn(at, &["check", "rules"]);
-    assert_eq!(code, 0, "{out}{err}");
-    let (code, out, err) = cairn(at, &["fmt", "--check", "rules"]);
-    assert_eq!(code, 0, "{out}{err}");
-    assert_eq!(cairn(at, &import).0, 7);
+    cairn().dir(at).ok("check rules");
+    cairn().dir(at).ok("fmt --check rules");
+    cairn().dir(at).exits(7, &import);
 
-    let (code, suggested, err) = cairn(at, &["import", "values", "game.yaml", "--suggest"]);
-    assert_eq!(code, 0, "{err}");
+    let suggested = cairn().dir(at).ok("import values game.yaml --suggest");
     fs::write(at.join("first.yaml"), suggested).unwrap();
     let first = ["import", "values", "game.yaml", "--mapping", "first.yaml", "--out", "other"];
-    let (code, out, err) = cairn(at, &first);
-    assert_eq!(code, 0, "{out}{err}");
-    let (code, out, err) = cairn(at, &["check", "other"]);
-    assert_eq!(code, 0, "{out}{err}");
+    cairn().dir(at).ok(&first);
+    cairn().dir(at).ok("check other");
 
     fs::write(at.join("bad.yaml"), "map: [{path: a}]\n").unwrap();
-    let (code, _, err) = cairn(at, &["import", "values", "game.yaml", "--mapping", "bad.yaml"]);
-    assert!(code == 3 && err.contains("bad.yaml:1:7"), "{code} {err}");
-    let (code, _, err) = cairn(at, &["import", "values", "game.yaml"]);
-    assert!(code == 2 && err.contains("--mapping"), "{code} {err}");
+    cairn().dir(at).fails(3, "import values game.yaml --mapping bad.yaml", &["bad.yaml:1:7"]);
+    cairn().dir(at).fails(2, "import values game.yaml", &["--mapping"]);
 }
 
 #[test]
@@ -317,8 +261,9 @@ fn links_are_followed_or_reported() {
         std::os::unix::fs::symlink(at.join(target), at.join("data/hunt/loot_table").join(link))
             .unwrap();
     }
-    let (code, out, err) = cairn(at, &["import", "minecraft", "data", "--out", "rules"]);
-    assert_eq!((code, out.lines().count()), (0, 4), "{out}{err}");
+    let Output { stdout: out, stderr: err, .. } =
+        cairn().dir(at).run("import minecraft data --out rules").ok();
+    assert_eq!(out.lines().count(), 4, "{out}{err}");
     assert!(out.contains("hunt_bosses_lich") && out.contains("hunt_one"), "{out}");
     assert!(err.contains("left out (odds): data/hunt/loot_table/broken"), "{err}");
     assert!(err.contains("left out (nothing): data/hunt/loot_table/loop"), "{err}");
@@ -338,12 +283,13 @@ fn hytale_lists_are_found_in_a_folder_or_an_archive() {
         fs::write(at.join("mod").join(name), text).unwrap();
     }
     for (from, out) in [("mod", "a"), ("mod.zip", "b")] {
-        let (code, _, err) = cairn(at, &["import", "hytale", from, "--out", out, "--strict"]);
-        assert_eq!(code, 0, "{err}");
+        cairn().dir(at).ok(&["import", "hytale", from, "--out", out, "--strict"]);
         accepted(at, out);
-        let (_, out, err) =
-            cairn(at, &["sim", "Drop_Wolf", "--rules", out, "--runs", "10", "-o", "csv"]);
-        assert!(out.contains(",Wolf_Fang,0.05,"), "{out}{err}");
+        let out = cairn()
+            .dir(at)
+            .run(&["sim", "Drop_Wolf", "--rules", out, "--runs", "10", "-o", "csv"])
+            .stdout;
+        assert!(out.contains(",Wolf_Fang,0.05,"), "{out}");
     }
 }
 
@@ -359,9 +305,11 @@ fn an_import_of_nothing_fails_and_writes_nothing() {
         (&["values", "wolf.json", "--mapping", "map.yaml"], "no line of the mapping"),
     ] {
         for format in ["table", "json"] {
-            let (code, out, err) =
-                cairn(at, &[&["import"], arguments, &["--out", "rules", "-o", format]].concat());
-            assert!(code == 3 && format!("{out}{err}").contains(reason), "{code} {out}{err}");
+            let Output { stdout: out, stderr: err, .. } = cairn()
+                .dir(at)
+                .run(&[&["import"], arguments, &["--out", "rules", "-o", format]].concat())
+                .exits(3);
+            assert!(format!("{out}{err}").contains(reason), "{out}{err}");
             assert!(!at.join("rules").exists());
         }
     }
@@ -376,20 +324,17 @@ fn a_monster_database_becomes_loot_and_data_and_is_imported_again() {
     fs::write(at.join("map.yaml"), mapping).unwrap();
     let import =
         ["import", "values", "monsters.yaml", "--mapping", "map.yaml", "--out", "rules", "--force"];
-    let (code, _, err) = cairn(at, &import);
-    assert!(
-        code == 0 && err.starts_with("1 loot table, 1 data table;") && err.contains(" 0 left out"),
-        "{err}"
-    );
+    let err = cairn().dir(at).stderr(0, &import);
+    assert!(err.starts_with("1 loot table, 1 data table;") && err.contains(" 0 left out"), "{err}");
     accepted(at, "rules");
 
     // An exported sheet imports without a change.
-    assert_eq!(cairn(at, &["export", "table", "--rules", "rules", "--out", "loot.csv"]).0, 0);
-    let (code, out, err) = cairn(at, &["import", "table", "loot.csv", "--out", "rules"]);
-    assert_eq!((code, out.as_str()), (0, ""), "{err}");
+    cairn().dir(at).ok("export table --rules rules --out loot.csv");
+    let out = cairn().dir(at).ok("import table loot.csv --out rules");
+    assert_eq!(out, "");
 
     fs::write(at.join("map.yaml"), "map: [{path: monsters, data: monsters}]").unwrap();
-    assert_eq!(cairn(at, &import).0, 0);
+    cairn().dir(at).ok(&import);
     assert!(!at.join("rules/loot.rules.hcl").exists(), "a stale loot table remains");
 }
 
@@ -409,9 +354,9 @@ fn a_hidden_sheet_is_reported_and_a_distant_cell_is_cheap() {
         </office:spreadsheet>"#
     );
     pack(&at.join("loot.ods"), &[("content.xml", &content)]);
-    let (code, _, err) = cairn(at, &["import", "table", "loot.ods"]);
-    assert!(code == 0 && err.contains("the hidden sheet \"boss\" (effect: odds"), "{err}");
+    let err = cairn().dir(at).stderr(0, "import table loot.ods");
+    assert!(err.contains("the hidden sheet \"boss\" (effect: odds"), "{err}");
     assert!(err.contains("1048003: a column without a heading"), "{err}");
-    let (code, _, err) = cairn(at, &["import", "table", "loot.ods", "--sheet", "boss"]);
-    assert!(code == 0 && err.starts_with("boss (boss.rules.hcl): new"), "{err}");
+    let err = cairn().dir(at).stderr(0, "import table loot.ods --sheet boss");
+    assert!(err.starts_with("boss (boss.rules.hcl): new"), "{err}");
 }

@@ -3,23 +3,17 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+
+use cairn_harness::blocking::Cli;
+
+use crate::CAIRN;
 
 const PUBLIC: [&str; 6] =
     ["cairn-build", "cairn-bundle", "cairn-merkle", "cairn-ruleset", "cairn-sdk", "cairn-sources"];
 
-/// What a command says on stdout, then on stderr.
-#[track_caller]
-fn run(command: &mut Command) -> (String, String) {
-    let output = command.output().unwrap();
-    let [out, err] = [output.stdout, output.stderr].map(|text| String::from_utf8(text).unwrap());
-    assert!(output.status.success(), "{command:?}\n{err}");
-    (out, err)
-}
-
 /// The files that the public libraries were built from, as the compiler noted them beside each.
 fn built_from() -> BTreeSet<PathBuf> {
-    let notes = Path::new(env!("CARGO_BIN_EXE_cairn")).with_file_name("deps");
+    let notes = Path::new(CAIRN).with_file_name("deps");
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let mut files = BTreeSet::new();
     for note in fs::read_dir(&notes).unwrap().map(|entry| entry.unwrap().path()) {
@@ -45,9 +39,7 @@ fn built_from() -> BTreeSet<PathBuf> {
 /// A published `cairn` would lose the workspace's `[patch]`, and fail to build without `protoc`.
 #[test]
 fn only_the_public_crates_are_publishable() {
-    let mut metadata = Command::new(env!("CARGO"));
-    let (json, _) = run(metadata.args(["metadata", "--no-deps", "--format-version", "1"]));
-    let metadata: serde_json::Value = serde_json::from_str(&json).unwrap();
+    let metadata = Cli::new(env!("CARGO")).run("metadata --no-deps --format-version 1").ok().json();
     let packages = metadata["packages"].as_array().unwrap().iter();
     let publishable = packages.filter(|package| package["publish"].is_null());
     let names: BTreeSet<&str> =
@@ -59,11 +51,10 @@ fn only_the_public_crates_are_publishable() {
 #[ignore = "needs tar"]
 fn archives_hold_all_that_the_public_crates_are_built_from() {
     let target = tempfile::tempdir().unwrap();
-    let mut package = Command::new(env!("CARGO"));
-    package.args(["package", "--no-verify", "--allow-dirty", "--offline"]);
-    package.args(PUBLIC.map(|name| format!("--package={name}")));
-    package.current_dir("..").arg("--target-dir").arg(target.path());
-    let (_, said) = run(&mut package);
+    let package =
+        Cli::new(env!("CARGO")).dir("..").args("package --no-verify --allow-dirty --offline");
+    let packages = PUBLIC.map(|name| format!("--package={name}"));
+    let said = package.arg("--target-dir").arg(target.path()).stderr(0, &packages);
 
     let mut packaged = BTreeSet::new();
     // "Packaging NAME vVERSION (FOLDER)"
@@ -71,7 +62,7 @@ fn archives_hold_all_that_the_public_crates_are_built_from() {
         let (name, folder) = line.trim_end_matches(')').split_once(" (").unwrap();
         let name = name.replace(" v", "-");
         let archive = target.path().join("package").join(format!("{name}.crate"));
-        let (listed, _) = run(Command::new("tar").arg("-tzf").arg(archive));
+        let listed = Cli::new("tar").arg("-tzf").ok(&[archive]);
         let files = listed.lines().map(|file| &file[name.len() + 1..]);
         packaged.extend(files.map(|file| Path::new(folder).join(file)));
     }

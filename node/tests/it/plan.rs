@@ -1,38 +1,11 @@
 //! The real binary: what `plan` and `breaking` say between folders and bundle files, and that a witness
 //! holds when it is evaluated.
 
-use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::path::PathBuf;
 
 use serde_json::Value;
 
-pub(crate) fn cairn(arguments: &[&str], addr: Option<&str>) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_cairn"));
-    for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("CAIRN_") {
-            command.env_remove(name);
-        }
-    }
-    if let Some(addr) = addr {
-        command.env("CAIRN_ADDR", addr);
-    }
-    command.args(arguments).stdin(Stdio::null()).output().unwrap()
-}
-
-#[track_caller]
-pub(crate) fn says(arguments: &[&str], exit: i32) -> String {
-    let output = cairn(arguments, None);
-    let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    let error = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(exit), "{arguments:?}: {text}{error}");
-    text
-}
-
-#[track_caller]
-fn json(arguments: &[&str], exit: i32) -> Value {
-    let text = says(arguments, exit);
-    serde_json::from_str(&text).unwrap_or_else(|error| panic!("{error}: {text}"))
-}
+use crate::{HUNT, cairn};
 
 /// The fixture and an edited copy of it, as folders and as bundle files.
 pub(crate) struct Two {
@@ -42,12 +15,11 @@ pub(crate) struct Two {
 impl Two {
     pub(crate) fn new(edits: &[(&str, &str)]) -> Two {
         let dir = tempfile::tempdir().unwrap();
-        let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/hunt");
         for name in ["old", "new"] {
             std::fs::create_dir(dir.path().join(name)).unwrap();
         }
         let mut made = 0;
-        for entry in std::fs::read_dir(fixture).unwrap() {
+        for entry in std::fs::read_dir(HUNT).unwrap() {
             let entry = entry.unwrap();
             let mut text = std::fs::read_to_string(entry.path()).unwrap();
             std::fs::write(dir.path().join("old").join(entry.file_name()), &text).unwrap();
@@ -61,7 +33,7 @@ impl Two {
         let two = Two { dir };
         for name in ["old", "new"] {
             let out = two.arg(&format!("{name}.bundle"));
-            says(&["build", &two.arg(name), "--out", &out], 0);
+            cairn().ok(&["build", &two.arg(name), "--out", &out]);
         }
         two
     }
@@ -100,33 +72,15 @@ fn evaluated(rules: &str, rule: &str, witness: &Value) -> Value {
         .map(|pair| format!("{}:{}", pair[0], pair[1].as_str().unwrap()));
     let context = format!("{{{}}}", fields.collect::<Vec<_>>().join(","));
     let [seed, player, at] = ["seed", "player", "now_ms"].map(|key| witness[key].to_string());
-    json(
-        &[
-            "eval",
-            rule,
-            "--rules",
-            rules,
-            "--context",
-            &context,
-            "--seed",
-            &seed,
-            "--player",
-            &player,
-            "--at",
-            &at,
-            "-o",
-            "json",
-        ],
-        0,
-    )["results"][0]
-        .clone()
+    let eval = cairn().args(&["eval", rule, "--rules", rules, "--context", &context]);
+    eval.json(&["--seed", &seed, "--player", &player, "--at", &at])["results"][0].take()
 }
 
 #[test]
 fn a_plan_speaks_of_values_odds_and_inputs_and_its_witness_holds() {
     let two = Two::new(&EDITS);
     let (old, new) = (two.arg("old"), two.arg("new"));
-    let text = says(&["plan", &old, &new, "--at", "2026-12-01T00:00:00Z"], 3);
+    let text = cairn().exits(3, &["plan", &old, &new, "--at", "2026-12-01T00:00:00Z"]);
     for part in [
         "~ param drop_bonus 1.25 → 1.5",
         "~ loot_table crypt_rare\n    gold_pile 99.45 % → 98.77 %\n    lich_crown 0.5525 % → 1.235 %",
@@ -147,7 +101,7 @@ fn a_plan_speaks_of_values_odds_and_inputs_and_its_witness_holds() {
     for (a, b) in
         [(&old, &new), (&old_bundle, &new_bundle), (&old_bundle, &new), (&old, &new_bundle)]
     {
-        let plan = json(&["plan", a, b, "-o", "json"], 3);
+        let plan = cairn().run(&["plan", a, b, "-o", "json"]).exits(3).json();
         let found = witness(&plan, "rule", "crypt_drop");
         let (was, is) =
             (evaluated(&old, "crypt_drop", found), evaluated(&new, "crypt_drop", found));
@@ -155,7 +109,7 @@ fn a_plan_speaks_of_values_odds_and_inputs_and_its_witness_holds() {
         assert_ne!(found["old"], found["new"]);
     }
     // The same rules in a folder and in a file are no difference.
-    let same = says(&["plan", &old, &old_bundle], 0);
+    let same = cairn().ok(&["plan", &old, &old_bundle]);
     assert_eq!(same.trim_end(), "Plan: no change in meaning");
 }
 
@@ -196,13 +150,11 @@ fn odds_are_those_of_sim_timers_are_local_and_instants_are_readable() {
         std::fs::write(dir.path().join(name).join("event.rules.hcl"), text).unwrap();
         dir.path().join(name).display().to_string()
     });
-    let output = cairn(&["plan", &old, &new, "--at", "2026-12-01T00:00:00Z"], None);
-    let text = String::from_utf8(output.stdout).unwrap();
+    let output = cairn().run(&["plan", &old, &new, "--at", "2026-12-01T00:00:00Z"]);
+    let text = output.stdout;
     let declared = |rules: &str| {
-        let answer = json(
-            &["sim", "gift", "--rules", rules, "--runs", "1000", "--threads", "1", "-o", "json"],
-            0,
-        );
+        let answer =
+            cairn().json(&["sim", "gift", "--rules", rules, "--runs", "1000", "--threads", "1"]);
         let wolf = answer["entries"].as_array().unwrap().iter().find(|e| e["entry"] == "wolf");
         (wolf.unwrap()["declared"].as_f64().unwrap() * 10_000.0).round() / 100.0
     };
@@ -224,10 +176,13 @@ fn odds_are_those_of_sim_timers_are_local_and_instants_are_readable() {
     ] {
         assert!(text.contains(part), "{part:?} in {text}");
     }
-    let note = String::from_utf8(output.stderr).unwrap();
+    let note = output.stderr;
     assert!(note.contains("per draw by weight alone, without pity"), "{note}");
     // What it shows is what `eval` takes.
-    let plan = json(&["plan", &old, &new, "--at", "2026-12-01T00:00:00Z", "-o", "json"], 3);
+    let plan = cairn()
+        .run(&["plan", &old, &new, "--at", "2026-12-01T00:00:00Z", "-o", "json"])
+        .exits(3)
+        .json();
     let found = witness(&plan, "rule", "gift");
     assert!(found["context"][0][1].as_str().unwrap().ends_with("Z\""), "{found}");
     assert_ne!(evaluated(&old, "gift", found), evaluated(&new, "gift", found));
@@ -240,7 +195,7 @@ fn breaking_says_whom_and_exits_with_3() {
         ("    bonus = param.drop_bonus\n", ""),
     ]);
     let (old, new) = (two.arg("old.bundle"), two.arg("new"));
-    let text = says(&["breaking", &old, &new], 3);
+    let text = cairn().exits(3, &["breaking", &old, &new]);
     for part in [
         "field-range-narrowed: trigger boss_kill: the field party was int(1, 5) and is int(1, 4)",
         "why: games that supply 5 get an error",
@@ -249,11 +204,11 @@ fn breaking_says_whom_and_exits_with_3() {
     ] {
         assert!(text.contains(part), "{part:?} in {text}");
     }
-    let report = json(&["breaking", &old, &new, "-o", "json"], 3);
+    let report = cairn().run(&["breaking", &old, &new, "-o", "json"]).exits(3).json();
     assert_eq!(report["count"], 2);
-    let github = says(&["breaking", &old, &new, "--style", "github"], 3);
+    let github = cairn().exits(3, &["breaking", &old, &new, "--style", "github"]);
     assert!(github.lines().all(|line| line.starts_with("::error title=")), "{github}");
-    assert_eq!(says(&["breaking", &new, &old], 0).trim_end(), "nothing breaks");
+    assert_eq!(cairn().ok(&["breaking", &new, &old]).trim_end(), "nothing breaks");
 }
 
 #[test]
@@ -262,37 +217,14 @@ fn what_is_no_version_is_refused_with_a_hint() {
     let bytes = std::fs::read(two.path("old.bundle")).unwrap();
     std::fs::write(two.path("cut.bundle"), &bytes[..bytes.len() - 1]).unwrap();
     std::fs::write(two.path("text.bundle"), "no bundle").unwrap();
-    for (arguments, exit, part) in [
-        (vec!["plan".to_owned(), two.arg("gone"), two.arg("old")], 2, "cannot read"),
-        (vec!["plan".to_owned(), two.arg("cut.bundle"), two.arg("old")], 3, "cut short"),
-        (vec!["breaking".to_owned(), two.arg("old"), two.arg("text.bundle")], 3, "not a bundle"),
-        (
-            vec![
-                "plan".to_owned(),
-                two.arg("old"),
-                two.arg("old"),
-                "--at".to_owned(),
-                "noon".to_owned(),
-            ],
-            2,
-            "2026-12-01T00:00:00Z",
-        ),
-        (
-            vec![
-                "plan".to_owned(),
-                two.arg("old"),
-                "--addr".to_owned(),
-                "http://127.0.0.1:1".to_owned(),
-            ],
-            6,
-            "no agent",
-        ),
+    for (line, exit, part) in [
+        ("plan gone old", 2, "cannot read"),
+        ("plan cut.bundle old", 3, "cut short"),
+        ("breaking old text.bundle", 3, "not a bundle"),
+        ("plan old old --at noon", 2, "2026-12-01T00:00:00Z"),
+        ("plan old --addr http://127.0.0.1:1", 6, "no agent"),
     ] {
-        let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-        let output = cairn(&arguments, None);
-        let text = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert_eq!(output.status.code(), Some(exit), "{arguments:?}: {text}");
-        assert!(text.contains(part) && text.contains("hint: "), "{part:?} in {text}");
+        cairn().dir(&two.dir).fails(exit, line, &[part, "hint: "]);
     }
 }
 
@@ -312,10 +244,10 @@ fn what_was_compared_is_said_where_one_version_alone_gives_something() {
         path.display().to_string()
     };
     let old = folder("old", "trigger.level > 3", "n");
-    let same = says(&["plan", &old, &folder("same", "trigger.level >= 4", "n")], 3);
+    let same = cairn().exits(3, &["plan", &old, &folder("same", "trigger.level >= 4", "n")]);
     let none = "no difference found in 20000 inputs";
     assert!(same.contains(&format!("through condition.c\n    {none}")), "{same}");
-    let other = says(&["plan", &old, &folder("other", "trigger.level >= 4", "amount")], 3);
+    let other = cairn().exits(3, &["plan", &old, &folder("other", "trigger.level >= 4", "amount")]);
     assert!(other.contains(&format!("\n    in what could be compared, {none}")), "{other}");
 }
 
@@ -324,10 +256,13 @@ fn a_limit_on_odds_decides_the_exit_code_alone() {
     let two = Two::new(&[("weight = 5\n", "weight = 5000\n"), EDITS[0]]);
     let (old, new) = (two.arg("old"), two.arg("new"));
     for (from, to) in [(&old, &new), (&new, &old)] {
-        let over = json(&["plan", from, to, "--max-odds-change", "10x", "-o", "json"], 3);
+        let over = cairn()
+            .run(&["plan", from, to, "--max-odds-change", "10x", "-o", "json"])
+            .exits(3)
+            .json();
         let over = over["odds_over_limit"].as_array().unwrap();
         assert!(over.len() == 1 && over[0]["entry"] == "lich_crown", "{over:?}");
-        says(&["plan", from, to, "--max-odds-change", "200x"], 0);
+        cairn().ok(&["plan", from, to, "--max-odds-change", "200x"]);
     }
-    says(&["plan", &old, &new, "--max-odds-change", "300%"], 2);
+    cairn().exits(2, &["plan", &old, &new, "--max-odds-change", "300%"]);
 }

@@ -4,10 +4,14 @@
 //! pre-commit is `CAIRN_PRE_COMMIT`, or the one on `PATH`, or is installed from PyPI into a folder
 //! below `target`. When none of that works the test fails and says what was tried.
 
-use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Command;
+
+use cairn_harness::blocking::Cli;
+use cairn_harness::{Output, files};
+
+use crate::CAIRN;
 
 /// The release that is installed when none is there.
 const PRE_COMMIT: &str = "pre-commit==4.3.0";
@@ -17,18 +21,6 @@ const GOOD: &str = "ruleset \"hunt\" {\n  dialect = 1\n  context = \"hunt@1\"\n}
 fn on_path(name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH")?;
     std::env::split_paths(&path).map(|folder| folder.join(name)).find(|file| file.is_file())
-}
-
-/// Runs to the end, or fails with what was said.
-#[track_caller]
-fn must(what: &str, command: &mut Command) -> Output {
-    let output = command.output().unwrap_or_else(|error| panic!("{what}: {command:?}: {error}"));
-    assert!(output.status.success(), "{what}: {command:?}\n{}", said(&output));
-    output
-}
-
-fn said(output: &Output) -> String {
-    String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr)
 }
 
 fn pre_commit() -> PathBuf {
@@ -44,10 +36,8 @@ fn pre_commit() -> PathBuf {
     let venv = Path::new(env!("CARGO_TARGET_TMPDIR")).join("pre-commit");
     let program = venv.join("bin").join("pre-commit");
     if !program.is_file() {
-        let why = "pre-commit is not on PATH; python3 with venv and pip is needed to install it";
-        must(why, Command::new("python3").args(["-m", "venv", "--clear"]).arg(&venv));
-        let pip = venv.join("bin").join("pip");
-        must(why, Command::new(pip).args(["install", "--quiet", PRE_COMMIT]));
+        Cli::new("python3").args("-m venv --clear").ok(&[&venv]);
+        Cli::new(venv.join("bin/pip")).ok(&["install", "--quiet", PRE_COMMIT]);
     }
     program
 }
@@ -55,48 +45,39 @@ fn pre_commit() -> PathBuf {
 /// A git repository that hides what the machine's user has configured.
 struct Repository {
     path: PathBuf,
-    home: PathBuf,
-    path_variable: OsString,
+    git: Cli,
 }
 
 impl Repository {
     fn new(below: &Path, name: &str) -> Repository {
         let path = below.join(name);
         fs::create_dir_all(&path).unwrap();
-        let binary = Path::new(env!("CARGO_BIN_EXE_cairn")).parent().unwrap().to_owned();
+        let binary = Path::new(CAIRN).parent().unwrap().to_owned();
         let rest = std::env::var_os("PATH").unwrap_or_default();
         let folders = std::iter::once(binary).chain(std::env::split_paths(&rest));
-        let path_variable = std::env::join_paths(folders).unwrap();
-        let repository = Repository { path, home: below.join("home"), path_variable };
-        fs::create_dir_all(&repository.home).unwrap();
-        must("git", repository.command("git").args(["init", "--quiet"]));
-        repository
-    }
-
-    fn command(&self, program: impl AsRef<std::ffi::OsStr>) -> Command {
-        let mut command = Command::new(program);
-        command
-            .current_dir(&self.path)
-            .env("PATH", &self.path_variable)
-            .env("HOME", &self.home)
-            .env("PRE_COMMIT_HOME", self.home.join("cache"))
+        let home = below.join("home");
+        fs::create_dir_all(&home).unwrap();
+        let git = Cli::new("git")
+            .dir(&path)
+            .env("PATH", std::env::join_paths(folders).unwrap())
+            .env("HOME", &home)
+            .env("PRE_COMMIT_HOME", home.join("cache"))
             .env("GIT_CONFIG_NOSYSTEM", "1")
             .env("GIT_AUTHOR_NAME", "a")
             .env("GIT_AUTHOR_EMAIL", "a@localhost")
             .env("GIT_COMMITTER_NAME", "a")
             .env("GIT_COMMITTER_EMAIL", "a@localhost");
-        command
+        git.ok("init --quiet");
+        Repository { path, git }
     }
 
     fn write(&self, name: &str, text: &str) {
-        let path = self.path.join(name);
-        fs::create_dir_all(path.parent().unwrap()).unwrap();
-        fs::write(path, text).unwrap();
-        must("git", self.command("git").args(["add", name]));
+        files::write(self.path.join(name), text);
+        self.git.ok(&["add", name]);
     }
 
     fn commit(&self) -> Output {
-        self.command("git").args(["commit", "-m", "x"]).output().unwrap()
+        self.git.run("commit -m x")
     }
 }
 
@@ -108,9 +89,8 @@ fn a_bad_file_blocks_a_commit_and_a_good_one_passes() {
     let hooks = Repository::new(folder.path(), "hooks");
     let definition = fs::read_to_string(root.join(".pre-commit-hooks.yaml")).unwrap();
     hooks.write(".pre-commit-hooks.yaml", &definition);
-    assert!(hooks.commit().status.success());
-    let revision = must("git", hooks.command("git").args(["rev-parse", "HEAD"]));
-    let revision = said(&revision);
+    hooks.commit().ok();
+    let revision = hooks.git.ok("rev-parse HEAD");
 
     let game = Repository::new(folder.path(), "game");
     game.write(
@@ -122,13 +102,12 @@ fn a_bad_file_blocks_a_commit_and_a_good_one_passes() {
             revision.trim()
         ),
     );
-    let program = pre_commit();
-    must("pre-commit", game.command(&program).arg("install"));
+    game.git.program(pre_commit()).ok("install");
 
     // Laid out badly, and right.
     game.write("rules/a.rules.hcl", &GOOD.replace("dialect = 1", "dialect=1"));
     let output = game.commit();
-    let text = said(&output);
+    let text = output.text();
     assert!(!output.status.success(), "{text}");
     for part in ["cairn fmt", "Failed", "+  dialect = 1", "cairn check", "Passed"] {
         assert!(text.contains(part), "{part}: {text}");
@@ -137,15 +116,14 @@ fn a_bad_file_blocks_a_commit_and_a_good_one_passes() {
     // Laid out well, and wrong.
     game.write("rules/a.rules.hcl", &GOOD.replace("dialect = 1", "dialect = 2"));
     let output = game.commit();
-    let text = said(&output);
+    let text = output.text();
     assert!(!output.status.success(), "{text}");
     assert!(text.contains("error[C0310]") && text.contains("Passed"), "{text}");
-    let head = game.command("git").args(["rev-parse", "--verify", "HEAD"]).output().unwrap();
+    let head = game.git.run("rev-parse --verify HEAD");
     assert!(!head.status.success(), "nothing was committed");
 
     game.write("rules/a.rules.hcl", GOOD);
-    let output = game.commit();
-    assert!(output.status.success(), "{}", said(&output));
-    assert_eq!(said(&output).matches("Passed").count(), 2, "{}", said(&output));
-    must("git", game.command("git").args(["rev-parse", "--verify", "HEAD"]));
+    let output = game.commit().ok();
+    assert_eq!(output.text().matches("Passed").count(), 2, "{}", output.text());
+    game.git.ok("rev-parse --verify HEAD");
 }

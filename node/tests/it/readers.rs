@@ -1,11 +1,11 @@
 //! A build script reads a folder as `cairn build` does: over one matrix of folders, the same bundle
 //! comes out of both, or both refuse it.
 
-use std::fs;
 use std::path::Path;
-use std::process::Command;
 
-use serde_json::Value;
+use cairn_harness::files;
+
+use crate::cairn;
 
 const MAIN: &str = "ruleset \"hunt\" {\n  dialect = 1\n  context = \"hunt@1\"\n}\n\
     trigger \"kill\" { fields = {} }\nrule \"r\" {\n  on = kill\n  emit \"a\" {}\n}\n";
@@ -40,12 +40,8 @@ fn layouts() -> Vec<Layout> {
 
 /// The digest that `cairn build` gives, `None` when it refuses.
 fn of_command(rules: &Path) -> Option<String> {
-    let output = Command::new(env!("CARGO_BIN_EXE_cairn"))
-        .args(["build", "--version", "1.0.0", "-o", "json"])
-        .arg(rules)
-        .output()
-        .unwrap();
-    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let output = cairn().args("build --version 1.0.0 -o json").run(&[rules]);
+    let report = output.json();
     output.status.success().then(|| report["digest"].as_str().unwrap().to_owned())
 }
 
@@ -63,9 +59,7 @@ fn a_build_script_reads_what_the_command_reads() {
     for (what, files, links) in layouts() {
         let dir = tempfile::tempdir().unwrap();
         for (name, text) in files {
-            let path = dir.path().join(name);
-            fs::create_dir_all(path.parent().unwrap()).unwrap();
-            fs::write(path, text).unwrap();
+            files::write(dir.path().join(name), text);
         }
         for (name, target) in links {
             std::os::unix::fs::symlink(target, dir.path().join(name)).unwrap();

@@ -1,22 +1,10 @@
 //! Loot between rules and spreadsheets through the real binary, and files whose names are nearly right.
 
 use std::fs;
-use std::path::Path;
-use std::process::Command;
 
 use serde_json::Value;
 
-/// Exit code, stdout, stderr.
-fn cairn(folder: &Path, arguments: &[&str]) -> (i32, String, String) {
-    let output = Command::new(env!("CARGO_BIN_EXE_cairn"))
-        .args(arguments)
-        .current_dir(folder)
-        .env_remove("CAIRN_ADDR")
-        .output()
-        .unwrap();
-    let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
-    (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
-}
+use crate::cairn;
 
 const COMMAS: &str = "Item,Chance,Min,Max,Note
 gold_coin,62.5%,10,50,für Händler
@@ -57,11 +45,9 @@ fn every_way_to_save_a_sheet_gives_one_digest() {
         fs::write(at.join(name), bytes).unwrap();
         let rules = format!("{name}.rules");
         let import = ["import", "table", name, "--table", "harbour", "--out", &rules];
-        let (code, out, err) = cairn(at, &import);
-        assert_eq!(code, 0, "{name}: {out}{err}");
+        let err = cairn().dir(at).stderr(0, &import);
         assert!(err.contains("the column `Note`"), "{name}: {err}");
-        let (_, out, err) = cairn(at, &["build", &rules, "-o", "json"]);
-        let built: Value = serde_json::from_str(&out).unwrap_or_else(|_| panic!("{name}: {err}"));
+        let built = cairn().dir(at).run(&["build", &rules, "-o", "json"]).json();
         digests.push((name, built["digest"].clone()));
     }
     assert!(digests.iter().all(|(_, digest)| *digest == digests[0].1), "{digests:?}");
@@ -101,8 +87,8 @@ fn an_exported_sheet_comes_back_edited_and_changes_its_numbers_alone() {
     fs::create_dir(at.join("rules")).unwrap();
     fs::write(at.join("rules/game.rules.hcl"), RULES).unwrap();
     let export = ["export", "table", "--rules", "rules", "--out", "loot.csv"];
-    let (code, out, err) = cairn(at, &export);
-    assert_eq!((code, out.as_str()), (0, "loot.csv\n"), "{err}");
+    let out = cairn().dir(at).ok(&export);
+    assert_eq!(out, "loot.csv\n");
     let sheet = fs::read_to_string(at.join("loot.csv")).unwrap();
     let expected = "Table,Entry,Item,Rolls on,Weight,Min,Max
 chest,coin,coin,,5,1,1
@@ -111,27 +97,27 @@ chest,gems,,gems,2,1,1
 gems,ruby,ruby,,1,1,1
 ";
     assert_eq!(sheet, expected);
-    assert_eq!(cairn(at, &export).0, 7, "an edited sheet was replaced");
+    assert_eq!(cairn().dir(at).run(&export).code(), Some(7), "an edited sheet was replaced");
     assert_eq!(
-        cairn(at, &["export", "table", "mod:chest", "--rules", "rules"]).1.lines().count(),
+        cairn().dir(at).run("export table mod:chest --rules rules").stdout.lines().count(),
         4
     );
 
     let rules = || fs::read_to_string(at.join("rules/game.rules.hcl")).unwrap();
     let import = ["import", "table", "loot.csv", "--out", "rules"];
-    let (code, out, err) = cairn(at, &import);
-    assert_eq!((code, out.as_str(), rules().as_str()), (0, "", RULES), "{err}");
+    let out = cairn().dir(at).ok(&import);
+    assert_eq!([out, rules()], ["", RULES]);
     fs::write(at.join("loot.csv"), sheet.replace(",5,1,1", ",50,1,1").replace(",3,2,4", ",3,2,9"))
         .unwrap();
-    let (code, out, err) = cairn(at, &import);
-    assert_eq!((code, out.as_str()), (0, "rules/game.rules.hcl\n"), "{err}");
+    let out = cairn().dir(at).ok(&import);
+    assert_eq!(out, "rules/game.rules.hcl\n");
     assert_eq!(rules(), RULES.replace("weight = 5 ", "weight = 50 ").replace("[2, 4]", "[2, 9]"));
 
     // What the compiler refuses is not written.
     fs::write(at.join("loot.csv"), sheet.replace(",5,1,1", ",9999999999,1,1")).unwrap();
     let before = rules();
-    let (code, _, err) = cairn(at, &import);
-    assert_eq!((code, rules()), (3, before), "{err}");
+    cairn().dir(at).exits(3, &import);
+    assert_eq!(rules(), before);
 }
 
 #[test]
@@ -140,29 +126,22 @@ fn an_unclear_sheet_is_asked_about_and_a_foreign_one_named() {
     let at = folder.path();
     fs::write(at.join("loot.csv"), "Item;Weight\ncoin;1.200\n").unwrap();
     let import = ["import", "table", "loot.csv", "--out", "rules"];
-    let (code, _, err) = cairn(at, &import);
-    assert!(
-        code == 3 && err.contains("loot.csv B2: `1.200`") && err.contains("--decimal comma"),
-        "{err}"
-    );
+    cairn().dir(at).fails(3, &import, &["loot.csv B2: `1.200`", "--decimal comma"]);
     assert!(!at.join("rules").exists());
-    let (code, _, err) = cairn(at, &[&import[..], &["--decimal", "comma"]].concat());
-    assert_eq!(code, 0, "{err}");
+    cairn().dir(at).ok(&[&import[..], &["--decimal", "comma"]].concat());
     assert!(fs::read_to_string(at.join("rules/loot.rules.hcl")).unwrap().contains("weight = 1200"));
     fs::write(at.join("loot.csv"), "Beute;Los\ncoin;1\n").unwrap();
-    let (code, _, err) = cairn(at, &["import", "table", "loot.csv"]);
-    assert!(
-        code == 3 && err.contains("it begins with Beute, Los") && err.contains("--column"),
-        "{err}"
-    );
+    cairn().dir(at).fails(3, "import table loot.csv", &["it begins with Beute, Los", "--column"]);
     let told = ["import", "table", "loot.csv", "--column", "item=Beute", "--column", "weight=Los"];
-    assert_eq!(cairn(at, &told).0, 0);
+    cairn().dir(at).ok(&told);
     fs::write(at.join("loot.csv"), "Item;Weight\n").unwrap();
-    let (code, _, err) = cairn(at, &["import", "table", "loot.csv"]);
-    assert!(code == 3 && err.contains("no rows below the headings"), "{err}");
+    cairn().dir(at).fails(3, "import table loot.csv", &["no rows below the headings"]);
     fs::write(at.join("loot.xlsx"), b"PK\x03\x04 and no more").unwrap();
-    let (code, _, err) = cairn(at, &["import", "table", "loot.xlsx"]);
-    assert!(code == 3 && err.contains("loot.xlsx: the file is not a readable workbook"), "{err}");
+    cairn().dir(at).fails(
+        3,
+        "import table loot.xlsx",
+        &["loot.xlsx: the file is not a readable workbook"],
+    );
 }
 
 #[test]
@@ -170,17 +149,14 @@ fn simulated_odds_are_rows_for_a_spreadsheet() {
     let folder = tempfile::tempdir().unwrap();
     let at = folder.path();
     fs::write(at.join("a.rules.hcl"), RULES).unwrap();
-    let (code, out, err) =
-        cairn(at, &["sim", "chest", "--rules", ".", "--runs", "1000", "-o", "csv"]);
-    assert_eq!(code, 0, "{err}");
+    let out = cairn().dir(at).ok("sim chest --rules . --runs 1000 -o csv");
     let rows: Vec<&str> = out.lines().collect();
     assert!(rows[0].starts_with("Entry,Item,Chance,Observed,"), "{out}");
     assert!(
         rows[1].starts_with("coin,coin,0.5,") && rows[2].starts_with("sum,'=SUM(A1:A9),0.3,"),
         "{out}"
     );
-    let (code, _, err) = cairn(at, &["status", "-o", "csv"]);
-    assert!(code == 2 && err.contains("only `cairn sim` supports"), "{err}");
+    cairn().dir(at).fails(2, "status -o csv", &["only `cairn sim` supports"]);
 }
 
 #[test]
@@ -188,16 +164,14 @@ fn files_with_names_that_are_nearly_right_are_named_with_the_right_one() {
     let folder = tempfile::tempdir().unwrap();
     let at = folder.path();
     fs::write(at.join("spring.hcl"), "").unwrap();
-    let (code, _, err) = cairn(at, &["check", "."]);
-    assert!(code == 2 && err.contains("rename it to spring.rules.hcl"), "{err}");
+    cairn().dir(at).fails(2, "check .", &["rename it to spring.rules.hcl"]);
     fs::write(at.join("game.rules.hcl"), RULES).unwrap();
     fs::write(at.join("game.rules.hcl.bak"), RULES).unwrap();
     for verb in ["check", "build"] {
-        let (code, out, err) = cairn(at, &[verb, "."]);
-        assert_eq!(code, 0, "{out}{err}");
+        let err = cairn().dir(at).stderr(0, &[verb, "."]);
         assert!(err.contains("warning: spring.hcl is not read") && !err.contains(".bak"), "{err}");
     }
-    let (code, out, _) = cairn(at, &["check", ".", "--deny-warnings", "-o", "json"]);
+    let out = cairn().dir(at).exits(3, "check . --deny-warnings -o json");
     let report: Value = serde_json::from_str(&out).unwrap();
-    assert_eq!((code, &report["overlooked"][0]["file"]), (3, &"spring.hcl".into()), "{out}");
+    assert_eq!(report["overlooked"][0]["file"], "spring.hcl", "{out}");
 }

@@ -2,7 +2,12 @@
 
 use std::io::{Read as _, Write as _};
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Stdio};
+
+use cairn_harness::Output;
+use cairn_harness::files::folder;
+
+use crate::{CAIRN, cairn};
 
 const RULES: &str = r#"ruleset "hunt" {
   dialect = 1
@@ -35,31 +40,12 @@ rule "drop" {
 }
 "#;
 
-fn cairn(arguments: &[&str]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_cairn"));
-    for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("CAIRN_") {
-            command.env_remove(name);
-        }
-    }
-    command.args(arguments).stdin(Stdio::null()).output().unwrap()
-}
-
 fn rules() -> tempfile::TempDir {
-    let dir = tempfile::tempdir().unwrap();
-    std::fs::write(dir.path().join("a.rules.hcl"), RULES).unwrap();
-    dir
-}
-
-fn stdout(output: &Output) -> String {
-    String::from_utf8(output.stdout.clone()).unwrap()
+    folder(&[("a.rules.hcl", RULES)])
 }
 
 fn sim(dir: &Path, more: &[&str]) -> Output {
-    let rules = dir.display().to_string();
-    let mut arguments = vec!["sim", "chest", "--rules", &rules, "--runs", "50000", "--seed", "7"];
-    arguments.extend(more);
-    cairn(&arguments)
+    cairn().args("sim chest --runs 50000 --seed 7 --rules").arg(dir).run(more)
 }
 
 #[test]
@@ -72,15 +58,9 @@ fn observed_is_beside_declared_and_equal_on_any_number_of_threads() {
         .map(|threads| {
             let mut more = with.to_vec();
             more.extend(["--at", at, "--threads", threads]);
-            let output = sim(dir.path(), &more);
-            assert_eq!(
-                output.status.code(),
-                Some(0),
-                "{}",
-                String::from_utf8_lossy(&output.stderr)
-            );
+            let output = sim(dir.path(), &more).ok();
             assert!(output.stderr.is_empty(), "a bar outside a terminal");
-            stdout(&output)
+            output.stdout
         })
         .collect();
     assert!(answers.iter().all(|answer| *answer == answers[0]));
@@ -107,9 +87,7 @@ fn conditional_entries_worth_and_picture() {
     let (values, plot) = (dir.path().join("values.json"), dir.path().join("odds.svg"));
     std::fs::write(&values, "{\"coin\": 1, \"opal\": 2.5}").unwrap();
     let (values, plot) = (values.display().to_string(), plot.display().to_string());
-    let output = sim(dir.path(), &["--values", &values, "--plot", &plot]);
-    let text = stdout(&output);
-    assert_eq!(output.status.code(), Some(0), "{text}");
+    let text = sim(dir.path(), &["--values", &values, "--plot", &plot]).ok().stdout;
     // Without a trigger the crown is left out: 60 of 99 and 39 of 99.
     assert!(!text.contains("\ncrown") && text.contains("60.6 %"), "{text}");
     let declared = 60.0 / 99.0 * 3.0 + 39.0 / 99.0 * 0.75 * 2.5;
@@ -121,28 +99,16 @@ fn conditional_entries_worth_and_picture() {
 #[test]
 fn what_does_not_fit_is_exit_code_2_with_the_limit_and_a_hint() {
     let dir = rules();
-    let path = dir.path().display().to_string();
-    let fails = |arguments: &[&str], says: &[&str]| {
-        let output = cairn(arguments);
-        let text = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert_eq!(output.status.code(), Some(2), "{text}");
-        assert!(says.iter().all(|part| text.contains(part)), "{text}");
-    };
-    fails(&["sim", "chets", "--rules", &path], &["no loot table `chets`", "did you mean `chest`?"]);
-    fails(&["sim", "chest", "--rules", &path, "--runs", "0"], &["--runs"]);
-    fails(
-        &["sim", "chest", "--rules", &path, "--runs", "1000000001"],
-        &["1000000001", "1000000000"],
-    );
-    fails(&["sim", "chest", "--rules", &path, "--rolls-per-player", "1000001"], &["1000001"]);
-    fails(&["sim", "chest", "--rules", &path, "--trigger", "kil"], &["kil", "kill"]);
+    let sim = cairn().args("sim --rules").arg(dir.path());
+    sim.fails(2, &["chets"], &["no loot table `chets`", "did you mean `chest`?"]);
+    sim.fails(2, &["chest", "--runs", "0"], &["--runs"]);
+    sim.fails(2, &["chest", "--runs", "1000000001"], &["1000000001", "1000000000"]);
+    sim.fails(2, &["chest", "--rolls-per-player", "1000001"], &["1000001"]);
+    sim.fails(2, &["chest", "--trigger", "kil"], &["kil", "kill"]);
     let values = dir.path().join("values.json");
     std::fs::write(&values, "{\"coim\": 1}").unwrap();
     let values = values.display().to_string();
-    fails(
-        &["sim", "chest", "--rules", &path, "--values", &values],
-        &["`coim`", "did you mean `coin`?"],
-    );
+    sim.fails(2, &["chest", "--values", &values], &["`coim`", "did you mean `coin`?"]);
 }
 
 #[test]
@@ -150,17 +116,8 @@ fn a_bundle_rolls_like_its_sources() {
     let dir = rules();
     let path = dir.path().display().to_string();
     let bundle = dir.path().join("hunt.bundle").display().to_string();
-    let ok = |arguments: &[&str]| {
-        let output = cairn(arguments);
-        assert_eq!(output.status.code(), Some(0), "{arguments:?}: {output:?}");
-        stdout(&output)
-    };
-    ok(&["build", &path, "--out", &bundle]);
-    let by = |more: &[&str]| {
-        let head = ["sim", "chest", "--runs", "20000", "--seed", "7", "-o", "json"];
-        let answer = ok(&[&head[..], more].concat());
-        serde_json::from_str::<serde_json::Value>(&answer).unwrap()
-    };
+    cairn().ok(&["build", &path, "--out", &bundle]);
+    let by = |more: &[&str]| cairn().args("sim chest --runs 20000 --seed 7").json(more);
     let mut sources = by(&["--rules", &path]);
     // All but the words, which a bundle does not hold.
     let when = sources["left_out"][0].as_object_mut().unwrap().remove("when");
@@ -169,13 +126,10 @@ fn a_bundle_rolls_like_its_sources() {
     // Neither a bundle nor rules, and no agent.
     let broken = dir.path().join("broken.bundle");
     std::fs::write(&broken, "no bundle").unwrap();
-    let output = cairn(&["sim", "chest", "--rules", &broken.display().to_string()]);
-    assert_eq!(output.status.code(), Some(3), "{output:?}");
+    cairn().exits(3, &["sim", "chest", "--rules", &broken.display().to_string()]);
     let alone = "to use a folder of rules or a bundle without an agent, pass --rules PATH";
     for verb in ["sim", "roll", "eval"] {
-        let output = cairn(&[verb, "chest", "--addr", "http://127.0.0.1:1"]);
-        assert_eq!(output.status.code(), Some(6), "{output:?}");
-        let text = String::from_utf8_lossy(&output.stderr).into_owned();
+        let text = cairn().stderr(6, &[verb, "chest", "--addr", "http://127.0.0.1:1"]);
         assert!(text.contains("cairn dev") && text.contains(alone), "{text}");
     }
 }
@@ -211,22 +165,22 @@ fn what_is_left_out_is_told_with_its_reason_and_its_time() {
     let rules = dir.path().display().to_string();
     let gift = |more: &[&str]| {
         let arguments = ["sim", "gift", "--rules", &rules, "--runs", "1000"];
-        cairn(&[&arguments[..], more].concat())
+        cairn().run(&[&arguments[..], more].concat())
     };
     let kill = ["--trigger", "kill", "--context", "{\"level\":1}"];
-    let text = stdout(&gift(&[]));
+    let text = gift(&[]).stdout;
     let told = "left out: wolf (when active(snow)): no condition is evaluated without --trigger";
     assert!(text.contains(told), "{text}");
     // Snow falls for two hours a year: at any other time the entry is out, and says when it was.
-    let text = stdout(&gift(&[&kill[..], &["--at", "2026-12-20T20:00:00Z"]].concat()));
+    let text = gift(&[&kill[..], &["--at", "2026-12-20T20:00:00Z"]].concat()).stdout;
     let hint = "evaluated at 2026-12-20T20:00:00.000Z\n  hint: give another --active snow=true or false, --at TIME\n";
     assert!(text.contains(hint), "{text}");
-    let text = stdout(&gift(&[&kill[..], &["--at", "2026-12-20T19:59:59Z"]].concat()));
+    let text = gift(&[&kill[..], &["--at", "2026-12-20T19:59:59Z"]].concat()).stdout;
     assert!(text.contains("\nwolf") && !text.contains("left out"), "{text}");
     assert!(text.contains("conditions evaluated at 2026-12-20T19:59:59.000Z"), "{text}");
     // A date is the midnight that it begins with. Without a time it is now, and that is said.
     let json = |more: &[&str]| -> serde_json::Value {
-        serde_json::from_str(&stdout(&gift(&[&kill[..], more, &["-o", "json"]].concat()))).unwrap()
+        gift(&[&kill[..], more, &["-o", "json"]].concat()).json()
     };
     let answer = json(&["--at", "2026-12-20"]);
     assert_eq!(answer["judged_at_ms"], 1_797_724_800_000_i64);
@@ -243,7 +197,7 @@ fn what_is_left_out_is_told_with_its_reason_and_its_time() {
     let path = dir.path().join("plain.rules.hcl");
     std::fs::write(&path, more).unwrap();
     let plain = ["sim", "plain", "--rules", &rules, "--runs", "1000"];
-    let plain = stdout(&cairn(&[&plain[..], &kill].concat()));
+    let plain = cairn().run(&[&plain[..], &kill].concat()).stdout;
     assert!(plain.contains("\ncoin") && !plain.contains("evaluated at"), "{plain}");
     std::fs::remove_file(path).unwrap();
     // What would be ignored is refused.
@@ -255,9 +209,7 @@ fn what_is_left_out_is_told_with_its_reason_and_its_time() {
         ("--zone", "eu"),
         ("--shard", "7"),
     ] {
-        let output = gift(&[option, value]);
-        let text = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert_eq!(output.status.code(), Some(2), "{text}");
+        let text = gift(&[option, value]).exits(2).stderr;
         assert!(
             text.contains(&format!("{option} needs --trigger")) && text.contains("hint:"),
             "{text}"
@@ -310,9 +262,7 @@ rule "sack" {
     let sack = |level: u8, more: &[&str]| {
         let context = format!("{{\"level\":{level}}}");
         let arguments = ["sim", "sack", "--rules", &rules, "--runs", "1000", "--trigger", "kill"];
-        let output = cairn(&[&arguments[..], &["--context", &context], more].concat());
-        assert_eq!(output.status.code(), Some(0), "{output:?}");
-        stdout(&output)
+        cairn().ok(&[&arguments[..], &["--context", &context], more].concat())
     };
     let inside = ["--at", "2026-12-20T18:30:00Z"];
     let text = sack(50, &[&inside[..], &["--counter", "kills=3"]].concat());
@@ -334,19 +284,16 @@ fn a_bundle_file_is_simulated_as_its_folder_is() {
     let dir = snowing();
     let rules = dir.path().display().to_string();
     let bundle = dir.path().join("hunt.bundle").display().to_string();
-    let built = cairn(&["build", &rules, "--out", &bundle]);
-    assert_eq!(built.status.code(), Some(0), "{built:?}");
+    cairn().ok(&["build", &rules, "--out", &bundle]);
     let answer = |of: &str| -> serde_json::Value {
         let more = ["--trigger", "kill", "--context", "{\"level\":50}", "--at", "2026-12-20"];
         let arguments = ["sim", "chest", "--rules", of, "--runs", "1000", "-o", "json"];
-        let output = cairn(&[&arguments[..], &more].concat());
-        assert_eq!(output.status.code(), Some(0), "{output:?}");
-        serde_json::from_str(&stdout(&output)).unwrap()
+        cairn().run(&[&arguments[..], &more].concat()).ok().json()
     };
     assert_eq!(answer(&rules), answer(&bundle));
     // A bundle has no words: the entry is named without its condition.
-    let output = cairn(&["sim", "gift", "--rules", &bundle, "--runs", "10"]);
-    assert!(stdout(&output).contains("left out: wolf: no condition"), "{output:?}");
+    let output = cairn().run(&["sim", "gift", "--rules", &bundle, "--runs", "10"]);
+    assert!(output.stdout.contains("left out: wolf: no condition"), "{output}");
 }
 
 /// On a terminal the bar moves, and Ctrl-C ends the rolls with what was counted until then.
@@ -358,7 +305,7 @@ fn a_terminal_has_a_bar_and_ctrl_c_keeps_what_was_rolled() {
     // because Ctrl-C goes to the shell too, and some shells would end by it while this goes on.
     let sim = format!(
         "exec {} sim chest --rules {} --runs 100000000 --threads 1",
-        env!("CARGO_BIN_EXE_cairn"),
+        CAIRN,
         dir.path().display()
     );
     // `script`, of every Debian's base system, gives it a terminal whose keyboard is our pipe.
@@ -402,21 +349,16 @@ fn what_no_condition_of_the_table_reads_need_not_be_given() {
     );
     std::fs::write(dir.path().join("a.rules.hcl"), rules).unwrap();
     let run = |context: &str| sim(dir.path(), &["--trigger", "kill", "--context", context]);
-    let output = run("{\"level\":50,\"party\":3}");
-    assert_eq!(output.status.code(), Some(0), "{output:?}");
-    let text = stdout(&output);
+    let text = run("{\"level\":50,\"party\":3}").ok().stdout;
     assert!(
         text.contains("\ncrown") && text.contains("ruby") && !text.contains("left out"),
         "{text}"
     );
     // What the tables that it leads to read is asked for, what nothing reads is not.
-    let output = run("{\"level\":50}");
-    let told = String::from_utf8(output.stderr).unwrap();
-    assert_eq!(output.status.code(), Some(2), "{told}");
+    let told = run("{\"level\":50}").exits(2).stderr;
     assert!(told.contains("party") && !told.contains("rank"), "{told}");
     // What is given all the same is held to its range.
-    let output = run("{\"level\":50,\"party\":3,\"rank\":10}");
-    assert_eq!(output.status.code(), Some(2), "{output:?}");
+    run("{\"level\":50,\"party\":3,\"rank\":10}").exits(2);
 }
 
 const EVENT: &str = r#"ruleset "isles" {
@@ -463,12 +405,7 @@ fn an_hour_of_an_event_adds_up_and_a_table_has_the_games_name() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("isles.rules.hcl"), EVENT).unwrap();
     let rules = dir.path().to_str().unwrap();
-    let json = |arguments: &[&str]| -> serde_json::Value {
-        let output = cairn(&[arguments, &["--rules", rules, "-o", "json"]].concat());
-        let errors = String::from_utf8_lossy(&output.stderr);
-        assert_eq!(output.status.code(), Some(0), "{arguments:?}: {errors}");
-        serde_json::from_slice(&output.stdout).unwrap()
-    };
+    let json = |arguments: &[&str]| cairn().args(arguments).json(&["--rules", rules]);
     let rates = ["--rate", "kill=10", "--rate", "opened=0.5", "--runs", "4000"];
     let hour = json(&[&["sim", "--context", r#"{"level": 1}"#][..], &rates].concat());
     // Ten kills, half of which give two rolls of two; half an opening of 200,000.
@@ -506,10 +443,7 @@ fn an_hour_of_an_event_adds_up_and_a_table_has_the_games_name() {
         (&["cow", "--rate", "kill=1"], "cannot be used with"),
         (&[], "<TABLE>"),
     ] {
-        let output = cairn(&[&["sim", "--rules", rules], arguments].concat());
-        let errors = String::from_utf8_lossy(&output.stderr);
-        assert_eq!(output.status.code(), Some(2), "{arguments:?}: {errors}");
-        assert!(errors.contains(says), "{says:?} in {errors}");
+        cairn().args(&["sim", "--rules", rules]).fails(2, arguments, &[says]);
     }
 }
 
@@ -518,9 +452,9 @@ fn a_chance_is_simulated_and_exported_exactly() {
     let dir = rules();
     let text = RULES.replace("weight = 60", "chance = 1/128").replace("[2, 4]", "[0, 3]");
     std::fs::write(dir.path().join("a.rules.hcl"), text).unwrap();
-    let json = stdout(&sim(dir.path(), &["-o", "json"])).replace(' ', "");
+    let json = sim(dir.path(), &["-o", "json"]).stdout.replace(' ', "");
     assert!(json.contains(&format!("\"declared\":{},", 3.0 / 512.0)), "{json}");
     assert!(!json.contains("\"inside\":false"), "{json}");
-    let sheet = stdout(&cairn(&["export", "table", "--rules", dir.path().to_str().unwrap()]));
+    let sheet = cairn().run(&["export", "table", "--rules", dir.path().to_str().unwrap()]).stdout;
     assert!(sheet.contains("chest,coin,coin,,chance 1/128,0,3"), "{sheet}");
 }

@@ -2,14 +2,14 @@
 
 use std::fs::{self, OpenOptions};
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Output, Stdio};
+
+use crate::cairn;
 
 const GOOD: &str = "ruleset \"a\" {\n  dialect = 1\n  context = \"a@1\"\n}\n";
 
-fn cairn(args: &[&str], folder: &Path, stdout: Stdio) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_cairn"));
-    let child = command.args(args).current_dir(folder).stdin(Stdio::null()).stdout(stdout);
-    child.stderr(Stdio::piped()).spawn().unwrap().wait_with_output().unwrap()
+fn run_into(args: &[&str], folder: &Path, stdout: Stdio) -> Output {
+    cairn().dir(folder).command(args).stdout(stdout).output().unwrap()
 }
 
 /// A pipe that nobody reads.
@@ -29,10 +29,10 @@ fn a_reader_that_went_away_changes_no_exit_code() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("bad.rules.hcl"), "rule {").unwrap();
     for format in ["table", "json", "sarif", "github"] {
-        let checked = cairn(&["check", "bad.rules.hcl", "-o", format], folder.path(), unread());
+        let checked = run_into(&["check", "bad.rules.hcl", "-o", format], folder.path(), unread());
         assert_eq!(checked.status.code(), Some(3), "{format}: {checked:?}");
     }
-    let help = cairn(&["--help"], folder.path(), unread());
+    let help = run_into(&["--help"], folder.path(), unread());
     assert_eq!((help.status.code(), help.stderr.as_slice()), (Some(0), b"".as_slice()));
 }
 
@@ -43,7 +43,7 @@ fn what_cannot_be_written_is_an_error_and_is_said_once() {
     let commands: [&[&str]; 4] =
         [&["check", "."], &["check", ".", "-o", "sarif"], &["explain"], &["--help"]];
     for args in commands {
-        let done = cairn(args, folder.path(), full());
+        let done = run_into(args, folder.path(), full());
         let said = String::from_utf8(done.stderr).unwrap();
         assert_eq!(done.status.code(), Some(1), "{args:?}: {said}");
         assert_eq!(said.matches("cannot write to standard output").count(), 1, "{args:?}: {said}");
@@ -58,7 +58,7 @@ fn formatting_goes_on_when_nobody_reads_the_list() {
     for number in 0..50 {
         fs::write(file(number), format!("enum \"e{number}\" {{ values=[\"a\"] }}\n")).unwrap();
     }
-    let done = cairn(&["fmt", "."], folder.path(), unread());
+    let done = run_into(&["fmt", "."], folder.path(), unread());
     assert_eq!(done.status.code(), Some(0), "{done:?}");
     for number in 0..50 {
         let text = fs::read_to_string(file(number)).unwrap();

@@ -1,7 +1,33 @@
 //! Support for tests that run real processes. This crate is internal.
 //!
+//! [`Cli`] runs a command to its [`Output`], or starts a server as a [`Process`]. [`http`] sends
+//! requests, and [`eventually`] polls for a condition. These are asynchronous and return errors;
+//! [`blocking`] has the same operations for plain `#[test]` functions, and panics instead.
+//!
 //! It depends on no other Cairn crate, so the tests of every crate can use it.
 
+mod args;
+pub mod blocking;
+mod capture;
+mod cli;
 pub mod deadline;
 pub mod descriptors;
+pub mod exit;
+pub mod files;
+pub mod http;
+mod output;
+mod poll;
+mod process;
 pub mod signal;
+
+use std::time::Duration;
+
+pub use args::Args;
+pub use cli::{Async, Cli, Runner};
+pub use output::Output;
+pub use poll::{eventually, eventually_within, until};
+pub use process::Process;
+
+/// The default limit on a wait. It only bounds a hang, so it is generous enough for an unoptimised
+/// build on a busy machine.
+pub const TIMEOUT: Duration = Duration::from_secs(180);

@@ -1,9 +1,6 @@
 //! The sockets of one agent and what clients of each kind meet there, and what it says of its fleet.
-#![allow(clippy::disallowed_methods, reason = "shell code runs on the real clock")]
 
 use std::path::Path;
-use std::process::Command;
-use std::time::Duration;
 
 use cairn::agent::{AgentConfig, Compile, MemberState, Status};
 use cairn::api::ApiConfig;
@@ -12,12 +9,12 @@ use cairn::node::Node;
 use cairn::secure::{CredentialFiles, Credentials, HttpsServer};
 use cairn::trust;
 use cairn_gossip::Address;
-use cairn_harness::deadline;
-use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite};
-use tokio::io::{AsyncWriteExt as _, BufReader};
+use cairn_harness::http::Request;
+use cairn_harness::{TIMEOUT, deadline};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream, UnixStream};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+use crate::cairn;
 
 /// An agent of the cluster whose keys are in `home`.
 fn config(home: &Path, name: &str, seeds: Vec<Address>) -> AgentConfig {
@@ -41,34 +38,6 @@ fn local() -> ApiConfig {
     ApiConfig { listen: "127.0.0.1:0".parse().unwrap(), https: None, socket: None, metrics: None }
 }
 
-/// Sends one request and reads all of its answer.
-async fn ask<S: AsyncRead + AsyncWrite + Unpin>(mut stream: S, head: &str, body: &str) -> String {
-    let length = body.len();
-    let request = format!("{head}\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}");
-    stream.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
-    answer
-}
-
-async fn dial(url: &str) -> TcpStream {
-    let host = url.split("://").nth(1).unwrap();
-    TcpStream::connect(host.split('/').next().unwrap()).await.unwrap()
-}
-
-/// Runs the command line: its exit code and all that it said.
-async fn cairn(arguments: &[&str]) -> (i32, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_cairn"));
-    let own = std::env::vars_os().map(|(name, _)| name);
-    own.filter(|name| name.to_string_lossy().starts_with("CAIRN_")).for_each(|name| {
-        command.env_remove(name);
-    });
-    command.args(arguments);
-    let output = tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap();
-    let said = [output.stdout, output.stderr].concat();
-    (output.status.code().unwrap(), String::from_utf8(said).unwrap())
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_socket_answers_those_that_it_is_for() {
     let _serial = deadline::lock();
@@ -83,30 +52,30 @@ async fn each_socket_answers_those_that_it_is_for() {
     let node = Node::start(agent, api).await.unwrap();
     let place = node.place();
 
-    // Clients of a Unix socket name whatever host they like.
+    // Clients of a Unix socket may name any host, or none.
     for host in ["host: unix", "host: api.sock", "x-none: 1"] {
-        let stream = UnixStream::connect(&socket).await.unwrap();
-        let answer = ask(stream, &format!("GET /v1/status HTTP/1.1\r\n{host}"), "").await;
+        let mut stream = UnixStream::connect(&socket).await.unwrap();
+        let request = format!("GET /v1/status HTTP/1.1\r\n{host}\r\nconnection: close\r\n\r\n");
+        stream.write_all(request.as_bytes()).await.unwrap();
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).await.unwrap();
         assert!(answer.starts_with("HTTP/1.1 200"), "{host}: {answer}");
     }
 
     // Figures and probes for everybody, and nothing else.
     let figures = place.metrics.unwrap();
-    let probe = async |path: &str| {
-        let head = format!("GET {path} HTTP/1.1\r\nhost: game-1.example");
-        ask(dial(&figures).await, &head, "").await
-    };
-    assert!(probe("/metrics").await.contains("cairn_members"));
-    assert!(probe("/livez").await.ends_with("ok\n"));
-    assert!(probe("/readyz?verbose").await.ends_with("not ready\n"));
-    assert!(probe("/v1/status").await.starts_with("HTTP/1.1 404"));
+    let figures = figures.trim_end_matches("/metrics");
+    let probe = |line: &str| Request::new(figures, line).header("host", "game-1.example").call();
+    assert!(probe("GET /metrics").text().contains("cairn_members"));
+    assert!(probe("GET /livez").text().ends_with("ok\n"));
+    assert!(probe("GET /readyz?verbose").text().ends_with("not ready\n"));
+    assert_eq!(probe("GET /v1/status").status, 404);
 
     // Who forgets the s of https is told so.
     let plain = place.api.replace("https", "http");
-    let answer = ask(dial(&plain).await, "GET /livez HTTP/1.1\r\nhost: x", "").await;
-    assert!(answer.starts_with("HTTP/1.1 400") && answer.contains("requires HTTPS"), "{answer}");
-    let (exit, said) = cairn(&["status", "--addr", &plain]).await;
-    assert!(exit == 6 && said.contains("requires HTTPS"), "{said}");
+    let answer = Request::new(&plain, "GET /livez").header("host", "x").returns(400).text();
+    assert!(answer.contains("requires HTTPS"), "{answer}");
+    cairn().run(&["status", "--addr", &plain]).exits(6).prints(&["requires HTTPS"]);
 
     // A place that is taken names its setting.
     let listen = place.api.strip_prefix("https://").unwrap().parse().unwrap();
@@ -128,23 +97,17 @@ async fn an_event_is_not_taken_for_a_retry_of_another() {
     let home = tempfile::tempdir().unwrap();
     let node = Node::start(config(home.path(), "solo", Vec::new()), local()).await.unwrap();
     let api = node.place().api;
-    let publish = async |body: &str| {
-        let head = "POST /v1/events HTTP/1.1\r\nhost: localhost\r\nidempotency-key: raid-12";
-        let answer = ask(dial(&api).await, head, body).await;
-        let id = answer.split(r#""id":""#).nth(1).and_then(|rest| rest.split('"').next());
-        (answer[9..12].to_owned(), id.map(str::to_owned), answer)
-    };
-    let (status, first, answer) = publish(r#"{"topic":"raid","payload":{"at":1,"up":true}}"#).await;
-    assert_eq!(status, "201", "{answer}");
-    let (status, again, answer) = publish(r#"{"topic":"raid","payload":{"up":true,"at":1}}"#).await;
-    assert_eq!((status.as_str(), again), ("200", first), "{answer}");
+    let publish = Request::new(&api, "POST /v1/events").header("idempotency-key", "raid-12");
+    let publish = |body: &str, status| publish.clone().body(body).returns(status).json().unwrap();
+    let first = publish(r#"{"topic":"raid","payload":{"at":1,"up":true}}"#, 201);
+    let again = publish(r#"{"topic":"raid","payload":{"up":true,"at":1}}"#, 200);
+    assert_eq!(again["id"], first["id"].as_str().unwrap());
     for other in [
         r#"{"topic":"raid","payload":{"at":1,"up":false}}"#,
         r#"{"topic":"raid.over","payload":{"at":1,"up":true}}"#,
         r#"{"topic":"raid","payload":{"at":1,"up":true},"key":{"scope":"raid","n":12}}"#,
     ] {
-        let (status, _, answer) = publish(other).await;
-        assert!(status == "422" && answer.contains("key-reused"), "{other}: {answer}");
+        assert_eq!(publish(other, 422)["code"], "key-reused", "{other}");
     }
     node.stop().await;
 }
@@ -157,7 +120,7 @@ async fn a_stream_that_another_one_replaced_does_not_come_back() {
     let node = Node::start(config(home.path(), "solo", Vec::new()), local()).await.unwrap();
     let api = node.place().api;
     let open = async |last: &str| {
-        let mut stream = dial(&api).await;
+        let mut stream = TcpStream::connect(api.trim_start_matches("http://")).await.unwrap();
         let head = format!(
             "GET /v1/events?consumer=board HTTP/1.1\r\nhost: localhost\r\n\
              accept: text/event-stream\r\n{last}\r\n"
@@ -175,7 +138,7 @@ async fn a_stream_that_another_one_replaced_does_not_come_back() {
                 }
             }
         };
-        tokio::time::timeout(PATIENCE, found).await.unwrap()
+        tokio::time::timeout(TIMEOUT, found).await.unwrap()
     };
     let mut one = open("").await;
     until(&mut one, "event: open").await;
@@ -186,7 +149,7 @@ async fn a_stream_that_another_one_replaced_does_not_come_back() {
     assert!(open(&format!("{last}\r\n")).await.next_line().await.unwrap().unwrap().contains("204"));
     // The other one goes on, and may come back after a restart of the agent.
     let event = r#"{"topic":"raid"}"#;
-    ask(dial(&api).await, "POST /v1/events HTTP/1.1\r\nhost: localhost", event).await;
+    Request::new(&api, "POST /v1/events").body(event).returns(201);
     until(&mut two, r#""topic":"raid""#).await;
     let end = async { until(&mut two, "event: end").await };
     let ((), _) = tokio::join!(node.stop(), end);
@@ -202,40 +165,34 @@ async fn status_says_what_is_wrong_with_the_fleet_until_it_is_not() {
     let seeds = vec![Address::from(nobody)];
     let node = Node::start(config(home.path(), "one", seeds), local()).await.unwrap();
     // Nothing tells when somebody else's word arrives: ask again, as the command line does.
-    let until = async |is_so: &dyn Fn(&Status) -> bool| {
-        let asked = async {
-            loop {
-                let status = node.agent().status().await.unwrap();
-                if is_so(&status) {
-                    return status;
-                }
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            }
-        };
-        tokio::time::timeout(PATIENCE, asked).await.expect("the status does not come to say so")
+    let status_when = async |is_so: &dyn Fn(&Status) -> bool| {
+        let mut last = None;
+        let check = async || is_so(last.insert(node.agent().status().await.unwrap()));
+        cairn_harness::until(check).await.unwrap();
+        last.unwrap()
     };
     let api = node.place().api;
-    let status = until(&|status| !status.problems.is_empty()).await;
+    let status = status_when(&|status| !status.problems.is_empty()).await;
     assert!(status.problems[0].contains(&nobody.to_string()), "{status:#?}");
-    let (exit, said) = cairn(&["status", "--check", "--addr", &api]).await;
-    assert!(
-        exit == 3 && said.contains(&format!("! cannot join the cluster through seed {nobody}")),
-        "{said}"
-    );
-    assert_eq!(cairn(&["status", "--addr", &api]).await.0, 0);
+    cairn()
+        .run(&["status", "--check", "--addr", &api])
+        .exits(3)
+        .prints(&[&format!("! cannot join the cluster through seed {nobody}")]);
+    cairn().ok(&["status", "--addr", &api]);
 
     // Its name is text that somebody wrote.
     let name = "two\u{1b}[31m\nall is well";
     let second = config(home.path(), name, vec![Address::from(node.gossip())]);
     let second = Node::start(second, local()).await.unwrap();
-    until(&|status| status.members.iter().any(|member| member.name.is_some())).await;
-    let (exit, said) = cairn(&["status", "--check", "--addr", &api]).await;
-    assert_eq!(exit, 0, "{said}");
-    assert!(said.contains(r"two\u001b[31m\nall is well"), "{said}");
+    status_when(&|status| status.members.iter().any(|member| member.name.is_some())).await;
+    cairn()
+        .run(&["status", "--check", "--addr", &api])
+        .ok()
+        .prints(&[r"two\u001b[31m\nall is well"]);
     // Who is stopped is missed by nobody.
     second.stop().await;
     let stopped = |status: &Status| status.members[0].state == MemberState::Stopped;
-    let problems = until(&stopped).await.problems;
+    let problems = status_when(&stopped).await.problems;
     assert!(!problems.iter().any(|problem| problem.contains("two")), "{problems:?}");
     node.stop().await;
 }
@@ -255,23 +212,17 @@ async fn a_new_host_with_an_old_key_list_raises_no_alarm() {
     std::fs::create_dir(&made).unwrap();
     let file = made.join("operator.key").display().to_string();
     let add = ["keys", "add", &dir, "ci", "--role", "operator", "--out", &file];
-    let (exit, said) = cairn(&add).await;
-    assert_eq!(exit, 0, "{said}");
+    cairn().ok(&add);
 
     let one = Node::start(config(home.path(), "one", Vec::new()), local()).await.unwrap();
     let (api, made) = (one.place().api, made.display().to_string());
     let kill = ["kill", "drop", "--unchecked", "--reason", "x", "--addr", &api, "--keys", &made];
-    let (exit, said) = cairn(&kill).await;
-    assert_eq!(exit, 0, "{said}");
+    cairn().ok(&kill);
     let seeds = vec![Address::from(one.gossip())];
     let two = Node::start(config(later.path(), "second", seeds), local()).await.unwrap();
-    let heard = async {
-        while two.agent().kills(None).await.unwrap().is_empty() {
-            // Nothing tells when it is in force: ask again, as the command line does.
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    tokio::time::timeout(PATIENCE, heard).await.unwrap();
+    cairn_harness::until(async || !two.agent().kills(None).await.unwrap().is_empty())
+        .await
+        .unwrap();
     let figures = two.agent().metrics().encode();
     assert!(figures.contains("cairn_alarms_total 0"), "{figures}");
     two.stop().await;

@@ -1,55 +1,21 @@
 //! `cairn doctor` beside a real agent, with the settings that it was started with.
 
-use std::io::{BufRead as _, BufReader};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::process::{Child, Command, Output, Stdio};
 
-use cairn_harness::deadline;
+use cairn_harness::{Output, deadline};
 use serde_json::Value;
 
-fn cairn() -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_cairn"));
-    for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("CAIRN_") {
-            command.env_remove(name);
-        }
-    }
-    command.stdin(Stdio::null());
-    command
-}
-
-/// An agent that ends with the test.
-struct Agent(Child);
-
-impl Agent {
-    fn start(settings: &Path) -> Agent {
-        let command =
-            cairn().args(["agent", "--config"]).arg(settings).stdout(Stdio::piped()).spawn();
-        let mut child = command.unwrap();
-        let mut line = String::new();
-        BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
-        assert!(line.starts_with("ready "), "{line}");
-        Agent(child)
-    }
-}
-
-impl Drop for Agent {
-    fn drop(&mut self) {
-        // Gone already when the test went well.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
+use crate::cairn;
 
 fn doctor(settings: &Path, more: &[&str]) -> Output {
-    cairn().args(["doctor", "--config"]).arg(settings).args(more).output().unwrap()
+    cairn().args("doctor --config").arg(settings).run(more)
 }
 
 /// The checks that found something, with cause and fix.
 fn findings(settings: &Path, more: &[&str]) -> Vec<(String, String, String)> {
     let output = doctor(settings, &[&["-o", "json"], more].concat());
-    let document: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let document = output.json();
     let checks = document["checks"].as_array().unwrap();
     let text = |check: &Value, field: &str| check[field].as_str().unwrap().to_owned();
     let found: Vec<_> = checks
@@ -58,7 +24,7 @@ fn findings(settings: &Path, more: &[&str]) -> Vec<(String, String, String)> {
         .map(|check| (text(check, "check"), text(check, "cause"), text(check, "fix")))
         .collect();
     assert_eq!(document["findings"], found.len());
-    assert_eq!(output.status.code(), Some(if found.is_empty() { 0 } else { 3 }), "{document:#}");
+    assert_eq!(output.code(), Some(if found.is_empty() { 0 } else { 3 }), "{document:#}");
     found
 }
 
@@ -68,16 +34,15 @@ fn a_healthy_host_has_no_findings_and_what_is_wrong_is_named_with_its_fix() {
     let home = tempfile::tempdir().unwrap();
     let [keys, state, socket, settings] =
         ["keys", "state", "socket", "cairn.toml"].map(|name| home.path().join(name));
-    assert!(cairn().args(["keys", "new"]).arg(&keys).output().unwrap().status.success());
+    cairn().args("keys new").ok(&[&keys]);
     let said = format!(
         "state = {state:?}\ntrust = {keys:?}\nsocket = {socket:?}\nchannels = [\"hunt/prod\"]\n\
          embedded = true\napi = \"127.0.0.1:0\"\ngossip = \"127.0.0.1:0\"\nlog = \"error\"\n"
     );
     std::fs::write(&settings, &said).unwrap();
-    let agent = Agent::start(&settings);
+    let agent = cairn().args("agent --config").serve(&[&settings]);
     assert_eq!(findings(&settings, &[]), []);
-    let table = doctor(&settings, &[]);
-    let table = String::from_utf8_lossy(&table.stdout).into_owned();
+    let table = doctor(&settings, &[]).stdout;
     assert!(table.starts_with("No problems found."), "{table}");
     assert!(table.contains("hunt/prod: nothing was ever released"), "{table}");
 

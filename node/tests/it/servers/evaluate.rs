@@ -3,13 +3,9 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::TcpStream;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::path::Path;
 
 use cairn_harness::deadline;
-use cairn_harness::signal::{self, Signal};
 use cairn_ruleset::context::{self, ContextView};
 use cairn_ruleset::ir::{Audience, INSTANT_MAX, On, Program, Slot, Type};
 use cairn_ruleset::layout::OutShape;
@@ -22,6 +18,9 @@ use cairn_ruleset::{interp, rng};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
+use super::launch::Server;
+use crate::{EXAMPLE, cairn};
+
 /// Random contexts through each way in.
 const CONTEXTS: usize = 10_000;
 /// Runs of the whole program, one evaluation each.
@@ -29,86 +28,20 @@ const PROCESSES: usize = 64;
 /// What an agent takes at once.
 const BATCH: usize = 1_024;
 
-fn example() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/treasure-hunt")
+/// The results in a response, byte for byte.
+fn results(response: &str) -> Vec<String> {
+    #[derive(Deserialize)]
+    struct Answer {
+        results: Vec<Box<RawValue>>,
+    }
+    let answer: Answer = serde_json::from_str(response).unwrap();
+    answer.results.iter().map(|result| result.get().to_owned()).collect()
 }
 
-fn cairn() -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_cairn"));
-    for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("CAIRN_") {
-            command.env_remove(name);
-        }
-    }
-    command
-}
-
-/// One node with the example live, until it is dropped.
-struct Node {
-    child: Child,
-    api: String,
-    _home: tempfile::TempDir,
-}
-
-impl Node {
-    fn start() -> Node {
-        let home = tempfile::tempdir().unwrap();
-        let ready = home.path().join("ready.json");
-        let mut child = cairn()
-            .arg("dev")
-            .arg(example())
-            .args(["--nodes", "1", "--ready-file"])
-            .arg(&ready)
-            .env("TMPDIR", home.path())
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::inherit())
-            .spawn()
-            .unwrap();
-        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        let said = lines.find(|line| line.as_ref().unwrap().starts_with("ready"));
-        assert!(said.is_some(), "dev ended before it was ready");
-        let ready: serde_json::Value =
-            serde_json::from_slice(&std::fs::read(&ready).unwrap()).unwrap();
-        let api = ready["nodes"][0]["api"].as_str().unwrap().to_owned();
-        // Whatever it says later must not fill the pipe.
-        std::thread::spawn(move || lines.for_each(drop));
-        Node { child, api, _home: home }
-    }
-
-    /// The results of a batch, as they were written.
-    fn evaluate(&self, requests: &[String]) -> Vec<String> {
-        #[derive(Deserialize)]
-        struct Answer {
-            results: Vec<Box<RawValue>>,
-        }
-        let host = self.api.strip_prefix("http://").unwrap();
-        let body = format!("{{\"requests\":[{}]}}", requests.join(","));
-        let mut stream = TcpStream::connect(host).unwrap();
-        let length = body.len();
-        let head = format!(
-            "POST /v1/evaluate HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\n\
-             content-type: application/json\r\ncontent-length: {length}\r\n\r\n"
-        );
-        stream.write_all(head.as_bytes()).unwrap();
-        stream.write_all(body.as_bytes()).unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).unwrap();
-        let (head, body) = answer.split_once("\r\n\r\n").unwrap();
-        assert!(head.starts_with("HTTP/1.1 200"), "{answer}");
-        let answer: Answer = serde_json::from_str(body).unwrap();
-        answer.results.iter().map(|result| result.get().to_owned()).collect()
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        // It ends by itself and removes what it made.
-        if signal::send(self.child.id(), Signal::INT).is_err() {
-            let _ = self.child.kill();
-        }
-        let _ = self.child.wait();
-    }
+fn evaluate(node: &Server, requests: &[String]) -> Vec<String> {
+    let body = format!("{{\"requests\":[{}]}}", requests.join(","));
+    let request = node.request("POST /v1/evaluate").header("content-type", "application/json");
+    results(&request.body(body).returns(200).text())
 }
 
 struct Stream(u64);
@@ -321,11 +254,7 @@ fn reference(program: &Program, metas: &[FragmentMeta], case: &Case) -> String {
 fn lines(arguments: &[&str], requests: &[String], exit: i32) -> Vec<String> {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), requests.join("\n")).unwrap();
-    let output =
-        cairn().args(["eval", "--batch"]).arg(file.path()).args(arguments).output().unwrap();
-    let errors = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(exit), "{errors}");
-    let text = String::from_utf8(output.stdout).unwrap();
+    let text = cairn().args("eval --batch").arg(file.path()).exits(exit, arguments);
     let results = text.lines().map(|line| {
         let (version, rest) = line.split_once(',').unwrap();
         assert!(version.starts_with("{\"version\":\"0.0."), "{line}");
@@ -337,7 +266,7 @@ fn lines(arguments: &[&str], requests: &[String], exit: i32) -> Vec<String> {
 #[test]
 fn http_and_command_line_answer_like_the_interpreter() {
     let _serial = deadline::lock();
-    let judged = cairn::compile::judge(&example()).unwrap();
+    let judged = cairn::compile::judge(Path::new(EXAMPLE)).unwrap();
     let program = judged.program.expect("the example compiles");
     let metas: Vec<_> =
         program.fragments.iter().map(|def| FragmentMeta::of(&program, def)).collect();
@@ -361,7 +290,8 @@ fn http_and_command_line_answer_like_the_interpreter() {
     let gave = cases.iter().zip(&expected).filter(|(case, after)| !after.contains(&given(case)));
     assert!(gave.count() > 50, "rolls change the misses");
 
-    let node = Node::start();
+    let home = tempfile::tempdir().unwrap();
+    let node = Server::dev(home.path(), EXAMPLE, "--nodes 1");
     let agree = |way: &str, actual: &[String]| {
         assert_eq!(actual.len(), expected.len(), "{way}");
         for ((actual, expected), case) in actual.iter().zip(&expected).zip(&cases) {
@@ -369,15 +299,14 @@ fn http_and_command_line_answer_like_the_interpreter() {
         }
     };
     let over_http: Vec<String> =
-        requests.chunks(BATCH).flat_map(|chunk| node.evaluate(chunk)).collect();
+        requests.chunks(BATCH).flat_map(|chunk| evaluate(&node, chunk)).collect();
     agree("HTTP batch", &over_http);
     agree("cairn eval, agent", &lines(&["--addr", &node.api], &requests, 0));
-    let folder = example();
-    agree("cairn eval, folder", &lines(&["--rules", folder.to_str().unwrap()], &requests, 0));
+    agree("cairn eval, folder", &lines(&["--rules", EXAMPLE], &requests, 0));
 
     // One bad request keeps no other from its answer.
     let mixed = [requests[0].clone(), r#"{"rule":"no_such_rule"}"#.to_owned(), requests[1].clone()];
-    let answered = node.evaluate(&mixed);
+    let answered = evaluate(&node, &mixed);
     assert_eq!([&answered[0], &answered[2]], [&expected[0], &expected[1]]);
     let refused: serde_json::Value = serde_json::from_str(&answered[1]).unwrap();
     assert_eq!(refused["error"]["field"], "requests[1].rule", "{refused}");
@@ -406,31 +335,23 @@ fn single(api: &str, case: &Case) -> String {
         zone: Option<String>,
         shard: Option<String>,
     }
-    #[derive(Deserialize)]
-    struct Answer {
-        results: Vec<Box<RawValue>>,
-    }
     let parts: Parts = serde_json::from_str(&case.request).unwrap();
-    let mut command = cairn();
-    command.args(["eval", "-o", "json", "--addr", api, "--trigger", &parts.trigger]);
-    command.args(["--seed", &parts.seed.to_string(), "--player", &parts.player.to_string()]);
-    command.args(["--at", &parts.now_ms.to_string(), "--context", parts.context.get()]);
-    command.args(["--pity", parts.pity.get()]);
+    let mut eval = cairn()
+        .args(&["eval", "--addr", api, "--trigger", &parts.trigger])
+        .args(&format!("--seed {} --player {} --at {}", parts.seed, parts.player, parts.now_ms))
+        .args(&["--context", parts.context.get(), "--pity", parts.pity.get()]);
     for (option, name) in [("--zone", &parts.zone), ("--shard", &parts.shard)] {
-        command.args(name.iter().flat_map(|name| [option, name.as_str()]));
+        if let Some(name) = name {
+            eval = eval.args(&[option, name]);
+        }
     }
     for (name, count) in &parts.counters {
-        command.args(["--counter", &format!("{name}={count}")]);
+        eval = eval.args(&format!("--counter {name}={count}"));
     }
     for (name, on) in &parts.active {
-        command.args(["--active", &format!("{name}={on}")]);
+        eval = eval.args(&format!("--active {name}={on}"));
     }
-    let output = command.output().unwrap();
-    let text = String::from_utf8(output.stdout).unwrap();
-    let errors = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(0), "{text}{errors}");
-    let answer: Answer = serde_json::from_str(&text).unwrap();
-    answer.results[0].get().to_owned()
+    results(&eval.ok("-o json")).remove(0)
 }
 
 #[test]
@@ -439,20 +360,17 @@ fn lines_beside_a_wrong_one_are_answered() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let wrong = r#"{"trigger":"no_such_trigger"}"#;
     std::fs::write(file.path(), format!("\u{feff}{good}\n{wrong}\n{good}\n{wrong}\n")).unwrap();
-    let mut command = cairn();
-    command.args(["eval", "--rules"]).arg(example()).arg("--batch").arg(file.path());
-    let output = command.output().unwrap();
-    let errors = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(2), "{errors}");
+    let output =
+        cairn().args(&["eval", "--rules", EXAMPLE, "--batch"]).run(&[file.path()]).exits(2);
+    let errors = output.stderr;
     assert!(errors.contains("line 2, trigger") && errors.contains("1 more"), "{errors}");
-    let text = String::from_utf8(output.stdout).unwrap();
+    let text = output.stdout;
     let each: Vec<bool> = text.lines().map(|line| line.contains("\"fired\":")).collect();
     assert_eq!(each, [true, false, true, false], "{text}");
 }
 
 #[test]
 fn a_wrong_line_of_a_batch_is_named() {
-    let folder = example();
     let good = r#"{"trigger":"login","context":{}}"#;
     let long = format!("{{\"trigger\":\"{}\"}}", "x".repeat(1 << 20));
     for (wrong, says) in [
@@ -463,15 +381,6 @@ fn a_wrong_line_of_a_batch_is_named() {
     ] {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), format!("\n\n{wrong}\n{good}\n")).unwrap();
-        let output = cairn()
-            .args(["eval", "--rules", folder.to_str().unwrap(), "--batch"])
-            .arg(file.path())
-            .output()
-            .unwrap();
-        let errors = String::from_utf8_lossy(&output.stderr);
-        assert_eq!(output.status.code(), Some(2), "{wrong:.80}: {errors}");
-        for part in says {
-            assert!(errors.contains(part), "{part:?} is not in {errors:.400}");
-        }
+        cairn().args(&["eval", "--rules", EXAMPLE, "--batch"]).fails(2, &[file.path()], says);
     }
 }

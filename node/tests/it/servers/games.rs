@@ -1,15 +1,15 @@
 //! Games beside a real agent: of its own user, of others, and linked with other releases of the SDK.
 
 use std::fs;
-use std::io::{BufRead as _, BufReader};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::process::{Child, ChildStdout, Command, Stdio};
 
-use cairn_harness::deadline;
+use cairn_harness::blocking::{Cli, until};
+use cairn_harness::{TIMEOUT, deadline};
 use cairn_sdk::{Agent as Heard, Context, Outcome, Reader};
 
-use super::host::{Agent, CAIRN, clean, exits, flags};
+use super::host::{Agent, command};
+use crate::cairn;
 
 const CHANNEL: &str = "tiny/prod";
 
@@ -24,25 +24,15 @@ fn coins(reader: &mut Reader) -> Option<i64> {
     paid.map(|emitted| emitted.raw()[0])
 }
 
-fn until(mut holds: impl FnMut() -> bool) {
-    while !holds() {
-        std::thread::yield_now();
-    }
-}
-
 #[test]
 fn games_of_any_user_follow_an_agent() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let (state, games) = (home.path().join("state"), home.path().join("games"));
-    let start = || {
-        let mut command = clean(CAIRN);
-        command.env("CAIRN_GAMES", &games);
-        Agent::start(home.path(), &state, command)
-    };
+    let start = || Agent::start(home.path(), &state, cairn().env("CAIRN_GAMES", &games));
     let agent = start();
-    exits(&agent.publish(1), 0);
-    exits(&agent.roll_out(1, "60s"), 0);
+    agent.publish(1).ok();
+    agent.roll_out(1, "60s").ok();
     // The copies for others follow at once, not before.
     until(|| Reader::open(&games, CHANNEL).is_ok());
     let mut readers = [&state, &games].map(|place| Reader::open(place, CHANNEL).unwrap());
@@ -59,13 +49,13 @@ fn games_of_any_user_follow_an_agent() {
         assert_eq!(mode(&file), if file.ends_with("reports") { 0o666 } else { 0o644 }, "{file:?}");
     }
 
-    exits(&agent.publish(2), 0);
-    exits(&agent.roll_out(2, "60s"), 0);
+    agent.publish(2).ok();
+    agent.roll_out(2, "60s").ok();
     for reader in &mut readers {
         until(|| reader.tick().unwrap());
         assert_eq!((reader.pin().generation, coins(reader)), (2, Some(120)));
     }
-    exits(&agent.run(&["kill", "pay", "--reason", "test"]), 0);
+    agent.run("kill pay --reason test").ok();
     for reader in &mut readers {
         until(|| reader.tick().unwrap());
         assert_eq!(coins(reader), None);
@@ -95,33 +85,26 @@ fn games_keep_following_when_the_directory_outlives_the_agents_state() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let games = home.path().join("games");
-    let start = |state: &str| {
-        let mut command = clean(CAIRN);
-        command.env("CAIRN_GAMES", &games);
-        Agent::start(home.path(), &home.path().join(state), command)
-    };
-    let wait = |timeout: &str| {
-        let mut command = clean(CAIRN);
-        command.args(["wait", "--channel", CHANNEL, "--timeout", timeout]);
-        command.env("CAIRN_GAMES", &games).output().unwrap()
-    };
+    let cli = cairn().env("CAIRN_GAMES", &games);
+    let start = |state: &str| Agent::start(home.path(), &home.path().join(state), cli.clone());
+    let wait = |timeout: &str| cli.run(&["wait", "--channel", CHANNEL, "--timeout", timeout]);
     let agent = start("first");
-    assert!(exits(&wait("10ms"), 5).contains("no rules after 10ms"));
+    wait("10ms").exits(5).prints(&["no rules after 10ms"]);
     for version in [1, 2] {
-        exits(&agent.publish(version), 0);
-        exits(&agent.roll_out(version, "60s"), 0);
+        agent.publish(version).ok();
+        agent.roll_out(version, "60s").ok();
     }
-    exits(&agent.run(&["kill", "pay", "--reason", "test"]), 0);
-    exits(&wait("60s"), 0);
+    agent.run("kill pay --reason test").ok();
+    wait("60s").ok();
     let mut reader = Reader::open(&games, CHANNEL).unwrap();
     until(|| reader.tick().is_ok() && coins(&mut reader).is_none());
     drop(agent);
 
     // A new fleet: it has no version at first, then a lower generation, and no kill switch.
     let agent = start("second");
-    exits(&agent.publish(3), 0);
-    exits(&wait("10ms"), 0);
-    exits(&agent.roll_out(3, "60s"), 0);
+    agent.publish(3).ok();
+    wait("10ms").ok();
+    agent.roll_out(3, "60s").ok();
     until(|| reader.tick().is_ok() && reader.pin().generation == 1);
     assert_eq!(coins(&mut reader), Some(180));
 }
@@ -131,11 +114,9 @@ fn copies_for_games_do_not_go_where_an_agent_keeps_its_state() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let state = home.path().join("state");
-    let _agent = Agent::start(home.path(), &state, clean(CAIRN));
-    let mut second = clean(CAIRN);
-    second.args(flags(home.path(), &home.path().join("second"))).env("CAIRN_GAMES", &state);
-    let said = exits(&second.output().unwrap(), 2);
-    assert!(said.contains("is an agent's state directory"), "{said}");
+    let _agent = Agent::start(home.path(), &state, cairn());
+    let second = command(home.path(), &home.path().join("second"), &cairn());
+    second.env("CAIRN_GAMES", &state).fails(2, "--embedded", &["is an agent's state directory"]);
 }
 
 /// A game that says what it pays for a kill, again for each new version. It uses what the first release of the
@@ -176,41 +157,11 @@ fn build(home: &Path, sdk: &Path, lock: &Path, precise: &str) -> std::path::Path
     );
     fs::write(home.join("Cargo.toml"), manifest).unwrap();
     fs::copy(lock, home.join("Cargo.lock")).unwrap();
-    let cargo = |arguments: &[&str]| {
-        let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-        let mut command = Command::new(cargo);
-        command.args(arguments).current_dir(home).env("CARGO_TARGET_DIR", home.join("target"));
-        assert!(command.status().unwrap().success(), "cargo {arguments:?}");
-    };
-    cargo(&["update", "--package", "wasmtime", "--precise", precise]);
-    cargo(&["build"]);
+    let cargo = Cli::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    let cargo = cargo.dir(home).env("CARGO_TARGET_DIR", home.join("target")).timeout(20 * TIMEOUT);
+    cargo.ok(&["update", "--package", "wasmtime", "--precise", precise]);
+    cargo.ok("build");
     home.join("target/debug/game")
-}
-
-struct Game {
-    child: Child,
-    lines: BufReader<ChildStdout>,
-}
-
-impl Game {
-    fn start(program: &Path, state: &Path) -> Game {
-        let mut child = Command::new(program).arg(state).stdout(Stdio::piped()).spawn().unwrap();
-        let lines = BufReader::new(child.stdout.take().unwrap());
-        Game { child, lines }
-    }
-
-    fn line(&mut self) -> String {
-        let mut line = String::new();
-        self.lines.read_line(&mut line).unwrap();
-        line.trim_end().to_owned()
-    }
-}
-
-impl Drop for Game {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
 }
 
 /// The first release, from this repository's history.
@@ -225,11 +176,8 @@ fn games_linked_with_other_releases_go_on_over_new_versions() {
     let first = home.path().join("first");
     fs::create_dir(&first).unwrap();
     let archive = first.join("first.tar");
-    let mut git = Command::new("git");
-    git.arg("-C").arg(&here).args(["archive", "--format=tar", FIRST, "-o"]).arg(&archive);
-    assert!(git.status().unwrap().success(), "the history reaches back to {FIRST}");
-    let mut tar = Command::new("tar");
-    assert!(tar.arg("-xf").arg(&archive).arg("-C").arg(&first).status().unwrap().success());
+    Cli::new("git").dir(&here).args(&["archive", "--format=tar", FIRST, "-o"]).ok(&[&archive]);
+    Cli::new("tar").dir(&first).arg("-xf").ok(&[&archive]);
 
     let old =
         build(&home.path().join("old"), &first.join("sdk"), &first.join("Cargo.lock"), "48.0.8");
@@ -237,18 +185,18 @@ fn games_linked_with_other_releases_go_on_over_new_versions() {
         build(&home.path().join("newer"), &here.join("sdk"), &here.join("Cargo.lock"), "48.0.11");
 
     let state = home.path().join("state");
-    let agent = Agent::start(home.path(), &state, clean(CAIRN));
-    exits(&agent.publish(1), 0);
-    exits(&agent.roll_out(1, "60s"), 0);
-    let mut games = [old, newer].map(|program| Game::start(&program, &state));
+    let agent = Agent::start(home.path(), &state, cairn());
+    agent.publish(1).ok();
+    agent.roll_out(1, "60s").ok();
+    let mut games = [old, newer].map(|program| Cli::new(program).spawn(&[&state]));
     for game in &mut games {
-        assert_eq!(game.line(), "1 pays 60");
+        assert_eq!(game.next_line(), "1 pays 60");
     }
     for version in 2..5 {
-        exits(&agent.publish(version), 0);
-        exits(&agent.roll_out(version, "60s"), 0);
+        agent.publish(version).ok();
+        agent.roll_out(version, "60s").ok();
         for game in &mut games {
-            assert_eq!(game.line(), format!("{version} pays {}", 60 * version));
+            assert_eq!(game.next_line(), format!("{version} pays {}", 60 * version));
         }
     }
 }

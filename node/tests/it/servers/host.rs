@@ -1,88 +1,46 @@
 //! What happens to a real agent's program, terminal and disk.
 
 use std::fs;
-use std::io::{BufRead as _, BufReader};
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdout, Command, Output, Stdio};
 
-use cairn_harness::deadline;
-use serde_json::Value;
+use cairn_harness::blocking::{Cli, until};
+use cairn_harness::signal::Signal;
+use cairn_harness::{Args, Output, deadline};
 
-pub(super) const CAIRN: &str = env!("CARGO_BIN_EXE_cairn");
-
-pub(super) fn clean(program: impl AsRef<std::ffi::OsStr>) -> Command {
-    let mut command = Command::new(program);
-    for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("CAIRN_") {
-            command.env_remove(name);
-        }
-    }
-    command.stdin(Stdio::null());
-    command
-}
+use super::launch::{self, Server};
+use crate::{CAIRN, cairn};
 
 /// Copies the binary in a child process. A file that this process wrote could not be executed while
 /// a process that another test is spawning still holds the descriptor (`ETXTBSY`).
 pub(super) fn copy_program(to: &Path) {
-    assert!(Command::new("cp").arg(CAIRN).arg(to).status().unwrap().success());
+    Cli::new("cp").arg(CAIRN).ok(&[to]);
 }
 
-/// The flags of an agent whose keys, state and ready file are in `home`.
-pub(super) fn flags(home: &Path, state: &Path) -> Vec<String> {
-    let keys = home.join("keys");
-    if !keys.exists() {
-        assert!(clean(CAIRN).args(["keys", "new"]).arg(&keys).output().unwrap().status.success());
-    }
-    let path = |path: &Path| path.display().to_string();
-    let fixed = ["agent", "--embedded", "--channel", "tiny/prod", "--api", "127.0.0.1:0"];
-    let mut flags: Vec<String> = fixed.map(str::to_owned).into();
-    for (flag, value) in [
-        ("--state", path(state)),
-        ("--trust", path(&keys)),
-        ("--ready-file", path(&home.join("ready.json"))),
-    ] {
-        flags.extend([flag.to_owned(), value]);
-    }
-    flags
+/// Adds the arguments of an agent for `tiny/prod`, except its coordinator and gossip address.
+pub(super) fn command(home: &Path, state: &Path, program: &Cli) -> Cli {
+    launch::agent(home, program).args("--channel tiny/prod --state").arg(state)
 }
 
 pub(super) struct Agent {
     home: PathBuf,
-    child: Child,
-    lines: BufReader<ChildStdout>,
+    server: Server,
 }
 
 impl Agent {
-    /// Starts what `command` runs with the flags of an agent, and waits until it listens.
-    pub(super) fn start(home: &Path, state: &Path, mut command: Command) -> Agent {
-        command.args(flags(home, state)).args(["--gossip", "127.0.0.1:0"]);
-        let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
-        let lines = BufReader::new(child.stdout.take().unwrap());
-        let mut agent = Agent { home: home.to_owned(), child, lines };
-        agent.until("ready ");
-        agent
+    /// Runs `program` as an agent with an embedded coordinator, and waits until it listens.
+    pub(super) fn start(home: &Path, state: &Path, program: Cli) -> Agent {
+        let command = command(home, state, &program).args("--embedded --gossip 127.0.0.1:0");
+        Agent { home: home.to_owned(), server: Server::agent(home, &command) }
     }
 
-    /// Reads lines until one begins so.
-    fn until(&mut self, words: &str) {
-        let mut line = String::new();
-        while !line.starts_with(words) {
-            line.clear();
-            assert!(self.lines.read_line(&mut line).unwrap() > 0, "it ended before {words:?}");
-        }
+    fn until(&mut self, prefix: &str) {
+        self.server.process.line(|line| line.starts_with(prefix));
     }
 
-    pub(super) fn run(&self, arguments: &[&str]) -> Output {
-        let ready: Value =
-            serde_json::from_slice(&fs::read(self.home.join("ready.json")).unwrap()).unwrap();
-        clean(CAIRN)
-            .args(arguments)
-            .env("CAIRN_ADDR", ready["api"].as_str().unwrap())
-            .env("CAIRN_KEYS", self.home.join("keys"))
-            .output()
-            .unwrap()
+    pub(super) fn run(&self, arguments: &(impl Args + ?Sized)) -> Output {
+        self.server.cli.run(arguments)
     }
 
     /// Publishes a version with code of its own.
@@ -104,24 +62,8 @@ impl Agent {
     }
 }
 
-impl Drop for Agent {
-    fn drop(&mut self) {
-        // Gone already when the test went well.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
 fn number(version: u32) -> String {
     format!("{version}.0.0")
-}
-
-#[track_caller]
-pub(super) fn exits(output: &Output, exit: i32) -> String {
-    let text = String::from_utf8_lossy(&output.stdout).into_owned()
-        + &String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(exit), "{text}");
-    text
 }
 
 #[test]
@@ -133,19 +75,19 @@ fn a_program_file_may_be_locked_and_replaced_under_its_agent() {
     let mode = |mode| fs::set_permissions(&program, fs::Permissions::from_mode(mode)).unwrap();
     mode(0o755);
     let state = home.path().join("state");
-    let mut agent = Agent::start(home.path(), &state, clean(&program));
+    let mut agent = Agent::start(home.path(), &state, Cli::new(&program));
 
     // Nobody may execute it for a while.
     mode(0o644);
-    exits(&agent.publish(1), 0);
+    agent.publish(1).ok();
     std::thread::scope(|scope| {
         let agent = &agent;
         let rollout = scope.spawn(|| agent.roll_out(1, "60s"));
-        while !exits(&agent.run(&["status"]), 0).contains("retrying: compiler") {
-            assert!(!rollout.is_finished(), "{}", exits(&rollout.join().unwrap(), 5));
-        }
+        let is_retrying = || agent.run("status").ok().text().contains("retrying: compiler");
+        until(|| is_retrying() || rollout.is_finished());
+        assert!(!rollout.is_finished(), "{}", rollout.join().unwrap());
         mode(0o755);
-        exits(&rollout.join().unwrap(), 0);
+        rollout.join().unwrap().ok();
     });
     agent.until("activated tiny/prod generation=1 ");
 
@@ -153,18 +95,17 @@ fn a_program_file_may_be_locked_and_replaced_under_its_agent() {
     fs::remove_file(&program).unwrap();
     fs::write(&program, "#!/bin/false\n").unwrap();
     mode(0o755);
-    exits(&agent.publish(2), 0);
-    exits(&agent.roll_out(2, "30s"), 0);
+    agent.publish(2).ok();
+    agent.roll_out(2, "30s").ok();
 }
 
 #[test]
 fn nohup_is_obeyed() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
-    let mut nohup = clean("nohup");
-    nohup.arg(CAIRN).stderr(Stdio::null());
+    let nohup = Cli::new("nohup").arg(CAIRN);
     let agent = Agent::start(home.path(), &home.path().join("state"), nohup);
-    let status = fs::read_to_string(format!("/proc/{}/status", agent.child.id())).unwrap();
+    let status = fs::read_to_string(format!("/proc/{}/status", agent.server.process.id())).unwrap();
     let first = |name: &str| {
         let mask = status.lines().find_map(|line| line.strip_prefix(name)).unwrap().trim();
         u64::from_str_radix(mask, 16).unwrap() & 1
@@ -177,17 +118,14 @@ fn a_ready_file_is_gone_with_the_run_that_it_names() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let (state, ready) = (home.path().join("state"), home.path().join("ready.json"));
-    let agent = Agent::start(home.path(), &state, clean(CAIRN));
+    let agent = Agent::start(home.path(), &state, cairn());
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let taken = taken.local_addr().unwrap().to_string();
-    let fails = || {
-        let mut second = clean(CAIRN);
-        second.args(flags(home.path(), &state)).args(["--gossip", &taken]).output().unwrap()
-    };
-    exits(&fails(), 2);
+    let second = command(home.path(), &state, &cairn()).arg("--embedded");
+    second.run(&["--gossip", &taken]).exits(2);
     assert!(ready.exists(), "the first one runs");
     drop(agent);
-    exits(&fails(), 2);
+    second.run(&["--gossip", &taken]).exits(2);
     assert!(!ready.exists());
 }
 
@@ -195,31 +133,26 @@ fn a_ready_file_is_gone_with_the_run_that_it_names() {
 fn connections_that_nobody_uses_do_not_use_up_an_agent() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
-    let mut limited = clean("sh");
-    limited.args(["-c", "ulimit -n 200 && exec \"$0\" \"$@\"", CAIRN]);
+    let limited = Cli::new("sh").args(&["-c", "ulimit -n 200 && exec \"$0\" \"$@\"", CAIRN]);
     let agent = Agent::start(home.path(), &home.path().join("state"), limited);
-    let ready: Value =
-        serde_json::from_slice(&fs::read(home.path().join("ready.json")).unwrap()).unwrap();
-    let addr = ready["api"].as_str().unwrap().trim_start_matches("http://");
+    let addr = agent.server.api.trim_start_matches("http://");
     let idle: Vec<_> = (0..400).map(|_| TcpStream::connect(addr).unwrap()).collect();
-    exits(&agent.publish(1), 0);
-    exits(&agent.roll_out(1, "30s"), 0);
+    agent.publish(1).ok();
+    agent.roll_out(1, "30s").ok();
     drop(idle);
 }
 
 /// A small disk that only the agent sees, mounted in a namespace of its own.
-fn on_small_disk(disk: &Path) -> Command {
+fn on_small_disk(disk: &Path) -> Cli {
     fs::create_dir(disk).unwrap();
-    let mut on_disk = clean("unshare");
     let mount = "mount -t tmpfs -o size=48m tmpfs \"$0\" && exec \"$@\"";
-    on_disk.args(["--mount", "sh", "-c", mount]).arg(disk).arg(CAIRN);
-    on_disk
+    Cli::new("unshare").args(&["--mount", "sh", "-c", mount]).arg(disk).arg(CAIRN)
 }
 
 /// Leaves no byte on it. Returns the file that took them.
 fn fill(disk: &Path, agent: &Agent) -> PathBuf {
     // The same place as the agent sees it.
-    let seen = format!("/proc/{}/root{}", agent.child.id(), disk.display());
+    let seen = format!("/proc/{}/root{}", agent.server.process.id(), disk.display());
     let other = Path::new(&seen).join("other");
     let mut file = fs::File::create(&other).unwrap();
     let full = std::io::copy(&mut std::io::repeat(1), &mut file).unwrap_err();
@@ -232,50 +165,36 @@ fn fill(disk: &Path, agent: &Agent) -> PathBuf {
 fn a_kill_and_a_rollback_reach_a_host_with_a_full_disk() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
-    let mut first = Agent::start(home.path(), &home.path().join("state"), clean(CAIRN));
+    let mut first = Agent::start(home.path(), &home.path().join("state"), cairn());
     let other = home.path().join("other");
     fs::create_dir(&other).unwrap();
     std::os::unix::fs::symlink(home.path().join("keys"), other.join("keys")).unwrap();
     let disk = other.join("disk");
-    let ready: Value =
-        serde_json::from_slice(&fs::read(home.path().join("ready.json")).unwrap()).unwrap();
-    let mut on_disk = on_small_disk(&disk);
-    on_disk.env("CAIRN_SEEDS", ready["gossip"].as_str().unwrap());
+    let ready = first.server.process.ready_file();
+    let on_disk = on_small_disk(&disk).env("CAIRN_SEEDS", ready["gossip"].as_str().unwrap());
     let mut second = Agent::start(&other, &disk.join("state"), on_disk);
     for version in [1, 2] {
-        exits(&first.publish(version), 0);
-        exits(&first.roll_out(version, "30s"), 0);
+        first.publish(version).ok();
+        first.roll_out(version, "30s").ok();
         second.until(&format!("activated tiny/prod generation={version} "));
     }
     let file = fill(&disk, &second);
-    let told = || second.run(&["status", "--check"]).stdout;
-    while !String::from_utf8_lossy(&told()).contains("this node has a FULL DISK") {}
-    let pays = || exits(&second.run(&["eval", "pay", "--context", "{\"level\":9}"]), 0);
+    until(|| second.run("status --check").stdout.contains("this node has a FULL DISK"));
+    let pays = || second.run(&["eval", "pay", "--context", "{\"level\":9}"]).ok().text();
     assert!(pays().contains("{\"coins\":18}"), "{}", pays());
 
     // Each returns once all nodes do so.
-    exits(&first.run(&["rollback", "--reason", "full", "--timeout", "30s"]), 0);
+    first.run("rollback --reason full --timeout 30s").ok();
     assert!(pays().contains("{\"coins\":9}"), "{}", pays());
-    let said = exits(&first.run(&["status", "--check"]), 3);
+    let said = first.run("status --check").exits(3).text();
     assert!(said.contains("has a FULL DISK"), "{said}");
-    exits(&first.run(&["kill", "pay", "--reason", "full", "--timeout", "30s"]), 0);
+    first.run("kill pay --reason full --timeout 30s").ok();
     assert!(!pays().contains("coins"), "{}", pays());
 
     // It is written once there is room.
     fs::remove_file(file).unwrap();
-    exits(&second.run(&["events", "publish", "spawn", "1"]), 0);
+    second.run("events publish spawn 1").ok();
     first.until("activated tiny/prod generation=3 ");
-}
-
-/// Keeps a namespace while no agent is in it.
-struct Keeper(Child);
-
-impl Drop for Keeper {
-    fn drop(&mut self) {
-        // It sleeps until then.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
 }
 
 #[test]
@@ -285,33 +204,29 @@ fn reads_go_on_with_a_full_disk_and_after_a_start_on_it() {
     let home = tempfile::tempdir().unwrap();
     let disk = home.path().join("disk");
     let mut agent = Agent::start(home.path(), &disk.join("state"), on_small_disk(&disk));
-    exits(&agent.publish(1), 0);
-    exits(&agent.roll_out(1, "30s"), 0);
+    agent.publish(1).ok();
+    agent.roll_out(1, "30s").ok();
 
     fill(&disk, &agent);
     let event = ["events", "publish", "spawn", "1"];
     for refused in [agent.run(&event), agent.publish(2)] {
-        let said = exits(&refused, 1);
+        let said = refused.exits(1).text();
         assert!(said.contains("bytes left on its disk"), "{said}");
     }
-    assert!(exits(&agent.run(&["eval", "pay", "--context", "{\"level\":9}"]), 0).contains("pay"));
+    agent.run(&["eval", "pay", "--context", "{\"level\":9}"]).ok().prints(&["pay"]);
 
     // A start in the same namespace.
-    let id = agent.child.id().to_string();
-    let mut keeper = clean("nsenter");
-    let keeper = Keeper(keeper.args(["--mount", "--target", &id, "sleep", "600"]).spawn().unwrap());
+    let id = agent.server.process.id().to_string();
+    // This process keeps the namespace alive while no agent is in it.
+    let keeper = Cli::new("nsenter").spawn(&["--mount", "--target", &id, "sleep", "600"]);
     let disks = |id: u32| fs::read_link(format!("/proc/{id}/ns/mnt")).unwrap();
-    while disks(keeper.0.id()) != disks(agent.child.id()) {
-        std::thread::yield_now();
-    }
-    agent.child.kill().unwrap();
-    agent.child.wait().unwrap();
-    let mut again = clean("nsenter");
-    again.args(["--mount", "--target", &keeper.0.id().to_string(), CAIRN]);
+    until(|| disks(keeper.id()) == disks(agent.server.process.id()));
+    agent.server.process.stop(Signal::KILL);
+    let again = Cli::new("nsenter").args(&["--mount", "--target", &keeper.id().to_string(), CAIRN]);
     let agent = Agent::start(home.path(), &disk.join("state"), again);
-    assert!(exits(&agent.run(&["eval", "pay", "--context", "{\"level\":9}"]), 0).contains("pay"));
-    fs::remove_file(format!("/proc/{}/root{}/other", keeper.0.id(), disk.display())).unwrap();
-    exits(&agent.run(&event), 0);
+    agent.run(&["eval", "pay", "--context", "{\"level\":9}"]).ok().prints(&["pay"]);
+    fs::remove_file(format!("/proc/{}/root{}/other", keeper.id(), disk.display())).unwrap();
+    agent.run(&event).ok();
 }
 
 #[test]
@@ -329,29 +244,21 @@ fn an_agent_starts_while_the_name_of_etcd_does_not_resolve() {
         exec "$@""#;
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
-    let mut flags = flags(home.path(), &home.path().join("state"));
-    flags.retain(|flag| flag != "--embedded");
-    let mut command = clean("unshare");
-    command.args(["--net", "--mount", "sh", "-c", HOST, "sh", CAIRN]).args(flags);
-    command.args(["--gossip", "0.0.0.0:7601", "--etcd", "http://etcd.invalid:2379"]);
-    let command = command.current_dir(home.path()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut agent = command.spawn().unwrap();
-    let mut line = String::new();
-    BufReader::new(agent.stdout.take().unwrap()).read_line(&mut line).unwrap();
-    agent.kill().unwrap();
-    let log = String::from_utf8(agent.wait_with_output().unwrap().stderr).unwrap();
-    assert!(
-        line.starts_with("ready ") && log.contains("advertising 192.0.2.2:7601"),
-        "{line}{log}"
-    );
+    let host = Cli::new("unshare").args(&["--net", "--mount", "sh", "-c", HOST, "sh", CAIRN]);
+    let agent = command(home.path(), &home.path().join("state"), &host.dir(&home));
+    let mut agent = agent.serve("--gossip 0.0.0.0:7601 --etcd http://etcd.invalid:2379");
+    let log = agent.stop(Signal::KILL).stderr;
+    assert!(log.contains("advertising 192.0.2.2:7601"), "{log}");
 }
 
 #[test]
 fn a_host_directory_that_is_in_other_use_keeps_its_owner() {
     let home = tempfile::tempdir().unwrap();
     fs::create_dir(home.path().join("kubelet")).unwrap();
-    let mut command = clean(CAIRN);
-    command.args(["__host-directory", "--owner=65532"]).arg(home.path());
-    assert!(exits(&command.output().unwrap(), 2).contains("contains `kubelet`"));
+    cairn().args("__host-directory --owner=65532").fails(
+        2,
+        &[home.path()],
+        &["contains `kubelet`"],
+    );
     assert!(!home.path().join("games").exists());
 }

@@ -3,11 +3,12 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
-use cairn_harness::deadline;
+use cairn_harness::blocking::Cli;
+use cairn_harness::{Output, deadline};
 
-use super::host::{CAIRN, copy_program};
+use super::host::copy_program;
+use crate::CAIRN;
 
 /// A home with the binary alone in `bin`, and an empty folder `work`.
 fn home() -> tempfile::TempDir {
@@ -22,26 +23,10 @@ fn home() -> tempfile::TempDir {
     home
 }
 
-/// A command line as a person types it, in `work`: exit code, stdout, stderr.
-fn shell(home: &Path, line: &str) -> (i32, String, String) {
-    let output = Command::new("/bin/sh")
-        .args(["-c", line])
-        .current_dir(home.join("work"))
-        .env_clear()
-        .env("PATH", home.join("bin"))
-        .env("HOME", home)
-        .env("TMPDIR", home.join("tmp"))
-        .output()
-        .unwrap();
-    let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
-    (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
-}
-
-#[track_caller]
-fn good(home: &Path, line: &str) -> String {
-    let (exit, out, err) = shell(home, line);
-    assert_eq!(exit, 0, "{line}\n{out}\n{err}");
-    out
+/// Runs a command line in `work`, as a user would type it.
+fn shell(home: &Path, line: &str) -> Output {
+    let shell = Cli::new("/bin/sh").dir(home.join("work")).env_clear().env("HOME", home);
+    shell.env("PATH", home.join("bin")).env("TMPDIR", home.join("tmp")).run(&["-c", line])
 }
 
 #[test]
@@ -59,8 +44,8 @@ fn what_the_readme_does_with_a_new_rule_set_works() {
         match line.split(' ').nth(1) {
             // It needs a fleet that goes on running: see the tests of `plan`.
             Some("plan") => continue,
-            Some("dev") => good(home.path(), &format!("{line} --nodes 2 --exit-after-ready")),
-            _ => good(home.path(), line),
+            Some("dev") => shell(home.path(), &format!("{line} --nodes 2 --exit-after-ready")).ok(),
+            _ => shell(home.path(), line).ok(),
         };
     }
 }
@@ -76,8 +61,8 @@ fn the_rule_set_is_named_after_its_folder() {
         // What the rules declare themselves.
         ("chest", "chest"),
     ] {
-        good(home, &format!("cairn init '{folder}'"));
-        let checked = good(home, &format!("cairn check '{folder}'"));
+        shell(home, &format!("cairn init '{folder}'")).ok();
+        let checked = shell(home, &format!("cairn check '{folder}'")).ok().stdout;
         let expected = format!("0 errors, 0 warnings in 4 files: {name} with");
         assert!(checked.contains(&expected), "{folder}: {checked}");
     }
@@ -90,18 +75,18 @@ fn only_an_empty_folder_is_written_to() {
     // A new repository counts as empty.
     let quest = home.join("work/quest");
     fs::create_dir_all(quest.join(".git")).unwrap();
-    let said = good(home, "cd quest && cairn init -o json");
+    let said = shell(home, "cd quest && cairn init -o json").ok().stdout;
     assert!(said.contains(r#""ruleset":"quest""#), "{said}");
 
     fs::write(quest.join("game.rules.hcl"), "mine").unwrap();
     for line in ["cairn init quest", "cd quest && cairn init"] {
-        let (exit, out, err) = shell(home, line);
-        assert_eq!((exit, out.as_str()), (7, ""), "{line}\n{err}");
+        let Output { stdout: out, stderr: err, .. } = shell(home, line).exits(7);
+        assert_eq!(out, "", "{line}\n{err}");
         assert!(err.contains("nothing was written"), "{line}\n{err}");
     }
     assert_eq!(fs::read_to_string(quest.join("game.rules.hcl")).unwrap(), "mine");
     // A variable that was not set, a file.
     for line in ["cairn init ''", "cairn init quest/game.rules.hcl"] {
-        assert_eq!(shell(home, line).0, 2, "{line}");
+        shell(home, line).exits(2);
     }
 }

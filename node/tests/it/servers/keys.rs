@@ -1,16 +1,17 @@
 //! `cairn keys` as people use it: a cluster's keys, made, shown, listed, revoked, replaced.
 
 use std::fs;
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
 
 use cairn::trust;
-use cairn_harness::deadline;
+use cairn_harness::blocking::{Cli, until};
+use cairn_harness::{Args, deadline};
 use cairn_ruleset::trust::{Keyring, Role, SignedKeyList, digest_of};
 use serde_json::Value;
+
+use super::launch::Server;
+use crate::{CAIRN, HUNT, cairn};
 
 /// A directory made by `cairn keys new`, which goes when this is dropped.
 struct Keys {
@@ -20,7 +21,7 @@ struct Keys {
 impl Keys {
     fn new() -> Keys {
         let keys = Keys { home: tempfile::tempdir().unwrap() };
-        keys.ok(&["new", "keys"]);
+        keys.ok("new keys");
         keys
     }
 
@@ -28,31 +29,24 @@ impl Keys {
         self.home.path().join(relative)
     }
 
-    /// `cairn …` in the folder above the directory, which is called `keys` there.
-    fn command(&self, arguments: &[&str]) -> Command {
-        let mut command = self.clean(env!("CARGO_BIN_EXE_cairn"));
-        command.args(arguments);
-        command
+    /// The CLI in the parent of the directory `keys`.
+    fn cli(&self) -> Cli {
+        cairn().dir(&self.home)
     }
 
-    /// A program in that folder that knows none of our settings.
-    fn clean(&self, program: &str) -> Command {
-        let mut command = Command::new(program);
-        for (name, _) in std::env::vars_os() {
-            if name.to_string_lossy().starts_with("CAIRN_") {
-                command.env_remove(name);
-            }
-        }
-        command.current_dir(self.home.path()).stdin(Stdio::null());
-        command
+    #[track_caller]
+    fn ok(&self, arguments: &(impl Args + ?Sized)) -> String {
+        self.cli().arg("keys").run(arguments).ok().text()
     }
 
-    fn cairn(&self, arguments: &[&str]) -> Output {
-        self.command(arguments).output().unwrap()
+    #[track_caller]
+    fn fails(&self, exit: i32, arguments: &(impl Args + ?Sized), parts: &[&str]) {
+        self.cli().arg("keys").run(arguments).exits(exit).prints(parts);
     }
 
-    fn run(&self, arguments: &[&str]) -> Output {
-        self.cairn(&[&["keys"], arguments].concat())
+    #[track_caller]
+    fn json(&self, arguments: &(impl Args + ?Sized)) -> Value {
+        self.cli().arg("keys").json(arguments)
     }
 
     /// What an agent needs, in a directory of its own.
@@ -61,34 +55,6 @@ impl Keys {
         for file in ["root.pub", "keys.list", "cluster.key"] {
             fs::copy(self.path("keys").join(file), self.path(dir).join(file)).unwrap();
         }
-    }
-
-    #[track_caller]
-    fn exits(&self, arguments: &[&str], exit: i32) -> String {
-        let output = self.run(arguments);
-        let text = String::from_utf8_lossy(&output.stdout).into_owned()
-            + &String::from_utf8_lossy(&output.stderr);
-        assert_eq!(output.status.code(), Some(exit), "{arguments:?}: {text}");
-        text
-    }
-
-    #[track_caller]
-    fn ok(&self, arguments: &[&str]) -> String {
-        self.exits(arguments, 0)
-    }
-
-    #[track_caller]
-    fn fails(&self, arguments: &[&str], exit: i32, says: &[&str]) {
-        let text = self.exits(arguments, exit);
-        for part in says {
-            assert!(text.contains(part), "{arguments:?} does not say {part:?}: {text}");
-        }
-    }
-
-    #[track_caller]
-    fn json(&self, arguments: &[&str]) -> Value {
-        let output = self.run(&[arguments, &["-o", "json"]].concat());
-        serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {output:?}"))
     }
 
     fn keyring(&self) -> Keyring {
@@ -104,7 +70,7 @@ fn can(shown: &Value) -> Vec<&str> {
 #[test]
 fn a_new_directory_can_do_everything_and_a_copy_for_agents_little() {
     let keys = Keys::new();
-    let shown = keys.json(&["show", "keys"]);
+    let shown = keys.json("show keys");
     assert_eq!(can(&shown).len(), 6, "{shown}");
     assert_eq!(shown["cluster"], digest_of(&keys.keyring().root()).to_string());
     assert_eq!(
@@ -114,58 +80,48 @@ fn a_new_directory_can_do_everything_and_a_copy_for_agents_little() {
     assert_eq!(shown["cluster_secrets"].as_array().unwrap().len(), 1);
 
     keys.copy_for_agent("agent");
-    assert_eq!(can(&keys.json(&["show", "agent"])), ["run an agent"]);
-    assert_eq!(keys.json(&["show", "agent"])["next_root"]["id"], shown["next_root"]["id"]);
-    let text = keys.ok(&["show", "agent"]);
+    assert_eq!(can(&keys.json("show agent")), ["run an agent"]);
+    assert_eq!(keys.json("show agent")["next_root"]["id"], shown["next_root"]["id"]);
+    let text = keys.ok("show agent");
     assert!(text.contains("publisher.key is missing") && text.contains("elsewhere"), "{text}");
 
     // A secret that others can read is a finding, also for programs.
     let secret = keys.path("agent/cluster.key");
     fs::set_permissions(&secret, fs::Permissions::from_mode(0o644)).unwrap();
-    keys.fails(&["show", "agent"], 3, &["cluster.key has mode 0644", "chmod 600"]);
-    keys.fails(&["show", "nowhere"], 2, &["nowhere/root.pub", "cairn keys new"]);
+    keys.fails(3, "show agent", &["cluster.key has mode 0644", "chmod 600"]);
+    keys.fails(2, "show nowhere", &["nowhere/root.pub", "cairn keys new"]);
     fs::write(keys.path("agent/keys.list"), "torn").unwrap();
-    keys.fails(&["show", "agent"], 3, &["keys.list", "format 116"]);
+    keys.fails(3, "show agent", &["keys.list", "format 116"]);
 }
 
 #[test]
 fn a_person_is_listed_by_the_public_half_and_signs_nothing_once_revoked() {
     let keys = Keys::new();
-    keys.ok(&["make", "alice/publisher.key"]);
-    keys.fails(&["make", "alice/publisher.key"], 7, &["exists", "never overwritten"]);
+    keys.ok("make alice/publisher.key");
+    keys.fails(7, "make alice/publisher.key", &["exists", "never overwritten"]);
     let add = ["add", "keys", "alice", "--role", "publisher", "--public", "alice/publisher.pub"];
     assert!(keys.ok(&add).contains("next: cairn keys send keys"));
-    keys.fails(&add, 7, &["alice has a key already"]);
+    keys.fails(7, &add, &["alice has a key already"]);
     let alice = trust::secret(&keys.path("alice"), Role::Publisher).unwrap().public();
     let entry = keys.keyring().list().entries.last().cloned().unwrap();
     assert_eq!((entry.key, entry.roles), (alice, vec![Role::Publisher]));
 
-    keys.ok(&[
-        "add",
-        "keys",
-        "ci",
-        "--role",
-        "operator",
-        "--role",
-        "publisher",
-        "--out",
-        "ci/operator.key",
-    ]);
+    keys.ok("add keys ci --role operator --role publisher --out ci/operator.key");
     let mode = fs::metadata(keys.path("ci/operator.key")).unwrap().permissions().mode() & 0o777;
     assert_eq!((mode, keys.keyring().list().serial), (0o600, 3));
 
     let digest = "7c".repeat(32);
     let revoked = keys.json(&["revoke", "keys", "alice", "--keep", &digest]);
     assert_eq!(revoked["valid"], serde_json::json!([digest]));
-    keys.fails(&["revoke", "keys", "c1"], 2, &["no key is called `c1`"]);
-    let id = keys.json(&["revoke", "keys", "ci"])["key"]["id"].as_str().unwrap().to_owned();
+    keys.fails(2, "revoke keys c1", &["no key is called `c1`"]);
+    let id = keys.json("revoke keys ci")["key"]["id"].as_str().unwrap().to_owned();
     assert!(keys.ok(&["revoke", "keys", &id]).contains("nothing that it signed stays valid"));
     let listed = keys.keyring();
     assert!(listed.list().entries.iter().all(|entry| !["alice", "ci"].contains(&&*entry.name)));
     let again = ["add", "keys", "al", "--role", "publisher", "--public", "alice/publisher.pub"];
-    keys.fails(&again, 7, &["was revoked", "cairn keys make"]);
-    keys.fails(&["add", "keys", "bob", "--role", "king", "--out", "bob.key"], 2, &["publisher"]);
-    keys.fails(&["add", "keys", "bob", "--role", "publisher"], 2, &["--public", "--out"]);
+    keys.fails(7, &again, &["was revoked", "cairn keys make"]);
+    keys.fails(2, "add keys bob --role king --out bob.key", &["publisher"]);
+    keys.fails(2, "add keys bob --role publisher", &["--public", "--out"]);
     assert!(!keys.path("bob.key").exists());
 }
 
@@ -177,14 +133,14 @@ fn the_announced_root_replaces_the_root_and_the_old_pin_still_opens() {
     for file in ["root.key", "root-2.key"] {
         fs::rename(dir.join(file), keys.path("safe").join(file)).unwrap();
     }
-    keys.fails(&["revoke", "keys", "operator"], 2, &["does not hold the secret key", "--root"]);
-    keys.fails(&["root", "keys", "--replace"], 2, &["announced next root", "--root"]);
+    keys.fails(2, "revoke keys operator", &["does not hold the secret key", "--root"]);
+    keys.fails(2, "root keys --replace", &["announced next root", "--root"]);
     // To announce another one takes both.
     let announce = ["root", "keys", "--announce", "--root", "safe/root.key"];
-    keys.fails(&announce, 2, &["announced next root"]);
+    keys.fails(2, &announce, &["announced next root"]);
     assert_eq!(fs::read_dir(&dir).unwrap().count(), 6, "no key was made for nothing");
 
-    let replaced = keys.json(&["root", "keys", "--replace", "--root", "safe/root-2.key"]);
+    let replaced = keys.json("root keys --replace --root safe/root-2.key");
     assert_eq!(replaced["next_root_file"], "keys/root-2.key");
     let keyring = keys.keyring();
     assert_eq!(Some(digest_of(&keyring.root())), founded.next_root());
@@ -192,8 +148,8 @@ fn the_announced_root_replaces_the_root_and_the_old_pin_still_opens() {
     let list = SignedKeyList::decode(&fs::read(dir.join("keys.list")).unwrap()).unwrap();
     assert!(Keyring::open(&founded.root(), &list).is_ok(), "an agent with the old root.pub");
     let revoke = ["revoke", "keys", "operator", "--root", "safe/root.key"];
-    keys.fails(&revoke, 2, &["does not hold the secret key"]);
-    keys.ok(&["revoke", "keys", "operator", "--root", "safe/root-2.key"]);
+    keys.fails(2, &revoke, &["does not hold the secret key"]);
+    keys.ok("revoke keys operator --root safe/root-2.key");
     let both = ["root", "keys", "--announce", "--root", "safe/root-2.key"];
     keys.ok(&both);
 }
@@ -209,16 +165,16 @@ fn a_directory_of_the_first_release_is_shown_and_changed() {
     for file in ["root-2.key", "cluster.key"] {
         fs::remove_file(dir.join(file)).unwrap();
     }
-    let text = keys.ok(&["show", "keys"]);
+    let text = keys.ok("show keys");
     assert!(text.contains("no cluster secret") && text.contains("--announce"), "{text}");
-    keys.fails(&["secret", "keys"], 2, &["no cluster.key", "--add"]);
-    keys.fails(&["root", "keys", "--replace"], 2, &["no next root is announced"]);
-    keys.ok(&["secret", "keys", "--add"]);
-    keys.ok(&["root", "keys", "--announce"]);
-    keys.ok(&["root", "keys", "--replace"]);
+    keys.fails(2, "secret keys", &["no cluster.key", "--add"]);
+    keys.fails(2, "root keys --replace", &["no next root is announced"]);
+    keys.ok("secret keys --add");
+    keys.ok("root keys --announce");
+    keys.ok("root keys --replace");
     assert_eq!(keys.keyring().cluster(), old.cluster());
     // The former root's key has no use left.
-    keys.fails(&["show", "keys"], 3, &["root.key is a former root's key"]);
+    keys.fails(3, "show keys", &["root.key is a former root's key"]);
 }
 
 #[test]
@@ -233,64 +189,33 @@ fn a_secret_is_rotated_in_three_steps_and_never_printed() {
         (first[0].as_str(), first.len(), first[1].len()),
         ("cairn cluster secret v1", 2, 64)
     );
-    let mut said = keys.ok(&["secret", "keys", "--add"]);
+    let mut said = keys.ok("secret keys --add");
     let both = lines();
     assert_eq!((both.len(), &both[1]), (3, &first[1]), "the old one is presented still");
-    let added = keys.json(&["secret", "keys"])["secrets"][1].as_str().unwrap().to_owned();
+    let added = keys.json("secret keys")["secrets"][1].as_str().unwrap().to_owned();
     assert!(said.contains("next: copy cluster.key") && said.contains(&added), "{said}");
-    keys.fails(&["secret", "keys", "--present", "new"], 2, &["no secret is called `new`", &added]);
+    keys.fails(2, "secret keys --present new", &["no secret is called `new`", &added]);
     // Said twice it does not go back to the old one.
     said += &keys.ok(&["secret", "keys", "--present", &added]);
     said += &keys.ok(&["secret", "keys", "--present", &added]);
     assert_eq!(lines(), [&both[0], &both[2], &both[1]].map(String::clone));
-    said += &keys.ok(&["secret", "keys", "--remove-old"]);
+    said += &keys.ok("secret keys --remove-old");
     assert_eq!(lines(), [&both[0], &both[2]].map(String::clone));
-    said += &keys.ok(&["secret", "keys"]);
+    said += &keys.ok("secret keys");
     assert!(both[1..].iter().all(|secret| !said.contains(secret.as_str())), "{said}");
     let mode = fs::metadata(&path).unwrap().permissions().mode() & 0o777;
     assert_eq!(mode, 0o600);
-    keys.fails(&["secret", "keys", "--add", "--remove-old"], 2, &["cannot be used with"]);
+    keys.fails(2, "secret keys --add --remove-old", &["cannot be used with"]);
     fs::write(&path, "cairn cluster secret v1\nABC\n").unwrap();
-    keys.fails(&["secret", "keys"], 3, &["line 2", "64 lowercase hex digits"]);
+    keys.fails(3, "secret keys", &["line 2", "64 lowercase hex digits"]);
 }
 
-/// An agent that serves `hunt/prod`, killed when this is dropped.
-struct Agent {
-    process: Child,
-    api: String,
-}
-
-impl Agent {
-    /// Its state lies in `state`, whoever started it before.
-    fn start(keys: &Keys, trust: &str) -> Agent {
-        let mut process = keys
-            .command(&["agent", "--embedded", "--api", "127.0.0.1:0", "--gossip", "127.0.0.1:0"])
-            .args(["--channel", "hunt/prod", "--state", "state", "--trust", trust, "-o", "json"])
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let mut ready = String::new();
-        BufReader::new(process.stdout.take().unwrap()).read_line(&mut ready).unwrap();
-        let ready: Value = serde_json::from_str(&ready).unwrap();
-        Agent { process, api: ready["api"].as_str().unwrap().to_owned() }
-    }
-
-    fn get(&self, path: &str) -> Value {
-        let host = self.api.trim_start_matches("http://");
-        let mut stream = TcpStream::connect(host).unwrap();
-        write!(stream, "GET {path} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\n\r\n").unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).unwrap();
-        let (_, body) = answer.split_once("\r\n\r\n").unwrap();
-        serde_json::from_str(body).unwrap_or_else(|error| panic!("{error}: {answer}"))
-    }
-}
-
-impl Drop for Agent {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
+/// Starts an agent for `hunt/prod`. Every start uses the same state directory.
+fn start(keys: &Keys, trust: &str) -> Server {
+    let agent = keys.cli().args("agent --embedded --api 127.0.0.1:0 --gossip 127.0.0.1:0 -o json");
+    let mut process = agent.spawn(&format!("--channel hunt/prod --state state --trust {trust}"));
+    let api = process.next_json()["api"].as_str().unwrap().to_owned();
+    Server { process, cli: keys.cli().agent(&api), api }
 }
 
 #[test]
@@ -298,48 +223,45 @@ fn a_running_agent_takes_new_keys_and_keeps_them_and_what_is_live() {
     let _serial = deadline::lock();
     let keys = Keys::new();
     keys.copy_for_agent("agent");
-    let agent = Agent::start(&keys, "agent");
+    let agent = start(&keys, "agent");
     let addr = agent.api.as_str();
-    let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/hunt");
     let publish = |with, version| {
-        let (rules, to) = (rules.to_str().unwrap(), ["--addr", addr, "--keys", with]);
-        keys.cairn(&[&["publish", rules, "--version", version, "-o", "json"][..], &to].concat())
+        agent.cli.run(&["publish", HUNT, "--version", version, "-o", "json", "--keys", with])
     };
-    let published: Value = serde_json::from_slice(&publish("keys", "1.0.0").stdout).unwrap();
+    let published = publish("keys", "1.0.0").json();
     let rollout = ["rollout", "1.0.0", "--reason", "first", "--addr", addr, "--keys", "keys"];
-    assert!(keys.cairn(&rollout).status.success());
+    keys.cli().ok(&rollout);
 
     // What is live is kept without typing a digest.
     let revoked = keys.json(&["revoke", "keys", "publisher", "--keep-live", "--addr", addr]);
     assert_eq!(revoked["valid"], serde_json::json!([published["digest"]]), "{revoked}");
-    keys.ok(&["add", "keys", "ci", "--role", "publisher", "--out", "ci/publisher.key"]);
-    assert_eq!(publish("ci", "1.1.0").status.code(), Some(3), "the agent does not know it yet");
+    keys.ok("add keys ci --role publisher --out ci/publisher.key");
+    assert_eq!(publish("ci", "1.1.0").code(), Some(3), "the agent does not know it yet");
     let sent = keys.ok(&["send", "keys", "--addr", addr]);
     assert!(sent.contains("key list 3 is in effect"), "{sent}");
     assert!(keys.ok(&["send", "keys", "--addr", addr]).contains("was already in effect"));
-    keys.fails(&["send", "agent", "--addr", addr], 7, &["have key list 3", "copy keys.list"]);
-    assert_eq!(publish("keys", "1.2.0").status.code(), Some(3), "its key was revoked");
-    assert!(publish("ci", "1.1.0").status.success());
+    keys.fails(7, &["send", "agent", "--addr", addr], &["have key list 3", "copy keys.list"]);
+    assert_eq!(publish("keys", "1.2.0").code(), Some(3), "its key was revoked");
+    publish("ci", "1.1.0").ok();
 
     // Another cluster's keys change nothing, and the agent says that somebody trusts them.
-    keys.ok(&["new", "other"]);
-    keys.fails(&["send", "other", "--addr", addr], 3, &["is for cluster", "this one is"]);
-    let text = String::from_utf8(keys.cairn(&["status", "--addr", addr]).stdout).unwrap();
+    keys.ok("new other");
+    keys.fails(3, &["send", "other", "--addr", addr], &["is for cluster", "this one is"]);
+    let text = keys.cli().run(&["status", "--addr", addr]).stdout;
     assert!(text.contains("trust a different root key"), "{text}");
 
     // Killed, and started with the keys that it was first given.
     drop(agent);
-    let agent = Agent::start(&keys, "agent");
-    let status = keys.cairn(&["status", "-o", "json", "--addr", &agent.api]).stdout;
-    let status: Value = serde_json::from_slice(&status).unwrap();
+    let agent = start(&keys, "agent");
+    let status = agent.cli.json("status");
     assert_eq!(status["keys"]["serial"], 3, "{status}");
     assert_eq!(status["channels"][0]["active_digest"], published["digest"], "{status}");
 
     let gone = agent.api.clone();
     drop(agent);
     keys.fails(
-        &["revoke", "keys", "operator", "--keep-live", "--addr", &gone],
         6,
+        &["revoke", "keys", "operator", "--keep-live", "--addr", &gone],
         &["no agent at"],
     );
     assert_eq!(keys.keyring().list().serial, 3, "nothing is revoked when nobody can say");
@@ -349,38 +271,29 @@ fn a_running_agent_takes_new_keys_and_keeps_them_and_what_is_live() {
 fn a_bridge_releases_what_its_policy_allows_and_goes_back() {
     let _serial = deadline::lock();
     let keys = Keys::new();
-    keys.ok(&["add", "keys", "bridge", "--role", "bridge", "--out", "bridge/bridge.key"]);
+    keys.ok("add keys bridge --role bridge --out bridge/bridge.key");
     let out = ["--out", "bridge/bridge.policy"];
     let allow = |who: &'static str, rest: &[&'static str]| {
         [&["allow", "keys", who][..], rest, &out].concat()
     };
-    keys.fails(&allow("publisher", &["--channel", "hunt/prod"]), 2, &["not listed as a bridge's"]);
-    keys.fails(&allow("bridge", &["--channel", "hunt"]), 2, &["RULESET/NAME"]);
+    keys.fails(2, &allow("publisher", &["--channel", "hunt/prod"]), &["not listed as a bridge's"]);
+    keys.fails(2, &allow("bridge", &["--channel", "hunt"]), &["RULESET/NAME"]);
     let steps = ["--steps", "50%,100%", "--bake", "10m"];
     let allowed = [&["--channel", "hunt/*", "--publisher", "publisher"][..], &steps].concat();
     assert!(keys.ok(&allow("bridge", &allowed)).contains("new ones through 50%,100%"));
 
     keys.copy_for_agent("agent");
-    let agent = Agent::start(&keys, "agent");
+    let agent = start(&keys, "agent");
     let as_who = |dir: &str, arguments: &[&str]| {
-        let to = ["--addr", &agent.api, "--keys", dir];
-        let output = keys.cairn(&[arguments, &to].concat());
-        (output.status.success(), String::from_utf8_lossy(&output.stderr).into_owned())
+        agent.cli.args(arguments).run(&["--keys", dir, "--reason", "asked for"])
     };
-    let reason = ["--reason", "asked for"];
-    let done = |dir, arguments: &[&str]| {
-        let (is_done, said) = as_who(dir, &[arguments, &reason].concat());
-        assert!(is_done, "{arguments:?}: {said}");
-        said
-    };
+    let done = |dir, arguments: &[&str]| as_who(dir, arguments).ok().stderr;
     let refused = |arguments: &[&str], says: &str| {
-        let (is_done, said) = as_who("bridge", &[arguments, &reason].concat());
-        assert!(!is_done && said.contains(says), "{arguments:?}: {said}");
+        let output = as_who("bridge", arguments);
+        assert!(!output.status.success() && output.stderr.contains(says), "{output}");
     };
-    let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/hunt");
     for version in ["1.0.0", "1.1.0"] {
-        let publish = ["publish", rules.to_str().unwrap(), "--version", version];
-        assert!(as_who("keys", &publish).0);
+        agent.cli.ok(&["publish", HUNT, "--version", version, "--keys", "keys"]);
     }
     done("bridge", &["rollout", "1.0.0"]);
     refused(&["rollout", "1.1.0"], "staged rollout with steps 50%,100%");
@@ -398,33 +311,31 @@ fn a_bridge_releases_what_its_policy_allows_and_goes_back() {
 fn a_bridge_releases_again_and_again_since_whoever_leads_confirms_it() {
     let _serial = deadline::lock();
     let keys = Keys::new();
-    keys.ok(&["add", "keys", "bridge", "--role", "bridge", "--out", "bridge/bridge.key"]);
+    keys.ok("add keys bridge --role bridge --out bridge/bridge.key");
     let allow = ["allow", "keys", "bridge", "--channel", "hunt/prod"];
     keys.ok(&[&allow[..], &["--out", "bridge/bridge.policy"]].concat());
     keys.copy_for_agent("agent");
     fs::copy(keys.path("keys/controller.key"), keys.path("agent/controller.key")).unwrap();
-    let agent = Agent::start(&keys, "agent");
+    let agent = start(&keys, "agent");
     let done = |dir: &str, arguments: &[&str]| {
-        let output = keys.cairn(&[arguments, &["--addr", &agent.api, "--keys", dir]].concat());
-        assert!(output.status.success(), "{arguments:?}: {output:?}");
+        keys.cli().ok(&[arguments, &["--addr", &agent.api, "--keys", dir]].concat());
     };
-    let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/hunt");
     let versions = ["1.0.0", "1.1.0"];
     for version in versions {
-        done("keys", &["publish", rules.to_str().unwrap(), "--version", version]);
+        done("keys", &["publish", HUNT, "--version", version]);
     }
     // Whether the newest ones stand on nothing but what bridges signed.
     let is_due = || {
-        let record = agent.get("/v1/channels/hunt/prod");
+        let record = agent.request("GET /v1/channels/hunt/prod").json();
         let chain = record["chain"].as_array().unwrap();
         let in_a_row = chain.iter().take_while(|one| one["plan"].is_null()).count();
         in_a_row > 1 || in_a_row == chain.len()
     };
     for turn in 0..6 {
         done("bridge", &["rollout", versions[turn % 2], "--reason", "asked for"]);
-        while is_due() {}
+        until(|| !is_due());
     }
-    let history = agent.get("/v1/channels/hunt/prod/history");
+    let history = agent.request("GET /v1/channels/hunt/prod/history").json();
     let generations = history["generations"].as_array().unwrap();
     assert_eq!(generations.len(), 6, "each change once: {history}");
 }
@@ -433,7 +344,7 @@ fn a_bridge_releases_again_and_again_since_whoever_leads_confirms_it() {
 fn every_command_of_the_manual_works() {
     let _serial = deadline::lock();
     let keys = Keys { home: tempfile::tempdir().unwrap() };
-    let program = Path::new(env!("CARGO_BIN_EXE_cairn")).parent().unwrap();
+    let program = Path::new(CAIRN).parent().unwrap();
     let path = format!("{}:{}", program.display(), std::env::var("PATH").unwrap());
     let (mut agent, mut added) = (None, String::new());
     let manual = concat!(
@@ -442,18 +353,12 @@ fn every_command_of_the_manual_works() {
     );
     for command in manual.lines().filter_map(|line| line.strip_prefix("$ ")) {
         if command.contains("keys send") {
-            agent.get_or_insert_with(|| Agent::start(&keys, "trust"));
+            agent.get_or_insert_with(|| start(&keys, "trust"));
         }
         // The name that the command before it told.
         let command = command.replace("7c1e09b2f4a8", &added);
-        let mut shell = keys.clean("sh");
-        shell.args(["-c", &command]).env("PATH", &path);
-        if let Some(agent) = &agent {
-            shell.env("CAIRN_ADDR", &agent.api);
-        }
-        let output = shell.output().unwrap();
-        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        assert!(output.status.success(), "{command}: {text}");
+        let cli = agent.as_ref().map_or_else(|| keys.cli(), |agent: &Server| agent.cli.clone());
+        let text = cli.program("sh").env("PATH", &path).run(&["-c", &command]).ok().text();
         added = text.trim().rsplit(' ').next().unwrap().to_owned();
     }
     assert_eq!(keys.keyring().list().serial, 7);

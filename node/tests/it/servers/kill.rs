@@ -1,18 +1,20 @@
 //! Every interface reports a disabled rule, across new versions and agent restarts, until an `unkill` or
 //! the kill switch's expiry.
 
-use std::io::{BufRead as _, BufReader};
-use std::net::TcpStream;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
 
-use cairn_harness::deadline;
+use cairn_harness::blocking::until;
+use cairn_harness::http::Request;
+use cairn_harness::signal::Signal;
+use cairn_harness::{Args, deadline};
 use cairn_sdk::live::{GENERATION_BITS, generation_path, record_path};
 use cairn_sdk::{Code, Context, Engine, Evaluator, Pity, Reader};
 use serde_json::Value;
 
+use super::launch::{Server, solo};
 use super::socket::Frames;
+use crate::cairn;
 
 const CHANNEL: &str = "hunt/prod";
 /// One file, one trigger: the fragment `hunt/boss_kill`.
@@ -42,73 +44,26 @@ rule "cheer" {
 }
 "#;
 
-fn cairn() -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_cairn"));
-    for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("CAIRN_") {
-            command.env_remove(name);
-        }
-    }
-    command
-}
-
 /// An agent with a coordinator of its own: it leads.
 struct Agent {
-    child: Child,
-    api: String,
+    server: Server,
     home: PathBuf,
 }
 
 impl Agent {
     fn start(home: &Path) -> Agent {
-        let ready = home.join("ready.json");
-        let mut child = cairn()
-            .args(["agent", "--embedded", "--api", "127.0.0.1:0", "--gossip", "127.0.0.1:0"])
-            .args(["--channel", CHANNEL, "--name", "solo", "--state"])
-            .arg(home.join("state"))
-            .arg("--trust")
-            .arg(home.join("keys"))
-            .arg("--socket")
-            .arg(home.join("api.sock"))
-            .arg("--ready-file")
-            .arg(&ready)
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        let first = lines.next().unwrap().unwrap();
-        assert!(first.starts_with("ready solo"), "{first}");
-        // Whatever it says later must not fill the pipe.
-        std::thread::spawn(move || lines.for_each(drop));
-        let ready: Value = serde_json::from_slice(&std::fs::read(&ready).unwrap()).unwrap();
-        let api = ready["api"].as_str().unwrap().to_owned();
-        Agent { child, api, home: home.to_owned() }
-    }
-
-    fn run(&self, arguments: &[&str]) -> Output {
-        let keys = self.home.join("keys");
-        let mut command = cairn();
-        command.args(arguments).env("CAIRN_ADDR", &self.api).env("CAIRN_KEYS", keys);
-        command.env("CAIRN_ACTOR", "alice").output().unwrap()
+        let command = solo(home, CHANNEL).arg("--socket").arg(home.join("api.sock"));
+        Agent { server: Server::agent(home, &command), home: home.to_owned() }
     }
 
     #[track_caller]
-    fn says(&self, arguments: &[&str], exit: i32, parts: &[&str]) -> String {
-        let output = self.run(arguments);
-        let text = [output.stdout, output.stderr].concat();
-        let text = String::from_utf8(text).unwrap();
-        assert_eq!(output.status.code(), Some(exit), "{arguments:?}: {text}");
-        for part in parts {
-            assert!(text.contains(part), "no {part:?} in: {text}");
-        }
-        text
+    fn says(&self, arguments: &(impl Args + ?Sized), exit: i32, parts: &[&str]) -> String {
+        self.server.cli.env("CAIRN_ACTOR", "alice").run(arguments).exits(exit).prints(parts).text()
     }
 
     /// `kill -9`, and back on the same directory.
     fn again(mut self) -> Agent {
-        self.child.kill().unwrap();
-        self.child.wait().unwrap();
+        self.server.process.stop(Signal::KILL);
         Agent::start(&self.home)
     }
 
@@ -122,24 +77,16 @@ impl Agent {
             let all = value.as_array().map_or(&[][..], Vec::as_slice);
             all.iter().map(|name| name.as_str().unwrap().to_owned()).collect()
         };
-        let result = |answer: &str| {
-            let answer: Value = serde_json::from_str(answer).unwrap();
-            let result = &answer["results"][0];
-            (texts(&result["fired"]), texts(&result["off"]))
-        };
         let body = r#"{"requests":[{"trigger":"boss_kill","context":{"level":5}}]}"#;
-        let host = self.api.strip_prefix("http://").unwrap();
-        let (_, http) = ask(TcpStream::connect(host).unwrap(), "POST", "/v1/evaluate", "", body);
-        let socket = UnixStream::connect(self.home.join("api.sock")).unwrap();
-        let (_, socket) = ask(socket, "POST", "/v1/evaluate", "", body);
-        let eval = ["eval", "--trigger", "boss_kill", "--context", "{\"level\":5}", "-o", "json"];
-        let eval = self.run(&eval).stdout;
+        let evaluate = |api: &str| Request::new(api, "POST /v1/evaluate").body(body).json();
         let mut doors = Vec::new();
-        for (door, answer) in
-            [("http", http), ("socket", socket), ("eval", String::from_utf8(eval).unwrap())]
-        {
-            let (fired, off) = result(&answer);
-            doors.push((door, fired, off));
+        for (door, answer) in [
+            ("http", evaluate(&self.server.api)),
+            ("socket", evaluate(&format!("unix:{}", self.home.join("api.sock").display()))),
+            ("eval", self.server.cli.json(r#"eval --trigger boss_kill --context {"level":5}"#)),
+        ] {
+            let result = &answer["results"][0];
+            doors.push((door, texts(&result["fired"]), texts(&result["off"])));
         }
         let reader = Reader::open(&self.state(), CHANNEL).unwrap();
         let (fired, off) = of_game(&self.state(), &reader);
@@ -156,10 +103,8 @@ impl Agent {
             rules.into_iter().map(name).collect()
         });
         doors.push(("frames", fired, off));
-        let flags = "/ofrep/v1/evaluate/flags";
         let context = r#"{"context":{"level":5,"rank":{"of":"somebody else"}}}"#;
-        let (_, flags) = ask(TcpStream::connect(host).unwrap(), "POST", flags, "", context);
-        let flags: Value = serde_json::from_str(&flags).unwrap();
+        let flags = self.server.request("POST /ofrep/v1/evaluate/flags").body(context).json();
         let named = |field: &str, value: Value| -> Vec<String> {
             let flags = flags["flags"].as_array().unwrap().iter();
             let keys = flags.filter(|flag| flag[field] == value).map(|flag| &flag["key"]);
@@ -169,8 +114,8 @@ impl Agent {
         assert_eq!(named("reason", "DISABLED".into()), [""; 0]);
         let off = named("variant", "off".into());
         for rule in &off {
-            let path = format!("/ofrep/v1/evaluate/flags/{rule}");
-            let (_, flag) = ask(TcpStream::connect(host).unwrap(), "POST", &path, "", context);
+            let request = self.server.request(&format!("POST /ofrep/v1/evaluate/flags/{rule}"));
+            let flag = request.body(context).returns(200).text();
             assert!(flag.contains(r#""value":false,"reason":"STATIC","variant":"off""#), "{flag}");
         }
         doors.push(("flags", named("value", true.into()), off));
@@ -192,37 +137,6 @@ impl Agent {
     }
 }
 
-impl Drop for Agent {
-    fn drop(&mut self) {
-        // Gone already when it was started again.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-/// One request; the `ETag` and the body of its answer.
-fn ask(
-    mut stream: impl std::io::Read + std::io::Write,
-    method: &str,
-    path: &str,
-    tag: &str,
-    body: &str,
-) -> (String, String) {
-    let length = body.len();
-    let head = format!(
-        "{method} {path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\
-         if-none-match: {tag}\r\ncontent-type: application/json\r\ncontent-length: {length}\r\n\r\n"
-    );
-    stream.write_all(head.as_bytes()).unwrap();
-    stream.write_all(body.as_bytes()).unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap();
-    assert!(head.starts_with("HTTP/1.1 200"), "{answer}");
-    let tag = head.lines().find_map(|line| line.strip_prefix("etag: ")).unwrap_or_default();
-    (tag.to_owned(), body.to_owned())
-}
-
 /// What a game decides that has the reader's version.
 fn of_game(state: &Path, reader: &Reader) -> (Vec<String>, Vec<String>) {
     let (engine, version) = (Engine::new().unwrap(), reader.pin());
@@ -240,9 +154,7 @@ fn of_game(state: &Path, reader: &Reader) -> (Vec<String>, Vec<String>) {
 fn of_chest(agent: &Agent) -> [Vec<String>; 2] {
     let body =
         r#"{"table":"chest","seed":7,"count":9,"trigger":"boss_kill","context":{"level":5}}"#;
-    let host = agent.api.strip_prefix("http://").unwrap();
-    let (_, answer) = ask(TcpStream::connect(host).unwrap(), "POST", "/v1/roll", "", body);
-    let answer: Value = serde_json::from_str(&answer).unwrap();
+    let answer = agent.server.request("POST /v1/roll").body(body).json();
     let fallen = answer["loot"].as_array().unwrap().iter();
     let over_http = fallen.map(|drop| drop["item"].as_str().unwrap().to_owned()).collect();
 
@@ -258,8 +170,6 @@ fn of_chest(agent: &Agent) -> [Vec<String>; 2] {
 
 /// Keys, an agent, and 1.0.0 live on it.
 fn released(home: &Path) -> Agent {
-    let keys = home.join("keys").display().to_string();
-    assert!(cairn().args(["keys", "new", &keys]).output().unwrap().status.success());
     let agent = Agent::start(home);
     release(&agent, "1.0.0", "");
     agent
@@ -274,20 +184,13 @@ fn release(agent: &Agent, version: &str, more: &str) {
     agent.says(&["rollout", version, "--reason", "test"], 0, &[]);
 }
 
-/// The next version that the game hears of.
-fn until_told(reader: &mut Reader) {
-    while !reader.tick().unwrap() {
-        std::thread::yield_now();
-    }
-}
-
 #[test]
 fn a_rule_that_is_off_is_off_through_every_door_until_it_is_on_again() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let agent = released(home.path());
     agent.expect(&["drop", "cheer"], &[]);
-    agent.says(&["kill"], 0, &["no rules are disabled"]);
+    agent.says("kill", 0, &["no rules are disabled"]);
     let state = agent.state();
     let mut reader = Reader::open(&state, CHANNEL).unwrap();
     let record = std::fs::read(record_path(&state, CHANNEL)).unwrap();
@@ -307,11 +210,11 @@ fn a_rule_that_is_off_is_off_through_every_door_until_it_is_on_again() {
         0,
         &["no rule fired (version 1.0.0)", "disabled by a kill switch: drop", "cairn kill"],
     );
-    agent.says(&["roll", "chest"], 0, &["gold", "disabled by a kill switch: drop"]);
-    agent.says(&["kill"], 0, &["hunt/prod  drop", "1/1", "alice", "drops twice"]);
-    agent.says(&["status"], 0, &["! drop is disabled on hunt/prod, on 1/1 nodes, by alice"]);
+    agent.says("roll chest", 0, &["gold", "disabled by a kill switch: drop"]);
+    agent.says("kill", 0, &["hunt/prod  drop", "1/1", "alice", "drops twice"]);
+    agent.says("status", 0, &["! drop is disabled on hunt/prod, on 1/1 nodes, by alice"]);
     // A game that runs on hears it in one of its next frames.
-    until_told(&mut reader);
+    until(|| reader.tick().unwrap());
     assert_eq!(of_game(&state, &reader), (vec!["cheer".to_owned()], vec!["drop".to_owned()]));
     // One linked before there were any kills is told to look, and finds the record that it has.
     assert_eq!(std::fs::read(record_path(&state, CHANNEL)).unwrap(), record);
@@ -320,7 +223,7 @@ fn a_rule_that_is_off_is_off_through_every_door_until_it_is_on_again() {
     // It holds over a new version, a way back and a restart without warning.
     release(&agent, "1.0.1", "rule \"more\" {\n  on = boss_kill\n  emit \"more\" {}\n}\n");
     agent.expect(&["cheer", "more"], &["drop"]);
-    agent.says(&["rollback", "--reason", "test"], 0, &[]);
+    agent.says("rollback --reason test", 0, &[]);
     agent.expect(&["cheer"], &["drop"]);
     let agent = agent.again();
     agent.expect(&["cheer"], &["drop"]);
@@ -331,18 +234,15 @@ fn a_rule_that_is_off_is_off_through_every_door_until_it_is_on_again() {
     agent.says(&["kill", "hunt/boss_kill", "--reason", "crashes raids"], 0, &["1/1"]);
     agent.expect(&[], &["drop", "cheer"]);
     assert_eq!(of_chest(&agent), fallen);
-    agent.says(&["unkill", "hunt/boss_kill", "--reason", "fixed"], 0, &["is enabled on 1/1"]);
+    agent.says("unkill hunt/boss_kill --reason fixed", 0, &["is enabled on 1/1"]);
     agent.expect(&["cheer"], &["drop"]);
-    agent.says(&["unkill", "drop", "--reason", "fixed"], 0, &[]);
+    agent.says("unkill drop --reason fixed", 0, &[]);
     agent.expect(&["drop", "cheer"], &[]);
     // What happened meanwhile is one change or several.
-    until_told(&mut reader);
-    while !reader.pin().kills().is_empty() {
-        until_told(&mut reader);
-    }
+    until(|| reader.tick().unwrap() && reader.pin().kills().is_empty());
 
     // Who switched it off may leave.
-    agent.says(&["kill", "drop", "--reason", "again"], 0, &[]);
+    agent.says("kill drop --reason again", 0, &[]);
     let keys = agent.home.join("keys").display().to_string();
     agent.says(&["keys", "revoke", &keys, "operator", "--keep-live"], 0, &["is revoked"]);
     agent.says(&["keys", "send", &keys], 0, &["is in effect"]);
@@ -354,17 +254,17 @@ fn the_agent_that_leads_ends_what_was_to_last_for_some_time() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let agent = released(home.path());
-    let host = agent.api.strip_prefix("http://").unwrap();
-    let connect = || TcpStream::connect(host).unwrap();
     let kill = ["kill", "drop", "--reason", "peak hour", "--for", "2s"];
     agent.says(&kill, 0, &["is disabled on 1/1 nodes in ", ", for 2s"]);
-    let (tag, ruleset) = ask(connect(), "GET", "/v1/ruleset", "", "");
+    let answer = agent.server.request("GET /v1/ruleset").returns(200);
+    let (tag, ruleset) = (answer.header("etag").unwrap(), answer.text());
     assert!(ruleset.contains(r#""off":["drop"]"#), "{ruleset}");
     // The answer is held back until something changes: the version does not.
-    let (_, ruleset) = ask(connect(), "GET", "/v1/ruleset?wait=30s", &tag, "");
+    let held = agent.server.request("GET /v1/ruleset?wait=30s").header("if-none-match", tag);
+    let ruleset = held.returns(200).text();
     assert!(!ruleset.contains("off") && ruleset.contains(r#""generation":1"#), "{ruleset}");
     agent.expect(&["drop", "cheer"], &[]);
-    let ended = agent.says(&["kill", "-o", "json"], 0, &["its duration expired", "solo"]);
+    let ended = agent.says("kill -o json", 0, &["its duration expired", "solo"]);
     let ended: Value = serde_json::from_str(&ended).unwrap();
     assert_eq!(ended["kills"][0]["off"], false);
 }
@@ -386,21 +286,21 @@ fn what_is_wrong_switches_nothing_and_says_what_to_do() {
     kill(&["drop", "--reason", "r", "--channel", "hunt/prd"], &["did you mean `hunt/prod`?"]);
     kill(&["drop", "--reason", &"r".repeat(5_000)], &["shorten --reason"]);
     let other = home.path().join("other").display().to_string();
-    assert!(cairn().args(["keys", "new", &other]).output().unwrap().status.success());
+    cairn().ok(&["keys", "new", &other]);
     kill(
         &["drop", "--reason", "r", "--keys", &other],
         &["the kill switch was not changed", "operator key"],
     );
     agent.says(
-        &["unkill", "drop", "--reason", "r"],
+        "unkill drop --reason r",
         2,
         &["not disabled", "no rules are disabled on this channel"],
     );
     agent.expect(&["drop", "cheer"], &[]);
 
     // A rule that is to come is off when it comes.
-    agent.says(&["kill", "more", "--reason", "r", "--unchecked"], 0, &["more is disabled"]);
-    agent.says(&["unkill", "mroe", "--reason", "r"], 2, &["did you mean `more`?"]);
+    agent.says("kill more --reason r --unchecked", 0, &["more is disabled"]);
+    agent.says("unkill mroe --reason r", 2, &["did you mean `more`?"]);
     release(&agent, "1.0.1", "rule \"more\" {\n  on = boss_kill\n  emit \"more\" {}\n}\n");
     agent.expect(&["drop", "cheer"], &["more"]);
 }
@@ -414,14 +314,12 @@ fn a_timer_broadcasts_nothing_of_what_is_off() {
         rule \"tick\" {\n  on = timer.beat\n  broadcast \"tick\" {}\n}\n\
         rule \"tock\" {\n  on = timer.beat\n  broadcast \"tock\" {}\n}\n";
     release(&agent, "1.0.1", beat);
-    let host = agent.api.strip_prefix("http://").unwrap();
     // Topics by instant, until one more instant had its tock: the tick comes before it.
     let instant = |cursor: &mut String| {
         let mut topics: Vec<(i64, String)> = Vec::new();
         loop {
             let path = format!("/v1/events?consumer=game&wait=30s&cursor={cursor}");
-            let (_, answer) = ask(TcpStream::connect(host).unwrap(), "GET", &path, "", "");
-            let answer: Value = serde_json::from_str(&answer).unwrap();
+            let answer = agent.server.request(&format!("GET {path}")).json();
             answer["cursor"].as_str().unwrap().clone_into(cursor);
             for event in answer["events"].as_array().unwrap() {
                 let at = event["payload"]["instant_ms"].as_i64().unwrap();

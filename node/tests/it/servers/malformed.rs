@@ -19,7 +19,9 @@ use cairn_types::deflate;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-/// The status and the whole answer.
+use crate::HUNT;
+
+/// Returns the status and the whole response. The socket is raw so that the length can be false.
 async fn put(api: &str, body: &[u8]) -> (u16, String) {
     put_announcing(api, body.len(), body).await
 }
@@ -44,8 +46,7 @@ async fn a_bundle_that_is_cut_or_changed_anywhere_is_refused() {
     let keys = home.path().join("keys");
     let trusted = trust::create(&keys).unwrap();
     let publisher = trust::secret(&keys, Role::Publisher).unwrap();
-    let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/hunt");
-    let program = compile::judge(&rules).unwrap().program().unwrap();
+    let program = compile::judge(Path::new(HUNT)).unwrap().program().unwrap();
     let built = compile::bundle(&program, "1.0.0", "").unwrap();
     let envelope = Envelope::seal(&built.manifest, &[&publisher]).unwrap();
     let head = seal_head(&envelope, &built.manifest, 1, &publisher);

@@ -1,14 +1,11 @@
 //! `/openapi.json` is true: every route is in it, and answers have the fields that it names and no others.
 
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::TcpStream;
-use std::path::Path;
-use std::process::{Child, Command, Stdio};
-
 use cairn_api::{openapi, routes};
 use cairn_harness::deadline;
-use cairn_harness::signal::{self, Signal};
 use serde_json::{Map, Value, json};
+
+use super::launch::Server;
+use crate::EXAMPLE;
 
 /// Answers are looked at as clients of today see them, so that nothing comes without a word about it.
 fn close(schema: &mut Value) {
@@ -22,35 +19,6 @@ fn close(schema: &mut Value) {
         Value::Array(list) => list.iter_mut().for_each(close),
         _ => {}
     }
-}
-
-struct Dev(Child);
-
-impl Drop for Dev {
-    fn drop(&mut self) {
-        // It ends by itself and removes what it made.
-        let _ = signal::send(self.0.id(), Signal::INT);
-        let _ = self.0.wait();
-    }
-}
-
-/// Status, media type and body.
-fn ask(host: &str, method: &str, path: &str, body: &str) -> (String, String, String) {
-    let mut stream = TcpStream::connect(host).unwrap();
-    let length = body.len();
-    write!(
-        stream,
-        "{method} {path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\
-         content-length: {length}\r\n\r\n{body}"
-    )
-    .unwrap();
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).unwrap();
-    let answer = String::from_utf8_lossy(&answer);
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap();
-    let media = head.lines().find_map(|line| line.strip_prefix("content-type: "));
-    let media = media.unwrap_or_default().split(';').next().unwrap_or_default();
-    (head[9..12].to_owned(), media.to_owned(), body.to_owned())
 }
 
 #[test]
@@ -71,28 +39,9 @@ fn every_route_and_every_answer_is_in_the_document() {
     assert_eq!(operations, routes);
 
     let home = tempfile::tempdir().unwrap();
-    let ready = home.path().join("ready.json");
-    let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/treasure-hunt");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_cairn"));
-    for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("CAIRN_") {
-            command.env_remove(name);
-        }
-    }
-    command.arg("dev").arg(example).args(["--nodes", "2", "--ready-file"]).arg(&ready);
-    command.env("TMPDIR", home.path()).stdin(Stdio::null()).stdout(Stdio::piped());
-    let mut dev = Dev(command.spawn().unwrap());
-    let mut lines = BufReader::new(dev.0.stdout.take().unwrap()).lines();
-    assert!(lines.any(|line| line.unwrap().starts_with("ready")), "dev ended");
-    // Whatever it says later must not fill the pipe.
-    std::thread::spawn(move || lines.for_each(drop));
-    let ready: Value = serde_json::from_slice(&std::fs::read(&ready).unwrap()).unwrap();
-    let host = ready["nodes"][0]["api"].as_str().unwrap().strip_prefix("http://").unwrap();
-    let digest = {
-        let (.., body) = ask(host, "GET", "/v1/ruleset", "");
-        serde_json::from_str::<Value>(&body).unwrap()["digest"].as_str().unwrap().to_owned()
-    };
-    let read = |path: &str| serde_json::from_str::<Value>(&ask(host, "GET", path, "").2).unwrap();
+    let dev = Server::dev(home.path(), EXAMPLE, "--nodes 2");
+    let read = |path: &str| dev.request(&format!("GET {path}")).json();
+    let digest = read("/v1/ruleset")["digest"].as_str().unwrap().to_owned();
     let tables = read("/v1/tables");
     let (name, declared) = tables["tables"].as_object().unwrap().iter().next().unwrap();
     let table = format!("/v1/tables/{name}");
@@ -109,71 +58,71 @@ fn every_route_and_every_answer_is_in_the_document() {
     let flags = json!({"context": kill["context"]}).to_string();
     let preview = json!({"digest": digest, "timeout_ms": 10_000}).to_string();
     let mut tried = Vec::new();
-    for (method, route, path, body, expected) in [
-        ("GET", "/v1/ruleset", "/v1/ruleset", "", "200"),
-        ("GET", "/v1/ruleset", "/v1/ruleset?channel=no", "", "404"),
-        ("GET", "/v1/params", "/v1/params?zone=sa-east", "", "200"),
-        ("GET", "/v1/params/{name}", "/v1/params/welcome_coins", "", "200"),
-        ("GET", "/v1/tables", "/v1/tables", "", "200"),
-        ("GET", "/v1/tables/{name}", &format!("{table}?limit=1"), "", "200"),
-        ("GET", "/v1/tables/{name}/{key}", &row, "", "200"),
-        ("GET", "/v1/files", "/v1/files", "", "200"),
-        ("GET", "/v1/files/{path}", &file, "", "200"),
-        ("POST", "/v1/evaluate", "/v1/evaluate", &batch, "200"),
-        ("POST", "/v1/evaluate", "/v1/evaluate", "{", "400"),
-        ("POST", "/v1/roll", "/v1/roll", r#"{"table":"crypt_rare","seed":3,"count":9}"#, "200"),
-        ("POST", "/v1/events", "/v1/events", &event.to_string(), "201"),
-        ("GET", "/v1/events", "/v1/events?consumer=game", "", "200"),
-        ("POST", "/v1/events/batch", "/v1/events/batch", r#"{"events":[{"topic":"t"}]}"#, "201"),
-        ("GET", "/v1/consumers", "/v1/consumers", "", "200"),
-        ("DELETE", "/v1/consumers/{name}", "/v1/consumers/game", "", "200"),
-        ("GET", "/v1/events/aside", "/v1/events/aside", "", "200"),
-        ("POST", "/v1/events/aside", "/v1/events/aside", r#"{"action":"drop"}"#, "200"),
-        ("GET", "/v1/bundle", "/v1/bundle", "", "200"),
-        ("GET", "/v1/channels", "/v1/channels", "", "200"),
-        ("GET", "/v1/channels/{ruleset}/{name}", hunt, "", "200"),
-        ("POST", "/v1/channels/{ruleset}/{name}", hunt, "", "428"),
-        ("GET", "/v1/channels/{ruleset}/{name}/history", &format!("{hunt}/history"), "", "200"),
-        ("GET", "/v1/channels/{ruleset}/{name}/rollout", &format!("{hunt}/rollout"), "", "200"),
-        ("GET", "/v1/channels/{ruleset}/{name}/traffic", &format!("{hunt}/traffic"), "", "200"),
+    for (method, route, path, body, status) in [
+        ("GET", "/v1/ruleset", "/v1/ruleset", "", 200),
+        ("GET", "/v1/ruleset", "/v1/ruleset?channel=no", "", 404),
+        ("GET", "/v1/params", "/v1/params?zone=sa-east", "", 200),
+        ("GET", "/v1/params/{name}", "/v1/params/welcome_coins", "", 200),
+        ("GET", "/v1/tables", "/v1/tables", "", 200),
+        ("GET", "/v1/tables/{name}", &format!("{table}?limit=1"), "", 200),
+        ("GET", "/v1/tables/{name}/{key}", &row, "", 200),
+        ("GET", "/v1/files", "/v1/files", "", 200),
+        ("GET", "/v1/files/{path}", &file, "", 200),
+        ("POST", "/v1/evaluate", "/v1/evaluate", &batch, 200),
+        ("POST", "/v1/evaluate", "/v1/evaluate", "{", 400),
+        ("POST", "/v1/roll", "/v1/roll", r#"{"table":"crypt_rare","seed":3,"count":9}"#, 200),
+        ("POST", "/v1/events", "/v1/events", &event.to_string(), 201),
+        ("GET", "/v1/events", "/v1/events?consumer=game", "", 200),
+        ("POST", "/v1/events/batch", "/v1/events/batch", r#"{"events":[{"topic":"t"}]}"#, 201),
+        ("GET", "/v1/consumers", "/v1/consumers", "", 200),
+        ("DELETE", "/v1/consumers/{name}", "/v1/consumers/game", "", 200),
+        ("GET", "/v1/events/aside", "/v1/events/aside", "", 200),
+        ("POST", "/v1/events/aside", "/v1/events/aside", r#"{"action":"drop"}"#, 200),
+        ("GET", "/v1/bundle", "/v1/bundle", "", 200),
+        ("GET", "/v1/channels", "/v1/channels", "", 200),
+        ("GET", "/v1/channels/{ruleset}/{name}", hunt, "", 200),
+        ("POST", "/v1/channels/{ruleset}/{name}", hunt, "", 428),
+        ("GET", "/v1/channels/{ruleset}/{name}/history", &format!("{hunt}/history"), "", 200),
+        ("GET", "/v1/channels/{ruleset}/{name}/rollout", &format!("{hunt}/rollout"), "", 200),
+        ("GET", "/v1/channels/{ruleset}/{name}/traffic", &format!("{hunt}/traffic"), "", 200),
         (
             "POST",
             "/v1/channels/{ruleset}/{name}/preview",
             &format!("{hunt}/preview"),
             &preview,
-            "200",
+            200,
         ),
-        ("GET", "/v1/bundle", "/v1/bundle?rules_only=true", "", "200"),
-        ("POST", "/v1/signals", "/v1/signals", r#"{"ok":true}"#, "200"),
-        ("GET", "/v1/versions", "/v1/versions", "", "200"),
-        ("GET", "/v1/heads/{digest}", &format!("/v1/heads/{digest}"), "", "200"),
-        ("GET", "/v1/kills", "/v1/kills?channel=treasure_hunt/dev", "", "200"),
-        ("POST", "/v1/kills", "/v1/kills", "", "400"),
-        ("GET", "/v1/status", "/v1/status", "", "200"),
-        ("POST", "/ofrep/v1/evaluate/flags", "/ofrep/v1/evaluate/flags", &flags, "200"),
+        ("GET", "/v1/bundle", "/v1/bundle?rules_only=true", "", 200),
+        ("POST", "/v1/signals", "/v1/signals", r#"{"ok":true}"#, 200),
+        ("GET", "/v1/versions", "/v1/versions", "", 200),
+        ("GET", "/v1/heads/{digest}", &format!("/v1/heads/{digest}"), "", 200),
+        ("GET", "/v1/kills", "/v1/kills?channel=treasure_hunt/dev", "", 200),
+        ("POST", "/v1/kills", "/v1/kills", "", 400),
+        ("GET", "/v1/status", "/v1/status", "", 200),
+        ("POST", "/ofrep/v1/evaluate/flags", "/ofrep/v1/evaluate/flags", &flags, 200),
         (
             "POST",
             "/ofrep/v1/evaluate/flags/{key}",
             "/ofrep/v1/evaluate/flags/welcome_coins",
             "",
-            "200",
+            200,
         ),
-        ("POST", "/ofrep/v1/evaluate/flags/{key}", "/ofrep/v1/evaluate/flags/no/such", "", "404"),
-        ("GET", "/openapi.json", "/openapi.json", "", "200"),
-        ("GET", "/livez", "/livez", "", "200"),
-        ("GET", "/readyz", "/readyz?verbose", "", "200"),
-        ("GET", "/metrics", "/metrics", "", "200"),
+        ("POST", "/ofrep/v1/evaluate/flags/{key}", "/ofrep/v1/evaluate/flags/no/such", "", 404),
+        ("GET", "/openapi.json", "/openapi.json", "", 200),
+        ("GET", "/livez", "/livez", "", 200),
+        ("GET", "/readyz", "/readyz?verbose", "", 200),
+        ("GET", "/metrics", "/metrics", "", 200),
     ] {
-        let (status, media, answer) = ask(host, method, path, body);
-        assert_eq!(status, expected, "{method} {path}: {answer}");
+        let answer = dev.request(&format!("{method} {path}")).body(body).returns(status);
+        let media = answer.header("content-type").unwrap_or_default().split(';').next().unwrap();
         let mut response = &document["paths"][route][method.to_lowercase()]["responses"];
-        response = response.get(&status).unwrap_or(&response["default"]);
+        response = response.get(status.to_string()).unwrap_or(&response["default"]);
         if let Some(shared) = response["$ref"].as_str() {
             response = document.pointer(shared.trim_start_matches('#')).unwrap();
         }
         let content =
             response["content"].as_object().map_or(&Map::new(), |content| content).clone();
-        let described = content.get(&media);
+        let described = content.get(media);
         let described = described.unwrap_or_else(|| panic!("{method} {path} answers {media}"));
         tried.push((method, route));
         let Some(schema) = described.get("schema") else { continue };
@@ -183,7 +132,7 @@ fn every_route_and_every_answer_is_in_the_document() {
             close(&mut components["schemas"]);
         }
         let schema = json!({"allOf": [schema], "components": components});
-        let answer: Value = serde_json::from_str(&answer).unwrap();
+        let answer = answer.json().unwrap();
         let validator = jsonschema::validator_for(&schema).unwrap();
         let wrong: Vec<String> = validator
             .iter_errors(&answer)

@@ -8,13 +8,12 @@ mod export;
 mod releases;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
-use std::process::Stdio;
 
 use cairn_harness::deadline;
 use tokio::net::TcpListener;
 
 use self::collector::{Span, Spans, collect_grpc};
+use crate::{HUNT, cairn};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_trace_runs_from_publish_to_activation_on_every_node() {
@@ -28,18 +27,8 @@ async fn one_trace_runs_from_publish_to_activation_on_every_node() {
             tokio::spawn(collect_grpc(stream, told.clone()));
         }
     });
-    let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/hunt");
-    let output = tokio::process::Command::new(env!("CARGO_BIN_EXE_cairn"))
-        .arg("dev")
-        .arg(rules)
-        .args(["--nodes", "3", "--exit-after-ready"])
-        .env("OTEL_EXPORTER_OTLP_ENDPOINT", &endpoint)
-        .stdin(Stdio::null())
-        .kill_on_drop(true)
-        .output()
-        .await
-        .unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let cli = cairn().env("OTEL_EXPORTER_OTLP_ENDPOINT", &endpoint);
+    cli.ok(&["dev", HUNT, "--nodes", "3", "--exit-after-ready"]);
 
     // The last of them were sent before the process ended.
     let seen = seen.lock().unwrap();

@@ -2,14 +2,14 @@
 //! for, tags, an edit that ships no code, a start after a kill, and every verb that shows them.
 
 use std::collections::BTreeMap;
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::TcpStream;
-use std::path::Path;
-use std::process::{Child, ChildStdout, Command, Output, Stdio};
 
 use cairn_harness::deadline;
-use cairn_harness::signal::{self, Signal};
+use cairn_harness::http::{Answer, Request};
+use cairn_harness::signal::Signal;
 use serde_json::{Value, json};
+
+use super::launch::{Server, apis, solo};
+use crate::cairn;
 
 const RULES: &str = r#"ruleset "places" {
   dialect = 1
@@ -94,94 +94,9 @@ test "elsewhere the default is too little" {
 }
 "#;
 
-fn clean() -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_cairn"));
-    for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("CAIRN_") {
-            command.env_remove(name);
-        }
-    }
-    command
-}
-
-/// A process that prints lines, ended with the test.
-struct Running {
-    child: Child,
-    lines: BufReader<ChildStdout>,
-}
-
-impl Running {
-    fn start(command: &mut Command) -> Running {
-        let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
-        let lines = BufReader::new(child.stdout.take().unwrap());
-        Running { child, lines }
-    }
-
-    /// Reads on until a line has all of `parts`.
-    #[track_caller]
-    fn until(&mut self, parts: &[&str]) -> String {
-        loop {
-            let mut line = String::new();
-            assert_ne!(self.lines.read_line(&mut line).unwrap(), 0, "ended before {parts:?}");
-            if parts.iter().all(|part| line.contains(part)) {
-                return line;
-            }
-        }
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        // Gone already when the test went well.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-fn agent(home: &Path) -> Command {
-    let mut command = clean();
-    command.args(["agent", "--embedded", "--api", "127.0.0.1:0", "--gossip", "127.0.0.1:0"]);
-    command.args(["--channel", "places/prod", "--name", "solo", "--ready-file"]);
-    command.arg(home.join("ready.json")).arg("--state").arg(home.join("state"));
-    command.arg("--trust").arg(home.join("keys"));
-    command
-}
-
-fn api(home: &Path) -> String {
-    let ready = std::fs::read(home.join("ready.json")).unwrap();
-    let ready: Value = serde_json::from_slice(&ready).unwrap();
-    ready["api"].as_str().unwrap().to_owned()
-}
-
-/// One HTTP exchange: status, tag and body.
-fn http(api: &str, line: &str, header: &str, body: &str) -> (u16, String, Value) {
-    let host = api.strip_prefix("http://").unwrap();
-    let mut stream = TcpStream::connect(host).unwrap();
-    let length = body.len();
-    let text = format!(
-        "{line} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\ncontent-length: {length}\r\n{header}\r\n{body}"
-    );
-    stream.write_all(text.as_bytes()).unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap();
-    let status = head.split(' ').nth(1).unwrap().parse().unwrap();
-    let tag = head.lines().find_map(|line| line.strip_prefix("etag: ")).unwrap_or("").to_owned();
-    (status, tag, serde_json::from_str(body).unwrap_or(Value::Null))
-}
-
-#[track_caller]
-fn exits(output: &Output, exit: i32) -> String {
-    let text = String::from_utf8_lossy(&output.stdout).into_owned()
-        + &String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(exit), "{text}");
-    text
-}
-
 /// Value and origin of `drop_bonus` for a query.
 fn bonus(api: &str, query: &str) -> (f64, String) {
-    let (status, _, body) = http(api, &format!("GET /v1/params/drop_bonus{query}"), "", "");
-    assert_eq!(status, 200, "{body}");
+    let body = Request::new(api, &format!("GET /v1/params/drop_bonus{query}")).json();
     (body["value"].as_f64().unwrap(), body["origin"].as_str().unwrap().to_owned())
 }
 
@@ -190,25 +105,19 @@ fn an_agent_answers_for_its_zone_and_for_any_other() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let home = home.path();
-    let (rules, keys) = (home.join("rules"), home.join("keys").display().to_string());
+    let rules = home.join("rules");
     std::fs::create_dir(&rules).unwrap();
     let file = rules.join("places.rules.hcl");
     std::fs::write(&file, RULES).unwrap();
     let folder = rules.display().to_string();
-    exits(&clean().args(["keys", "new", &keys]).output().unwrap(), 0);
-    let refused = agent(home).args(["--zone", "eu\u{7}"]).output().unwrap();
-    assert!(exits(&refused, 2).contains("printable"), "{refused:?}");
+    let command = solo(home, "places/prod");
+    command.fails(2, &["--zone", "eu\u{7}"], &["printable"]);
 
-    let mut running = Running::start(agent(home).args(["--zone", "eu-west"]));
-    running.until(&["ready solo"]);
-    let addr = api(home);
-    let run = |addr: &str, arguments: &[&str]| {
-        let mut command = clean();
-        command.args(arguments).env("CAIRN_ADDR", addr).env("CAIRN_KEYS", &keys).output().unwrap()
-    };
-    exits(&run(&addr, &["publish", &folder, "--version", "1.0.0"]), 0);
-    exits(&run(&addr, &["rollout", "1.0.0", "--reason", "first"]), 0);
-    running.until(&["activated places/prod", "version=1.0.0"]);
+    let mut agent = Server::agent(home, &command.args("--zone eu-west"));
+    let addr = agent.api.clone();
+    agent.cli.ok(&["publish", &folder, "--version", "1.0.0"]);
+    agent.cli.ok("rollout 1.0.0 --reason first");
+    agent.process.until(&["activated places/prod", "version=1.0.0"]);
 
     // Its own zone, unless a request says otherwise; "" stands for none.
     for (query, value, origin) in [
@@ -223,7 +132,7 @@ fn an_agent_answers_for_its_zone_and_for_any_other() {
     ] {
         assert_eq!(bonus(&addr, query), (value, origin.to_owned()), "{query}");
     }
-    let (_, _, one) = http(&addr, "GET /v1/params/drop_bonus?shard=newcomers", "", "");
+    let one = agent.request("GET /v1/params/drop_bonus?shard=newcomers").json();
     assert_eq!((&one["zone"], &one["shard"]), (&json!("eu-west"), &json!("newcomers")));
     assert_eq!(one["default"].as_f64(), Some(1.25));
     let overrides = one["overrides"].as_array().unwrap();
@@ -232,32 +141,29 @@ fn an_agent_answers_for_its_zone_and_for_any_other() {
         (&overrides[0]["shard"], &overrides[0]["zone"]),
         (&json!("newcomers"), &Value::Null)
     );
-    let (_, _, all) = http(&addr, "GET /v1/params?zone=us-east", "", "");
+    let all = agent.request("GET /v1/params?zone=us-east").json();
     assert_eq!((&all["zone"], &all["shard"]), (&json!("us-east"), &Value::Null));
     assert_eq!(all["params"]["crowns"]["value"], false);
     assert_eq!(all["params"]["crowns"]["origin"], "default");
 
     // One tag per scope: the own zone named or not is one scope, another zone another.
-    let tag = |query: &str, header: &str| {
-        let (status, tag, _) = http(&addr, &format!("GET /v1/params{query}"), header, "");
-        (status, tag)
-    };
-    let (_, own) = tag("", "");
-    assert_eq!(tag("?zone=eu-west", "").1, own);
+    let params = |query: &str| Request::new(&addr, &format!("GET /v1/params{query}"));
+    let etag = |answer: Answer| answer.header("etag").unwrap().to_owned();
+    let tag = |query: &str| etag(params(query).call());
+    let own = tag("");
+    assert_eq!(tag("?zone=eu-west"), own);
     let mut tags: Vec<String> =
         ["", "?zone=us-east", "?shard=newcomers", "?zone=", "?shard=eu-west"]
             .iter()
-            .map(|query| tag(query, "").1)
+            .map(|query| tag(query))
             .collect();
     tags.sort();
     tags.dedup();
     assert_eq!(tags.len(), 5, "{tags:?}");
-    let known = format!("if-none-match: {own}\r\n");
-    assert_eq!(tag("", &known), (304, own.clone()));
-    assert_eq!(tag("?zone=eu-west", &known), (304, own.clone()));
-    let (status, other) = tag("?zone=us-east", &known);
-    assert_eq!(status, 200);
-    assert_ne!(other, own);
+    let conditional = |query: &str| params(query).header("if-none-match", &own);
+    assert_eq!(etag(conditional("").returns(304)), own);
+    assert_eq!(etag(conditional("?zone=eu-west").returns(304)), own);
+    assert_ne!(etag(conditional("?zone=us-east").returns(200)), own);
 
     // A batch of many places is answered in order.
     let places = [
@@ -277,8 +183,7 @@ fn an_agent_answers_for_its_zone_and_for_any_other() {
         })
         .collect();
     let body = json!({"requests": requests}).to_string();
-    let (status, _, answer) = http(&addr, "POST /v1/evaluate", "", &body);
-    assert_eq!(status, 200, "{answer}");
+    let answer = agent.request("POST /v1/evaluate").body(&body).json();
     for ((place, wanted), result) in places.iter().zip(answer["results"].as_array().unwrap()) {
         assert_eq!(result["outcomes"][0]["payload"]["bonus"].as_f64(), *wanted, "{place}");
     }
@@ -287,32 +192,25 @@ fn an_agent_answers_for_its_zone_and_for_any_other() {
     let roll = |place: &str| {
         let body =
             format!(r#"{{"table":"chest","trigger":"kill","context":{{"level":50}}{place}}}"#);
-        http(&addr, "POST /v1/roll", "", &body).2["loot"][0]["item"].clone()
+        agent.request("POST /v1/roll").body(&body).json()["loot"][0]["item"].clone()
     };
     assert_eq!((roll(""), roll(r#","zone":"us-east""#)), (json!("crown"), json!("coin")));
 
     // Names that nobody can have.
-    let (status, _, problem) = http(&addr, "GET /v1/params?zone=%07", "", "");
-    assert_eq!(
-        (status, &problem["code"], &problem["field"]),
-        (400, &json!("bad-scope"), &json!("zone"))
-    );
+    let problem = params("?zone=%07").returns(400).json().unwrap();
+    assert_eq!([&problem["code"], &problem["field"]], ["bad-scope", "zone"]);
     let bad = r#"{"requests":[{"rule":"drop","context":{"level":50},"shard":" x"}]}"#;
-    let (status, _, problem) = http(&addr, "POST /v1/evaluate", "", bad);
-    assert_eq!((status, &problem["code"]), (400, &json!("bad-scope")), "{problem}");
+    let problem = agent.request("POST /v1/evaluate").body(bad).returns(400).json().unwrap();
+    assert_eq!(problem["code"], "bad-scope", "{problem}");
     assert_eq!(problem["field"], "requests[0].shard");
     for (length, wanted) in [(128, 200), (129, 400)] {
-        let (status, _, _) =
-            http(&addr, &format!("GET /v1/params?zone={}", "z".repeat(length)), "", "");
-        assert_eq!(status, wanted);
+        params(&format!("?zone={}", "z".repeat(length))).returns(wanted);
     }
 
     // The same from the command line.
     let eval = ["eval", "drop", "--context", r#"{"level":50}"#, "-o", "json"];
     let shown = |more: &[&str]| {
-        let output = run(&addr, &[&eval[..], more].concat());
-        exits(&output, 0);
-        let answer: Value = serde_json::from_slice(&output.stdout).unwrap();
+        let answer = agent.cli.run(&[&eval[..], more].concat()).ok().json();
         answer["results"][0]["outcomes"][0]["payload"]["bonus"].as_f64()
     };
     assert_eq!(shown(&[]), Some(1.5));
@@ -323,8 +221,7 @@ fn an_agent_answers_for_its_zone_and_for_any_other() {
 
     // An edit of one override: new parameters, the same code, live at once.
     let digests = |folder: &str| {
-        let output = clean().args(["build", folder, "--version", "9.9.9", "-o", "json"]).output();
-        let report: Value = serde_json::from_slice(&output.unwrap().stdout).unwrap();
+        let report = cairn().json(&["build", folder, "--version", "9.9.9"]);
         let fragments = report["fragments"].as_array().unwrap().clone();
         let of = |f: &Value| (f["kind"].to_string(), f["name"].to_string());
         fragments.iter().map(|f| (of(f), f["digest"].to_string())).collect::<BTreeMap<_, _>>()
@@ -335,31 +232,26 @@ fn an_agent_answers_for_its_zone_and_for_any_other() {
     let changed: Vec<_> = before.iter().filter(|(name, digest)| after[*name] != **digest).collect();
     assert_eq!(changed.len(), 1, "{changed:?}");
     assert_eq!(changed[0].0.0, "\"params\"");
-    let plan = exits(&run(&addr, &["plan", &folder]), 3);
+    let plan = agent.cli.run(&["plan", &folder]).exits(3).text();
     assert!(plan.contains("in zone eu-west 1.5 → 2 times"), "{plan}");
     assert!(plan.contains("1 changed, 0 added, 0 removed"), "{plan}");
-    let held = "GET /v1/params/drop_bonus?wait=30s&zone=eu-west";
-    let waiting = {
-        let (addr, known) = (addr.clone(), known.clone());
-        std::thread::spawn(move || http(&addr, held, &known, ""))
-    };
-    exits(&run(&addr, &["publish", &folder, "--version", "1.0.1"]), 0);
-    exits(&run(&addr, &["rollout", "1.0.1", "--reason", "more in the west"]), 0);
-    running.until(&["activated places/prod", "version=1.0.1"]);
-    let (status, _, woken) = waiting.join().unwrap();
-    assert_eq!((status, woken["value"].as_f64()), (200, Some(2.0)), "{woken}");
+    let held = conditional("/drop_bonus?wait=30s&zone=eu-west");
+    let waiting = std::thread::spawn(|| held.json());
+    agent.cli.ok(&["publish", &folder, "--version", "1.0.1"]);
+    agent.cli.ok(&["rollout", "1.0.1", "--reason", "more in the west"]);
+    agent.process.until(&["activated places/prod", "version=1.0.1"]);
+    let woken = waiting.join().unwrap();
+    assert_eq!(woken["value"].as_f64(), Some(2.0), "{woken}");
     assert_eq!(bonus(&addr, ""), (2.0, "zone".to_owned()));
     assert_eq!(bonus(&addr, "?zone=us-east"), (1.25, "default".to_owned()));
-    assert_ne!(tag("", "").1, own);
+    assert_ne!(tag(""), own);
 
     // kill -9, then back on the same state, the zone from the environment this time.
-    running.child.kill().unwrap();
-    running.child.wait().unwrap();
-    let mut command = agent(home);
-    command.env("CAIRN_ZONE", "eu-west").env("CAIRN_SHARD", "newcomers");
-    let mut running = Running::start(&mut command);
-    running.until(&["activated places/prod", "version=1.0.1"]);
-    let addr = api(home);
+    agent.process.stop(Signal::KILL);
+    let command = command.env("CAIRN_ZONE", "eu-west").env("CAIRN_SHARD", "newcomers");
+    let mut agent = Server::agent(home, &command);
+    agent.process.until(&["activated places/prod", "version=1.0.1"]);
+    let addr = agent.api;
     assert_eq!(bonus(&addr, "?shard="), (2.0, "zone".to_owned()));
     assert_eq!(bonus(&addr, ""), (4.0, "zone and shard".to_owned()));
     assert_eq!(bonus(&addr, "?zone=us-east"), (3.0, "shard".to_owned()));
@@ -380,16 +272,15 @@ fn every_verb_knows_them() {
     );
     std::fs::write(new.join("places.rules.hcl"), &changed).unwrap();
     let (old, new) = (old.display().to_string(), new.display().to_string());
-    let run = |arguments: &[&str]| clean().args(arguments).output().unwrap();
 
-    exits(&run(&["check", &old, "--deny-warnings"]), 0);
-    exits(&run(&["fmt", "--check", &old]), 0);
-    let tested = exits(&run(&["test", &old]), 0);
+    cairn().ok(&["check", &old, "--deny-warnings"]);
+    cairn().ok(&["fmt", "--check", &old]);
+    let tested = cairn().run(&["test", &old]).ok().text();
     assert!(tested.contains('5'), "four rows and a test: {tested}");
-    let failed = exits(&run(&["test", &new]), 3);
+    let failed = cairn().run(&["test", &new]).exits(3).text();
     assert!(failed.contains("1.5") && failed.contains('2'), "{failed}");
 
-    let plan = exits(&run(&["plan", &old, &new]), 3);
+    let plan = cairn().run(&["plan", &old, &new]).exits(3).text();
     for line in [
         "in zone eu-west 1.5 → 2 times",
         "in shard newcomers removed: 3 times",
@@ -397,28 +288,26 @@ fn every_verb_knows_them() {
     ] {
         assert!(plan.contains(line), "no {line:?} in\n{plan}");
     }
-    exits(&run(&["breaking", &old, &new]), 0);
+    cairn().ok(&["breaking", &old, &new]);
 
     let explain = ["eval", "drop", "--explain", "--rules", &old, "--context", r#"{"level":50}"#];
-    let nowhere = exits(&run(&explain), 0);
-    let in_zone = exits(&run(&[&explain[..], &["--zone", "eu-west"]].concat()), 0);
+    let nowhere = cairn().run(&explain).ok().text();
+    let in_zone = cairn().run(&[&explain[..], &["--zone", "eu-west"]].concat()).ok().text();
     assert!(nowhere.contains("1.25") && !in_zone.contains("1.25"), "{nowhere}\n{in_zone}");
 
     let sim =
         ["sim", "chest", "--rules", &old, "--runs", "1000", "--trigger", "kill", "-o", "json"];
     let observed = |more: &[&str]| {
         let context = ["--context", r#"{"level":50}"#];
-        let output = run(&[&sim[..], &context[..], more].concat());
-        exits(&output, 0);
-        let answer: Value = serde_json::from_slice(&output.stdout).unwrap();
+        let answer = cairn().run(&[&sim[..], &context[..], more].concat()).ok().json();
         let entries = answer["entries"].as_array().unwrap().clone();
         entries.iter().any(|entry| entry["entry"] == "crown" && entry["observed"] != 0.0)
     };
     assert!(observed(&["--zone", "eu-west"]) && !observed(&["--zone", "us-east"]));
 
     let name = "z".repeat(129);
-    let long = run(&["eval", "drop", "--rules", &old, "--zone", &name]);
-    assert!(exits(&long, 2).contains("129 bytes, limit 128"), "{long:?}");
+    let long = cairn().run(&["eval", "drop", "--rules", &old, "--zone", &name]);
+    long.exits(2).prints(&["129 bytes, limit 128"]);
 }
 
 /// Two agents of one fleet in two zones: one edit, live on both, another value on each. A timer's
@@ -427,27 +316,18 @@ fn every_verb_knows_them() {
 fn a_fleet_of_two_zones_follows_an_edit() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
-    let (rules, tmp) = (home.path().join("rules"), home.path().join("tmp"));
+    let rules = home.path().join("rules");
     std::fs::create_dir(&rules).unwrap();
-    std::fs::create_dir(&tmp).unwrap();
     let file = rules.join("places.rules.hcl");
     let often = RULES.replace("every = \"1h\"", "every = \"1s\"");
     std::fs::write(&file, &often).unwrap();
-    let mut command = clean();
-    command.arg("dev").arg(&rules).args(["--nodes", "2", "--zone", "eu-west,us-east"]);
-    command.arg("--ready-file").arg(home.path().join("ready.json")).env("TMPDIR", &tmp);
-    let mut dev = Running::start(&mut command);
-    dev.until(&["ready", "CAIRN_ADDR="]);
-    let ready: Value =
-        serde_json::from_slice(&std::fs::read(home.path().join("ready.json")).unwrap()).unwrap();
-    let nodes = ready["nodes"].as_array().unwrap();
-    let apis: Vec<&str> = nodes.iter().map(|node| node["api"].as_str().unwrap()).collect();
-    let values = || [bonus(apis[0], ""), bonus(apis[1], "")];
+    let mut dev = Server::dev(home.path(), &rules, "--nodes 2 --zone eu-west,us-east").process;
+    let apis = apis(&dev.ready_file());
+    let values = || [bonus(&apis[0], ""), bonus(&apis[1], "")];
     assert_eq!(values(), [(1.5, "zone".to_owned()), (1.25, "default".to_owned())]);
     // A new consumer starts from now, so every event that it sees was fired after this.
     let poll = "GET /v1/events?consumer=bells&topics=bell&wait=30s";
-    let (status, _, heard) = http(apis[1], poll, "", "");
-    assert_eq!(status, 200, "{heard}");
+    let heard = Request::new(&apis[1], poll).json();
     let bells = heard["events"].as_array().unwrap();
     assert!(!bells.is_empty(), "{heard}");
     for bell in bells {
@@ -458,6 +338,5 @@ fn a_fleet_of_two_zones_follows_an_edit() {
     std::fs::write(&file, often.replace("value = 1.5", "value = 2.5")).unwrap();
     dev.until(&["activated", "0.0.2", "2/2"]);
     assert_eq!(values(), [(2.5, "zone".to_owned()), (1.25, "default".to_owned())]);
-    signal::send(dev.child.id(), Signal::INT).unwrap();
-    assert_eq!(dev.child.wait().unwrap().code(), Some(0));
+    dev.stop(Signal::INT).ok();
 }

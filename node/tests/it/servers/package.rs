@@ -6,6 +6,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use cairn_harness::deadline;
+use cairn_harness::files::copy;
+
+use crate::{CAIRN, EXAMPLE, cairn};
 
 const WORKSPACE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 /// Every command in the `sh` blocks of these pages is in one of the scripts here.
@@ -183,7 +186,7 @@ fn packages(kinds: &[&str]) -> tempfile::TempDir {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| OsString::from("cargo"));
     let mut package = Command::new(cargo);
     package.current_dir(WORKSPACE).args(["xtask", "package"]).args(kinds);
-    works(package.args(["--binary", env!("CARGO_BIN_EXE_cairn"), "--into"]).arg(made.path()));
+    works(package.args(["--binary", CAIRN, "--into"]).arg(made.path()));
     made
 }
 
@@ -194,8 +197,7 @@ fn packages_install_run_and_leave() {
     let made = packages(&["deb", "tar"]);
     let made = made.path();
     std::fs::write(made.join("steps"), STEPS).unwrap();
-    let rules = Path::new(WORKSPACE).join("examples/treasure-hunt");
-    works(Command::new("cp").arg("-r").arg(rules).arg(made.join("rules")));
+    copy(EXAMPLE, made.join("rules"));
     let layer = tempfile::tempdir().unwrap();
     let booted = Command::new("unshare")
         .args(["--mount", "sh", "-c", MACHINE])
@@ -214,11 +216,7 @@ fn packages_install_run_and_leave() {
 fn packages_run_as_a_container() {
     let _serial = deadline::lock();
     let made = packages(&["image"]);
-    works(
-        Command::new(env!("CARGO_BIN_EXE_cairn"))
-            .args(["keys", "new"])
-            .arg(made.path().join("keys")),
-    );
+    cairn().dir(&made).ok("keys new keys");
     works(
         Command::new("unshare")
             .current_dir(made.path())

@@ -2,10 +2,8 @@
 #![allow(clippy::disallowed_methods, reason = "shell code runs on the real clock")]
 
 use std::fs;
-use std::io::{BufRead as _, BufReader};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
 use std::time::{Duration, SystemTime};
 
 use cairn::agent::{AgentConfig, Compile};
@@ -16,9 +14,12 @@ use cairn::secure::{CredentialFiles, Credentials, HttpsClient, HttpsServer};
 use cairn::token::{self, TokenRole};
 use cairn::trust;
 use cairn_harness::deadline;
+use cairn_harness::http::Request;
 use cairn_ruleset::trust::Role;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
+
+use super::launch::{Server, solo};
+use crate::{HUNT, cairn};
 
 const HOUR: Duration = Duration::from_secs(3600);
 
@@ -37,23 +38,6 @@ fn keys(dir: &Path, secret: &str) {
 fn token(dir: &Path, role: TokenRole, made: SystemTime) -> String {
     let cluster = trust::open_with(dir, None).unwrap().cluster();
     token::issue(&trust::secret(dir, Role::Operator).unwrap(), &cluster, role, HOUR, made)
-}
-
-/// Runs the command line: its exit code and all that it said.
-fn cairn(arguments: &[&str]) -> (i32, String) {
-    let output = command().args(arguments).output().unwrap();
-    let said = [output.stdout, output.stderr].concat();
-    (output.status.code().unwrap(), String::from_utf8(said).unwrap())
-}
-
-fn command() -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_cairn"));
-    for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("CAIRN_") {
-            command.env_remove(name);
-        }
-    }
-    command
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -84,16 +68,12 @@ async fn each_role_reaches_its_routes_and_no_other() {
 
     let ask = async |method: &str, path: &str, token: Option<&String>| {
         let stream = TcpStream::connect(host).await.unwrap();
-        let mut stream = client.connect("127.0.0.1", stream).await.unwrap();
-        let token = token.map_or_else(String::new, |t| format!("authorization: Bearer {t}\r\n"));
-        let head = format!(
-            "{method} {path} HTTP/1.1\r\nhost: game.example\r\nconnection: close\r\n\
-             content-length: 0\r\n{token}\r\n"
-        );
-        stream.write_all(head.as_bytes()).await.unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.unwrap();
-        answer
+        let stream = client.connect("127.0.0.1", stream).await.unwrap();
+        let mut request = Request::new("https://game.example", &format!("{method} {path}"));
+        if let Some(token) = token {
+            request = request.header("authorization", &format!("Bearer {token}"));
+        }
+        request.send_over(stream).await.unwrap()
     };
     let now = SystemTime::now();
     let [reader, publisher] =
@@ -145,12 +125,11 @@ async fn each_role_reaches_its_routes_and_no_other() {
         let least = ranks.iter().position(|rank| *rank == least).unwrap();
         for (rank, token) in [None, Some(&reader), Some(&publisher)].into_iter().enumerate() {
             let answer = ask(method, path, token).await;
-            let status = if rank == 0 { "HTTP/1.1 401" } else { "HTTP/1.1 403" };
-            let refused = answer.starts_with(status);
-            assert_eq!(refused, rank < least, "{method} {path} as {}: {answer}", ranks[rank]);
+            let refused = answer.status == if rank == 0 { 401 } else { 403 };
+            assert_eq!(refused, rank < least, "{method} {path} as {}: {answer:?}", ranks[rank]);
         }
     }
-    let figures = ask("GET", "/metrics", Some(&reader)).await;
+    let figures = ask("GET", "/metrics", Some(&reader)).await.text();
     assert!(figures.contains("cairn_api_refused_total{reason=\"token-missing\"} 38"), "{figures}");
 
     // The command line needs the cluster's secret and a token, and nothing else.
@@ -158,26 +137,13 @@ async fn each_role_reaches_its_routes_and_no_other() {
     keys(&other, "a0");
     let status = |dir: &Path| {
         let dir = dir.display().to_string();
-        cairn(&["status", "--addr", &api, "--trust", &dir, "--token", &reader])
+        cairn().run(&["status", "--addr", &api, "--trust", &dir, "--token", &reader])
     };
-    let (exit, said) = status(&dir);
-    assert_eq!(exit, 0, "{said}");
-    let (exit, said) = status(&other);
-    assert!(exit == 6 && said.contains("it belongs to cluster"), "{said}");
+    status(&dir).ok();
+    status(&other).exits(6).prints(&["it belongs to cluster"]);
     fs::remove_file(other.join("cluster.key")).unwrap();
-    let (exit, said) = status(&other);
-    assert!(exit == 2 && said.contains("no cluster.key"), "{said}");
+    status(&other).exits(2).prints(&["no cluster.key"]);
     node.stop().await;
-}
-
-struct Agent(Child);
-
-impl Drop for Agent {
-    fn drop(&mut self) {
-        // Gone already when it failed to start.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
 }
 
 /// Writes a certificate that signed itself.
@@ -197,25 +163,13 @@ fn a_release_over_https_with_a_certificate_of_its_own() {
     keys(Path::new(&own), "1f");
     keys(Path::new(&other), "a0");
     certify(home);
-    let mut child = command()
-        .args(["agent", "--embedded", "--api", "127.0.0.1:0", "--gossip", "127.0.0.1:0"])
-        .args(["--channel", "hunt/prod", "--state", &path("state"), "--trust", &own])
-        .args(["--api-cert", &path("api.crt"), "--api-key", &path("api.key")])
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let output = child.stdout.take().unwrap();
-    let _agent = Agent(child);
-    let mut line = String::new();
-    BufReader::new(output).read_line(&mut line).unwrap();
-    let at = line.find("https://").unwrap_or_else(|| panic!("{line}"));
-    let api = line[at..].split_whitespace().next().unwrap();
+    let certificate = ["--api-cert", &path("api.crt"), "--api-key", &path("api.key")];
+    let agent = Server::agent(home, &solo(home, "hunt/prod").args(&certificate));
+    let api = agent.api.as_str();
+    assert!(api.starts_with("https://") && agent.process.stdout().contains(api), "{api}");
 
-    let made = cairn(&["token", "--keys", &own, "--ttl", "25h"]);
-    assert!(made.0 == 2 && made.1.contains("24h"), "{made:?}");
-    let (exit, reader) = cairn(&["token", "--keys", &own]);
-    assert_eq!(exit, 0, "{reader}");
+    cairn().fails(2, &["token", "--keys", &own, "--ttl", "25h"], &["24h"]);
+    let reader = cairn().run(&["token", "--keys", &own]).ok().text();
     let reader = reader.trim();
     let long_ago = token(Path::new(&own), TokenRole::Reader, SystemTime::now() - 2 * HOUR);
     let foreign = token(Path::new(&other), TokenRole::Reader, SystemTime::now());
@@ -224,40 +178,37 @@ fn a_release_over_https_with_a_certificate_of_its_own() {
     let ca = path("ca.crt");
     let run = |verb: &[&str], token: &str| {
         let node = ["--addr", api, "--ca", &ca, "--token", token];
-        cairn(&[verb, &node].concat())
+        cairn().run(&[verb, &node].concat())
     };
     let refused = |verb: &[&str], token: &str, reason: &str| {
-        let (exit, said) = run(verb, token);
-        assert!(exit == 2 && said.contains(reason) && said.contains("cairn token"), "{said}");
+        run(verb, token).exits(2).prints(&[reason, "cairn token"]);
     };
     refused(&["status"], "nonsense", "not a token created by `cairn token`");
     refused(&["status"], &long_ago, "it expired");
     refused(&["status"], &foreign, "it is for cluster");
-    let (exit, said) = cairn(&["status", "--addr", api, "--ca", &ca]);
-    assert!(exit == 2 && said.contains("authentication required"), "{said}");
-    let (exit, said) = cairn(&["status", "--addr", api, "--token", reader]);
-    assert!(exit == 2 && said.contains("--ca"), "{said}");
-    let (exit, said) = cairn(&["status", "--addr", &api.replace("https", "http")]);
-    assert!(exit == 6 && said.contains("requires HTTPS"), "{said}");
+    cairn()
+        .run(&["status", "--addr", api, "--ca", &ca])
+        .exits(2)
+        .prints(&["authentication required"]);
+    cairn().run(&["status", "--addr", api, "--token", reader]).exits(2).prints(&["--ca"]);
+    cairn()
+        .run(&["status", "--addr", &api.replace("https", "http")])
+        .exits(6)
+        .prints(&["requires HTTPS"]);
 
-    let rules = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/hunt");
-    let publish = ["publish", rules, "--version", "1.0.0", "--keys", &own];
+    let publish = ["publish", HUNT, "--version", "1.0.0", "--keys", &own];
     refused(&publish, reader, "requires the publisher role, but the token has the reader role");
     let publisher = token(Path::new(&own), TokenRole::Publisher, SystemTime::now());
-    let (exit, said) = run(&publish, &publisher);
-    assert_eq!(exit, 0, "{said}");
+    run(&publish, &publisher).ok();
     // What is live changes by the operator's own signature, whatever the token.
     let rollout = ["rollout", "1.0.0", "--reason", "first", "--keys"];
-    let (exit, said) = run(&[&rollout[..], &[&other]].concat(), &publisher);
-    assert!(exit != 0 && said.contains("key"), "{said}");
-    let (exit, said) = run(&[&rollout[..], &[&own]].concat(), reader);
-    assert_eq!(exit, 0, "{said}");
+    let output = run(&[&rollout[..], &[&other]].concat(), &publisher);
+    assert!(output.code().unwrap() != 0 && output.text().contains("key"), "{output}");
+    run(&[&rollout[..], &[&own]].concat(), reader).ok();
 
     // A renewed certificate is shown at once.
     certify(home);
-    let (exit, said) = run(&["status"], reader);
-    assert!(exit == 6 && said.contains("TLS handshake with"), "{said}");
+    run(&["status"], reader).exits(6).prints(&["TLS handshake with"]);
     fs::copy(path("api.crt"), &ca).unwrap();
-    let (exit, said) = run(&["status"], reader);
-    assert_eq!(exit, 0, "{said}");
+    run(&["status"], reader).ok();
 }

@@ -3,25 +3,16 @@
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use cairn_harness::blocking::Process;
 use cairn_harness::deadline;
-use cairn_harness::signal::{self, Signal};
+use cairn_harness::signal::Signal;
+
+use crate::{HUNT, cairn};
 
 /// About a minute of watchdog messages.
 const MESSAGES_COUNT_MAX: usize = 300;
-
-fn cairn() -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_cairn"));
-    for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("CAIRN_") {
-            command.env_remove(name);
-        }
-    }
-    command.stdin(Stdio::null());
-    command
-}
 
 fn write_settings(home: &Path, more: &str) {
     let [state, trust, ready] = ["state", "keys", "ready.json"].map(|name| home.join(name));
@@ -33,30 +24,24 @@ fn write_settings(home: &Path, more: &str) {
 }
 
 struct Agent {
-    child: Child,
+    process: Process,
     socket: UnixDatagram,
 }
 
 impl Agent {
     /// One that has its settings from a file alone.
     fn start(home: &Path, socket: UnixDatagram, address: &str) -> Agent {
-        let keys = home.join("keys");
-        if !keys.exists() {
-            assert!(cairn().args(["keys", "new"]).arg(&keys).status().unwrap().success());
-        }
+        cairn().dir(home).ok("keys new keys");
         write_settings(home, "log = \"error\"");
         socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
-        let child = cairn()
-            .args(["agent", "--config"])
-            .arg(home.join("cairn.toml"))
+        let process = cairn()
             .env("NOTIFY_SOCKET", address)
             .env("WATCHDOG_USEC", "400000")
             .env_remove("HOSTNAME")
-            .stdout(Stdio::null())
-            .stderr(std::fs::File::create(home.join("log")).unwrap())
-            .spawn()
-            .unwrap();
-        Agent { child, socket }
+            .log(home.join("log"))
+            .args("agent --config")
+            .spawn(&[home.join("cairn.toml")]);
+        Agent { process, socket }
     }
 
     /// Messages up to the first that holds `wanted`.
@@ -78,18 +63,6 @@ impl Agent {
             }
         }
     }
-
-    fn signal(&self, signal: Signal) {
-        signal::send(self.child.id(), signal).unwrap();
-    }
-}
-
-impl Drop for Agent {
-    fn drop(&mut self) {
-        // Gone already when the test went well.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
 }
 
 #[test]
@@ -109,22 +82,14 @@ fn a_supervisor_hears_what_the_agent_does() {
     let ready: serde_json::Value = serde_json::from_slice(&ready).unwrap();
     let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap();
     assert_eq!(ready["name"], host.trim(), "without a name of its own it has the host's");
-    let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/hunt");
-    for args in [
-        vec!["publish", &rules.display().to_string(), "--version", "1.0.0"],
-        vec!["rollout", "1.0.0", "--reason", "first"],
-    ] {
-        let mut operator = cairn();
-        operator
-            .env("CAIRN_ADDR", ready["api"].as_str().unwrap())
-            .env("CAIRN_KEYS", home.join("keys"));
-        assert!(operator.args(args).stdout(Stdio::null()).status().unwrap().success());
-    }
+    let operator = cairn().agent(ready["api"].as_str().unwrap()).keys(home.join("keys"));
+    operator.ok(&["publish", HUNT, "--version", "1.0.0"]);
+    operator.ok("rollout 1.0.0 --reason first");
     agent.until("STATUS=Serving hunt/prod 1.0.0");
 
     // A reload takes over the filter of the log and names what waits for the next start.
     write_settings(home, "log = \"warn\"\nzone = \"eu\"");
-    agent.signal(Signal::HUP);
+    agent.process.signal(Signal::HUP);
     agent.until("RELOADING=1");
     assert!(agent.until("READY=1").pop().unwrap().ends_with("STATUS=Serving hunt/prod 1.0.0"));
     let log = || std::fs::read_to_string(home.join("log")).unwrap();
@@ -132,15 +97,15 @@ fn a_supervisor_hears_what_the_agent_does() {
 
     // A mistake changes nothing, and is said.
     write_settings(home, "zonne = \"eu\"");
-    agent.signal(Signal::HUP);
+    agent.process.signal(Signal::HUP);
     agent.until("RELOADING=1");
     let refused = agent.until("READY=1").pop().unwrap();
     assert!(refused.contains("STATUS=Nothing was reloaded: ") && refused.contains("zonne"));
     agent.until("WATCHDOG=1");
 
-    agent.signal(Signal::TERM);
+    agent.process.signal(Signal::TERM);
     agent.until("STOPPING=1");
-    assert_eq!(agent.child.wait().unwrap().code(), Some(0));
+    agent.process.wait().ok();
 }
 
 #[test]

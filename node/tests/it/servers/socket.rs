@@ -1,14 +1,13 @@
 //! Evaluations in bytes: what `docs/socket.md` lays out, spoken by hand.
 
-use std::io::{BufRead as _, BufReader, Read, Write};
+use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::path::Path;
-use std::process::{Child, Command, Stdio};
 
 use cairn_harness::deadline;
-use cairn_harness::signal::{self, Signal};
 use cairn_ruleset::context;
 use serde_json::{Value, json};
+
+use super::launch::Server;
 
 const EVALUATE: u32 = 1;
 const ROLL: u32 = 2;
@@ -161,56 +160,6 @@ rule "drop" {{
     )
 }
 
-/// `cairn dev` with one agent, until it is dropped.
-struct Dev {
-    child: Child,
-    host: String,
-}
-
-impl Dev {
-    fn start(home: &Path) -> Dev {
-        let ready = home.join("ready.json");
-        let mut command = Command::new(env!("CARGO_BIN_EXE_cairn"));
-        for (name, _) in std::env::vars_os() {
-            if name.to_string_lossy().starts_with("CAIRN_") {
-                command.env_remove(name);
-            }
-        }
-        command.arg("dev").arg(home.join("rules")).args(["--nodes", "1", "--ready-file"]);
-        command.arg(&ready).env("TMPDIR", home).stdin(Stdio::null()).stdout(Stdio::piped());
-        let mut child = command.spawn().unwrap();
-        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        assert!(lines.any(|line| line.unwrap().starts_with("ready")), "dev ended");
-        // Whatever it says later must not fill the pipe.
-        std::thread::spawn(move || lines.for_each(drop));
-        let ready: Value = serde_json::from_slice(&std::fs::read(&ready).unwrap()).unwrap();
-        let api = ready["nodes"][0]["api"].as_str().unwrap();
-        Dev { child, host: api.strip_prefix("http://").unwrap().to_owned() }
-    }
-
-    fn dial(&self) -> TcpStream {
-        TcpStream::connect(&self.host).unwrap()
-    }
-
-    fn request(&self, request: &str, body: &str) -> String {
-        let mut stream = self.dial();
-        let length = body.len();
-        let head = "HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\ncontent-length:";
-        write!(stream, "{request} {head} {length}\r\n\r\n{body}").unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).unwrap();
-        answer
-    }
-}
-
-impl Drop for Dev {
-    fn drop(&mut self) {
-        // It ends by itself and removes what it made.
-        let _ = signal::send(self.child.id(), Signal::INT);
-        let _ = self.child.wait();
-    }
-}
-
 #[test]
 fn a_connection_answers_batches_and_tells_what_is_live() {
     let _serial = deadline::lock();
@@ -218,9 +167,10 @@ fn a_connection_answers_batches_and_tells_what_is_live() {
     let file = home.path().join("rules/hunt.rules.hcl");
     std::fs::create_dir(file.parent().unwrap()).unwrap();
     std::fs::write(&file, rules(5)).unwrap();
-    let dev = Dev::start(home.path());
+    let dev = Server::dev(home.path(), file.parent().unwrap(), "--nodes 1");
+    let stream = TcpStream::connect(dev.api.trim_start_matches("http://")).unwrap();
 
-    let (mut frames, version) = Frames::open(dev.dial(), "?channel=hunt/dev&zone=north");
+    let (mut frames, version) = Frames::open(stream, "?channel=hunt/dev&zone=north");
     assert_eq!(version["params"], json!([{"name": "bonus", "type": "int", "raw": "99"}]));
     assert_eq!(version["fragments"][0]["rules"][0]["name"], "drop");
     assert_eq!(version["triggers"][0]["fields"][0]["max"], "100");
@@ -242,8 +192,7 @@ fn a_connection_answers_batches_and_tells_what_is_live() {
     let request = json!({"requests": [
         {"trigger": "boss_kill", "context": {"level": 50}, "seed": 7, "player": 1, "zone": "north"}
     ]});
-    let answer = dev.request("POST /v1/evaluate", &request.to_string());
-    let answer: Value = serde_json::from_str(answer.split_once("\r\n\r\n").unwrap().1).unwrap();
+    let answer = dev.request("POST /v1/evaluate").body(request.to_string()).json();
     let outcome = &answer["results"][0]["outcomes"][0];
     let shown: Vec<Value> =
         loot.iter().map(|(count, item)| json!({"item": item, "count": count})).collect();
@@ -289,12 +238,7 @@ fn a_connection_answers_batches_and_tells_what_is_live() {
     assert!(kind == REFUSED && String::from_utf8(problem).unwrap().contains("limit 1048576"));
     assert_eq!(frames.0.read(&mut [0]).unwrap(), 0);
 
-    for (request, expected) in [
-        ("GET /v1/socket", "HTTP/1.1 426"),
-        ("GET /v1/socket?channel=no/no", "HTTP/1.1 426"),
-        ("POST /v1/socket", "HTTP/1.1 405"),
-    ] {
-        let answer = dev.request(request, "");
-        assert!(answer.starts_with(expected), "{request}: {answer}");
-    }
+    dev.request("GET /v1/socket").returns(426);
+    dev.request("GET /v1/socket?channel=no/no").returns(426);
+    dev.request("POST /v1/socket").returns(405);
 }

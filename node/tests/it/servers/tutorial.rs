@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
-use cairn_harness::deadline;
+use cairn_harness::blocking::Cli;
+use cairn_harness::{TIMEOUT, deadline};
 
-use super::host::{CAIRN, clean};
+use crate::CAIRN;
 
 const TUTORIAL: &str = include_str!("../../../../docs/tutorial.md");
 
@@ -28,14 +29,9 @@ fn the_tutorial_works_word_for_word() {
     let script: String = blocks.collect();
     let home = tempfile::tempdir().unwrap();
     let program = Path::new(CAIRN).parent().unwrap();
-    let output = clean("sh")
-        .args(["-c", &format!("{PRELUDE}{script}")])
-        .current_dir(home.path())
-        .env("PATH", format!("{}:{}", program.display(), std::env::var("PATH").unwrap()))
-        .output()
-        .unwrap();
-    let stdout = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success(), "{stdout}\n{}", String::from_utf8_lossy(&output.stderr));
+    let path = format!("{}:{}", program.display(), std::env::var("PATH").unwrap());
+    let shell = Cli::new("sh").dir(&home).env("PATH", path).timeout(5 * TIMEOUT);
+    let stdout = shell.ok(&["-c", &format!("{PRELUDE}{script}")]);
 
     // Each `ask` has its answer in a comment.
     let asks = script.lines().filter(|line| line.starts_with("ask "));

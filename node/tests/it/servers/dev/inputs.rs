@@ -1,10 +1,13 @@
 //! Every interface reads a negative number or a UUID as the same 64 bits.
 
 use cairn_harness::deadline;
+use cairn_harness::http::Request;
 use cairn_ruleset::rng::name_hash;
 use serde_json::{Value, json};
 
-use super::{Dev, apis, http, run};
+use super::Dev;
+use crate::cairn;
+use crate::servers::launch::apis;
 
 /// A rule whose outcome depends on both the seed and the player.
 const PROBE: &str = r#"
@@ -27,14 +30,12 @@ rule "probe" {
 fn signed_numbers_and_uuids_evaluate_like_their_unsigned_bits() {
     let _serial = deadline::lock();
     let mut dev = Dev::start(&["--nodes", "1"]);
-    dev.until(&["watching"]);
+    dev.process.until(&["watching"]);
     std::fs::write(dev.rules("probe.rules.hcl"), PROBE).unwrap();
-    dev.until(&["activated", "0.0.2"]);
-    let api = &apis(&dev.ready())[0];
-    let post = |path: &str, body: Value| -> Value {
-        let (status, _, body) = http(api, &format!("POST {path}"), &body.to_string());
-        assert_eq!(status, 200, "{body}");
-        serde_json::from_str(&body).unwrap()
+    dev.process.until(&["activated", "0.0.2"]);
+    let api = &apis(&dev.process.ready_file())[0];
+    let post = |path: &str, body: Value| {
+        Request::new(api, &format!("POST {path}")).body(body.to_string()).json()
     };
     let context = json!({"level": 5, "zone": "crypt", "party": 1});
     let evaluate = |seed: Value, player: Value| {
@@ -46,11 +47,7 @@ fn signed_numbers_and_uuids_evaluate_like_their_unsigned_bits() {
         (context["cairn.seed"], context[attribute]) = (json!(-5), json!(player));
         post("/ofrep/v1/evaluate/flags/probe.outcomes", json!({"context": context}))["value"]["outcomes"].take()
     };
-    let cli = |line: String| {
-        let output = run(api, "unused", &line.split(' ').collect::<Vec<_>>());
-        assert!(output.status.success(), "{output:?}");
-        output.stdout
-    };
+    let cli = cairn().agent(api).keys("unused");
     let seed = u64::MAX - 4;
     for (player, bits) in
         [("-7", u64::MAX - 6), ("123e4567-e89b-12d3-a456-426614174000", 0xb668_0701_fc8c_52d3)]
@@ -64,8 +61,8 @@ fn signed_numbers_and_uuids_evaluate_like_their_unsigned_bits() {
         assert_eq!(flag("targetingKey", player), evaluate(json!(seed), json!(name_hash(player))));
         for command in ["eval probe", "roll pile --count 16 --trigger boss_kill"] {
             assert_eq!(
-                cli(format!("{command} --context {context} --seed -5 --player {player}")),
-                cli(format!("{command} --context {context} --seed {seed} --player {bits}")),
+                cli.ok(&format!("{command} --context {context} --seed -5 --player {player}")),
+                cli.ok(&format!("{command} --context {context} --seed {seed} --player {bits}")),
             );
         }
     }

@@ -4,13 +4,15 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use cairn_harness::blocking::until;
 use cairn_harness::deadline;
+use cairn_harness::signal::Signal;
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::server::WebPkiClientVerifier;
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
-use super::agent::{Agent, cairn, home, until};
+use super::agent::{event, home, isolated, start_agent};
 use super::collector::{HEADERS, Spans, collect_grpc, collect_http};
 
 /// Writes `collector.pem`, `client.pem` and `client.key`, and returns an acceptor that requires that client.
@@ -34,7 +36,7 @@ fn mutual_tls(home: &Path) -> TlsAcceptor {
 /// Checks that an outage of the collector is logged once and counted, and that spans arrive after it.
 /// Returns the agent's log.
 async fn check_outage(protocol: &'static str) -> String {
-    let home = home().await;
+    let home = home();
     let acceptor = mutual_tls(home.path());
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let endpoint = format!("https://{}", listener.local_addr().unwrap());
@@ -65,29 +67,28 @@ async fn check_outage(protocol: &'static str) -> String {
         ("SERVICE_NAME", "rules-of-europe"),
         ("RESOURCE_ATTRIBUTES", "service.name=other,k8s.pod.name=game-1"),
     ];
-    let agent = Agent::start(home.path(), "solo", "--embedded", &otel).await;
+    let agent = start_agent(home.path(), "solo", "--embedded", &otel);
 
-    let lost = async || {
-        agent.publish("").await;
-        let metrics = agent.ask("GET /metrics", "", "").await;
+    let lost = || {
+        event(&agent).returns(201);
+        let metrics = agent.request("GET /metrics").call().text();
         let count = metrics.lines().find_map(|line| line.strip_prefix("cairn_spans_lost_total "));
         count.unwrap().parse::<u64>().unwrap()
     };
-    until("spans are lost", async || lost().await > 0).await;
-    let before = lost().await;
-    until("more spans are lost", async || lost().await > before).await;
-    assert_eq!(agent.log().matches("cannot export spans").count(), 1, "{}", agent.log());
+    until(|| lost() > 0);
+    let before = lost();
+    until(|| lost() > before);
+    assert_eq!(agent.process.stderr().matches("cannot export spans").count(), 1);
 
     is_up.store(true, Ordering::Relaxed);
-    until("the export resumes", async || {
-        agent.publish("").await;
-        agent.log().contains("span export resumed")
-    })
-    .await;
+    until(|| {
+        event(&agent).returns(201);
+        agent.process.stderr().contains("span export resumed")
+    });
     let span = seen.lock().unwrap()[0].clone();
     assert_eq!(span.attribute("service.name"), "rules-of-europe");
     assert_eq!(span.attribute("k8s.pod.name"), "game-1");
-    agent.log()
+    agent.process.stderr()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -107,7 +108,7 @@ async fn http_protobuf_survives_an_outage_and_logs_its_cause() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_disabled_export_does_not_connect_to_the_collector() {
     let _serial = deadline::lock();
-    let home = home().await;
+    let home = home();
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     listener.set_nonblocking(true).unwrap();
     let endpoint = format!("http://{}", listener.local_addr().unwrap());
@@ -118,17 +119,22 @@ async fn a_disabled_export_does_not_connect_to_the_collector() {
     ] {
         let otel =
             [("EXPORTER_OTLP_ENDPOINT", &*endpoint), ("EXPORTER_OTLP_TIMEOUT", "500"), setting];
-        let mut agent = Agent::start(home.path(), "solo", "--embedded", &otel).await;
-        agent.publish("").await;
-        agent.stop().await;
+        let mut agent = start_agent(home.path(), "solo", "--embedded", &otel);
+        event(&agent).returns(201);
+        agent.process.stop(Signal::TERM).ok();
         assert_eq!(listener.accept().is_ok(), connects, "{setting:?}");
-        assert_eq!(agent.log().contains("`zipkin` is not supported"), connects, "{}", agent.log());
+        assert_eq!(
+            agent.process.stderr().contains("`zipkin` is not supported"),
+            connects,
+            "{}",
+            agent.process.stderr()
+        );
     }
 }
 
 #[tokio::test]
 async fn an_invalid_http_setting_is_a_usage_error() {
-    let home = home().await;
+    let home = home();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     for (scheme, expected) in [
@@ -137,13 +143,10 @@ async fn an_invalid_http_setting_is_a_usage_error() {
     ] {
         let line = "agent --embedded --state state --trust keys --channel hunt/prod \
                     --api 127.0.0.1:0 --gossip 127.0.0.1:0";
-        let mut agent = cairn(home.path(), line);
-        agent
+        isolated(home.path())
             .env("OTEL_EXPORTER_OTLP_PROTOCOL", "http/protobuf")
             .env("OTEL_EXPORTER_OTLP_ENDPOINT", format!("{scheme}{address}"))
-            .env("OTEL_EXPORTER_OTLP_CERTIFICATE", "keys/root.pub");
-        let output = agent.output().await.unwrap();
-        let stderr = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.code() == Some(2) && stderr.contains(expected), "{stderr}");
+            .env("OTEL_EXPORTER_OTLP_CERTIFICATE", "keys/root.pub")
+            .fails(2, line, &[expected]);
     }
 }

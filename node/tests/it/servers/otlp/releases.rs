@@ -3,11 +3,15 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use cairn_harness::blocking::until;
 use cairn_harness::deadline;
+use cairn_harness::signal::Signal;
 use tokio::net::TcpListener;
 
-use super::agent::{Agent, assert_success, cairn, home, until};
+use super::agent::{event, home, isolated, start_agent};
 use super::collector::{HEADERS, Span, Spans, collect_http};
+use crate::HUNT;
+use crate::servers::launch::Server;
 
 const CALLER_TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
 const CALLER_SPAN: &str = "00f067aa0ba902b7";
@@ -30,13 +34,13 @@ async fn collector() -> (String, Spans) {
     (endpoint, seen)
 }
 
-async fn start(home: &Path, name: &str, flags: &str, endpoint: &str) -> Agent {
+fn start(home: &Path, name: &str, flags: &str, endpoint: &str) -> Server {
     let otel = [
         ("EXPORTER_OTLP_ENDPOINT", endpoint),
         ("EXPORTER_OTLP_PROTOCOL", "http/protobuf"),
         ("EXPORTER_OTLP_HEADERS", HEADERS),
     ];
-    Agent::start(home, name, flags, &otel).await
+    start_agent(home, name, flags, &otel)
 }
 
 #[track_caller]
@@ -66,41 +70,31 @@ fn activated<'a>(trace: &[&'a Span]) -> BTreeSet<&'a str> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_release_has_one_root_span_above_the_spans_of_all_nodes() {
     let _serial = deadline::lock();
-    let (home, (endpoint, seen)) = (home().await, collector().await);
+    let (home, (endpoint, seen)) = (home(), collector().await);
     let home = home.path();
     std::fs::create_dir(home.join("bridge")).unwrap();
-    let add = "keys add keys bridge --role bridge --out bridge/bridge.key";
-    assert_success(cairn(home, add).output().await);
-    let allow = "keys allow keys bridge --channel hunt/* --out bridge/bridge.policy";
-    assert_success(cairn(home, allow).output().await);
-    let mut one = start(home, "one", "--embedded", &endpoint).await;
-    let command = |keys: &str, line: &str| {
-        let mut command = cairn(home, line);
-        command.env("CAIRN_ADDR", &one.api).env("CAIRN_KEYS", keys).env("CAIRN_ACTOR", "test");
-        command
-    };
-    let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/hunt");
+    let cli = isolated(home).env("CAIRN_ACTOR", "test");
+    cli.ok("keys add keys bridge --role bridge --out bridge/bridge.key");
+    cli.ok("keys allow keys bridge --channel hunt/* --out bridge/bridge.policy");
+    let mut one = start(home, "one", "--embedded", &endpoint);
+    let seed = format!("--seed {}", one.process.ready_file()["gossip"].as_str().unwrap());
+    let cli = cli.agent(&one.api).keys("keys");
     for major in 1..=3 {
-        let publish = format!("publish --version {major}.0.0");
-        assert_success(command("keys", &publish).arg(&rules).output().await);
+        cli.ok(&["publish", "--version", &format!("{major}.0.0"), HUNT]);
     }
-    let mut first = command("keys", "rollout 1.0.0 --reason first");
-    assert_success(first.env("TRACEPARENT", traceparent()).output().await);
+    cli.env("TRACEPARENT", traceparent()).ok("rollout 1.0.0 --reason first");
     // This node receives the first release by anti-entropy, without a trace context.
-    let mut two = start(home, "two", &format!("--seed {}", one.gossip), &endpoint).await;
-    until("the second node is ready", async || {
-        two.ask("GET /readyz", "", "").await.ends_with("\nok\n")
-    })
-    .await;
+    let mut two = start(home, "two", &seed, &endpoint);
+    until(|| two.request("GET /readyz").call().text() == "ok\n");
     for (keys, line) in [
         ("keys", "rollout 2.0.0 --steps 50%,100% --bake 1ms --watch --reason staged"),
         ("keys", "rollback --reason rollback"),
         ("bridge", "rollout 3.0.0 --reason bridge"),
     ] {
-        assert_success(command(keys, line).output().await);
+        cli.keys(keys).ok(line);
     }
-    two.stop().await;
-    one.stop().await;
+    two.process.stop(Signal::TERM).ok();
+    one.process.stop(Signal::TERM).ok();
 
     let spans = seen.lock().unwrap();
     for reason in ["first", "staged", "rollback", "bridge"] {
@@ -120,16 +114,15 @@ async fn each_release_has_one_root_span_above_the_spans_of_all_nodes() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_api_continues_the_trace_of_its_caller() {
     let _serial = deadline::lock();
-    let (home, (endpoint, seen)) = (home().await, collector().await);
-    let mut agent = start(home.path(), "solo", "--embedded", &endpoint).await;
-    let header = format!("traceparent: {}\r\n", traceparent());
-    agent.publish(&header).await;
-    agent.publish(&header.replace("-01\r", "-00\r")).await;
-    agent.ask("GET /v1/ruleset", &header, "").await;
-    let invalid = agent.ask("GET /v1/status", "traceparent: nonsense\r\n", "").await;
-    assert!(invalid.starts_with("HTTP/1.1 200"), "{invalid}");
-    agent.ask("GET /livez", "", "").await;
-    agent.stop().await;
+    let (home, (endpoint, seen)) = (home(), collector().await);
+    let mut agent = start(home.path(), "solo", "--embedded", &endpoint);
+    let sampled = traceparent();
+    event(&agent).header("traceparent", &sampled).returns(201);
+    event(&agent).header("traceparent", &sampled.replace("-01", "-00")).returns(201);
+    agent.request("GET /v1/ruleset").header("traceparent", &sampled).call();
+    agent.request("GET /v1/status").header("traceparent", "nonsense").returns(200);
+    agent.request("GET /livez").call();
+    agent.process.stop(Signal::TERM).ok();
 
     // The request that the caller did not sample is not exported.
     let spans = seen.lock().unwrap();
