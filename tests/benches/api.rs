@@ -6,12 +6,12 @@
 //! take twice as long from one second to the next, so the fastest round is reported with the median.
 #![allow(clippy::disallowed_methods, reason = "a bench starts real processes")]
 
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
+use cairn_harness::blocking::{Cli, Process};
 use cairn_ruleset::layout::MADE_FOR_AT;
 use cairn_tests::cpu::cpu_nanos;
 use cairn_tests::rules::Rules;
@@ -42,7 +42,7 @@ const RAW: [i64; 9] = [50, 3, 3, 2, 2, 90_000, 0, 1, 0];
 
 struct Agent {
     name: String,
-    dev: Child,
+    dev: Process,
     http: Vec<TcpStream>,
     frames: Option<Frames>,
     /// Nanoseconds an evaluation, by door, each round.
@@ -113,16 +113,9 @@ impl Agent {
         let home = tempfile::tempdir()?;
         let ready = home.path().join("ready.json");
         let rules = Rules::at_rest(home.path().join("rules"))?.without_content()?;
-        let mut command = Command::new(binary);
-        command.arg("dev").arg(rules.folder()).args(["--nodes", "1", "--ready-file"]).arg(&ready);
-        command.env("TMPDIR", home.path()).env("RUST_LOG", "off");
-        let mut dev = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
-        let mut lines = BufReader::new(dev.stdout.take().context("its output")?).lines();
-        while !ready.is_file() {
-            lines.next().context("dev ended")??;
-        }
-        std::thread::spawn(move || lines.for_each(drop));
-        let ready: Value = serde_json::from_slice(&std::fs::read(&ready)?)?;
+        let cli = Cli::new(binary).env("TMPDIR", home.path()).env("RUST_LOG", "off");
+        let dev = cli.arg("dev").arg(rules.folder()).args("--nodes 1 --ready-file").serve(&[ready]);
+        let ready = dev.ready_file();
         let api = ready["nodes"][0]["api"].as_str().context("no api")?;
         let host = api.strip_prefix("http://").context("no http")?;
         let dial = || -> Result<TcpStream> {
@@ -163,13 +156,6 @@ impl Agent {
             http.iter_mut().try_for_each(answer)
         })?;
         Ok([socket, Some(batches), Some(single)])
-    }
-}
-
-impl Drop for Agent {
-    fn drop(&mut self) {
-        let _ = Command::new("kill").args(["-TERM", &self.dev.id().to_string()]).status();
-        let _ = self.dev.wait();
     }
 }
 

@@ -9,9 +9,9 @@ use std::path::PathBuf;
 use std::process::Stdio;
 
 use anyhow::{Context as _, Result, ensure};
+use cairn_harness::http::Connection;
 use cairn_tests::cpu::cpu_nanos;
 use cairn_tests::fleet::Fleet;
-use cairn_tests::http::Connection;
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::net::TcpStream;
@@ -27,7 +27,7 @@ async fn main() -> Result<()> {
     let binary = std::env::var_os("CAIRN_UNDER_TEST");
     let binary =
         PathBuf::from(binary.unwrap_or_else(|| env!("CARGO_BIN_EXE_cairn-under-test").into()));
-    let fleet = Fleet::start_embedded(&binary, 1, 0, &[]).await?;
+    let fleet = Fleet::builder(binary).quiet().start(1).await?;
     let agent = fleet.agents.first().context("no agent")?;
     let (mut cairn, mut nats) = (Connection::new(agent.api()?), Nats::start().await?);
     let processes =

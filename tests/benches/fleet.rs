@@ -8,7 +8,7 @@
 //! Only agent 0 talks to the coordinator; the others learn only through gossip.
 #![allow(clippy::disallowed_methods, reason = "a bench reads the real clock")]
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
@@ -246,9 +246,9 @@ fn edit(sources: &[Source], round: usize) -> Result<Vec<Source>> {
 
 /// One agent process with the example live, as the system accounts for it.
 async fn memory() -> Result<()> {
-    let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
-    let fleet = cairn_tests::fleet::Fleet::start(&binary, 1, 1, &[]).await?;
-    fleet.release(&example(), "1.0.0").await?;
+    let builder = cairn_tests::fleet::Fleet::builder(env!("CARGO_BIN_EXE_cairn-under-test"));
+    let fleet = builder.etcd(&[]).quiet().start(1).await?;
+    fleet.deploy(&example(), "1.0.0").await?;
     let process = fleet.agents[0].process().context("the agent has ended")?;
     let rollup = std::fs::read_to_string(format!("/proc/{process}/smaps_rollup"))?;
     let kib = |name: &str| -> u64 {

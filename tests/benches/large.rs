@@ -4,16 +4,15 @@
 //! cell each; 19 agents fetch them. Traffic is the bytes of all gossip frames, without TLS and TCP overhead.
 //! The run fails if a ratio is over its budget.
 
-use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use cairn_chaos::proxy::Proxy;
-use cairn_tests::agent::{Agent, Spec};
+use cairn_harness::{Cli, http};
+use cairn_tests::agent::Agent;
 use cairn_tests::catalog::{BYTES_PER_ROW, Catalog};
-use cairn_tests::http;
-use cairn_tests::launch::unless_stopped;
-use cairn_tests::operator::Operator;
+use cairn_tests::fleet::{Fleet, Node, Role, memory_directory};
+use cairn_tests::shutdown::unless_stopped;
 use flate2::Compression;
 use flate2::read::DeflateEncoder;
 
@@ -40,13 +39,12 @@ struct Traffic {
     per_agent: f64,
 }
 
-struct Fleet {
-    /// The controller is the first.
-    agents: Vec<Agent>,
+struct Bench {
+    /// Agent 0 is the controller.
+    fleet: Fleet,
     /// Counts the bytes of uploads.
     api: Proxy,
-    operator: Operator,
-    directory: tempfile::TempDir,
+    operator: Cli,
 }
 
 #[tokio::main(worker_threads = 2)]
@@ -60,18 +58,18 @@ async fn main() -> Result<()> {
 
 async fn measure(rows: usize) -> Result<()> {
     let name = format!("{} MB on {AGENTS} agents", rows * BYTES_PER_ROW / 1_000_000);
-    let (fleet, mut catalog) = (Fleet::start().await?, Catalog::generate(rows));
-    let content = catalog.write("game", "1.0.0", &fleet.bundle())?;
+    let (bench, mut catalog) = (Bench::start().await?, Catalog::generate(rows));
+    let content = catalog.write("game", "1.0.0", &bench.bundle())?;
     let mut encoder = DeflateEncoder::new(&content[..], Compression::default());
     let compressed = std::io::copy(&mut encoder, &mut std::io::sink())? as f64;
 
     let mut anonymous = [0.0; AGENTS];
-    let idle = fleet.memory("RssAnon:")?;
+    let idle = bench.memory("RssAnon:")?;
     let full = tokio::select! {
-        full = fleet.release("1.0.0") => full?,
-        failed = fleet.sample(&mut anonymous) => return failed,
+        full = bench.release("1.0.0") => full?,
+        failed = bench.sample(&mut anonymous) => return failed,
     };
-    let total = fleet.memory("VmHWM:")?;
+    let total = bench.memory("VmHWM:")?;
     let of_agents = |all: &[f64]| all[1..].iter().copied().fold(0.0, f64::max);
     println!(
         "figure: {name}: peak memory, the highest of the agents | {:.0} MB anonymous ({:.0} MB before), {:.0} MB total",
@@ -102,8 +100,8 @@ async fn measure(rows: usize) -> Result<()> {
     for edit in 1..=EDITS {
         let version = format!("1.0.{edit}");
         catalog.edit(edit * 27_183 % rows);
-        catalog.write("game", &version, &fleet.bundle())?;
-        let traffic = fleet.release(&version).await?;
+        catalog.write("game", &version, &bench.bundle())?;
+        let traffic = bench.release(&version).await?;
         (fetched, uploaded) = (fetched.max(traffic.per_agent), uploaded.max(traffic.uploaded));
     }
     let percent = 100.0 * fetched / full.per_agent;
@@ -120,53 +118,36 @@ async fn measure(rows: usize) -> Result<()> {
     Ok(())
 }
 
-impl Fleet {
-    async fn start() -> Result<Fleet> {
-        let memory_disk = Path::new("/dev/shm");
-        let on = if memory_disk.is_dir() { memory_disk.to_owned() } else { std::env::temp_dir() };
-        let directory = tempfile::Builder::new().prefix("cairn-bench").tempdir_in(on)?;
-        let (api, keys) = (Proxy::start(None, 0).await?, directory.path().join("keys"));
-        let operator = Operator { binary: BINARY.into(), keys, agent: api.address().into() };
-        operator.run(&["keys", "new", operator.keys.to_str().context("a path in UTF-8")?]).await?;
-        let mut agents = Vec::<Agent>::new();
+impl Bench {
+    async fn start() -> Result<Bench> {
+        let builder = Fleet::builder(BINARY).directory(memory_directory("cairn-bench")?);
+        let mut fleet = builder.quiet().build().await?;
         for number in 0..AGENTS {
-            let name = format!("node-{number}");
-            let spec = Spec {
-                binary: BINARY.into(),
-                state: directory.path().join(&name),
-                name,
-                trust: operator.keys.clone(),
-                seeds: agents.iter().take(3).map(Agent::gossip).collect(),
-                coordinator: Vec::from_iter((number == 0).then(|| "--embedded".to_owned())),
-                channels: vec![CHANNEL.to_owned()],
-                environment: Vec::new(),
-            };
-            let mut agent = Agent::prepare(spec, number as u64).await?;
-            agent.start().await?;
-            agents.push(agent);
+            let role = if number == 0 { Role::Controller } else { Role::SeedsOnly };
+            fleet.prepare(Node::new(role, &[CHANNEL]).unlabelled()).await?;
+            fleet.launch_all().await?;
         }
-        api.retarget(agents[0].api()?);
-        for agent in &agents {
-            while agent.status().await?["members"].as_array().map_or(0, Vec::len) < AGENTS - 1 {
-                tokio::time::sleep(SAMPLE_PERIOD).await;
-            }
-        }
-        Ok(Fleet { agents, api, operator, directory })
+        fleet.await_membership().await?;
+        let api = Proxy::start(fleet.api(0)?, 0).await?;
+        // The commands have their own timeouts.
+        let operator =
+            fleet.offline_cli().agent(format!("http://{}", api.address())).timeout(Duration::MAX);
+        Ok(Bench { fleet, api, operator })
     }
 
     fn bundle(&self) -> std::path::PathBuf {
-        self.directory.path().join("game.bundle")
+        self.fleet.path("game.bundle")
     }
 
     /// Publishes the bundle file, and waits until every node serves it.
     async fn release(&self, version: &str) -> Result<Traffic> {
         let (before, forwarded) = (self.sent().await?, self.api.forwarded_bytes());
-        self.operator.run(&["publish", self.bundle().to_str().context("a path in UTF-8")?]).await?;
+        self.operator.ok(&["publish", self.bundle().to_str().context("a path in UTF-8")?]).await?;
         let uploaded = (self.api.forwarded_bytes() - forwarded) as f64;
         let options = ["--channel", CHANNEL, "--reason", "bench", "--timeout", "5m"];
-        self.operator.run(&[&["rollout", version], &options[..]].concat()).await?;
-        for agent in &self.agents {
-            let live = http::send(agent.api()?, "GET", "/v1/ruleset", &[], "").await?.ok()?;
+        self.operator.ok(&[&["rollout", version], &options[..]].concat()).await?;
+        for agent in &self.fleet.agents {
+            let live = agent.get("/v1/ruleset").await?;
             ensure!(live["version"] == version, "{} serves {}", agent.name(), live["version"]);
         }
         let after = self.sent().await?;
@@ -177,7 +158,7 @@ impl Fleet {
     /// The bytes that each node has sent to its peers.
     async fn sent(&self) -> Result<Vec<f64>> {
         let mut sent = Vec::new();
-        for agent in &self.agents {
+        for agent in &self.fleet.agents {
             let metrics = http::send(agent.api()?, "GET", "/metrics", &[], "").await?.body;
             let samples = std::str::from_utf8(&metrics)?.lines();
             let samples = samples.filter(|line| line.starts_with("cairn_gossip_sent_bytes_total"));
@@ -195,7 +176,7 @@ impl Fleet {
             let kib = status.lines().find_map(|line| line.strip_prefix(field)?.strip_suffix("kB"));
             Ok(kib.with_context(|| format!("no {field}"))?.trim().parse::<f64>()? * 1024.0 / 1e6)
         };
-        self.agents.iter().map(read).collect()
+        self.fleet.agents.iter().map(read).collect()
     }
 
     /// Records the peaks of anonymous memory, for which the kernel keeps none. Ends only with an error.

@@ -1,232 +1,214 @@
-//! One agent process behind a proxy, with a state directory that survives kill -9.
+//! One agent process, with a state directory that survives its restarts.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{ExitStatus, Stdio};
-use std::time::Duration;
+use std::process::ExitStatus;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use cairn_chaos::proxy::Proxy;
-use cairn_harness::signal::{self, Signal};
-use tokio::process::{Child, Command};
+use cairn_harness::http::{self, Endpoint};
+use cairn_harness::signal::Signal;
+use cairn_harness::{Cli, Process};
+use serde_json::Value;
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
 
-use crate::http::{self, Endpoint};
-use crate::launch::launch;
+use crate::check::until;
 
-/// Long enough that only a bug runs into it.
-const READY_TIMEOUT: Duration = Duration::from_secs(60);
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
-
-/// How to start an agent.
-#[derive(Clone, Debug)]
-pub struct Spec {
-    /// The binary.
-    pub binary: PathBuf,
-    /// Its name, unique in the fleet.
-    pub name: String,
-    /// Its state directory.
-    pub state: PathBuf,
-    /// Its trust directory.
-    pub trust: PathBuf,
-    /// Gossip addresses of some of its peers (their proxies).
-    pub seeds: Vec<SocketAddr>,
-    /// Arguments that choose the coordinator, for example `--etcd URL`.
-    pub coordinator: Vec<String>,
-    /// Channels to follow.
-    pub channels: Vec<String>,
-    /// Environment beside the inherited one.
-    pub environment: Vec<(String, String)>,
+/// An agent of a [`Fleet`](crate::fleet::Fleet), running or stopped.
+pub struct Agent {
+    pub(crate) name: String,
+    pub(crate) binary: PathBuf,
+    pub(crate) state: PathBuf,
+    pub(crate) trust: PathBuf,
+    pub(crate) arguments: Vec<String>,
+    pub(crate) environment: Vec<(String, String)>,
+    pub(crate) seeds: Vec<SocketAddr>,
+    pub(crate) link: Link,
+    pub(crate) process: Option<Process>,
+    pub(crate) api: watch::Sender<Option<Endpoint>>,
 }
 
-/// An agent process, and the proxy that its peers reach it through.
-#[derive(Debug)]
-pub struct Agent {
-    spec: Spec,
-    proxy: Proxy,
-    child: Option<Child>,
-    api: watch::Sender<Option<Endpoint>>,
-    starts: u32,
+/// The way that peers reach an agent.
+pub(crate) enum Link {
+    /// Through a loopback proxy, whose address outlives restarts.
+    Proxy(Proxy),
+    /// Directly, in the network namespace that `enter` runs programs in.
+    Host { enter: Cli, gossip: SocketAddr },
 }
 
 impl Agent {
-    /// Prepares an agent: its proxy listens, the process is not started yet.
-    ///
-    /// # Errors
-    /// When no loopback port can be bound.
-    pub async fn prepare(spec: Spec, seed: u64) -> Result<Agent> {
-        let proxy = Proxy::start(None, seed).await?;
-        Ok(Agent { spec, proxy, child: None, api: watch::Sender::new(None), starts: 0 })
-    }
-
-    /// The address that peers use.
-    #[must_use]
+    /// The address that peers connect to.
     pub fn gossip(&self) -> SocketAddr {
-        self.proxy.address()
+        match &self.link {
+            Link::Proxy(proxy) => proxy.address(),
+            Link::Host { gossip, .. } => *gossip,
+        }
     }
 
-    /// The proxy in front of it.
-    #[must_use]
+    /// The proxy for its incoming gossip. Panics for an agent in a network namespace.
     pub fn proxy(&self) -> &Proxy {
-        &self.proxy
+        let Link::Proxy(proxy) = &self.link else { panic!("{} has no proxy", self.name) };
+        proxy
     }
 
-    /// Its name.
-    #[must_use]
+    /// Its name, which is unique in the fleet.
     pub fn name(&self) -> &str {
-        &self.spec.name
+        &self.name
     }
 
     /// Its state directory.
-    #[must_use]
     pub fn state(&self) -> &Path {
-        &self.spec.state
+        &self.state
     }
 
-    /// Sets whom it asks first. Takes effect at the next start.
+    /// Sets the seeds for the next start.
     pub fn seed_with(&mut self, seeds: Vec<SocketAddr>) {
-        self.spec.seeds = seeds;
+        self.seeds = seeds;
     }
 
-    /// Sets the binary, as an upgrade does. Takes effect at the next start.
+    /// Sets the binary for the next start, as an upgrade does.
     pub fn set_binary(&mut self, binary: PathBuf) {
-        self.spec.binary = binary;
+        self.binary = binary;
     }
 
-    /// Where its API is, each time it moves; `None` while it is down.
-    #[must_use]
+    /// Follows the endpoint of its API across restarts. The value is `None` while it is stopped.
     pub fn api_watch(&self) -> watch::Receiver<Option<Endpoint>> {
         self.api.subscribe()
     }
 
-    /// Where its API is now.
-    ///
-    /// # Errors
-    /// When it is not running.
+    /// The current endpoint of its API.
+    pub fn endpoint(&self) -> Result<Endpoint> {
+        self.api.borrow().clone().with_context(|| format!("{} is not running", self.name))
+    }
+
+    /// The current TCP address of its API.
     pub fn api(&self) -> Result<SocketAddr> {
-        match *self.api.borrow() {
-            Some(Endpoint::Tcp(address)) => Ok(address),
-            _ => bail!("{} is not running", self.spec.name),
+        match self.endpoint()? {
+            Endpoint::Tcp(address) => Ok(address),
+            other => bail!("{} is reachable only at {other}", self.name),
         }
     }
 
-    /// The id of its process.
-    #[must_use]
+    /// The Unix socket on which an agent in a network namespace serves its API.
+    pub fn socket(&self) -> PathBuf {
+        self.state.with_extension("sock")
+    }
+
+    /// Its process id, unless it is stopped.
     pub fn process(&self) -> Option<u32> {
-        self.child.as_ref().and_then(Child::id)
+        self.process.as_ref().map(Process::id)
     }
 
-    /// The file that collects what it wrote to standard error, over all its lives.
-    #[must_use]
+    /// Its exit status, if it has exited without being stopped.
+    pub fn crashed(&mut self) -> Option<ExitStatus> {
+        self.process.as_mut()?.try_wait().ok()?
+    }
+
+    /// The file with its standard error, over all its starts.
     pub fn log(&self) -> PathBuf {
-        self.spec.state.with_extension("log")
+        self.state.with_extension("log")
     }
 
-    /// Starts the process and waits until its API and its gossip listen.
-    ///
-    /// # Errors
-    /// When it ended instead, with the end of its log.
-    pub async fn start(&mut self) -> Result<()> {
-        if self.child.is_some() {
-            bail!("{} is running already", self.spec.name);
-        }
-        self.starts += 1;
-        let ready = self.spec.state.with_extension(format!("ready{}.json", self.starts));
-        let log = std::fs::File::options().create(true).append(true).open(self.log())?;
-        let mut command = Command::new(&self.spec.binary);
-        command
-            .arg("agent")
-            .args(["--name", &self.spec.name, "--gossip", "127.0.0.1:0", "--api", "127.0.0.1:0"])
-            .arg("--state")
-            .arg(&self.spec.state)
-            .arg("--trust")
-            .arg(&self.spec.trust)
-            .args(["--advertise", &self.proxy.address().to_string()])
-            .arg("--ready-file")
-            .arg(&ready)
-            .args(&self.spec.coordinator)
-            .envs(self.spec.environment.iter().map(|(name, value)| (name, value)))
-            .stdin(Stdio::null())
-            .stderr(log)
-            .kill_on_drop(true);
-        for seed in &self.spec.seeds {
-            command.args(["--seed", &seed.to_string()]);
-        }
-        for channel in &self.spec.channels {
-            command.args(["--channel", channel]);
-        }
-        // The agent prints a line when it listens.
-        let child = launch(&mut command, |_| ready.is_file()).await;
-        let child = child.with_context(|| format!("{}:\n{}", self.spec.name, self.log_tail()))?;
-        let ready: serde_json::Value = serde_json::from_slice(&std::fs::read(&ready)?)?;
-        let api = address_of(&ready["api"], "api")?;
-        self.proxy.retarget(address_of(&ready["gossip"], "gossip")?);
-        self.child = Some(child);
-        self.api.send_replace(Some(api.into()));
-        Ok(())
-    }
-
-    /// Waits until it serves its channels. Without cached machine code it must compile them first.
-    ///
-    /// # Errors
-    /// If it is down, or not ready within a minute.
-    pub async fn ready(&self) -> Result<()> {
-        let ready = async {
-            while http::send(self.api()?, "GET", "/readyz", &[], "").await?.status != 200 {
-                sleep(POLL_INTERVAL).await;
-            }
-            Ok(())
-        };
-        let ready = timeout(READY_TIMEOUT, ready).await;
-        ready.with_context(|| format!("{} does not become ready", self.spec.name))?
-    }
-
-    /// kill -9: no goodbye, nothing flushed.
-    ///
-    /// # Errors
-    /// When it is not running.
-    pub async fn kill(&mut self) -> Result<()> {
-        let mut child =
-            self.child.take().with_context(|| format!("{} is not running", self.spec.name))?;
-        self.api.send_replace(None);
-        child.kill().await?;
-        Ok(())
-    }
-
-    /// Asks it to stop (SIGTERM) and waits for the end.
-    ///
-    /// # Errors
-    /// When it is not running.
-    pub async fn stop(&mut self) -> Result<ExitStatus> {
-        let mut child =
-            self.child.take().with_context(|| format!("{} is not running", self.spec.name))?;
-        self.api.send_replace(None);
-        let id = child.id().context("the agent has ended by itself")?;
-        signal::send(id, Signal::TERM).with_context(|| format!("send SIGTERM to {id}"))?;
-        Ok(child.wait().await?)
-    }
-
-    /// `GET /v1/status`.
-    ///
-    /// # Errors
-    /// When it is down or does not answer.
-    pub async fn status(&self) -> Result<serde_json::Value> {
-        http::send(self.api()?, "GET", "/v1/status", &[], "").await?.ok()
-    }
-
-    /// The last 40 lines of its log, for a failure's message.
-    #[must_use]
+    /// The last 40 lines of its log.
     pub fn log_tail(&self) -> String {
         let text = std::fs::read(self.log()).unwrap_or_default();
         let text = String::from_utf8_lossy(&text);
         let lines: Vec<_> = text.lines().collect();
         lines[lines.len().saturating_sub(40)..].join("\n")
     }
-}
 
-fn address_of(value: &serde_json::Value, what: &str) -> Result<SocketAddr> {
-    let text = value.as_str().with_context(|| format!("the ready file has no {what}: {value}"))?;
-    let text = text.strip_prefix("http://").unwrap_or(text);
-    text.parse().with_context(|| format!("the ready file's {what} is {text:?}"))
+    /// The `cairn agent` command with all its settings.
+    pub fn command(&self) -> Cli {
+        let mut command = match &self.link {
+            Link::Proxy(proxy) => Cli::new(&self.binary)
+                .args(&format!("agent --gossip 127.0.0.1:0 --advertise {}", proxy.address())),
+            Link::Host { enter, gossip } => {
+                let ip = if gossip.ip().is_loopback() { "127.0.0.1" } else { "0.0.0.0" };
+                let agent = format!("agent --gossip {ip}:{} --socket", gossip.port());
+                enter.arg(&self.binary).args(&agent).arg(self.socket())
+            }
+        };
+        for (variable, value) in &self.environment {
+            command = command.env(variable, value);
+        }
+        for seed in &self.seeds {
+            command = command.args(&format!("--seed {seed}"));
+        }
+        command = command.args(&["--name", &self.name, "--api", "127.0.0.1:0"]);
+        command
+            .arg("--state")
+            .arg(&self.state)
+            .arg("--trust")
+            .arg(&self.trust)
+            .args(&self.arguments)
+    }
+
+    /// Starts the process and waits until its API and its gossip listen.
+    pub async fn start(&mut self) -> Result<()> {
+        ensure!(self.process.is_none(), "{} is already running", self.name);
+        let (ready, socket) = (self.state.with_extension("ready"), self.socket());
+        let process = self.command().log(self.log()).arg("--ready-file").serve(&[ready]).await?;
+        let ready = process.ready_file()?;
+        let address = |field: &str| -> Result<SocketAddr> {
+            let text = ready[field].as_str().unwrap_or_default().trim_start_matches("http://");
+            text.parse().with_context(|| format!("no {field} address in {ready}"))
+        };
+        let api = match &mut self.link {
+            Link::Proxy(proxy) => {
+                proxy.retarget(address("gossip")?);
+                address("api")?.into()
+            }
+            Link::Host { gossip, .. } => {
+                gossip.set_port(address("gossip")?.port());
+                socket.into()
+            }
+        };
+        self.process = Some(process);
+        self.api.send_replace(Some(api));
+        Ok(())
+    }
+
+    /// Waits until it serves its channels. Without cached machine code it must compile them first.
+    pub async fn ready(&self) -> Result<()> {
+        until(&format!("{} is ready", self.name), async || {
+            Ok(http::send(self.endpoint()?, "GET", "/readyz", &[], "").await?.status == 200)
+        })
+        .await
+    }
+
+    /// Sends SIGKILL and waits for the exit.
+    pub async fn kill(&mut self) -> Result<()> {
+        self.end(Signal::KILL).await.map(drop)
+    }
+
+    /// Sends SIGTERM and waits for the exit.
+    pub async fn stop(&mut self) -> Result<ExitStatus> {
+        self.end(Signal::TERM).await
+    }
+
+    async fn end(&mut self, signal: Signal) -> Result<ExitStatus> {
+        let Some(mut process) = self.process.take() else { bail!("{} is not running", self.name) };
+        self.api.send_replace(None);
+        match process.try_wait()? {
+            Some(status) => Ok(status),
+            None => Ok(process.stop(signal).await?.status),
+        }
+    }
+
+    /// Sends a GET request that must succeed.
+    pub async fn get(&self, path: &str) -> Result<Value> {
+        let response = http::send(self.endpoint()?, "GET", path, &[], "").await?;
+        response.ok().with_context(|| format!("GET {path} at {}", self.name))
+    }
+
+    /// Sends a POST request that must succeed.
+    pub async fn post(&self, path: &str, body: impl ToString) -> Result<Value> {
+        let response = http::send(self.endpoint()?, "POST", path, &[], body.to_string()).await?;
+        response.ok().with_context(|| format!("POST {path} at {}", self.name))
+    }
+
+    /// Reads `/v1/status`.
+    pub async fn status(&self) -> Result<Value> {
+        self.get("/v1/status").await
+    }
 }

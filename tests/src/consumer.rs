@@ -7,11 +7,11 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use cairn_chaos::history::Happened;
 use cairn_gossip::{Cursor, Dot, EventKey, VersionVector};
+use cairn_harness::http::{Connection, Endpoint};
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use crate::http::{Connection, Endpoint};
 use crate::recorder::{Recorder, payload_hash};
 
 /// Before an agent that broke off is asked again.

@@ -12,6 +12,9 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
+use cairn_harness::{Cli, Process};
+
+use crate::etcd;
 
 /// A switch and the hosts at it. Dropping it removes all of them.
 pub struct Network {
@@ -91,30 +94,25 @@ impl Network {
     /// # Errors
     /// What `ss` says.
     pub fn cut(&self, host: u8) -> Result<usize> {
-        let mut command = Command::new("ip");
-        command.args([
-            "netns",
-            "exec",
-            &self.host(host),
-            "ss",
-            "-Htn",
-            "-K",
-            "dst",
-            "10.77.0.0/24",
-        ]);
+        let mut command = self.enter(Some(host)).command("ss -Htn -K dst 10.77.0.0/24");
         let output = command.output().context("run `ss` (Debian: iproute2)")?;
         let said = String::from_utf8_lossy(&output.stderr);
         ensure!(output.status.success(), "ss -K on host {host}: {said}");
         Ok(String::from_utf8_lossy(&output.stdout).lines().count())
     }
 
-    /// A program on a host; `None` for the switch, which sees what all of them say.
-    #[must_use]
-    pub fn run(&self, host: Option<u8>, program: &Path) -> tokio::process::Command {
+    /// Runs the program in its first argument on a host. `None` is the switch, which sees all traffic.
+    pub fn enter(&self, host: Option<u8>) -> Cli {
         let at = host.map_or_else(|| self.switch(), |host| self.host(host));
-        let mut command = tokio::process::Command::new("ip");
-        command.args(["netns", "exec", &at]).arg(program).kill_on_drop(true);
-        command
+        Cli::new("ip").args(&["netns", "exec", &at])
+    }
+
+    /// Starts a single etcd member on a host without waiting for it. Returns it and its endpoint.
+    pub fn spawn_etcd(&self, host: u8, directory: &Path) -> Result<(Process, String)> {
+        let url = format!("http://{}:2379", self.address(host));
+        let etcd = self.enter(Some(host)).arg(etcd::program()?).log(directory.join("etcd.log"));
+        let etcd = etcd.args(&["--listen-client-urls", &url, "--advertise-client-urls", &url]);
+        Ok((etcd.arg("--data-dir").spawn(&[directory.join("etcd")])?, url))
     }
 
     fn switch(&self) -> String {

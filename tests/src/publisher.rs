@@ -7,13 +7,13 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use cairn_chaos::history::Happened;
 use cairn_gossip::Dot;
+use cairn_harness::http::{Connection, Endpoint};
 use serde_json::json;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::consumer::{Effects, Seen};
-use crate::http::{Connection, Endpoint};
 use crate::recorder::{Recorder, payload_hash};
 
 /// How many requests a publisher without a rate has under way.

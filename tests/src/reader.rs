@@ -1,10 +1,10 @@
 //! A client that reads rules from an agent and watches for changes.
 
 use anyhow::{Context, Result};
+use cairn_harness::http::{Connection, Endpoint};
 use cairn_merkle::Digest;
 
 use crate::fleet::CHANNEL;
-use crate::http::{Connection, Endpoint};
 
 /// What answers reads at an agent.
 #[derive(Clone, Debug, PartialEq, Eq)]

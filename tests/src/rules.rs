@@ -18,13 +18,18 @@ pub struct Rules {
 }
 
 impl Rules {
+    /// Copies the example to `folder`.
+    pub fn example(folder: PathBuf) -> Result<Rules> {
+        copy(&example(), folder)
+    }
+
     /// Copies the example to `folder`, without the timer that fires every second: a fleet with these
     /// rules is at rest.
     ///
     /// # Errors
     /// The folder cannot be written, or the example has no such timer any more.
     pub fn at_rest(folder: PathBuf) -> Result<Rules> {
-        let rules = copy(&example(), folder)?;
+        let rules = Rules::example(folder)?;
         rules.replace(TIMER, r#""1h""#)?;
         Ok(rules)
     }

@@ -6,30 +6,25 @@
 use std::cell::Cell;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::Stdio;
 
 use anyhow::{Context, Result, bail, ensure};
-use cairn_harness::deadline;
+use cairn_harness::{Cli, Process, deadline};
 use cairn_tests::fleet::example;
-use cairn_tests::launch::launch;
 use cairn_tests::rules::Rules;
 use futures::future::try_join_all;
 use hunt_server::players::{Load, play};
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
-use tokio::process::{Child, Command};
 
 const CAIRN: &str = env!("CARGO_BIN_EXE_cairn-under-test");
 
 /// Starts `cairn dev` on the example, and returns its ready file.
-async fn dev(home: &Path, nodes: usize) -> Result<(Child, Value)> {
-    let ready = home.join("ready.json");
-    let mut dev = Command::new(CAIRN);
-    dev.arg("dev").arg(example()).args(["--nodes", &nodes.to_string(), "--ready-file"]).arg(&ready);
-    dev.env("TMPDIR", home).stdin(Stdio::null()).kill_on_drop(true);
-    let dev = launch(&mut dev, |_| ready.is_file()).await?;
-    Ok((dev, serde_json::from_slice(&std::fs::read(ready)?)?))
+async fn dev(home: &Path, nodes: usize) -> Result<(Process, Value)> {
+    let dev = Cli::new(CAIRN).dir(home).env("TMPDIR", home).arg("dev").arg(example());
+    let dev = dev.serve(&format!("--nodes {nodes} --ready-file ready.json")).await?;
+    let ready = dev.ready_file()?;
+    Ok((dev, ready))
 }
 
 fn text(value: &Value) -> Result<&str> {
@@ -55,18 +50,13 @@ fn serve(node: &Value, agent: Option<String>) -> Result<SocketAddr> {
 /// Releases a new field, a mistyped weight and a harmless change while players play on every node.
 async fn release_under_load(nodes: usize) -> Result<()> {
     let home = tempfile::tempdir()?;
-    let (mut dev, ready) = dev(home.path(), nodes).await?;
+    let (_dev, ready) = dev(home.path(), nodes).await?;
+    let cli = Cli::new(CAIRN).dir(&home).agent(text(&ready["nodes"][0]["api"])?);
+    let cli = cli.keys(text(&ready["keys"])?);
     let cairn = async |line: &str, code: i32| {
-        let mut command = Command::new(CAIRN);
-        command.args(line.split_whitespace()).current_dir(home.path()).kill_on_drop(true);
-        command
-            .env("CAIRN_ADDR", text(&ready["nodes"][0]["api"])?)
-            .env("CAIRN_KEYS", text(&ready["keys"])?);
-        let output = command.output().await?;
-        let printed = String::from_utf8([output.stdout, output.stderr].concat())?;
-        ensure!(output.status.code() == Some(code), "`cairn {line}`: {}\n{printed}", output.status);
+        let printed = cli.run(line).await?.try_exits(code)?.text();
         println!("$ cairn {line}\n{printed}");
-        Ok(printed)
+        anyhow::Ok(printed)
     };
     let copy = |name| Rules::at_rest(home.path().join(name));
     // Most boss kills roll this entry's table, however fast the players are.
@@ -119,7 +109,7 @@ async fn release_under_load(nodes: usize) -> Result<()> {
         refusals.iter().filter(|count| **count > 0).count() == 1,
         "refusals by node: {refusals:?}"
     );
-    Ok(dev.kill().await?)
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -139,7 +129,7 @@ async fn bad_versions_are_previewed_and_stopped_among_twenty_agents() -> Result<
 async fn the_example_server_plays() -> Result<()> {
     let _serial = deadline::lock();
     let home = tempfile::tempdir()?;
-    let (mut dev, ready) = dev(home.path(), 1).await?;
+    let (_dev, ready) = dev(home.path(), 1).await?;
     let node = &ready["nodes"][0];
     let server = serve(node, Some(text(&node["api"])?.to_owned()))?;
     let seen = play(&Load { server, players: 50, seconds: 2 }).await?;
@@ -167,5 +157,5 @@ async fn the_example_server_plays() -> Result<()> {
         finds.contains('*') && !finds.contains('_'),
         "items lack their names from the table: {finds}"
     );
-    Ok(dev.kill().await?)
+    Ok(())
 }

@@ -1,21 +1,16 @@
 //! Fifty agents of one Cairn binary, with a consumer and a reader of versions at each.
 
 use std::path::Path;
-use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
-use cairn_tests::etcd;
-use cairn_tests::fleet::CHANNEL;
-use cairn_tests::http::{Connection, Endpoint};
-use cairn_tests::launch::launch;
-use cairn_tests::operator::Operator;
+use anyhow::{Context, Result};
+use cairn_harness::http::Connection;
+use cairn_harness::{Cli, eventually_within};
+use cairn_tests::fleet::{CHANNEL, Fleet, Node, Role, memory_directory};
 use cairn_tests::reader::read_versions;
 use cairn_tests::rules::Rules;
-use serde_json::Value;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::UnixStream;
-use tokio::process::Command;
 use tokio::sync::mpsc;
 
 use crate::machine::Machine;
@@ -25,12 +20,10 @@ use crate::messages::{Messages, Publisher, listen};
 const FIRST: &str = "1.0.0";
 /// Long enough that only a bug runs into it.
 const PATIENCE: Duration = Duration::from_secs(120);
-/// Between two questions to what cannot be waited for otherwise.
-const ASK_AGAIN: Duration = Duration::from_millis(50);
 
 /// What operators do with a fleet, and who sees it happen.
 pub(crate) struct Releases {
-    operator: Operator,
+    operator: Cli,
     /// As they are released first.
     rules: Rules,
     /// Who serves which version since when.
@@ -41,42 +34,18 @@ pub(crate) struct Releases {
 /// Starts `count` agents with an etcd beside them, and makes the example live.
 pub(crate) async fn start(binary: &Path, count: usize) -> Result<(Machine, Messages, Releases)> {
     let mut machine = Machine::new()?;
-    let at = machine.directory().to_owned();
-    let keys = at.join("keys");
-    let made = Command::new(binary).args(["keys", "new"]).arg(&keys).output().await?;
-    ensure!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
-    let coordinator = start_etcd(&mut machine)?;
+    let builder = Fleet::builder(binary).external_etcd(&["--etcd", &machine.start_etcd()?]);
+    let builder = builder.directory(memory_directory("cairn-spread")?).settings(&["RUST_LOG=off"]);
+    let mut fleet = builder.quiet().build().await?;
 
     let (tell, arrived) = mpsc::unbounded_channel();
     let (tell_live, live) = mpsc::unbounded_channel();
-    let mut seeds = Vec::<String>::new();
     for number in 0..count {
-        let (ready, socket) =
-            (at.join(format!("{number}.ready")), at.join(format!("{number}.sock")));
-        let mut command = machine.on_fleet(binary);
-        command
-            .args(["agent", "--etcd", &coordinator, "--channel", CHANNEL])
-            .args(["--gossip", "127.0.0.1:0", "--api", "127.0.0.1:0"])
-            .args(["--name", &format!("node-{number}")])
-            .arg("--state")
-            .arg(at.join(number.to_string()))
-            .arg("--trust")
-            .arg(&keys)
-            .arg("--socket")
-            .arg(&socket)
-            .arg("--ready-file")
-            .arg(&ready)
-            .env("RUST_LOG", "off")
-            .stdin(Stdio::null())
-            .stderr(Stdio::null());
-        for seed in &seeds {
-            command.args(["--seed", seed]);
-        }
-        machine.node(launch(&mut command, |_| ready.is_file()).await?);
-        if seeds.len() < 3 {
-            let ready: Value = serde_json::from_slice(&std::fs::read(&ready)?)?;
-            seeds.push(ready["gossip"].as_str().context("no gossip")?.to_owned());
-        }
+        let node = Node::new(Role::AllKeys, &[CHANNEL]).unlabelled();
+        fleet.prepare(node.on_host(machine.on_fleet(), ([127, 0, 0, 1], 0))).await?;
+        fleet.launch_all().await?;
+        machine.node(fleet.agents[number].process().context("a node has ended")?);
+        let socket = fleet.agents[number].socket();
         let stream = follow(&socket).await?;
         let tell = tell.clone();
         tokio::spawn(listen(stream, move |message| Ok(tell.send(message)?)));
@@ -86,41 +55,20 @@ pub(crate) async fn start(binary: &Path, count: usize) -> Result<(Machine, Messa
         });
         tokio::spawn(reader);
     }
-    let agent = Endpoint::Unix(at.join("0.sock"));
-    let publisher = Publisher::Agent(Connection::new(agent.clone()));
-    let operator = Operator { binary: binary.to_owned(), keys, agent };
+    let publisher = Publisher::Agent(Connection::new(fleet.agents[0].socket()));
+    let operator = fleet.cli(0)?;
+    machine.keep(fleet);
     let messages = Messages { publisher, arrived, nodes: count };
-    let rules = Rules::at_rest(at.join("rules"))?.without_content()?;
+    let rules = Rules::at_rest(machine.directory().join("rules"))?.without_content()?;
     let mut releases = Releases { operator, rules, live, nodes: count };
     releases.first().await?;
     Ok((machine, messages, releases))
 }
 
-/// One member on the host beside the fleet, so that what is said to it is no gossip.
-fn start_etcd(machine: &mut Machine) -> Result<String> {
-    let [_, beside] = machine.addresses();
-    let client = format!("http://{beside}:2379");
-    let log = std::fs::File::create(machine.directory().join("etcd.log"))?;
-    let mut command = machine.on_beside(&etcd::program()?);
-    command
-        .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
-        .arg("--data-dir")
-        .arg(machine.directory().join("etcd"))
-        .stdin(Stdio::null())
-        .stdout(log.try_clone()?)
-        .stderr(log);
-    machine.keep(command.spawn()?);
-    Ok(client)
-}
-
 impl Releases {
     /// As soon as the fleet has its coordinator.
     async fn first(&mut self) -> Result<()> {
-        let began = Instant::now();
-        while let Err(refused) = self.publish_as(&self.rules, FIRST).await {
-            ensure!(began.elapsed() < PATIENCE, refused);
-            tokio::time::sleep(ASK_AGAIN).await;
-        }
+        eventually_within(PATIENCE, async || self.publish_as(&self.rules, FIRST).await).await?;
         self.roll_out(FIRST).await?;
         Ok(())
     }
@@ -135,7 +83,7 @@ impl Releases {
 
     async fn publish_as(&self, rules: &Rules, version: &str) -> Result<()> {
         let folder = rules.folder().to_str().context("a path")?;
-        self.operator.run(&["publish", folder, "--version", version]).await?;
+        self.operator.ok(&["publish", folder, "--version", version]).await?;
         Ok(())
     }
 
@@ -160,7 +108,7 @@ impl Releases {
         let options = ["--channel", CHANNEL, "--reason", "bench", "--timeout", "2m"];
         let command = [verb, &options].concat();
         let began = Instant::now();
-        let command = self.operator.run(&command);
+        let command = self.operator.ok(&command);
         let everywhere = async {
             let (mut missing, mut last) = (vec![true; self.nodes], began);
             while missing.contains(&true) {

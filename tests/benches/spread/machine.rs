@@ -1,12 +1,14 @@
 //! The host of one fleet, with a private loopback interface, and the resource use of its processes.
 
+use std::any::Any;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use cairn_harness::Cli;
+use cairn_tests::fleet::memory_directory;
 use cairn_tests::network::{Network, sent_bytes};
 use tempfile::TempDir;
-use tokio::process::{Child, Command};
 
 /// Where the fleet runs. All that its processes say to each other passes this host's loopback.
 const FLEET: u8 = 1;
@@ -17,8 +19,10 @@ const TICK: Duration = Duration::from_millis(10);
 
 /// Hosts, files and processes of one fleet. Dropping it ends them all.
 pub(crate) struct Machine {
-    nodes: Vec<Child>,
-    beside: Vec<Child>,
+    /// The ids of the processes whose cost counts.
+    nodes: Vec<u32>,
+    /// The owners of all processes.
+    kept: Vec<Box<dyn Any>>,
     network: Network,
     directory: TempDir,
 }
@@ -35,24 +39,22 @@ pub(crate) struct Cost {
 impl Machine {
     pub(crate) fn new() -> Result<Machine> {
         let network = Network::new(BESIDE).context("hosts of its own, which only root can make")?;
-        let memory_disk = Path::new("/dev/shm");
-        let on = if memory_disk.is_dir() { memory_disk.to_owned() } else { std::env::temp_dir() };
-        let directory = tempfile::Builder::new().prefix("cairn-spread").tempdir_in(on)?;
-        Ok(Machine { nodes: Vec::new(), beside: Vec::new(), network, directory })
+        let directory = memory_directory("cairn-spread")?;
+        Ok(Machine { nodes: Vec::new(), kept: Vec::new(), network, directory })
     }
 
     pub(crate) fn directory(&self) -> &Path {
         self.directory.path()
     }
 
-    /// A program on the fleet's host.
-    pub(crate) fn on_fleet(&self, program: &Path) -> Command {
-        self.network.run(Some(FLEET), program)
+    /// Runs programs on the fleet's host.
+    pub(crate) fn on_fleet(&self) -> Cli {
+        self.network.enter(Some(FLEET))
     }
 
-    /// A program on the host beside it.
-    pub(crate) fn on_beside(&self, program: &Path) -> Command {
-        self.network.run(Some(BESIDE), program)
+    /// Runs programs on the host beside it.
+    pub(crate) fn on_beside(&self) -> Cli {
+        self.network.enter(Some(BESIDE))
     }
 
     /// The fleet's host as the one beside it sees it, and the other way round.
@@ -60,32 +62,34 @@ impl Machine {
         [FLEET, BESIDE].map(|host| self.network.address(host))
     }
 
-    /// Adds a node whose cost counts.
-    pub(crate) fn node(&mut self, node: Child) {
-        self.nodes.push(node);
+    /// Starts etcd beside the fleet, so that its traffic does not count as gossip. Returns its endpoint.
+    pub(crate) fn start_etcd(&mut self) -> Result<String> {
+        let (etcd, endpoint) = self.network.spawn_etcd(BESIDE, self.directory())?;
+        self.keep(etcd);
+        Ok(endpoint)
     }
 
-    /// Adds a process that only has to live as long.
-    pub(crate) fn keep(&mut self, process: Child) {
-        self.beside.push(process);
+    /// Counts the cost of a process.
+    pub(crate) fn node(&mut self, process: u32) {
+        self.nodes.push(process);
+    }
+
+    /// Keeps a process or a fleet running until the machine is dropped.
+    pub(crate) fn keep(&mut self, owner: impl Any) {
+        self.kept.push(Box::new(owner));
     }
 
     pub(crate) fn node_count(&self) -> usize {
         self.nodes.len()
     }
 
-    fn ids(&self) -> Result<Vec<u32>> {
-        self.nodes.iter().map(|node| node.id().context("a node has ended")).collect()
-    }
-
     /// What all nodes cost since they began. `since` gives the time.
     pub(crate) fn cost(&self, since: Instant) -> Result<Cost> {
-        let ids = self.ids()?;
-        let first = ids.first().context("no node")?;
+        let first = self.nodes.first().context("no node")?;
         // A number of bytes that a float holds for centuries.
         let wire_bytes = sent_bytes(*first, "lo")? as f64;
         let mut processor = Duration::ZERO;
-        for id in ids {
+        for id in &self.nodes {
             processor += processor_time(&std::fs::read_to_string(format!("/proc/{id}/stat"))?)?;
         }
         Ok(Cost { time: since.elapsed(), wire_bytes, processor })
@@ -94,7 +98,7 @@ impl Machine {
     /// Memory that is a node's alone and that no file backs, in the mean, in bytes.
     pub(crate) fn private_dirty_bytes(&self) -> Result<f64> {
         let mut kib = 0.0;
-        for id in self.ids()? {
+        for id in &self.nodes {
             let rollup = std::fs::read_to_string(format!("/proc/{id}/smaps_rollup"))?;
             let lines = rollup.lines().filter_map(|line| line.strip_prefix("Private_Dirty:"));
             let read = lines.filter_map(|rest| rest.split_whitespace().next()?.parse::<f64>().ok());

@@ -21,7 +21,7 @@ use std::time::{Duration, Instant};
 
 use agents::Releases;
 use anyhow::{Context, Result, ensure};
-use cairn_tests::launch::unless_stopped;
+use cairn_tests::shutdown::unless_stopped;
 use machine::{Cost, Machine};
 use messages::Messages;
 use rand::SeedableRng as _;

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use cairn_tests::http::Connection;
+use cairn_harness::http::Connection;
 use rand::distr::{Alphanumeric, SampleString as _};
 use rand::rngs::StdRng;
 use serde_json::json;

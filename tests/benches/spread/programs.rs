@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::Stdio;
 
 use anyhow::{Context, Result};
+use cairn_harness::Cli;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 use tokio::sync::mpsc;
@@ -21,25 +22,23 @@ pub(crate) async fn start(program: &Path, count: usize) -> Result<(Machine, Mess
     let mut publisher = None;
     let address = |number: usize| format!("127.0.0.1:{}", GOSSIP_PORT + number);
     for number in 0..count {
-        let mut command = machine.on_fleet(program);
-        command.args([address(number), address(0)]);
-        let mut node = spawn(&mut command, &tell).await?;
+        let command = machine.on_fleet().arg(program).args(&[address(number), address(0)]);
+        let mut node = spawn(&command, &tell).await?;
         if publisher.is_none() {
             publisher = Some(self::publisher(&mut node)?);
         }
-        machine.node(node);
+        machine.node(node.id().context("a node has ended")?);
+        machine.keep(node);
     }
     let publisher = publisher.context("no nodes")?;
     Ok((machine, Messages { publisher, arrived, nodes: count }))
 }
 
 /// Starts one and waits for its first line; what numbers it prints are told from then on.
-pub(crate) async fn spawn(
-    command: &mut Command,
-    tell: &mpsc::UnboundedSender<usize>,
-) -> Result<Child> {
+pub(crate) async fn spawn(command: &Cli, tell: &mpsc::UnboundedSender<usize>) -> Result<Child> {
+    let mut command = Command::from(command.command(""));
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::inherit());
-    let mut child = command.spawn()?;
+    let mut child = command.kill_on_drop(true).spawn()?;
     let mut lines = BufReader::new(child.stdout.take().context("its output")?).lines();
     lines.next_line().await?.context("a program ended before it was ready")?;
     let tell = tell.clone();

@@ -6,10 +6,8 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::Stdio;
 
 use anyhow::{Context, Result};
-use cairn_tests::launch::launch;
 use tokio::io::{AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
@@ -35,24 +33,25 @@ pub(crate) async fn start(program: &Path, count: usize) -> Result<(Machine, Mess
     let mut clients = Vec::new();
     for number in 0..count {
         let client = format!("{fleet}:{}", CLIENT_PORT + number);
-        let mut command = machine.on_fleet(program);
-        command
-            .args(["agent", "-log-level=err", &format!("-node=node-{number}")])
+        let mut command = machine
+            .on_fleet()
+            .arg(program)
+            .args(&["agent", "-log-level=err", &format!("-node=node-{number}")])
             .arg(format!("-bind=127.0.0.1:{}", GOSSIP_PORT + number))
             .arg(format!("-rpc-addr={client}"))
-            .arg(format!("-config-file={}", settings.display()))
-            .stdin(Stdio::null())
-            .stderr(Stdio::null());
+            .arg(format!("-config-file={}", settings.display()));
         if number > 0 {
-            command.arg(format!("-join=127.0.0.1:{GOSSIP_PORT}"));
+            command = command.arg(format!("-join=127.0.0.1:{GOSSIP_PORT}"));
         }
-        machine.node(launch(&mut command, |line| line.contains("agent running")).await?);
+        let mut node = command.spawn("")?;
+        node.until(&["agent running"]).await?;
+        machine.node(node.id());
+        machine.keep(node);
         clients.push(client);
     }
-    let mut listener = machine.on_beside(&std::env::current_exe()?);
-    listener.arg(LISTENER).args(clients);
+    let listener = machine.on_beside().arg(std::env::current_exe()?).arg(LISTENER).args(&clients);
     let (tell, arrived) = mpsc::unbounded_channel();
-    let mut listener = programs::spawn(&mut listener, &tell).await?;
+    let mut listener = programs::spawn(&listener, &tell).await?;
     let publisher = programs::publisher(&mut listener)?;
     machine.keep(listener);
     Ok((machine, Messages { publisher, arrived, nodes: count }))

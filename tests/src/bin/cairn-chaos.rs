@@ -11,7 +11,7 @@ use cairn_tests::chaos::outcome::{Outcome, Unfinished, show};
 use cairn_tests::chaos::report;
 use cairn_tests::chaos::run::{Settings, run};
 use cairn_tests::chaos::scenario::Scenario;
-use cairn_tests::launch::unless_stopped;
+use cairn_tests::shutdown::unless_stopped;
 use clap::{Parser, Subcommand};
 
 const EXAMPLES: &str = "Examples:

@@ -1,20 +1,22 @@
 //! The commands that operators run during a scenario: releases, staged rollouts and rollbacks.
 
+use std::time::Duration;
+
 use anyhow::{Context, Result, bail};
+use cairn_harness::{Cli, exit};
 use serde_json::Value;
 
 use super::rollout::{Ending, Rollout};
 use super::scenario::Staged;
 use crate::fleet::CHANNEL;
-use crate::operator::{Operator, UNREACHABLE};
 use crate::rules::Rules;
 
 /// The version that is live when the load begins.
 pub(super) const FIRST: &str = "1.0.0";
 /// Options of every command that changes the channel.
 const CHANGE: [&str; 6] = ["--channel", CHANNEL, "--reason", "chaos", "--timeout", "2m"];
-/// The exit code of `--watch` after a rollback.
-const ROLLED_BACK: i32 = 4;
+/// Between two attempts to reach an agent.
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The state of the channel, as the exit codes of the commands so far report it.
 #[derive(Debug)]
@@ -37,20 +39,20 @@ impl Reported {
     /// Publishes `rules` as `version` and rolls it out, at once or in stages.
     pub(super) async fn release(
         &mut self,
-        operator: &Operator,
+        operator: &Cli,
         rules: &Rules,
         version: String,
         staged: Option<Staged>,
     ) -> Result<Ending> {
         let folder = rules.folder().to_str().context("a path")?;
-        operator.insist(&["publish", folder, "--version", &version]).await?;
+        insist(operator, &["publish", folder, "--version", &version]).await?;
         let ending = if let Some(staged) = staged {
             let ending = watch(operator, &version, &staged).await?;
             let (version, expected) = (version.clone(), staged.expect);
             self.rollouts.push(Rollout { version, reported: ending, expected });
             ending
         } else {
-            operator.insist(&[&["rollout", &version][..], &CHANGE].concat()).await?;
+            insist(operator, &[&["rollout", &version][..], &CHANGE].concat()).await?;
             Ending::Completed
         };
         if ending == Ending::Completed {
@@ -60,37 +62,45 @@ impl Reported {
     }
 
     /// Rolls back to the previous version. It is named, so that a retry does not roll back twice.
-    pub(super) async fn roll_back(&mut self, operator: &Operator) -> Result<Ending> {
+    pub(super) async fn roll_back(&mut self, operator: &Cli) -> Result<Ending> {
         std::mem::swap(&mut self.previous, &mut self.live);
-        operator.insist(&[&["rollback", "--to", &self.live][..], &CHANGE].concat()).await?;
+        insist(operator, &[&["rollback", "--to", &self.live][..], &CHANGE].concat()).await?;
         Ok(Ending::Completed)
     }
 }
 
 /// Starts a staged rollout and watches it to its end, also across restarts of the operator's agent.
-async fn watch(operator: &Operator, version: &str, staged: &Staged) -> Result<Ending> {
+async fn watch(operator: &Cli, version: &str, staged: &Staged) -> Result<Ending> {
     let bake = format!("{}ms", staged.bake.as_millis());
     let max_failing = staged.max_failing.to_string();
     let options = ["--steps", &staged.steps, "--bake", &bake, "--max-failing", &max_failing];
     let start = [&["rollout", version, "--watch"][..], &options, &CHANGE].concat();
     let mut command = &start[..];
     loop {
-        let output = operator.try_run(command).await?;
+        let output = operator.run(command).await?;
         match output.status.code() {
-            Some(0) => return Ok(Ending::Completed),
-            Some(ROLLED_BACK) => return Ok(Ending::RolledBack),
-            Some(UNREACHABLE) => {}
-            _ => {
-                let message = String::from_utf8_lossy(&output.stderr);
-                bail!("cairn {} exited with {}: {message}", command.join(" "), output.status);
-            }
+            Some(exit::OK) => return Ok(Ending::Completed),
+            Some(exit::ROLLED_BACK) => return Ok(Ending::RolledBack),
+            Some(exit::UNAVAILABLE) => {}
+            _ => bail!("{output}"),
         }
         // A rollout that has begun is not started again: it may have been rolled back meanwhile.
-        let history = operator.insist(&["history", "--channel", CHANNEL, "-o", "json"]).await?;
+        let history = insist(operator, &["history", "--channel", CHANNEL, "-o", "json"]).await?;
         let history: Value = serde_json::from_str(&history)?;
         let mut generations = history["generations"].as_array().into_iter().flatten();
         if generations.any(|generation| generation["version"] == version) {
             command = &["rollout", "status", "--watch", "--channel", CHANNEL];
         }
+    }
+}
+
+/// Runs a command that must succeed, and repeats it while the agent or the coordinator is unavailable.
+async fn insist(operator: &Cli, arguments: &[&str]) -> Result<String> {
+    loop {
+        let output = operator.run(arguments).await?;
+        if output.code() != Some(exit::UNAVAILABLE) {
+            return Ok(output.try_exits(exit::OK)?.stdout);
+        }
+        tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use cairn_chaos::history::Happened;
 use cairn_gossip::VersionVector;
+use cairn_harness::eventually_within;
 use futures::future::join_all;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
@@ -127,12 +128,10 @@ impl Run<'_> {
         let operator = self.fleet.operator(0);
         let folder = self.fleet.rules.folder().to_str().context("a path")?;
         let began = Instant::now();
-        while let Err(refused) = operator.run(&["publish", folder, "--version", FIRST]).await {
-            ensure!(began.elapsed() < PATIENCE, refused);
-            sleep(ASK_AGAIN).await;
-        }
+        let publish = ["publish", folder, "--version", FIRST];
+        eventually_within(PATIENCE, async || operator.ok(&publish).await).await?;
         let rollout = ["rollout", FIRST, "--channel", CHANNEL, "--reason", "first"];
-        operator.run(&[&rollout[..], &["--timeout", FIRST_WITHIN]].concat()).await?;
+        operator.ok(&[&rollout[..], &["--timeout", FIRST_WITHIN]].concat()).await?;
         // It waited for the hosts that its own one knew of.
         for host in 0..self.fleet.count() {
             while self.fleet.status(host).await?["channels"][0]["active"] != FIRST {

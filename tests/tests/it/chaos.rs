@@ -10,6 +10,8 @@ use cairn_tests::etcd;
 use tempfile::TempDir;
 use tokio::process::Command;
 
+use crate::BINARY;
+
 const SCENARIO: &str = r#"
 about = "A bit of everything <in small>"
 hosts = 5
@@ -72,7 +74,7 @@ async fn run(dir: &Path, text: &str, defect: Option<&str>) -> Result<(Output, St
     command
         .arg("run")
         .arg(&scenario)
-        .args(["--seed", "1", "--cairn", env!("CARGO_BIN_EXE_cairn-under-test"), "--out"])
+        .args(["--seed", "1", "--cairn", BINARY, "--out"])
         .arg(&report)
         .env("CAIRN_ETCD", etcd::program()?)
         .envs(defect.map(|defect| ("CAIRN_TEST_DEFECT", defect)))

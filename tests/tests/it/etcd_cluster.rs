@@ -15,13 +15,13 @@ use cairn_gossip::NodeId;
 use cairn_harness::deadline;
 use cairn_tests::etcd::EtcdServer;
 use cairn_tests::fleet::{CHANNEL, Fleet};
-use cairn_tests::http;
 use etcd_client::{Client, ConnectOptions, Permission};
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
-use serde_json::Value;
 use tokio::time::timeout;
+
+use crate::BINARY;
 
 type Watch = BoxStream<'static, WatchEvent>;
 
@@ -49,7 +49,7 @@ async fn until_synced(watch: &mut Watch) {
 
 /// A rule set whose content is told apart by `coins`.
 fn rules(fleet: &Fleet, coins: u32) -> Result<PathBuf> {
-    let folder = fleet.directory().join(format!("rules-{coins}"));
+    let folder = fleet.path(format!("rules-{coins}"));
     std::fs::create_dir_all(&folder)?;
     let text = format!(
         r#"ruleset "treasure_hunt" {{
@@ -69,16 +69,6 @@ rule "pay" {{
     Ok(folder)
 }
 
-/// Every agent answers reads from this version.
-async fn all_serve(fleet: &Fleet, version: &str) -> Result<()> {
-    for agent in &fleet.agents {
-        let path = format!("/v1/ruleset?channel={CHANNEL}");
-        let live = http::send(agent.api()?, "GET", &path, &[], "").await?.ok()?;
-        ensure!(live["version"] == version, "{} serves {live}, not {version}", agent.name());
-    }
-    Ok(())
-}
-
 /// Publishing these rules as `version` ends with this exit code. Returns what it says.
 async fn refused(
     fleet: &Fleet,
@@ -87,33 +77,29 @@ async fn refused(
     version: &str,
     code: i32,
 ) -> Result<String> {
-    let folder = rules.display().to_string();
-    let output = fleet.cairn(through, &["publish", &folder, "--version", version]).await?;
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    ensure!(output.status.code() == Some(code), "{version}: {}, {said}", output.status);
-    Ok(said)
+    fleet.cli(through)?.arg("publish").arg(rules).stderr(code, &["--version", version]).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn a_fleet_outlives_the_leader_the_quorum_and_the_data_of_its_etcd() -> Result<()> {
     let _serial = deadline::lock();
-    let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
     let [first, second, third] = EtcdServer::start_three(&[]).await?;
     let endpoints = [&first, &second, &third].map(EtcdServer::endpoint).join(",");
-    let mut fleet = Fleet::start_at(&binary, 2, 71, &[], first, &endpoints).await?;
-    let mut others = [second, third];
-    fleet.release(&rules(&fleet, 1)?, "1.0.0").await?;
+    let fleet =
+        Fleet::builder(BINARY).external_etcd(&["--etcd", &endpoints]).seed(71).start(2).await?;
+    let (mut member, mut others) = (first, [second, third]);
+    fleet.deploy(&rules(&fleet, 1)?, "1.0.0").await?;
 
     for other in &mut others {
         if other.leads().await? {
-            std::mem::swap(&mut fleet.etcd, other);
+            std::mem::swap(&mut member, other);
         }
     }
-    ensure!(fleet.etcd.leads().await?, "no member leads");
-    fleet.etcd.stop().await?;
-    fleet.release(&rules(&fleet, 2)?, "1.1.0").await?;
-    all_serve(&fleet, "1.1.0").await?;
+    ensure!(member.leads().await?, "no member leads");
+    member.stop().await?;
+    fleet.deploy(&rules(&fleet, 2)?, "1.1.0").await?;
+    fleet.assert_live(CHANNEL, "1.1.0").await?;
 
     // One of three is no quorum.
     others[0].stop().await?;
@@ -122,25 +108,25 @@ async fn a_fleet_outlives_the_leader_the_quorum_and_the_data_of_its_etcd() -> Re
     for noise in ["transport", "grpc", "os error"] {
         ensure!(!said.contains(noise), "{said}");
     }
-    all_serve(&fleet, "1.1.0").await?;
+    fleet.assert_live(CHANNEL, "1.1.0").await?;
     let event = r#"{"topic":"test.event","payload":1}"#;
-    http::send(fleet.agents[0].api()?, "POST", "/v1/events", &[], event).await?.ok()?;
-    tokio::try_join!(fleet.etcd.start_again(), others[0].start_again())?;
-    fleet.release(&rules(&fleet, 3)?, "1.2.0").await?;
+    fleet.agents[0].post("/v1/events", event).await?;
+    tokio::try_join!(member.start_again(), others[0].start_again())?;
+    fleet.deploy(&rules(&fleet, 3)?, "1.2.0").await?;
 
     // Its data is gone. Somebody takes an old number at that very moment.
-    for server in std::iter::once(&mut fleet.etcd).chain(&mut others) {
+    for server in std::iter::once(&mut member).chain(&mut others) {
         server.lose_data().await?;
     }
     let [one, two] = &mut others;
-    tokio::try_join!(fleet.etcd.start_again(), one.start_again(), two.start_again())?;
+    tokio::try_join!(member.start_again(), one.start_again(), two.start_again())?;
     for through in [0, 1] {
         refused(&fleet, through, &rules(&fleet, 4)?, "1.0.0", 7).await?;
     }
-    all_serve(&fleet, "1.2.0").await?;
-    fleet.release(&rules(&fleet, 4)?, "1.3.0").await?;
-    all_serve(&fleet, "1.3.0").await?;
-    let history: Value = fleet.cairn_ok(0, &["history", "-o", "json"]).await?.parse()?;
+    fleet.assert_live(CHANNEL, "1.2.0").await?;
+    fleet.deploy(&rules(&fleet, 4)?, "1.3.0").await?;
+    fleet.assert_live(CHANNEL, "1.3.0").await?;
+    let history = fleet.cli(0)?.json("history").await?;
     let newest = &history["generations"][0]["generation"];
     ensure!(newest == 4, "the generations began anew: {history:#}");
     Ok(())
@@ -150,21 +136,20 @@ async fn a_fleet_outlives_the_leader_the_quorum_and_the_data_of_its_etcd() -> Re
 #[ignore = "needs etcd"]
 async fn a_fleet_tells_an_etcd_from_last_week_what_happened_since() -> Result<()> {
     let _serial = deadline::lock();
-    let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
-    let mut fleet = Fleet::start(&binary, 2, 72, &[]).await?;
-    fleet.release(&rules(&fleet, 1)?, "1.0.0").await?;
-    fleet.etcd.stop().await?;
-    fleet.etcd.back_up().await?;
-    fleet.etcd.start_again().await?;
-    fleet.release(&rules(&fleet, 2)?, "1.1.0").await?;
-    fleet.release(&rules(&fleet, 3)?, "1.2.0").await?;
+    let mut fleet = Fleet::builder(BINARY).etcd(&[]).seed(72).start(2).await?;
+    fleet.deploy(&rules(&fleet, 1)?, "1.0.0").await?;
+    fleet.etcd()?.stop().await?;
+    fleet.etcd()?.back_up().await?;
+    fleet.etcd()?.start_again().await?;
+    fleet.deploy(&rules(&fleet, 2)?, "1.1.0").await?;
+    fleet.deploy(&rules(&fleet, 3)?, "1.2.0").await?;
 
-    fleet.etcd.stop().await?;
-    fleet.etcd.start_from_backup().await?;
+    fleet.etcd()?.stop().await?;
+    fleet.etcd()?.start_from_backup().await?;
     refused(&fleet, 1, &rules(&fleet, 4)?, "1.1.0", 7).await?;
-    all_serve(&fleet, "1.2.0").await?;
-    fleet.cairn_ok(1, &["rollback", "--channel", CHANNEL, "--reason", "test"]).await?;
-    all_serve(&fleet, "1.1.0").await
+    fleet.assert_live(CHANNEL, "1.2.0").await?;
+    fleet.cli(1)?.ok(&["rollback", "--channel", CHANNEL, "--reason", "test"]).await?;
+    fleet.assert_live(CHANNEL, "1.1.0").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,7 +1,6 @@
 //! etcd decides, and nothing that serves a game waits for it: what works while it is gone.
 #![allow(clippy::disallowed_methods, reason = "real processes run on the real clock")]
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -10,25 +9,26 @@ use cairn::coordinator::conformance::until;
 use cairn::coordinator::etcd::{Etcd, EtcdConfig};
 use cairn::coordinator::{Coordinator, WatchEvent};
 use cairn_gossip::Directive;
-use cairn_harness::deadline;
+use cairn_harness::{deadline, exit, http};
 use cairn_tests::consumer::Consumer;
 use cairn_tests::fleet::{CHANNEL, Fleet, example};
-use cairn_tests::http;
 use cairn_tests::recorder::Recorder;
+use serde_json::Value;
 use tokio::time::timeout;
+
+use crate::BINARY;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn an_agent_that_restarts_without_etcd_serves_and_gossips() -> Result<()> {
     let _serial = deadline::lock();
-    let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
-    let mut fleet = Fleet::start(&binary, 3, 6, &[]).await?;
+    let mut fleet = Fleet::builder(BINARY).etcd(&[]).seed(6).start(3).await?;
     // Something to go back to.
-    fleet.release(&example(), "0.9.0").await?;
-    fleet.release(&example(), "1.0.0").await?;
-    let digest = ruleset(&fleet, 1).await?["digest"].clone();
+    fleet.deploy(&example(), "0.9.0").await?;
+    fleet.deploy(&example(), "1.0.0").await?;
+    let digest = fleet.ruleset(1, CHANNEL).await?["digest"].clone();
 
-    fleet.etcd.stop().await?;
+    fleet.etcd()?.stop().await?;
     fleet.agents[1].kill().await?;
     fleet.agents[1].start().await?;
 
@@ -38,26 +38,21 @@ async fn an_agent_that_restarts_without_etcd_serves_and_gossips() -> Result<()> 
     ensure!(ready.status == 200, "readyz: {} {text}", ready.status);
     ensure!(text.contains("1.0.0"), "readyz does not name the version that it serves: {text}");
     ensure!(text.contains("unreachable"), "readyz does not say that etcd is unreachable: {text}");
-    let served = ruleset(&fleet, 1).await?;
+    let served = fleet.ruleset(1, CHANNEL).await?;
     ensure!(served["version"] == "1.0.0" && served["digest"] == digest, "serves {served}");
 
     // Publishing a bundle needs the one who decides: refused, in words, with its own exit code.
     let rules = example();
-    let refused = fleet
-        .cairn(1, &["publish", rules.to_str().context("a path in UTF-8")?, "--version", "1.0.1"])
-        .await?;
-    let message = String::from_utf8_lossy(&refused.stderr).into_owned();
-    ensure!(refused.status.code() == Some(6), "publish ended with {}: {message}", refused.status);
+    let publish = fleet.cli(1)?.arg("publish").arg(&rules);
+    let message = publish.stderr(exit::UNAVAILABLE, "--version 1.0.1").await?;
     ensure!(
-        message.contains(&fleet.etcd.endpoint()),
+        message.contains(&fleet.etcd_server()?.endpoint()),
         "the message does not name etcd's address: {message}"
     );
 
     // Somebody in a hurry hears the reason too, not only that time ran out, and what works now.
     let hasty = ["rollback", "--reason", "hurry", "--timeout", "200ms"];
-    let refused = fleet.cairn(1, &hasty).await?;
-    let message = String::from_utf8_lossy(&refused.stderr).into_owned();
-    ensure!(refused.status.code() == Some(6), "rollback ended with {}: {message}", refused.status);
+    let message = fleet.cli(1)?.stderr(exit::UNAVAILABLE, &hasty).await?;
     for part in ["coordinator is unreachable", "--break-glass --reason"] {
         ensure!(message.contains(part), "no {part:?} in: {message}");
     }
@@ -76,13 +71,13 @@ async fn an_agent_that_restarts_without_etcd_serves_and_gossips() -> Result<()> 
     consumer.has(&answer["id"].as_str().context("an ack without id")?.parse()?).await?;
 
     // Back again: the refused bundle can be published now.
-    fleet.etcd.start_again().await?;
-    fleet.release(&rules, "1.0.1").await?;
-    ensure!(ruleset(&fleet, 1).await?["version"] == "1.0.1", "1.0.1 is not live");
+    fleet.etcd()?.start_again().await?;
+    fleet.deploy(&rules, "1.0.1").await?;
+    ensure!(fleet.ruleset(1, CHANNEL).await?["version"] == "1.0.1", "1.0.1 is not live");
 
     // It lost everything: the fleet tells it which content its version numbers have.
-    fleet.etcd.restart_empty().await?;
-    let etcd = Etcd::new(EtcdConfig::new(vec![fleet.etcd.endpoint()]))?;
+    fleet.etcd()?.restart_empty().await?;
+    let etcd = Etcd::new(EtcdConfig::new(vec![fleet.etcd_server()?.endpoint()]))?;
     let mut watch = etcd.watch();
     until(&mut watch, "an old version in etcd", |event| match event {
         WatchEvent::Version(record) if record.version == "0.9.0" => Some(()),
@@ -96,17 +91,16 @@ async fn an_agent_that_restarts_without_etcd_serves_and_gossips() -> Result<()> 
 #[ignore = "needs etcd"]
 async fn an_agent_that_never_watched_etcd_breaks_the_glass_and_etcd_is_told_later() -> Result<()> {
     let _serial = deadline::lock();
-    let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
-    let mut fleet = Fleet::start(&binary, WATCHERS + 2, 60, &[]).await?;
-    fleet.release(&example(), "0.9.0").await?;
-    fleet.release(&example(), "1.0.0").await?;
+    let mut fleet = Fleet::builder(BINARY).etcd(&[]).seed(60).start(WATCHERS + 2).await?;
+    fleet.deploy(&example(), "0.9.0").await?;
+    fleet.deploy(&example(), "1.0.0").await?;
     let through = bystander(&fleet).await?;
 
-    fleet.etcd.stop().await?;
+    fleet.etcd()?.stop().await?;
     let broken = ["rollback", "--break-glass", "--reason", "drops too high", "--channel", CHANNEL];
-    fleet.cairn_ok(through, &broken).await?;
+    fleet.cli(through)?.ok(&broken).await?;
     for index in 0..fleet.agents.len() {
-        let live = ruleset(&fleet, index).await?;
+        let live = fleet.ruleset(index, CHANNEL).await?;
         ensure!(
             live["version"] == "0.9.0" && live["generation"] == 3,
             "node-{index} serves {live}"
@@ -114,8 +108,8 @@ async fn an_agent_that_never_watched_etcd_breaks_the_glass_and_etcd_is_told_late
     }
 
     // Whoever watches by then writes it to etcd, where the next release finds it.
-    fleet.etcd.start_again().await?;
-    let etcd = Etcd::new(EtcdConfig::new(vec![fleet.etcd.endpoint()]))?;
+    fleet.etcd()?.start_again().await?;
+    let etcd = Etcd::new(EtcdConfig::new(vec![fleet.etcd_server()?.endpoint()]))?;
     let mut watch = etcd.watch();
     until(&mut watch, "the broken glass in etcd", |event| match event {
         WatchEvent::Channel { record, .. } => {
@@ -127,33 +121,18 @@ async fn an_agent_that_never_watched_etcd_breaks_the_glass_and_etcd_is_told_late
     .await;
     // Whatever brought the bad version must not bring it again.
     let frozen = ["rollout", "unfreeze", "--reason", "mended", "--channel", CHANNEL];
-    fleet.cairn_ok(through, &frozen).await?;
-    fleet.release(&example(), "1.0.1").await?;
-    ensure!(ruleset(&fleet, through).await?["version"] == "1.0.1", "1.0.1 is not live");
+    fleet.cli(through)?.ok(&frozen).await?;
+    fleet.deploy(&example(), "1.0.1").await?;
+    ensure!(fleet.ruleset(through, CHANNEL).await?["version"] == "1.0.1", "1.0.1 is not live");
     Ok(())
 }
 
 /// An agent that leaves etcd to others, once five watch it.
 async fn bystander(fleet: &Fleet) -> Result<usize> {
-    let found = async {
-        loop {
-            let mut others = Vec::new();
-            for (index, agent) in fleet.agents.iter().enumerate() {
-                if agent.status().await?["coordinator"]["watches"] == false {
-                    others.push(index);
-                }
-            }
-            if let [first, _] = others[..] {
-                return Ok(first);
-            }
-            // Nothing tells when another process has decided.
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-    };
-    timeout(Duration::from_secs(30), found).await.context("not five watch etcd")?
-}
-
-async fn ruleset(fleet: &Fleet, index: usize) -> Result<serde_json::Value> {
-    let path = format!("/v1/ruleset?channel={CHANNEL}");
-    http::send(fleet.agents[index].api()?, "GET", &path, &[], "").await?.ok()
+    let is_bystander = |(_, status): &&(usize, Value)| status["coordinator"]["watches"] == false;
+    let settled =
+        fleet.until("five watch etcd", |all| all.iter().filter(is_bystander).count() == 2);
+    let statuses =
+        timeout(Duration::from_secs(30), settled).await.context("not five watch etcd")??;
+    Ok(statuses.iter().find(is_bystander).context("every agent watches")?.0)
 }

@@ -10,26 +10,25 @@
 //! A smaller run needs no etcd: its leader has the embedded coordinator and no successor.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use cairn_chaos::history::{Happened, History};
 use cairn_chaos::invariant;
 use cairn_gossip::{Dot, VersionVector};
 use cairn_harness::deadline;
 use cairn_tests::consumer::{Consumer, Seen};
 use cairn_tests::etcd::EtcdServer;
-use cairn_tests::fleet::{CHANNEL, Fleet, NoEtcd, example};
-use cairn_tests::http;
+use cairn_tests::fleet::{CHANNEL, Fleet, example};
 use cairn_tests::publisher::{Plan, publish};
 use cairn_tests::recorder::{Recorder, vector};
 use cairn_tests::seed::seed;
 use tokio::task::JoinSet;
 
-const BINARY: &str = env!("CARGO_BIN_EXE_cairn-under-test");
+use crate::BINARY;
+
 const NODE_COUNT: u32 = 5;
 const ORIGIN_COUNT: u32 = 3;
 const EVENT_COUNT: usize = 5_000;
@@ -53,18 +52,18 @@ struct Ordeal {
 }
 
 /// The faults that depend on the coordinator of a fleet.
-trait Coordinator: Sized {
+trait Coordinator {
     /// Kills the leader while its timer fires, and restarts it.
-    async fn lose_leader(fleet: &mut Fleet<Self>, consumers: &mut [Consumer]) -> Result<()>;
+    async fn lose_leader(fleet: &mut Fleet, consumers: &mut [Consumer]) -> Result<()>;
 
     /// Restarts the coordinator with its data.
-    async fn restart(fleet: &mut Fleet<Self>) -> Result<()>;
+    async fn restart(fleet: &mut Fleet) -> Result<()>;
 }
 
 impl Coordinator for EtcdServer {
     /// Another agent must take over before the leader returns.
     async fn lose_leader(fleet: &mut Fleet, consumers: &mut [Consumer]) -> Result<()> {
-        let leader = leader(fleet).await?;
+        let leader = fleet.leader().await?;
         fleet.agents[leader].kill().await?;
         let witness = &mut consumers[(leader + 1) % NODE_COUNT as usize];
         let before = last_tick(&witness.effects.all());
@@ -73,19 +72,21 @@ impl Coordinator for EtcdServer {
     }
 
     async fn restart(fleet: &mut Fleet) -> Result<()> {
-        fleet.etcd.restart().await
+        fleet.etcd()?.restart().await
     }
 }
 
-impl Coordinator for NoEtcd {
+struct Embedded;
+
+impl Coordinator for Embedded {
     /// The timer must continue when the leader returns.
-    async fn lose_leader(fleet: &mut Fleet<NoEtcd>, consumers: &mut [Consumer]) -> Result<()> {
+    async fn lose_leader(fleet: &mut Fleet, consumers: &mut [Consumer]) -> Result<()> {
         Self::restart(fleet).await?;
         let before = last_tick(&consumers[1].effects.all());
         tick_beyond(&mut consumers[1], before).await
     }
 
-    async fn restart(fleet: &mut Fleet<NoEtcd>) -> Result<()> {
+    async fn restart(fleet: &mut Fleet) -> Result<()> {
         fleet.agents[0].kill().await?;
         fleet.agents[0].start().await
     }
@@ -96,20 +97,20 @@ impl Coordinator for NoEtcd {
 async fn every_event_exactly_once_through_kills_cuts_and_restarts() -> Result<()> {
     let _serial = deadline::lock();
     let seed = seed()?;
-    let fleet = Fleet::start(Path::new(BINARY), NODE_COUNT as usize, seed, &[]).await?;
-    exactly_once(fleet, seed, EVENT_COUNT).await
+    let fleet = Fleet::builder(BINARY).etcd(&[]).seed(seed).start(NODE_COUNT as usize).await?;
+    exactly_once::<EtcdServer>(fleet, seed, EVENT_COUNT).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_event_exactly_once_with_the_embedded_coordinator() -> Result<()> {
     let _serial = deadline::lock();
     let seed = seed()?;
-    let fleet = Fleet::start_embedded(Path::new(BINARY), NODE_COUNT as usize, seed, &[]).await?;
-    exactly_once(fleet, seed, SMALL_EVENT_COUNT).await
+    let fleet = Fleet::builder(BINARY).seed(seed).start(NODE_COUNT as usize).await?;
+    exactly_once::<Embedded>(fleet, seed, SMALL_EVENT_COUNT).await
 }
 
-async fn exactly_once(fleet: Fleet<impl Coordinator>, seed: u64, event_count: usize) -> Result<()> {
-    let ordeal = run(fleet, event_count).await?;
+async fn exactly_once<C: Coordinator>(fleet: Fleet, seed: u64, event_count: usize) -> Result<()> {
+    let ordeal = ordeal::<C>(fleet, event_count).await?;
     ensure!(
         ordeal.cut_count >= CUT_COUNT_MIN,
         "only {} connections were cut: nothing was survived",
@@ -132,10 +133,9 @@ async fn exactly_once(fleet: Fleet<impl Coordinator>, seed: u64, event_count: us
 async fn deduplication_per_connection_is_caught() -> Result<()> {
     let _serial = deadline::lock();
     let seed = seed()?;
-    let defect = [("CAIRN_TEST_DEFECT", "dedupe-per-connection")];
-    let fleet =
-        Fleet::start_embedded(Path::new(BINARY), NODE_COUNT as usize, seed, &defect).await?;
-    let ordeal = run(fleet, SMALL_EVENT_COUNT).await?;
+    let builder = Fleet::builder(BINARY).settings(&["CAIRN_TEST_DEFECT=dedupe-per-connection"]);
+    let fleet = builder.seed(seed).start(NODE_COUNT as usize).await?;
+    let ordeal = ordeal::<Embedded>(fleet, SMALL_EVENT_COUNT).await?;
     let faults = judge(&ordeal);
     ensure!(
         faults.iter().any(|fault| fault.starts_with("I1 ")),
@@ -144,18 +144,8 @@ async fn deduplication_per_connection_is_caught() -> Result<()> {
     Ok(())
 }
 
-async fn run(mut fleet: Fleet<impl Coordinator>, event_count: usize) -> Result<Ordeal> {
-    let outcome = ordeal(&mut fleet, event_count).await;
-    if outcome.is_err() {
-        for agent in &fleet.agents {
-            eprintln!("--- {}:\n{}", agent.name(), agent.log_tail());
-        }
-    }
-    outcome
-}
-
-async fn ordeal<C: Coordinator>(fleet: &mut Fleet<C>, event_count: usize) -> Result<Ordeal> {
-    fleet.release(&example(), "1.0.0").await?;
+async fn ordeal<C: Coordinator>(mut fleet: Fleet, event_count: usize) -> Result<Ordeal> {
+    fleet.deploy(&example(), "1.0.0").await?;
     let recorder = Recorder::default();
     let mut consumers: Vec<_> = (0..)
         .zip(&fleet.agents)
@@ -190,9 +180,9 @@ async fn ordeal<C: Coordinator>(fleet: &mut Fleet<C>, event_count: usize) -> Res
     fleet.agents[1].kill().await?;
     fleet.agents[1].start().await?;
     at_progress(&done, event_count / 2, &mut consumers[0]).await?;
-    C::lose_leader(fleet, &mut consumers).await?;
+    C::lose_leader(&mut fleet, &mut consumers).await?;
     at_progress(&done, event_count * 3 / 4, &mut consumers[0]).await?;
-    C::restart(fleet).await?;
+    C::restart(&mut fleet).await?;
 
     while let Some(publisher) = publishers.join_next().await {
         publisher.context("a publisher")??;
@@ -213,10 +203,10 @@ async fn ordeal<C: Coordinator>(fleet: &mut Fleet<C>, event_count: usize) -> Res
     }
     recorder.record(Happened::FaultsEnded);
 
-    let settled = settle(fleet, &mut consumers[0], &recorder).await?;
+    let settled = settle(&fleet, &mut consumers[0], &recorder).await?;
     // Published after all of that: whoever has it was given the rest before.
     let last = r#"{"topic":"test.event","payload":{}}"#;
-    let last = http::send(fleet.agents[0].api()?, "POST", "/v1/events", &[], last).await?.ok()?;
+    let last = fleet.agents[0].post("/v1/events", last).await?;
     let last: Dot = last["id"].as_str().context("an ack without id")?.parse()?;
     for consumer in &mut consumers {
         consumer.has(&last).await?;
@@ -261,21 +251,10 @@ async fn tick_beyond(consumer: &mut Consumer, before: Option<u64>) -> Result<()>
     }
 }
 
-/// Which agent leads, as the agents say.
-async fn leader(fleet: &Fleet) -> Result<usize> {
-    for (index, agent) in fleet.agents.iter().enumerate() {
-        let status = agent.status().await?;
-        if status["coordinator"]["leader"] == status["node"] {
-            return Ok(index);
-        }
-    }
-    bail!("no agent says that it leads")
-}
-
 /// Waits until every node reports one root and one vector, records those states and returns the
 /// vector. The timer goes on, so the next event is the occasion to look again.
 async fn settle(
-    fleet: &Fleet<impl Coordinator>,
+    fleet: &Fleet,
     consumer: &mut Consumer,
     recorder: &Recorder,
 ) -> Result<VersionVector> {

@@ -1,14 +1,15 @@
 //! Kill switches reach every node, and a rejoining node receives them before a new version goes live.
 #![allow(clippy::disallowed_methods, reason = "real processes run on the real clock")]
 
-use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use cairn_harness::deadline;
+use cairn_tests::check::until;
 use cairn_tests::fleet::{CHANNEL, Fleet};
-use cairn_tests::http;
 use serde_json::Value;
+
+use crate::BINARY;
 
 /// One rule that is bad, and another one to tell the versions apart.
 fn rules(number: usize) -> String {
@@ -20,17 +21,6 @@ fn rules(number: usize) -> String {
     )
 }
 
-/// Waits until an agent has written this to its log, after so many bytes of it.
-async fn logged(log: &Path, after: usize, text: &str) -> Result<()> {
-    let written = async {
-        while !tail(log, after)?.contains(text) {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-        anyhow::Ok(())
-    };
-    tokio::time::timeout(Duration::from_secs(60), written).await.context(text.to_owned())?
-}
-
 fn tail(log: &Path, after: usize) -> Result<String> {
     let text = std::fs::read(log)?;
     Ok(String::from_utf8_lossy(text.get(after..).unwrap_or_default()).into_owned())
@@ -38,31 +28,23 @@ fn tail(log: &Path, after: usize) -> Result<String> {
 
 /// Waits until an agent has heard that all three obey so many kills. Nothing tells when it has.
 async fn obeyed(fleet: &Fleet, agent: usize, kills: usize) -> Result<()> {
-    let obeyed = async {
-        while fleet.cairn_ok(agent, &["kill"]).await?.matches("3/3").count() != kills {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-        Ok(())
-    };
-    tokio::time::timeout(Duration::from_secs(60), obeyed)
-        .await
-        .context("not all are said to obey")?
+    let cli = fleet.cli(agent)?;
+    until("all obey", async || Ok(cli.ok("kill").await?.matches("3/3").count() == kills)).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn an_agent_that_was_away_obeys_before_it_follows() -> Result<()> {
     let _serial = deadline::lock();
-    let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
-    let mut fleet = Fleet::start(&binary, 3, 18, &[("RUST_LOG", "info")]).await?;
-    let folder = fleet.directory().join("rules");
+    let mut fleet = Fleet::builder(BINARY).etcd(&[]).seed(18).start(3).await?;
+    let folder = fleet.path("rules");
     std::fs::create_dir(&folder)?;
     for number in 0..=1 {
         std::fs::write(folder.join("hunt.rules.hcl"), rules(number))?;
         let rules = folder.to_str().context("a path in UTF-8")?;
-        fleet.cairn_ok(0, &["publish", rules, "--version", &format!("1.0.{number}")]).await?;
+        fleet.cli(0)?.ok(&["publish", rules, "--version", &format!("1.0.{number}")]).await?;
     }
-    fleet.cairn_ok(0, &["rollout", "1.0.0", "--reason", "first"]).await?;
+    fleet.cli(0)?.ok("rollout 1.0.0 --reason first").await?;
 
     // To a version that the agent lacks, and back to the one that it has: then etcd alone could make
     // it live, and is faster than the peers.
@@ -70,10 +52,10 @@ async fn an_agent_that_was_away_obeys_before_it_follows() -> Result<()> {
         fleet.agents[2].kill().await?;
         let (rule, version) = (format!("drop_{number}"), format!("1.0.{number}"));
         let kill = ["kill", &rule, "--unchecked", "--reason", "bad", "-o", "json"];
-        let said: Value = serde_json::from_str(&fleet.cairn_ok(0, &kill).await?)?;
+        let said: Value = serde_json::from_str(&fleet.cli(0)?.ok(&kill).await?)?;
         ensure!(said["confirmed"] == 2 && said["off"] == true, "{said}");
         let rollout = ["rollout", &version, "--reason", "next"];
-        fleet.cairn_ok(0, &rollout).await?;
+        fleet.cli(0)?.ok(&rollout).await?;
 
         let log = fleet.agents[2].log();
         let before = std::fs::read(&log)?.len();
@@ -81,10 +63,12 @@ async fn an_agent_that_was_away_obeys_before_it_follows() -> Result<()> {
         fleet.agents.iter().filter(|_| late).for_each(|agent| agent.proxy().pause());
         fleet.agents[2].start().await?;
         // Until the directive is accepted, a rollout through this agent is a conflict.
-        logged(&log, before, &format!("generation={generation} version=")).await?;
+        let accepted = format!("generation={generation} version=");
+        until("the directive is logged", async || Ok(tail(&log, before)?.contains(&accepted)))
+            .await?;
         fleet.agents.iter().for_each(|agent| agent.proxy().resume());
         // It is live already: this waits until it is so everywhere.
-        fleet.cairn_ok(2, &rollout).await?;
+        fleet.cli(2)?.ok(&rollout).await?;
         let text = tail(&log, before)?;
         let line = |parts: &[&str]| {
             let mut lines = text.lines();
@@ -98,7 +82,7 @@ async fn an_agent_that_was_away_obeys_before_it_follows() -> Result<()> {
         let body = r#"{"requests":[{"trigger":"kill","context":{}}]}"#;
         for agent in &fleet.agents {
             let path = format!("/v1/evaluate?channel={CHANNEL}");
-            let answer = http::send(agent.api()?, "POST", &path, &[], body).await?.ok()?;
+            let answer = agent.post(&path, body).await?;
             let result = &answer["results"][0];
             ensure!(result["fired"] == serde_json::json!(["drop"]), "{}: {answer}", agent.name());
             ensure!(result["off"] == serde_json::json!([rule]), "{}: {answer}", agent.name());
@@ -106,7 +90,7 @@ async fn an_agent_that_was_away_obeys_before_it_follows() -> Result<()> {
     }
     obeyed(&fleet, 1, 2).await?;
     // Nobody waits for etcd.
-    fleet.etcd.stop().await?;
-    fleet.cairn_ok(1, &["unkill", "drop_1", "--reason", "fixed"]).await?;
+    fleet.etcd()?.stop().await?;
+    fleet.cli(1)?.ok("unkill drop_1 --reason fixed").await?;
     obeyed(&fleet, 0, 1).await
 }

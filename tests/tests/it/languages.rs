@@ -16,11 +16,12 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use cairn_harness::blocking::Cli;
 
 use self::project::Project;
+use crate::BINARY;
 
 const WORKSPACE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
-const CAIRN: &str = env!("CARGO_BIN_EXE_cairn-under-test");
 const MANUAL: &str = include_str!("../../../docs/games.md");
 /// How long a change may take to be seen.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -94,7 +95,7 @@ fn program(variable: &str, name: &str, package: &str) -> Result<PathBuf> {
 
 /// The rule set that the manual begins with.
 fn my_game(folder: &Path) -> Result<PathBuf> {
-    run(Command::new(CAIRN).current_dir(folder).args(["init", "my-game"]))?;
+    Cli::new(BINARY).dir(folder).ok("init my-game");
     Ok(folder.join("my-game"))
 }
 

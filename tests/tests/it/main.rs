@@ -23,3 +23,6 @@ mod releases;
 mod transfer;
 mod upgrade;
 mod watchers;
+
+/// The `cairn` binary under test.
+const BINARY: &str = env!("CARGO_BIN_EXE_cairn-under-test");

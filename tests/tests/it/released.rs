@@ -5,17 +5,16 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail, ensure};
-use cairn_chaos::proxy::Proxy;
-use cairn_harness::deadline;
+use cairn_harness::{deadline, exit, http};
 use cairn_tests::agent::Agent;
-use cairn_tests::{http, sample};
+use cairn_tests::fleet::Fleet;
+use cairn_tests::sample;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tempfile::TempDir;
-use tokio::process::Command;
+
+use crate::BINARY;
 
 /// `expected.json`, as far as a later version promises it. Ids of nodes are not promised.
 #[derive(Deserialize)]
@@ -77,12 +76,7 @@ struct Cursor {
 /// The sample, opened. Dropping it ends every process and removes every file.
 struct Opened {
     expected: Expected,
-    agents: BTreeMap<String, Agent>,
-    /// Where the agents look for etcd: it is down until this gets a target.
-    coordinator: Proxy,
-    rules: PathBuf,
-    binary: PathBuf,
-    directory: TempDir,
+    fleet: Fleet,
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -100,19 +94,12 @@ async fn what_has_format_2_opens_whole() -> Result<()> {
 }
 
 async fn opens_whole(sample: &str) -> Result<()> {
-    let mut opened = Opened::unpack(sample).await?;
-    let outcome = open(&mut opened).await;
-    if outcome.is_err() {
-        for agent in opened.agents.values() {
-            eprintln!("--- {}:\n{}", agent.name(), agent.log_tail());
-        }
-    }
-    outcome
-}
-
-async fn open(opened: &mut Opened) -> Result<()> {
+    let expected: Expected = sample::expected(sample)?;
+    let names = expected.agents.iter().map(|agent| agent.name.as_str());
+    let (fleet, coordinator) = sample::fleet(BINARY, sample, names, &[&expected.channel]).await?;
+    let mut opened = Opened { expected, fleet };
     // Nobody has etcd yet, and the first has no peer: what was live is served all the same.
-    for agent in opened.agents.values_mut() {
+    for agent in &mut opened.fleet.agents {
         // Its first start, the one that converts everything, is cut short.
         agent.start().await?;
         agent.kill().await?;
@@ -120,9 +107,9 @@ async fn open(opened: &mut Opened) -> Result<()> {
         agent.ready().await?;
         serves(agent, &opened.expected).await?;
     }
-    let _etcd = sample::start_etcd(opened.directory.path(), &opened.coordinator).await?;
+    let _etcd = sample::start_etcd(&opened.fleet, &coordinator).await?;
 
-    for agent in opened.agents.values() {
+    for agent in &opened.fleet.agents {
         remembers(agent, &opened.expected).await?;
     }
     opened.unread_events_arrive_once().await?;
@@ -133,21 +120,9 @@ async fn open(opened: &mut Opened) -> Result<()> {
 }
 
 impl Opened {
-    async fn unpack(release: &str) -> Result<Opened> {
-        let expected: Expected = sample::expected(release)?;
-        let directory = sample::unpack(release).await?;
-        let coordinator = Proxy::start(None, 0).await?;
-        let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
-        let names = expected.agents.iter().map(|agent| agent.name.as_str());
-        let channels = [expected.channel.clone()];
-        let agents =
-            sample::agents(&binary, directory.path(), names, &channels, &coordinator).await?;
-        let rules = sample::folder("rules");
-        Ok(Opened { expected, agents, coordinator, rules, binary, directory })
-    }
-
     fn api(&self, agent: &str) -> Result<SocketAddr> {
-        self.agents.get(agent).with_context(|| format!("no agent {agent}"))?.api()
+        let found = self.fleet.agents.iter().find(|one| one.name() == agent);
+        found.with_context(|| format!("no agent {agent}"))?.api()
     }
 
     /// Each consumer goes on where its last ack left it, also past what its agent never had.
@@ -165,7 +140,8 @@ impl Opened {
     /// The cursor is from one agent and works at all of them.
     async fn a_kept_cursor_goes_on(&self) -> Result<()> {
         let Cursor { text, unread } = &self.expected.cursor;
-        for (name, agent) in &self.agents {
+        for agent in &self.fleet.agents {
+            let name = agent.name();
             let mut session = Session::new(agent.api()?, "keeps-its-cursor");
             session.cursor = Some(text.clone());
             let received = session.read(unread.len()).await?;
@@ -220,7 +196,7 @@ impl Opened {
             }
             if !event.key.is_null() {
                 // By another agent, as after a fail-over. That no consumer receives it shows later.
-                let other = self.agents.values().find(|agent| agent.name() != event.agent);
+                let other = self.fleet.agents.iter().find(|agent| agent.name() != event.agent);
                 publish(other.context("another agent")?.api()?, &body, None).await?;
             }
         }
@@ -230,12 +206,12 @@ impl Opened {
     /// One event from each agent, and no other, reaches every old consumer.
     async fn new_events_arrive_once(&self) -> Result<()> {
         let mut published = Vec::new();
-        for agent in self.agents.values() {
+        for agent in &self.fleet.agents {
             let body = json!({
                 // All consumers want this topic.
                 "topic": "raid.start",
                 "payload": { "from": agent.name() },
-                "level": format!("replicated:{}", self.agents.len() - 1),
+                "level": format!("replicated:{}", self.fleet.agents.len() - 1),
             });
             published.push(id(&publish(agent.api()?, &body, None).await?)?.to_owned());
         }
@@ -253,12 +229,9 @@ impl Opened {
 
     /// A new release, one that was published and never live, and the oldest.
     async fn versions_go_live(&self) -> Result<()> {
-        let rules = self.rules.to_str().context("a path in UTF-8")?;
-        let taken = self.cairn(&["publish", rules, "--version", "1.1.0"]).await?;
-        ensure!(taken.status.code() == Some(7), "1.1.0 got a second content: {taken:?}");
-
-        let published = self.cairn(&["publish", rules, "--version", "2.0.0"]).await?;
-        ensure!(published.status.success(), "{published:?}");
+        let publish = self.fleet.cli(0)?.arg("publish").arg(sample::folder("rules"));
+        publish.exits(exit::CONFLICT, "--version 1.1.0").await?;
+        publish.ok("--version 2.0.0").await?;
         for (verb, version) in [("rollout", "2.0.0"), ("rollout", "1.3.0")] {
             self.goes_live(&[verb, version], version).await?;
         }
@@ -266,10 +239,9 @@ impl Opened {
     }
 
     async fn goes_live(&self, verb: &[&str], version: &str) -> Result<()> {
-        let output = self.cairn(&[verb, &["--reason", "test"]].concat()).await?;
-        ensure!(output.status.success(), "{verb:?}: {output:?}");
-        for agent in self.agents.values() {
-            let served = get(agent, "/v1/ruleset").await?;
+        self.fleet.cli(0)?.args(verb).ok("--reason test").await?;
+        for agent in &self.fleet.agents {
+            let served = agent.get("/v1/ruleset").await?;
             ensure!(served["version"] == version, "{} serves {served}", agent.name());
             let known = self.expected.versions.iter().find(|known| known["version"] == version);
             if let Some(known) = known {
@@ -277,18 +249,6 @@ impl Opened {
             }
         }
         Ok(())
-    }
-
-    /// A verb of the command line with the sample's keys, at the first agent.
-    async fn cairn(&self, arguments: &[&str]) -> Result<std::process::Output> {
-        let agent = self.agents.values().next().context("an agent")?;
-        let output = Command::new(&self.binary)
-            .args(arguments)
-            .env("CAIRN_ADDR", format!("http://{}", agent.api()?))
-            .env("CAIRN_KEYS", self.directory.path().join("keys"))
-            .output()
-            .await?;
-        Ok(output)
     }
 }
 
@@ -347,10 +307,10 @@ impl Session {
 
 /// What was live answers reads, as it did.
 async fn serves(agent: &Agent, expected: &Expected) -> Result<()> {
-    contains(&get(agent, "/v1/ruleset").await?, &expected.live)
+    contains(&agent.get("/v1/ruleset").await?, &expected.live)
         .with_context(|| format!("what {} serves", agent.name()))?;
     let request = expected.evaluation.request.to_string();
-    let answer = http::send(agent.api()?, "POST", "/v1/evaluate", &[], request).await?.ok()?;
+    let answer = agent.post("/v1/evaluate", request).await?;
     ensure!(
         answer["results"] == expected.evaluation.results,
         "{} evaluates otherwise: {answer}",
@@ -361,8 +321,8 @@ async fn serves(agent: &Agent, expected: &Expected) -> Result<()> {
 
 /// The channel's history and the published versions are all there.
 async fn remembers(agent: &Agent, expected: &Expected) -> Result<()> {
-    let channel = get(agent, &format!("/v1/channels/{}", expected.channel)).await?;
-    let versions = get(agent, "/v1/versions").await?;
+    let channel = agent.get(&format!("/v1/channels/{}", expected.channel)).await?;
+    let versions = agent.get("/v1/versions").await?;
     for (found, expected) in
         [(&channel["chain"], &expected.history), (&versions["versions"], &expected.versions)]
     {
@@ -381,10 +341,6 @@ fn contains(found: &Value, expected: &Value) -> Result<()> {
         ensure!(found[name] == *value, "{name} is {}, not {value}", found[name]);
     }
     Ok(())
-}
-
-async fn get(agent: &Agent, path: &str) -> Result<Value> {
-    http::send(agent.api()?, "GET", path, &[], "").await?.ok()
 }
 
 async fn publish(api: SocketAddr, body: &Value, key: Option<&String>) -> Result<Value> {

@@ -3,23 +3,20 @@
 //! describes the sample.
 
 use std::collections::BTreeMap;
-use std::path::Path;
-use std::process::Output;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use cairn_chaos::proxy::Proxy;
 use cairn_harness::deadline;
 use cairn_tests::agent::Agent;
-use cairn_tests::operator::Operator;
-use cairn_tests::{http, sample};
+use cairn_tests::check::until;
+use cairn_tests::fleet::Fleet;
+use cairn_tests::sample;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tempfile::TempDir;
-use tokio::time::{sleep, timeout};
+
+use crate::BINARY;
 
 const SAMPLE: &str = "712008a";
-const BINARY: &str = env!("CARGO_BIN_EXE_cairn-under-test");
 const AGENTS: [&str; 3] = ["alpha", "beta", "gamma"];
 
 /// The channel with the paused rollout and the kill switches.
@@ -33,10 +30,6 @@ const LEGACY: &str = "hunt/legacy";
 const OPERATOR: &str = "keys";
 const BRIDGE: &str = "bridge";
 const REVOKED: &str = "alice";
-
-/// Long enough that only a bug runs into it.
-const TIMEOUT: Duration = Duration::from_secs(90);
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// `expected.json`.
 #[derive(Deserialize)]
@@ -64,9 +57,8 @@ struct Served {
 
 struct Cluster {
     expected: Expected,
-    agents: BTreeMap<String, Agent>,
+    fleet: Fleet,
     coordinator: Proxy,
-    directory: TempDir,
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -74,26 +66,15 @@ struct Cluster {
 async fn control_plane_state_of_712008a_opens_whole() -> Result<()> {
     let _serial = deadline::lock();
     let expected: Expected = sample::expected(SAMPLE)?;
-    let directory = sample::unpack(SAMPLE).await?;
-    let coordinator = Proxy::start(None, 0).await?;
-    let channels: Vec<_> = expected.channels.keys().cloned().collect();
-    let agents =
-        sample::agents(Path::new(BINARY), directory.path(), AGENTS, &channels, &coordinator)
-            .await?;
-    let mut cluster = Cluster { expected, agents, coordinator, directory };
-    let outcome = cluster.check().await;
-    if outcome.is_err() {
-        for agent in cluster.agents.values() {
-            eprintln!("--- {}:\n{}", agent.name(), agent.log_tail());
-        }
-    }
-    outcome
+    let channels: Vec<_> = expected.channels.keys().collect();
+    let (fleet, coordinator) = sample::fleet(BINARY, SAMPLE, AGENTS, &channels).await?;
+    Cluster { expected, fleet, coordinator }.check().await
 }
 
 impl Cluster {
     async fn check(&mut self) -> Result<()> {
         // etcd is still down, and the first agent has no peer.
-        for agent in self.agents.values_mut() {
+        for agent in &mut self.fleet.agents {
             // Interrupt the first start, which migrates the stored data.
             agent.start().await?;
             agent.kill().await?;
@@ -107,14 +88,14 @@ impl Cluster {
             members.filter(|member| member["alive"] == true).count() == AGENTS.len() - 1
         })
         .await?;
-        let _etcd = sample::start_etcd(self.directory.path(), &self.coordinator).await?;
+        let _etcd = sample::start_etcd(&self.fleet, &self.coordinator).await?;
         self.until("/v1/status", "a leader is elected", |status| {
             let coordinator = &status["coordinator"];
             coordinator["reachable"] == true && coordinator["leader"].is_string()
         })
         .await?;
 
-        for agent in self.agents.values() {
+        for agent in &self.fleet.agents {
             serves_as_stored(agent, &self.expected).await?;
             self.has_stored_records(agent).await.with_context(|| format!("at {}", agent.name()))?;
         }
@@ -126,14 +107,14 @@ impl Cluster {
 
     async fn has_stored_records(&self, agent: &Agent) -> Result<()> {
         for (name, channel) in &self.expected.channels {
-            let record = get(agent, &format!("/v1/channels/{name}")).await?;
+            let record = agent.get(&format!("/v1/channels/{name}")).await?;
             includes(&record, &channel.record).with_context(|| format!("the record of {name}"))?;
             ensure!(record["revoked"] != true, "{name} no longer verifies: {record}");
             let history = self.succeeds(OPERATOR, agent.name(), name, "history -o json").await?;
             includes(&serde_json::from_str::<Value>(&history)?["generations"], &channel.history)
                 .with_context(|| format!("the history of {name}"))?;
         }
-        let versions = get(agent, &format!("/v1/versions?channel={PROD}")).await?;
+        let versions = agent.get(&format!("/v1/versions?channel={PROD}")).await?;
         includes(&versions["versions"], &self.expected.versions).context("the versions")?;
         let kills = self.succeeds(OPERATOR, agent.name(), PROD, "kill -o json").await?;
         includes(&serde_json::from_str::<Value>(&kills)?["kills"], &self.expected.kills)
@@ -146,7 +127,7 @@ impl Cluster {
         {
             self.is_refused(REVOKED, LEGACY, command, "revoked").await?;
         }
-        for agent in self.agents.values() {
+        for agent in &self.fleet.agents {
             serves_as_stored(agent, &self.expected).await?;
         }
         // A valid key supersedes the directive that was kept, and can return to its version.
@@ -192,7 +173,7 @@ impl Cluster {
     async fn all_fire(&self, rules: &[&str]) -> Result<()> {
         let request =
             json!({ "requests": [{ "trigger": "boss_kill", "context": { "level": 50 } }] });
-        for agent in self.agents.values() {
+        for agent in &self.fleet.agents {
             let results = evaluate(agent, PROD, &request).await?;
             ensure!(results[0]["fired"] == json!(rules), "{}: {results}", agent.name());
         }
@@ -209,45 +190,27 @@ impl Cluster {
 
     /// Waits until every agent's response to `GET path` satisfies `wanted`.
     async fn until(&self, path: &str, what: &str, wanted: impl Fn(&Value) -> bool) -> Result<()> {
-        for agent in self.agents.values() {
-            let reached = async {
-                while !wanted(&get(agent, path).await?) {
-                    sleep(POLL_INTERVAL).await;
-                }
-                anyhow::Ok(())
-            };
-            let reached = timeout(TIMEOUT, reached).await;
-            reached.with_context(|| format!("{} {path}: {what}", agent.name()))??;
+        for agent in &self.fleet.agents {
+            let what = format!("{} {path}: {what}", agent.name());
+            until(&what, async || Ok(wanted(&agent.get(path).await?))).await?;
         }
         Ok(())
     }
 
     async fn succeeds(&self, keys: &str, agent: &str, channel: &str, line: &str) -> Result<String> {
-        let output = self.cairn(keys, agent, channel, line).await?;
-        ensure!(output.status.success(), "cairn {line}: {output:?}");
-        Ok(String::from_utf8(output.stdout)?)
+        let agent = AGENTS.iter().position(|name| *name == agent).context("no such agent")?;
+        self.fleet.cli(agent)?.keys(keys).args(line).ok(&["--channel", channel]).await
     }
 
     /// The command must fail with `cause` in its message, and must write no generation.
     async fn is_refused(&self, keys: &str, channel: &str, line: &str, cause: &str) -> Result<()> {
-        let (agent, path) = (&self.agents[AGENTS[0]], format!("/v1/channels/{channel}"));
-        let before = get(agent, &path).await?;
-        let output = self.cairn(keys, agent.name(), channel, line).await?;
-        let names_cause = String::from_utf8_lossy(&output.stderr).contains(cause);
-        ensure!(!output.status.success() && names_cause, "cairn {line}: {output:?}");
-        let after = get(agent, &path).await?;
+        let (agent, path) = (&self.fleet.agents[0], format!("/v1/channels/{channel}"));
+        let before = agent.get(&path).await?;
+        let output = self.fleet.cli(0)?.keys(keys).args(line).run(&["--channel", channel]).await?;
+        ensure!(!output.status.success() && output.stderr.contains(cause), "{output}");
+        let after = agent.get(&path).await?;
         ensure!(after["generation"] == before["generation"], "cairn {line} wrote {after}");
         Ok(())
-    }
-
-    async fn cairn(&self, keys: &str, agent: &str, channel: &str, line: &str) -> Result<Output> {
-        let operator = Operator {
-            binary: BINARY.into(),
-            keys: self.directory.path().join(keys),
-            agent: self.agents[agent].api()?.into(),
-        };
-        let arguments: Vec<_> = line.split(' ').chain(["--channel", channel]).collect();
-        timeout(TIMEOUT, operator.try_run(&arguments)).await.context(line.to_owned())?
     }
 }
 
@@ -256,7 +219,7 @@ async fn serves_as_stored(agent: &Agent, expected: &Expected) -> Result<()> {
     for (name, channel) in &expected.channels {
         let (stored, place) =
             (&channel.served[agent.name()], format!("{name} at {}", agent.name()));
-        let ruleset = get(agent, &format!("/v1/ruleset?channel={name}")).await?;
+        let ruleset = agent.get(&format!("/v1/ruleset?channel={name}")).await?;
         includes(&ruleset, &stored.ruleset).context(place.clone())?;
         let off = ruleset.get("off").cloned().unwrap_or_else(|| json!([]));
         ensure!(off == stored.off, "{place}: {off} are disabled, not {}", stored.off);
@@ -283,11 +246,5 @@ pub(crate) fn includes(found: &Value, expected: &Value) -> Result<()> {
 }
 
 async fn evaluate(agent: &Agent, channel: &str, request: &Value) -> Result<Value> {
-    let path = format!("/v1/evaluate?channel={channel}");
-    let answer = http::send(agent.api()?, "POST", &path, &[], request.to_string()).await?;
-    Ok(answer.ok()?["results"].take())
-}
-
-async fn get(agent: &Agent, path: &str) -> Result<Value> {
-    http::send(agent.api()?, "GET", path, &[], "").await?.ok()
+    Ok(agent.post(&format!("/v1/evaluate?channel={channel}"), request).await?["results"].take())
 }

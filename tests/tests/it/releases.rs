@@ -9,20 +9,21 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use cairn_harness::deadline;
+use cairn_harness::http::{self, Connection};
+use cairn_harness::{deadline, exit};
+use cairn_tests::check::until;
 use cairn_tests::fleet::{CHANNEL, Fleet};
-use cairn_tests::http::{self, Connection};
 use serde_json::Value;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
+
+use crate::BINARY;
 
 const AGENTS: usize = 8;
 /// Long enough that only a bug runs into it.
 const PATIENCE: Duration = Duration::from_secs(60);
 /// Between two events of a game.
 const PACE: Duration = Duration::from_millis(20);
-/// Between two questions to a process that cannot be waited for otherwise.
-const ASK_AGAIN: Duration = Duration::from_millis(50);
 
 const RULES: &str = r#"
 ruleset "treasure_hunt" {
@@ -75,7 +76,7 @@ async fn play(agent: SocketAddr, answered: Arc<AtomicU64>) -> Result<()> {
 }
 
 fn rules(fleet: &Fleet, name: &str, change: (&str, &str)) -> Result<PathBuf> {
-    let folder = fleet.directory().join(name);
+    let folder = fleet.path(name);
     std::fs::create_dir(&folder)?;
     let text = RULES.replace(change.0, change.1);
     std::fs::write(folder.join("game.rules.hcl"), text)?;
@@ -84,7 +85,7 @@ fn rules(fleet: &Fleet, name: &str, change: (&str, &str)) -> Result<PathBuf> {
 
 async fn publish(fleet: &Fleet, rules: &Path, version: &str) -> Result<()> {
     let rules = rules.to_str().context("a path in UTF-8")?;
-    fleet.cairn_ok(0, &["publish", rules, "--version", version]).await?;
+    fleet.cli(0)?.ok(&["publish", rules, "--version", version]).await?;
     Ok(())
 }
 
@@ -96,7 +97,7 @@ async fn all_serve(fleet: &Fleet, version: &str) -> Result<()> {
         channels()
             .all(|one| one["active"] == version && one["active_generation"].as_u64() == newest)
     };
-    fleet.until(&format!("{version} is everywhere"), served).await
+    fleet.until(&format!("{version} is everywhere"), served).await.map(drop)
 }
 
 /// Waits until every agent has heard from all others what they serve: who goes first is drawn among those.
@@ -106,7 +107,7 @@ async fn all_have_met(fleet: &Fleet) -> Result<()> {
         let members = status["members"].as_array().into_iter().flatten();
         members.filter(is_met).count() == fleet.agents.len() - 1
     };
-    fleet.until("all agents know each other", |all| all.iter().all(knows_all)).await
+    fleet.until("all agents know each other", |all| all.iter().all(knows_all)).await.map(drop)
 }
 
 /// The agent that gathers what all say about themselves: the one with the lowest id.
@@ -131,16 +132,15 @@ fn ever_served(fleet: &Fleet, version: &str) -> Result<Vec<usize>> {
 }
 
 async fn history(fleet: &Fleet) -> Result<Value> {
-    Ok(serde_json::from_str(&fleet.cairn_ok(1, &["history", "-o", "json"]).await?)?)
+    fleet.cli(1)?.json("history").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn a_version_that_running_games_do_not_fit_goes_back_from_its_first_step() -> Result<()> {
     let _serial = deadline::lock();
-    let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
-    let fleet = Fleet::start(&binary, AGENTS, 18, &[]).await?;
-    fleet.release(&rules(&fleet, "first", ("", ""))?, "1.0.0").await?;
+    let fleet = Fleet::builder(BINARY).etcd(&[]).seed(18).start(AGENTS).await?;
+    fleet.deploy(&rules(&fleet, "first", ("", ""))?, "1.0.0").await?;
     all_serve(&fleet, "1.0.0").await?;
     all_have_met(&fleet).await?;
     let games = Games::start(&fleet)?;
@@ -154,20 +154,9 @@ async fn a_version_that_running_games_do_not_fit_goes_back_from_its_first_step()
         text.replace("trigger.level + 1", "trigger.level + trigger.luck"),
     )?;
     publish(&fleet, &luck, "2.0.0").await?;
-    let steps = [
-        "--steps",
-        "10%,50%,100%",
-        "--bake",
-        "30s",
-        "--watch",
-        "--reason",
-        "luck",
-        "--allow-breaking",
-    ];
-    let gone =
-        timeout(PATIENCE, fleet.cairn(2, &[&["rollout", "2.0.0"][..], &steps].concat())).await??;
-    let said = String::from_utf8_lossy(&gone.stderr).into_owned();
-    ensure!(gone.status.code() == Some(4), "it ended with {}: {said}", gone.status);
+    let rollout =
+        "rollout 2.0.0 --steps 10%,50%,100% --bake 30s --watch --reason luck --allow-breaking";
+    let said = fleet.cli(2)?.timeout(PATIENCE).stderr(exit::ROLLED_BACK, rollout).await?;
     for part in ["2.0.0 was rolled back to 1.0.0", "`luck` is missing", "step 1 of 3 (10%)"] {
         ensure!(said.contains(part), "no {part:?} in: {said}");
     }
@@ -176,15 +165,14 @@ async fn a_version_that_running_games_do_not_fit_goes_back_from_its_first_step()
     ensure!(tried.len() == 1, "one of {AGENTS} agents was to try it, {tried:?} did");
 
     // Nobody rolls it out again by mistake, and the record says why.
-    let again = fleet.cairn(3, &["rollout", "2.0.0", "--reason", "again"]).await?;
-    let said = String::from_utf8_lossy(&again.stderr).into_owned();
-    ensure!(again.status.code() == Some(2) && said.contains("--override"), "{said}");
+    let said = fleet.cli(3)?.stderr(exit::USAGE, "rollout 2.0.0 --reason again").await?;
+    ensure!(said.contains("--override"), "{said}");
     let newest = history(&fleet).await?["generations"][0].clone();
     ensure!(newest["version"] == "1.0.0" && newest["writer"] == "controller", "{newest}");
 
     // The same when a game says that something is wrong.
     publish(&fleet, &rules(&fleet, "dull", ("+ 1", "+ 0"))?, "1.1.0").await?;
-    fleet.cairn_ok(0, &["rollout", "1.1.0", "--steps", "10%,100%", "--reason", "dull"]).await?;
+    fleet.cli(0)?.ok("rollout 1.1.0 --steps 10%,100% --reason dull").await?;
     let mut signalled = false;
     for agent in &fleet.agents {
         let signal = r#"{"ok":false,"reason":"players leave","version":"1.1.0"}"#;
@@ -196,13 +184,8 @@ async fn a_version_that_running_games_do_not_fit_goes_back_from_its_first_step()
         }
     }
     ensure!(signalled, "no agent is in the first step");
-    let back = async {
-        while history(&fleet).await?["generations"][0]["version"] != "1.0.0" {
-            sleep(ASK_AGAIN).await;
-        }
-        anyhow::Ok(())
-    };
-    timeout(PATIENCE, back).await.context("a bad signal changes nothing")??;
+    let is_back = async || Ok(history(&fleet).await?["generations"][0]["version"] == "1.0.0");
+    until("the signal causes a rollback", is_back).await?;
     let reason = history(&fleet).await?["generations"][0]["reason"].to_string();
     ensure!(reason.contains("players leave"), "{reason}");
     ensure!(ever_served(&fleet, "1.1.0")?.len() == 1, "one agent was to try it");
@@ -215,27 +198,25 @@ async fn a_version_that_running_games_do_not_fit_goes_back_from_its_first_step()
 #[ignore = "needs etcd"]
 async fn a_canary_that_dies_takes_the_release_back() -> Result<()> {
     let _serial = deadline::lock();
-    let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
-    let mut fleet = Fleet::start(&binary, 3, 20, &[]).await?;
-    fleet.release(&rules(&fleet, "first", ("", ""))?, "1.0.0").await?;
+    let mut fleet = Fleet::builder(BINARY).etcd(&[]).seed(20).start(3).await?;
+    fleet.deploy(&rules(&fleet, "first", ("", ""))?, "1.0.0").await?;
     all_serve(&fleet, "1.0.0").await?;
     publish(&fleet, &rules(&fleet, "next", ("+ 1", "+ 2"))?, "1.1.0").await?;
     all_have_met(&fleet).await?;
     let canary = teller(&fleet).await?;
     let steps = format!("label={},100%", fleet.agents[canary].name());
     let steps = ["--steps", &steps, "--bake", "10m", "--reason", "more"];
-    fleet.cairn_ok(canary, &[&["rollout", "1.1.0"][..], &steps].concat()).await?;
+    fleet.cli(canary)?.ok(&[&["rollout", "1.1.0"][..], &steps].concat()).await?;
     fleet.agents[canary].kill().await?;
     let tried = ever_served(&fleet, "1.1.0")?;
     ensure!(tried == [canary], "agent {canary} was to try it, {tried:?} did");
     let other = usize::from(canary == 0);
-    let watch = timeout(PATIENCE, fleet.cairn(other, &["rollout", "status", "--watch"])).await??;
-    let said = String::from_utf8_lossy(&watch.stderr).into_owned();
-    ensure!(watch.status.code() == Some(4) && said.contains("has been down"), "{said}");
+    let cli = fleet.cli(other)?.timeout(PATIENCE);
+    let said = cli.stderr(exit::ROLLED_BACK, "rollout status --watch").await?;
+    ensure!(said.contains("has been down"), "{said}");
     // Whoever asks afterwards is told the same.
-    let later = fleet.cairn(other, &["rollout", "status", "--watch"]).await?;
-    let said = String::from_utf8_lossy(&later.stderr).into_owned();
-    ensure!(later.status.code() == Some(4) && said.contains("has been down"), "{said}");
+    let said = cli.stderr(exit::ROLLED_BACK, "rollout status --watch").await?;
+    ensure!(said.contains("has been down"), "{said}");
     all_serve(&fleet, "1.0.0").await
 }
 
@@ -245,31 +226,29 @@ async fn a_canary_that_dies_takes_the_release_back() -> Result<()> {
 async fn a_broken_glass_that_others_overlooked_is_written_again_and_freezes_the_channel()
 -> Result<()> {
     let _serial = deadline::lock();
-    let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
-    let mut fleet = Fleet::start(&binary, 2, 21, &[]).await?;
+    let mut fleet = Fleet::builder(BINARY).etcd(&[]).seed(21).start(2).await?;
     for (amount, version) in [("+ 2", "1.0.0"), ("+ 3", "1.1.0")] {
-        fleet.release(&rules(&fleet, version, ("+ 1", amount))?, version).await?;
+        fleet.deploy(&rules(&fleet, version, ("+ 1", amount))?, version).await?;
     }
     all_serve(&fleet, "1.1.0").await?;
     fleet.agents[0].kill().await?;
-    fleet.etcd.stop().await?;
-    fleet.cairn_ok(1, &["rollback", "--break-glass", "--reason", "drops twice"]).await?;
-    let told = fleet.cairn_ok(1, &["history"]).await?;
+    fleet.etcd()?.stop().await?;
+    fleet.cli(1)?.ok(&["rollback", "--break-glass", "--reason", "drops twice"]).await?;
+    let told = fleet.cli(1)?.ok("history").await?;
     ensure!(told.contains("1.0.0, break-glass, frozen"), "{told}");
     fleet.agents[1].kill().await?;
 
-    fleet.etcd.start_again().await?;
+    fleet.etcd()?.start_again().await?;
     fleet.agents[0].start().await?;
     for (amount, version) in [("+ 4", "1.2.0"), ("+ 5", "1.3.0")] {
-        fleet.release(&rules(&fleet, version, ("+ 1", amount))?, version).await?;
+        fleet.deploy(&rules(&fleet, version, ("+ 1", amount))?, version).await?;
     }
     fleet.agents[1].start().await?;
     all_serve(&fleet, "1.0.0").await?;
     let newest = history(&fleet).await?["generations"][0].clone();
     let is_again = newest["writer"] == "controller" && newest["reason"] == "drops twice";
     ensure!(is_again && newest["plan"].is_string(), "{newest}");
-    let refused = fleet.cairn(0, &["rollout", "1.2.0", "--override", "--reason", "no"]).await?;
-    ensure!(refused.status.code() == Some(7), "{}", String::from_utf8_lossy(&refused.stderr));
+    fleet.cli(0)?.exits(exit::CONFLICT, "rollout 1.2.0 --override --reason no").await?;
     Ok(())
 }
 
@@ -277,29 +256,19 @@ async fn a_broken_glass_that_others_overlooked_is_written_again_and_freezes_the_
 #[ignore = "needs etcd"]
 async fn a_release_goes_on_when_its_leader_dies() -> Result<()> {
     let _serial = deadline::lock();
-    let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
-    let mut fleet = Fleet::start(&binary, 4, 19, &[]).await?;
-    fleet.release(&rules(&fleet, "first", ("", ""))?, "1.0.0").await?;
+    let mut fleet = Fleet::builder(BINARY).etcd(&[]).seed(19).start(4).await?;
+    fleet.deploy(&rules(&fleet, "first", ("", ""))?, "1.0.0").await?;
     all_serve(&fleet, "1.0.0").await?;
     publish(&fleet, &rules(&fleet, "next", ("+ 1", "+ 2"))?, "1.1.0").await?;
     all_have_met(&fleet).await?;
     // The leader may be in the step in force: then its death is one failure, and another node is left in that step.
     let steps = ["--steps", "50%,75%,100%", "--max-failing", "1", "--bake", "2s"];
-    fleet.cairn_ok(0, &[&["rollout", "1.1.0", "--reason", "more"][..], &steps].concat()).await?;
+    fleet.cli(0)?.ok(&[&["rollout", "1.1.0", "--reason", "more"][..], &steps].concat()).await?;
 
-    let mut leader = None;
-    for (index, agent) in fleet.agents.iter().enumerate() {
-        let status = agent.status().await?;
-        if status["coordinator"]["leader"] == status["node"] {
-            leader = Some(index);
-        }
-    }
-    let leader = leader.context("nobody leads")?;
+    let leader = fleet.leader().await?;
     fleet.agents[leader].kill().await?;
     let other = usize::from(leader == 0);
-    let watch = timeout(PATIENCE, fleet.cairn(other, &["rollout", "status", "--watch"])).await??;
-    let said = String::from_utf8_lossy(&watch.stderr).into_owned();
-    ensure!(watch.status.success(), "it ended with {}: {said}", watch.status);
+    fleet.cli(other)?.timeout(PATIENCE).ok("rollout status --watch").await?;
     all_serve(&fleet, "1.1.0").await?;
     fleet.agents[leader].start().await?;
     all_serve(&fleet, "1.1.0").await?;
@@ -308,20 +277,18 @@ async fn a_release_goes_on_when_its_leader_dies() -> Result<()> {
     // By hand: paused, promoted, aborted; then frozen.
     publish(&fleet, &rules(&fleet, "third", ("+ 1", "+ 3"))?, "1.2.0").await?;
     let by_hand = ["--steps", "25%,50%,100%", "--manual", "--bake", "1ms", "--reason", "by hand"];
-    fleet.cairn_ok(0, &[&["rollout", "1.2.0"][..], &by_hand].concat()).await?;
-    fleet.cairn_ok(1, &["rollout", "promote", "--reason", "fine"]).await?;
-    let now: Value =
-        serde_json::from_str(&fleet.cairn_ok(2, &["rollout", "status", "-o", "json"]).await?)?;
+    fleet.cli(0)?.ok(&[&["rollout", "1.2.0"][..], &by_hand].concat()).await?;
+    fleet.cli(1)?.ok("rollout promote --reason fine").await?;
+    let now = fleet.cli(2)?.json("rollout status").await?;
     ensure!(now["rollout"]["step"] == 2 && now["rollout"]["paused"] == true, "{now}");
-    fleet.cairn_ok(1, &["rollout", "abort", "--reason", "no"]).await?;
+    fleet.cli(1)?.ok("rollout abort --reason no").await?;
     all_serve(&fleet, "1.1.0").await?;
     ensure!(ever_served(&fleet, "1.2.0")?.len() == 2, "half of the agents were to try it");
-    fleet.cairn_ok(1, &["rollout", "freeze", "--reason", "tournament"]).await?;
-    let status = fleet.cairn_ok(1, &["status"]).await?;
+    fleet.cli(1)?.ok("rollout freeze --reason tournament").await?;
+    let status = fleet.cli(1)?.ok("status").await?;
     ensure!(status.contains(&format!("{CHANNEL} is frozen")), "{status}");
-    let refused = fleet.cairn(0, &["rollout", "1.2.0", "--override", "--reason", "no"]).await?;
-    ensure!(refused.status.code() == Some(7), "{}", String::from_utf8_lossy(&refused.stderr));
-    fleet.cairn_ok(1, &["rollback", "--reason", "still works"]).await?;
+    fleet.cli(0)?.exits(exit::CONFLICT, "rollout 1.2.0 --override --reason no").await?;
+    fleet.cli(1)?.ok(&["rollback", "--reason", "still works"]).await?;
     all_serve(&fleet, "1.0.0").await?;
     let history = history(&fleet).await?;
     let actors = history["generations"].as_array().context("generations")?;

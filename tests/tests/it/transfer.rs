@@ -2,11 +2,9 @@
 
 use anyhow::{Context, Result, ensure};
 use cairn_chaos::proxy::Proxy;
-use cairn_harness::deadline;
+use cairn_harness::{deadline, http};
 use cairn_ruleset::upload::Upload;
 use cairn_tests::catalog::Catalog;
-use cairn_tests::http;
-use cairn_tests::operator::Operator;
 
 use crate::control::fixture::{Cluster, PROD, Role, assert_contains, eventually, exit};
 
@@ -22,9 +20,11 @@ async fn release(cluster: &Cluster, catalog: &mut Catalog, version: &str) -> Res
     let (path, before) = (cluster.path(version), gossiped().await?);
     let size = catalog.write("hunt", version, &path)?.len() as u64;
     let api = Proxy::start(cluster.api(0)?, 0).await?;
-    let (binary, keys) = (env!("CARGO_BIN_EXE_cairn-under-test").into(), cluster.path("keys"));
-    let operator = Operator { binary, keys, agent: api.address().into() };
-    operator.run(&["publish", path.to_str().context("a path in UTF-8")?]).await?;
+    cluster
+        .offline_cli()
+        .agent(format!("http://{}", api.address()))
+        .ok(&["publish", version])
+        .await?;
     cluster.release(PROD, version).await?;
     Ok([size, api.forwarded_bytes(), gossiped().await? - before])
 }
@@ -61,7 +61,7 @@ async fn content_travels_compressed_and_an_edit_costs_one_chunk() -> Result<()> 
     cluster.cli(0)?.exits(exit::CONFLICT, "publish other").await?;
     let blobs = Upload::decode(&std::fs::read(cluster.path("1.0.1"))?)?.blobs;
     let (largest, _) = blobs.iter().max_by_key(|(_, bytes)| bytes.len()).context("no fragment")?;
-    std::fs::write(cluster.path(&format!("node-0/fragments/{largest}")), "damaged")?;
+    std::fs::write(cluster.path(format!("node-0/fragments/{largest}")), "damaged")?;
     assert_contains(&cluster.cli(0)?.ok("publish 1.0.1").await?, &["already published"])?;
     assert_holds(&cluster, 0, "1.0.1").await?;
     // The swap file of the event log's indexes has no name.

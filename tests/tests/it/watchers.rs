@@ -1,18 +1,17 @@
 //! Five controllers watch etcd, and a release reaches every node even when they fail.
 
-use std::path::PathBuf;
-
 use anyhow::{Context, Result, ensure};
 use cairn::agent::WATCHERS;
 use cairn::coordinator::Coordinator;
 use cairn::coordinator::etcd::{Etcd, EtcdConfig};
 use cairn::{identity, trust};
 use cairn_gossip::{ChannelRecord, Directive};
-use cairn_harness::deadline;
+use cairn_harness::{deadline, http};
 use cairn_ruleset::trust::Role;
 use cairn_tests::fleet::{CHANNEL, Fleet, example};
-use cairn_tests::http;
 use serde_json::Value;
+
+use crate::BINARY;
 
 const AGENTS: usize = 12;
 
@@ -23,7 +22,7 @@ fn watching(statuses: &[(usize, Value)]) -> Vec<usize> {
 
 /// Waits until five agents watch, and everybody knows that etcd is there and who leads.
 async fn five_watch(fleet: &Fleet) -> Result<Vec<usize>> {
-    fleet
+    let statuses = fleet
         .until("five watch and all know the leader", |statuses| {
             let leader = &statuses[0].1["coordinator"]["leader"];
             let knows = |status: &Value| {
@@ -43,13 +42,7 @@ async fn five_watch(fleet: &Fleet) -> Result<Vec<usize>> {
                 && statuses.iter().all(|(_, status)| knows(status))
         })
         .await?;
-    let mut watchers = Vec::new();
-    for (index, agent) in fleet.agents.iter().enumerate() {
-        if agent.process().is_some() && agent.status().await?["coordinator"]["watches"] == true {
-            watchers.push(index);
-        }
-    }
-    Ok(watchers)
+    Ok(watching(&statuses))
 }
 
 async fn everywhere(fleet: &Fleet, version: &str) -> Result<()> {
@@ -58,25 +51,24 @@ async fn everywhere(fleet: &Fleet, version: &str) -> Result<()> {
             statuses.iter().all(|(_, status)| status["channels"][0]["active"] == version)
         })
         .await
+        .map(drop)
 }
 
 /// An agent that runs and does not watch.
 fn other(fleet: &Fleet, watchers: &[usize]) -> Result<usize> {
-    let runs = |index: &usize| fleet.agents[*index].process().is_some();
-    let other = (0..AGENTS).filter(runs).find(|index| !watchers.contains(index));
-    other.context("every agent watches")
+    fleet.running().find(|index| !watchers.contains(index)).context("every agent watches")
 }
 
 async fn roll_out(fleet: &Fleet, through: usize, version: &str) -> Result<()> {
     // What is down is named and not waited for.
     let arguments =
         ["rollout", version, "--channel", CHANNEL, "--reason", "test", "--timeout", "2m"];
-    fleet.cairn_ok(through, &arguments).await?;
+    fleet.cli(through)?.ok(&arguments).await?;
     everywhere(fleet, version).await
 }
 
 fn etcd(fleet: &Fleet) -> Result<std::sync::Arc<Etcd>> {
-    Ok(Etcd::new(EtcdConfig::new(vec![fleet.etcd.endpoint()]))?)
+    Ok(Etcd::new(EtcdConfig::new(vec![fleet.etcd_server()?.endpoint()]))?)
 }
 
 /// The directive after the newest one, signed by the operator: back to what was live before.
@@ -91,7 +83,7 @@ fn back(fleet: &Fleet, record: &ChannelRecord) -> Result<(ChannelRecord, String)
         target: target.clone(),
         ..before
     };
-    let operator = trust::secret(&fleet.directory().join("trust"), Role::Operator)?;
+    let operator = trust::secret(&fleet.path("keys"), Role::Operator)?;
     let signed = identity::sign_directive(&directive, &operator)?;
     Ok((ChannelRecord::following(Some(record), signed), target.version))
 }
@@ -100,15 +92,14 @@ fn back(fleet: &Fleet, record: &ChannelRecord) -> Result<(ChannelRecord, String)
 #[ignore = "needs etcd"]
 async fn of_twelve_agents_five_watch_etcd_and_their_loss_stops_no_release() -> Result<()> {
     let _serial = deadline::lock();
-    let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
-    let mut fleet = Fleet::start(&binary, AGENTS, 18, &[]).await?;
+    let mut fleet = Fleet::builder(BINARY).etcd(&[]).seed(18).start(AGENTS).await?;
     let watchers = five_watch(&fleet).await?;
 
     // What etcd has of the fleet: five in its registry, and for each two watches at most, of the
     // records and of who leads.
     let etcd = etcd(&fleet)?;
     ensure!(etcd.nodes().await?.len() == WATCHERS, "{:?}", etcd.nodes().await?);
-    let figures = http::send(fleet.etcd.address(), "GET", "/metrics", &[], "").await?;
+    let figures = http::send(fleet.etcd_server()?.address(), "GET", "/metrics", &[], "").await?;
     let figures = String::from_utf8_lossy(&figures.body).into_owned();
     let watches = figures
         .lines()
@@ -124,7 +115,7 @@ async fn of_twelve_agents_five_watch_etcd_and_their_loss_stops_no_release() -> R
     let rules = example();
     let rules = rules.to_str().context("a path in UTF-8")?;
     for version in ["1.0.0", "1.1.0"] {
-        fleet.cairn_ok(through, &["publish", rules, "--version", version]).await?;
+        fleet.cli(through)?.ok(&["publish", rules, "--version", version]).await?;
         roll_out(&fleet, through, version).await?;
     }
 

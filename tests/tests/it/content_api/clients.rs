@@ -65,7 +65,7 @@ fn program(variable: &str, name: &str) -> Command {
 async fn go_reads_the_content_of_the_version_that_it_holds() -> Result<()> {
     let _serial = deadline::lock();
     let served = Served::start().await?;
-    let project = served.fleet.directory().join("game");
+    let project = served.fleet.path("game");
     std::fs::create_dir(&project)?;
     std::fs::write(project.join("main.go"), include_str!("reader.go"))?;
     let module = format!(
@@ -87,7 +87,7 @@ async fn go_reads_the_content_of_the_version_that_it_holds() -> Result<()> {
 async fn node_reads_the_content_of_the_version_that_it_holds() -> Result<()> {
     let _serial = deadline::lock();
     let served = Served::start().await?;
-    let project = served.fleet.directory().join("game");
+    let project = served.fleet.path("game");
     let modules = Path::new(WORKSPACE).join("target/tools/node-package/node_modules");
     let mut compile = program("CAIRN_NODE", "node");
     compile.arg(modules.join("typescript/bin/tsc")).arg("--typeRoots").arg(modules.join("@types"));

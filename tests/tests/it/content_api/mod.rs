@@ -7,12 +7,14 @@ mod params;
 mod socket;
 mod tables;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::{Context, Result};
-use cairn_tests::fleet::{Fleet, NoEtcd};
-use cairn_tests::http::{self, Answer};
+use cairn_harness::http::{self, Answer};
+use cairn_tests::fleet::Fleet;
 use serde_json::{Value, json};
+
+use crate::BINARY;
 
 /// The keys of the table `levels`. With [`STORY_BYTES`] it takes more than one page and one piece.
 const LEVELS: std::ops::Range<i64> = -100..2_400;
@@ -21,13 +23,12 @@ const PAGE: &str = "<script>fetch('/v1/status')</script>";
 
 /// One agent that serves the rule set of these tests as 1.0.0.
 struct Served {
-    fleet: Fleet<NoEtcd>,
+    fleet: Fleet,
 }
 
 impl Served {
     async fn start() -> Result<Served> {
-        let binary = Path::new(env!("CARGO_BIN_EXE_cairn-under-test"));
-        let served = Served { fleet: Fleet::start_embedded(binary, 1, 1, &[]).await? };
+        let served = Served { fleet: Fleet::builder(BINARY).seed(1).start(1).await? };
         std::fs::create_dir_all(served.rules().join("config/web"))?;
         served.write("content.rules.hcl", include_str!("content.rules.hcl"))?;
         served.write("config/server.txt", "first")?;
@@ -44,7 +45,7 @@ impl Served {
     }
 
     fn rules(&self) -> PathBuf {
-        self.fleet.directory().join("rules")
+        self.fleet.path("rules")
     }
 
     fn write(&self, file: &str, bytes: impl AsRef<[u8]>) -> Result<()> {
@@ -62,7 +63,7 @@ impl Served {
     }
 
     async fn release(&self, version: &str) -> Result<()> {
-        self.fleet.release(&self.rules(), version).await
+        self.fleet.deploy(&self.rules(), version).await
     }
 
     async fn get(&self, path: &str, headers: &[(&str, &str)]) -> Result<Answer> {

@@ -1,8 +1,7 @@
 //! Text and list parameters over HTTP, over OFREP and on the command line.
 
 use anyhow::{Context, Result};
-use cairn_harness::deadline;
-use cairn_tests::http;
+use cairn_harness::{deadline, http};
 use serde_json::json;
 
 use super::{Served, header};
@@ -56,10 +55,7 @@ async fn text_stays_text_in_a_terminal_and_in_a_sheet() -> Result<()> {
     let rules = served.rules();
     let local = ["--rules", rules.to_str().context("a path in UTF-8")?];
     for (source, version) in [(&[][..], "1.0.0"), (&local, "0.0.0")] {
-        let cairn = async |line: &str| {
-            let arguments: Vec<&str> = line.split(' ').chain(source.iter().copied()).collect();
-            served.fleet.cairn_ok(0, &arguments).await
-        };
+        let cairn = async |line: &str| served.fleet.cli(0)?.args(line).ok(source).await;
         let motd = format!("\"=1+1 <b>\\u001b[31m\\n\" (default, version {version})\n");
         assert_eq!(cairn("eval param.motd").await?, motd);
         let rates = cairn("eval param.rates --shard s1").await?;

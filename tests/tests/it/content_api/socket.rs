@@ -79,7 +79,7 @@ async fn a_client_receives_only_the_content_that_it_selected_and_lacks() -> Resu
         assert_eq!(next(&mut all).await?.1, ["weapons", "config/server.txt"]);
     }
 
-    served.fleet.cairn_ok(0, &["kill", "cheer", "--reason", "test"]).await?;
+    served.fleet.cli(0)?.ok("kill cheer --reason test").await?;
     let (version, sent) = next(&mut all).await?;
     assert_eq!((&version["off"], sent.len()), (&json!(["cheer"]), 0));
     assert_eq!(version["content"]["files"][1]["path"], "config/map.bin");

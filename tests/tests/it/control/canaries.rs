@@ -94,16 +94,16 @@ async fn canary_survives_graceful_restarts_and_one_crash_but_not_a_second() -> R
     let _serial = deadline::lock();
     let (mut cluster, canary, _) = one_canary().await?;
     for _ in 0..2 {
-        cluster.agent(canary).stop().await?;
+        cluster.agents[canary].stop().await?;
         ensure!(!cluster.state(canary).join("running").exists(), "the stop is not recorded");
         rejoin(&mut cluster, canary).await?;
     }
-    cluster.agent(canary).kill().await?;
+    cluster.agents[canary].kill().await?;
     rejoin(&mut cluster, canary).await?;
     let progress = cluster.get(0, &format!("/v1/channels/{PROD}/rollout")).await?;
     ensure!(progress["state"] == "holds" || progress["state"] == "waits", "{progress}");
 
-    cluster.agent(canary).kill().await?;
+    cluster.agents[canary].kill().await?;
     cluster.start(canary).await?;
     let cli = cluster.cli(0)?.channel(PROD);
     let message = cli.stderr(exit::ROLLED_BACK, "rollout status --watch").await?;
@@ -117,11 +117,11 @@ async fn crash_counts_if_the_canary_is_back_before_the_leader_can_act() -> Resul
     let (mut cluster, canary, _) = one_canary().await?;
     let cli = cluster.cli(0)?.channel(PROD);
     cli.ok("rollout freeze --reason test").await?;
-    cluster.agent(canary).kill().await?;
+    cluster.agents[canary].kill().await?;
     cluster.await_membership().await?;
     cluster.start(canary).await?;
     let progress = cluster.get(0, &format!("/v1/channels/{PROD}/rollout")).await?;
-    let node = find(&progress["nodes"], "name", cluster.agent(canary).name())?;
+    let node = find(&progress["nodes"], "name", cluster.agents[canary].name())?;
     ensure!(node["reason"] == "it went down and restarted (node.down)", "{progress}");
 
     // Its exit code depends on whether the rollback overtakes its wait for the nodes.

@@ -22,7 +22,7 @@ async fn step_is_reported_as_stalled_after_its_progress_deadline() -> Result<()>
         --manual --reason test";
     cli.ok(rollout).await?;
     let mut watch = cli.spawn(&format!("{rollout} --watch -o json"))?;
-    watch.first_output().await?;
+    watch.line(|_| true).await?;
     let progress = cli.json("rollout status").await?;
     ensure!(progress["stalled"] != true, "{progress}");
 

@@ -73,7 +73,7 @@ async fn repeating_a_rollout_command_follows_the_running_rollout() -> Result<()>
 
     cli.ok(CANARY).await?;
     let mut watch = cli.spawn(&format!("{CANARY} --watch -o json"))?;
-    watch.first_output().await?;
+    watch.line(|_| true).await?;
     ensure!(cluster.generation(PROD).await? == generation, "a new generation was written");
 
     cli.ok("rollout abort --reason test").await?;

@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use crate::control::fixture::{
-    Cluster, NO_GAMES, PROD, Role, assert_contains, eventually, exit, items,
+    Cluster, NO_GAMES, Node, PROD, Role, assert_contains, eventually, exit, items,
 };
 
 /// The rules of every version.
@@ -18,10 +18,10 @@ pub(super) async fn start(
 ) -> Result<Cluster> {
     cluster.add_key("leaked", "operator", "").await?;
     for _ in 0..controllers {
-        cluster.prepare(Role::Controller, &[PROD], &[NO_GAMES]).await?;
+        cluster.prepare(Node::new(Role::Controller, &[PROD]).settings(&[NO_GAMES])).await?;
     }
     for _ in 0..agents {
-        cluster.prepare(Role::SeedsOnly, &[PROD], &[]).await?;
+        cluster.prepare(Node::new(Role::SeedsOnly, &[PROD])).await?;
     }
     cluster.start_together().await?;
     Ok(cluster)

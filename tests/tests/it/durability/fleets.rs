@@ -5,7 +5,7 @@ use cairn_harness::deadline;
 
 use super::decisions::{self, Decisions};
 use crate::control::fixture::{
-    Cluster, PROD, Role, assert_contains, eventually, exit, find, items,
+    Cluster, Node, PROD, Role, assert_contains, eventually, exit, find, items,
 };
 
 async fn fleet(cluster: &Cluster, agent: usize) -> Result<String> {
@@ -51,7 +51,7 @@ async fn host_moved_from_staging_is_refused_by_gossip_and_by_etcd() -> Result<()
     let (ours, theirs) = (fleet(&prod, 0).await?, fleet(&staging, 0).await?);
     staging.stop(0).await?;
 
-    let moved = prod.prepare(Role::Controller, &[PROD], &[]).await?;
+    let moved = prod.prepare(Node::new(Role::Controller, &[PROD])).await?;
     prod.copy(staging.state(0), "node-1").await?;
     prod.launch(moved).await?;
     eventually(async || {
@@ -68,7 +68,7 @@ async fn host_moved_from_staging_is_refused_by_gossip_and_by_etcd() -> Result<()
     prod.stop(moved).await?;
 
     // An agent without etcd settings has only gossip to learn it from.
-    let agent = prod.prepare(Role::SeedsOnly, &[PROD], &[]).await?;
+    let agent = prod.prepare(Node::new(Role::SeedsOnly, &[PROD])).await?;
     prod.copy(staging.state(0), "node-2").await?;
     prod.launch(agent).await?;
     eventually(async || {
@@ -99,7 +99,7 @@ async fn second_cluster_on_a_prefix_is_refused() -> Result<()> {
     let stored = first.etcd_entries("/cairn/v2/notice/").await?;
 
     let mut second = first.neighbour("/cairn").await?;
-    second.prepare(Role::Controller, &[PROD], &[]).await?;
+    second.prepare(Node::new(Role::Controller, &[PROD])).await?;
     second.launch(0).await?;
     let blocker = second.await_blocker("foreign_fleet").await?;
     assert_contains(&blocker.to_string(), &["belongs to cluster", "--etcd-prefix"])?;

@@ -5,11 +5,11 @@ use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt as _;
 
 use anyhow::{Context, Result, ensure};
-use cairn_harness::deadline;
-use cairn_tests::{http, sample};
+use cairn_harness::{deadline, http};
+use cairn_tests::sample;
 use serde_json::{Value, json};
 
-use crate::control::fixture::{Cluster, PROD, Role, assert_contains, exit};
+use crate::control::fixture::{Cluster, Node, PROD, Role, assert_contains, exit};
 use crate::released_control::includes;
 
 const SAMPLE: &str = "0.3.0";
@@ -58,7 +58,7 @@ async fn archive_of_0_3_0_restores_a_fleet() -> Result<()> {
     cluster.await_unblocked(0).await?;
 
     // An agent without peers can only know its fleet from the file.
-    let agent = cluster.prepare(Role::Controller, &[PROD], &[]).await?;
+    let agent = cluster.prepare(Node::new(Role::Controller, &[PROD])).await?;
     cluster.stop(0).await?;
     cluster.etcd()?.stop().await?;
     DirBuilder::new().mode(0o700).create(cluster.state(agent))?;

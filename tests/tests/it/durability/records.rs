@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::{Output, deadline};
 use serde_json::{Value, json};
 
 use super::decisions::{self, Decisions};
@@ -26,7 +26,8 @@ async fn decisions_at_an_agent_during_an_etcd_outage_are_stored_when_it_ends() -
     for command in
         ["kill pay --reason test", "keys send keys", "rollback --break-glass --reason test"]
     {
-        let (report, warning) = cli.spawn(&format!("{command} -o json"))?.output(exit::OK).await?;
+        let Output { stdout: report, stderr: warning, .. } =
+            cli.run(&format!("{command} -o json")).await?.try_exits(exit::OK)?;
         let report: Value = serde_json::from_str(&report)?;
         ensure!(report["durable"] == false, "{command}: {report}");
         assert_contains(&warning, &["warning: not durable yet"])?;

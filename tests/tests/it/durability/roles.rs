@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::{Context, Result, ensure};
 use cairn_harness::deadline;
 
-use crate::control::fixture::{Cluster, NO_GAMES, PROD, Role, assert_contains, exit, find};
+use crate::control::fixture::{Cluster, NO_GAMES, Node, PROD, Role, assert_contains, exit, find};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
@@ -15,9 +15,9 @@ async fn agents_fetch_only_their_own_channels_even_if_no_neighbour_has_them() ->
     // has their version, because each agent has its own.
     const AGENTS: usize = 10;
     let mut cluster = Cluster::with_etcd(&[]).await?;
-    cluster.prepare(Role::Controller, &[PROD], &[NO_GAMES]).await?;
+    cluster.prepare(Node::new(Role::Controller, &[PROD]).settings(&[NO_GAMES])).await?;
     for agent in 1..=AGENTS {
-        cluster.prepare(Role::SeedsOnly, &[&format!("hunt/shard-{agent}")], &[]).await?;
+        cluster.prepare(Node::new(Role::SeedsOnly, &[&format!("hunt/shard-{agent}")])).await?;
     }
     cluster.start_together().await?;
     cluster.publish(AGENTS).await?;

@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use cairn_harness::deadline;
 
-use crate::control::fixture::{Cluster, NO_GAMES, PROD, Role, eventually};
+use crate::control::fixture::{Cluster, NO_GAMES, Node, PROD, Role, eventually};
 
 /// Waits until the newest directive of a channel is signed by `key`, and is valid.
 async fn await_signer(cluster: &Cluster, channel: &str, key: &str) -> Result<()> {
@@ -26,10 +26,10 @@ async fn controller_key_is_rotated_in_the_middle_of_a_rollout() -> Result<()> {
     const DONE: &str = "hunt/done";
     let mut cluster = Cluster::with_etcd(&[]).await?;
     for _ in 0..2 {
-        cluster.prepare(Role::Controller, &[PROD, DONE], &[NO_GAMES]).await?;
+        cluster.prepare(Node::new(Role::Controller, &[PROD, DONE]).settings(&[NO_GAMES])).await?;
     }
     for _ in 0..3 {
-        cluster.prepare(Role::SeedsOnly, &[PROD, DONE], &[]).await?;
+        cluster.prepare(Node::new(Role::SeedsOnly, &[PROD, DONE])).await?;
     }
     cluster.start_together().await?;
     cluster.publish(2).await?;

@@ -1,11 +1,10 @@
 //! Consumer names, and where a new consumer starts.
 
 use anyhow::{Result, ensure};
-use cairn_harness::deadline;
-use cairn_tests::http;
+use cairn_harness::{deadline, http};
 use serde_json::json;
 
-use crate::control::fixture::{Cluster, PROD, Role, eventually, exit, find, items};
+use crate::control::fixture::{Cluster, Node, PROD, Role, eventually, exit, find, items};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn names_are_flagged_when_new_and_can_be_listed_and_deleted() -> Result<()> {
@@ -17,7 +16,7 @@ async fn names_are_flagged_when_new_and_can_be_listed_and_deleted() -> Result<()
     }
     cluster.cli(0)?.ok("events consumers --delete match-1").await?;
     cluster.cli(0)?.exits(exit::USAGE, "events consumers --delete match-1").await?;
-    cluster.agent(0).kill().await?;
+    cluster.agents[0].kill().await?;
     cluster.start(0).await?;
 
     let listed = &cluster.cli(0)?.json("events consumers").await?["consumers"];
@@ -32,15 +31,15 @@ async fn a_new_host_refuses_new_consumers_until_a_peer_answers_and_replays_nothi
     let _serial = deadline::lock();
     let mut cluster = Cluster::of(1).await?;
     cluster.emit(0, "old").await?;
-    cluster.agent(0).proxy().pause();
-    let new = cluster.prepare(Role::SeedsOnly, &[PROD], &[]).await?;
+    cluster.agents[0].proxy().pause();
+    let new = cluster.prepare(Node::new(Role::SeedsOnly, &[PROD])).await?;
     cluster.launch(new).await?;
 
     let early = http::send(cluster.api(new)?, "GET", "/v1/events?consumer=game", &[], "").await?;
     assert_eq!(early.status, 503, "{}", early.json()?);
     assert!(early.headers.contains_key("retry-after"));
 
-    cluster.agent(0).proxy().resume();
+    cluster.agents[0].proxy().resume();
     eventually(async || cluster.subscribe(new, "game").await).await?;
     eventually(async || {
         ensure!(cluster.status(new).await?["log"]["events"] == 1, "the old event has not arrived");

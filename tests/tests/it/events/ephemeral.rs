@@ -25,7 +25,7 @@ async fn publishes_survive_the_loss_of_either_controller_and_are_delivered_once(
 
     let id = publish(&cluster, "first").await?.ok()?["id"].clone();
     for controller in 0..SIDECAR {
-        cluster.agent(controller).kill().await?;
+        cluster.agents[controller].kill().await?;
         assert_eq!(publish(&cluster, "first").await?.ok()?["id"], id);
         publish(&cluster, &format!("without-{controller}")).await?.ok()?;
         cluster.start(controller).await?;

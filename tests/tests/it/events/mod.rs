@@ -8,7 +8,7 @@ mod sdk;
 mod timers;
 
 use anyhow::{Result, ensure};
-use cairn_tests::http::{self, Answer};
+use cairn_harness::http::{self, Answer};
 use serde_json::{Value, json};
 
 use crate::control::fixture::{Cluster, items};

@@ -4,8 +4,7 @@ use std::fs;
 use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
-use cairn_harness::deadline;
-use cairn_tests::http;
+use cairn_harness::{deadline, http};
 use tokio::io::{
     AsyncBufReadExt as _, AsyncRead, AsyncWrite, AsyncWriteExt as _, BufReader, Lines,
 };

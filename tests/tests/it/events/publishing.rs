@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use cairn_harness::deadline;
 use serde_json::{Value, json};
 
-use crate::control::fixture::{Cluster, PROD, Role, eventually, items};
+use crate::control::fixture::{Cluster, Node, PROD, Role, eventually, items};
 
 fn batch(payloads: &[&str]) -> Value {
     json!({"events": payloads.iter().map(|payload| json!({"topic": "t", "payload": payload})).collect::<Value>()})
@@ -71,14 +71,14 @@ async fn an_event_of_a_channel_reaches_only_its_consumers() -> Result<()> {
 async fn a_publish_whose_cursor_is_ahead_can_be_retried() -> Result<()> {
     let _serial = deadline::lock();
     let mut cluster = Cluster::of(1).await?;
-    let behind = cluster.prepare(Role::SeedsOnly, &[PROD], &[]).await?;
+    let behind = cluster.prepare(Node::new(Role::SeedsOnly, &[PROD])).await?;
     cluster.start(behind).await?;
     cluster.stop(behind).await?;
     cluster.subscribe(0, "game").await?;
     cluster.emit(0, "cause").await?;
     let cursor = &cluster.receive(0, "game", |_| true).await?[0]["cursor"];
-    cluster.agent(0).kill().await?;
-    cluster.agent(behind).start().await?;
+    cluster.agents[0].kill().await?;
+    cluster.agents[behind].start().await?;
 
     let reply = json!({"topic": "t", "payload": "last", "cursor": cursor, "timeout_ms": 200});
     let early = cluster.post(behind, "/v1/events", Some("reply"), &reply).await?;

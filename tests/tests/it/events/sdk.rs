@@ -109,7 +109,7 @@ async fn a_successor_gets_the_events_that_were_taken_but_not_acknowledged() -> R
     }
     consumer.ack(sequences[0])?;
     consumer.flush(TIMEOUT)?;
-    cluster.agent(0).kill().await?;
+    cluster.agents[0].kill().await?;
     cluster.launch(0).await?;
     assert_eq!(next(&consumer)?.kind, Kind::Subscribed { new_consumer: false });
     // In the new session, the agent would take this for an acknowledgement of all three.

@@ -64,12 +64,12 @@ async fn without_a_controller_the_long_lived_agent_fires_the_timers() -> Result<
 async fn instants_that_pass_during_a_pause_are_skipped() -> Result<()> {
     const PAUSE: Duration = Duration::from_secs(8);
     let _serial = deadline::lock();
-    let mut cluster = Cluster::of(1).await?;
+    let cluster = Cluster::of(1).await?;
     cluster.subscribe(0, "game").await?;
     release_timer(&cluster, PROD, "").await?;
     let first_ms = instant_ms(&cluster.receive(0, "game", |_| true).await?[0]);
 
-    let process = cluster.agent(0).process().context("the agent runs")?;
+    let process = cluster.agents[0].process().context("the agent runs")?;
     signal::send(process, Signal::STOP)?;
     // The length of the pause is the test's input.
     tokio::time::sleep(PAUSE).await;
@@ -86,9 +86,9 @@ async fn instants_that_pass_during_a_pause_are_skipped() -> Result<()> {
 async fn the_leader_needs_no_megabyte_per_fragment() -> Result<()> {
     const FRAGMENTS: u64 = 300;
     let _serial = deadline::lock();
-    let mut cluster = Cluster::of(1).await?;
+    let cluster = Cluster::of(1).await?;
     cluster.subscribe(0, "game").await?;
-    let status = format!("/proc/{}/status", cluster.agent(0).process().context("the agent runs")?);
+    let status = format!("/proc/{}/status", cluster.agents[0].process().context("the agent runs")?);
     let anonymous_mib = || -> Result<u64> {
         let text = fs::read_to_string(&status)?;
         let line = text.lines().find(|line| line.starts_with("RssAnon:")).context("no RssAnon")?;

@@ -59,9 +59,9 @@ async fn a_timeout_kills_the_process_group_and_no_step_passes_before_it() -> Res
     let cli = cluster.cli(0)?;
     cluster.hang_next_reload(1)?;
 
-    let rollout = cli.spawn(&format!("rollout 2.0.0 {CANARY} --watch"))?;
+    let mut rollout = cli.spawn(&format!("rollout 2.0.0 {CANARY} --watch"))?;
     let child = cluster.await_hang(1).await?;
-    let (_, error) = rollout.output(exit::ROLLED_BACK).await?;
+    let error = rollout.wait().await?.try_exits(exit::ROLLED_BACK)?.stderr;
     assert_contains(&error, &["--on-activate timed out after 2s (reload.timeout)"])?;
     await_exit(child).await?;
     cluster.await_live(PROD, "1.0.0").await?;
@@ -116,7 +116,7 @@ async fn a_rollback_to_files_that_a_host_never_had_obeys_only_a_working_check() 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn versions_that_follow_quickly_are_reloaded_once_and_equal_files_not_at_all() -> Result<()> {
     let _serial = deadline::lock();
-    let mut cluster = cluster(&["one", "two", "three", "four", "four"], "10m").await?;
+    let cluster = cluster(&["one", "two", "three", "four", "four"], "10m").await?;
     let cli = cluster.cli(0)?;
     cluster.hang_next_reload(1)?;
     let mut rollouts = vec![cli.spawn("rollout 2.0.0 --reason test")?];
@@ -137,7 +137,7 @@ async fn versions_that_follow_quickly_are_reloaded_once_and_equal_files_not_at_a
     cluster.assert_calls(1, "")?;
 
     // Of the five images, only the live one stays mapped.
-    let agent = cluster.agent(1).process().context("node-1 is not running")?;
+    let agent = cluster.agents[1].process().context("node-1 is not running")?;
     eventually(async || {
         let maps = std::fs::read_to_string(format!("/proc/{agent}/maps"))?;
         let images: Vec<_> = maps.lines().filter(|line| line.contains(".img")).collect();

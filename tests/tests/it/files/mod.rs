@@ -40,7 +40,7 @@ impl Cluster {
 
     /// A file or directory that belongs to an agent's host.
     fn host_path(&self, agent: usize, extension: &str) -> PathBuf {
-        self.path(&format!("host-{agent}.{extension}"))
+        self.path(format!("host-{agent}.{extension}"))
     }
 
     fn current(&self, agent: usize) -> PathBuf {
@@ -69,7 +69,7 @@ impl Cluster {
 
     /// Adds an agent whose commands log their calls, and then do what [`Cluster::script`] has set.
     async fn add_scripted(&mut self, agent: usize, timeout: &str) -> Result<()> {
-        let host = self.path(&format!("host-{agent}"));
+        let host = self.path(format!("host-{agent}"));
         let command = |step| format!("HOST='{}' STEP={step}\n{SCRIPT}", host.display());
         self.add_with_files(agent, ["check", "reload"].map(command), timeout).await
     }

@@ -16,7 +16,7 @@ async fn a_start_repairs_the_files_and_reloads_only_if_that_is_due() -> Result<(
     cluster.hang_next_reload(1)?;
     let _rollout = cluster.cli(0)?.spawn("rollout 1.0.0 --reason test")?;
     cluster.await_hang(1).await?;
-    cluster.agent(1).ready().await?;
+    cluster.agents[1].ready().await?;
     cluster.assert_calls(1, "check one, reload one")?;
     cluster.script(1, "check", "false")?;
 
@@ -30,7 +30,7 @@ async fn a_start_repairs_the_files_and_reloads_only_if_that_is_due() -> Result<(
         (&|| fs::remove_dir_all(&state), ""),
     ];
     for (fault, calls) in faults {
-        cluster.agent(1).kill().await?;
+        cluster.agents[1].kill().await?;
         fault()?;
         cluster.launch(1).await?;
         await_channel(&cluster, "/progress", "active").await?;
@@ -39,7 +39,7 @@ async fn a_start_repairs_the_files_and_reloads_only_if_that_is_due() -> Result<(
     }
 
     // Without its directory, as when `--files` is new, the host has never checked the live files.
-    cluster.agent(1).kill().await?;
+    cluster.agents[1].kill().await?;
     fs::remove_dir_all(&files)?;
     cluster.launch(1).await?;
     await_channel(&cluster, "/rejected/code", "stage.check").await?;

@@ -1,8 +1,7 @@
 //! The checks before a release, and the gates that use what games report.
 
 use anyhow::{Result, ensure};
-use cairn_harness::deadline;
-use cairn_tests::http;
+use cairn_harness::{Output, deadline, http};
 use serde_json::json;
 
 use super::{ADD_FIELD, Game, await_users, baseline, publish};
@@ -31,7 +30,8 @@ async fn a_break_of_a_trigger_in_use_is_refused_and_fails_its_canary_if_forced()
     game.follow("2.0.0").await?;
     cluster.assert_serves(0, PROD, "1.0.0").await?;
     ensure!(game.play(0..20) == 20);
-    let (out, err) = cli.spawn("rollout status --watch")?.output(exit::ROLLED_BACK).await?;
+    let Output { stdout: out, stderr: err, .. } =
+        cli.run("rollout status --watch").await?.try_exits(exit::ROLLED_BACK)?;
     assert_contains(&(out + &err), &["node-1", "luck"])?;
     cluster.await_live(PROD, "1.0.0").await
 }

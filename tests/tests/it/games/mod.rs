@@ -59,7 +59,7 @@ struct Game(Reader);
 
 impl Game {
     fn at(cluster: &Cluster, agent: usize) -> Result<Game> {
-        Game::open(&cluster.path(&format!("node-{agent}")))
+        Game::open(&cluster.path(format!("node-{agent}")))
     }
 
     fn open(directory: &Path) -> Result<Game> {

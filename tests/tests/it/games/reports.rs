@@ -1,9 +1,8 @@
 //! What an agent makes of games' reports, including malformed ones.
 
 use anyhow::{Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::{deadline, http};
 use cairn_sdk::report::{self, Batch, Count, Report, socket_path};
-use cairn_tests::http;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 

@@ -10,16 +10,12 @@ use super::scene::{OBJECT, Scene, VERSIONS, condition, current_reason};
 /// Kills every agent and bridge, and removes the agents' state, as the deletion of their pods does.
 async fn delete_pods(scene: &mut Scene) -> Result<()> {
     scene.kill_bridges().await?;
-    for agent in &mut scene.fleet.agents {
-        agent.kill().await?;
-        std::fs::remove_dir_all(agent.state())?;
-    }
-    Ok(())
+    scene.fleet.destroy_all().await
 }
 
 /// Starts each agent with its bridge. etcd hangs until the bridges have reported that on `object`.
 async fn start_pods(scene: &mut Scene, object: &str) -> Result<()> {
-    scene.fleet.etcd.freeze()?;
+    scene.fleet.etcd_server()?.freeze()?;
     for index in 0..scene.fleet.agents.len() {
         scene.fleet.agents[index].start().await?;
         scene.start_bridge(index)?;
@@ -29,7 +25,7 @@ async fn start_pods(scene: &mut Scene, object: &str) -> Result<()> {
         Ok(current_reason(&object).is_some() && condition(&object, "Queued").is_some())
     };
     scene.until("a status without etcd", is_reported).await?;
-    scene.fleet.etcd.thaw()
+    scene.fleet.etcd_server()?.thaw()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -38,7 +34,7 @@ async fn three_bridges_release_each_change_once_across_the_loss_of_all_pods() ->
     let _serial = deadline::lock();
     let mut scene = Scene::without_bridge(Helm::Four, true).await?;
     let [old, new] = VERSIONS;
-    scene.fleet.cairn_ok(0, &["rollout", old, "--reason", "by hand"]).await?;
+    scene.fleet.cli(0)?.ok(&["rollout", old, "--reason", "by hand"]).await?;
 
     // The operator's release is older than the object, although the new agents learn of it later.
     delete_pods(&mut scene).await?;
@@ -89,9 +85,9 @@ async fn a_queued_release_survives_a_restart_unless_a_person_released_meanwhile(
         scene.reaches(OBJECT, "NotPublished").await?;
         scene.kill_bridges().await?;
         if let Some(other) = by_hand {
-            scene.fleet.cairn_ok(0, &["rollout", other, "--reason", "by hand"]).await?;
+            scene.fleet.cli(0)?.ok(&["rollout", other, "--reason", "by hand"]).await?;
         }
-        scene.fleet.cairn_ok(0, &["publish", &rules, "--version", version]).await?;
+        scene.fleet.cli(0)?.ok(&["publish", &rules, "--version", version]).await?;
         scene.start_bridge(0)?;
         scene.reaches(OBJECT, reason).await?;
     }

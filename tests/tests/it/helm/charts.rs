@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 use std::process::{Command, Output};
 
+use cairn_harness::blocking::Cli;
+
 use super::{HELMS, Helm, charts};
+use crate::BINARY;
 
 /// Settings of `helm/cairn` that are enough.
 const CAIRN: [&str; 4] = [
@@ -94,10 +97,7 @@ fn every_variable_of_a_container_is_a_setting() {
         "metrics.enabled=true",
     ];
     let all = rendered(Helm::Four, "cairn", &[&CAIRN[..], &everything].concat());
-    let help = |verb: &str| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_cairn-under-test"));
-        text(&command.args([verb, "--help"]).output().unwrap().stdout)
-    };
+    let help = |verb: &str| Cli::new(BINARY).ok(&[verb, "--help"]);
     let known = help("agent") + &help("bridge");
     let names = all.split(r#"{"name":""#).skip(1).filter_map(|rest| rest.split('"').next());
     let names: BTreeSet<&str> = names.filter(|name| name.starts_with("CAIRN_")).collect();

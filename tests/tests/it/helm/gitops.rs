@@ -1,13 +1,10 @@
 //! The features of docs/gitops.md: gates, Argo CD's health check, and the charts of all rule set names.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use anyhow::{Context, Result, bail, ensure};
 use cairn_harness::deadline;
-use cairn_tests::agent::{Agent, Spec};
-use cairn_tests::fleet::{CHANNEL, Fleet};
-use cairn_tests::http;
+use cairn_tests::fleet::{CHANNEL, Fleet, Node, Role};
 use cairn_tests::rules::Rules;
 use serde_json::{Value, json};
 use tokio::process::Command;
@@ -15,19 +12,17 @@ use tokio::process::Command;
 use super::cluster::Cluster;
 use super::scene::{OBJECT, Scene, VERSIONS, condition, current_reason};
 use super::{HELMS, Helm, charts, program};
+use crate::BINARY;
 
 /// Packages the newer version again with these flags, and returns the command's report.
 async fn package(scene: &Scene, flags: &str) -> Result<Value> {
     let out = scene.cluster.path("charts").display().to_string();
-    let mut arguments = vec!["chart", "package", VERSIONS[1], "--out", &out, "-o", "json"];
-    arguments.extend(flags.split(' '));
-    Ok(serde_json::from_str(&scene.fleet.cairn_ok(0, &arguments).await?)?)
+    scene.fleet.cli(0)?.args(&["chart", "package", VERSIONS[1], "--out", &out]).json(flags).await
 }
 
 /// Checks fields of the channel's running rollout.
 async fn check_rollout(scene: &Scene, expected: Value) -> Result<()> {
-    let path = format!("/v1/channels/{CHANNEL}");
-    let channel = http::send(scene.fleet.agents[0].api()?, "GET", &path, &[], "").await?.json()?;
+    let channel = scene.fleet.record(CHANNEL).await?;
     for (name, value) in expected.as_object().context("not an object")? {
         ensure!(channel["rollout"][name] == *value, "{name}: {}", channel["rollout"]);
     }
@@ -74,11 +69,11 @@ async fn break_running_games(scene: &Scene) -> Result<()> {
     let rules = Rules::at_rest(scene.cluster.path("breaking"))?;
     rules.add_chest_field()?;
     let folder = rules.folder().display().to_string();
-    scene.fleet.cairn_ok(0, &["publish", &folder, "--version", "2.0.0"]).await?;
+    scene.fleet.cli(0)?.ok(&["publish", &folder, "--version", "2.0.0"]).await?;
     let chest = json!({"level": 5, "zone": "crypt", "chest": "crate", "tool": "shovel", "role": "mage",
         "noise": 1, "trapped": false, "opened_today": 1});
     let eval = ["eval", "--trigger", "chest_open", "--context", &chest.to_string()];
-    scene.fleet.cairn_ok(0, &eval).await?;
+    scene.fleet.cli(0)?.ok(&eval).await?;
     let is_used = |all: &[(usize, Value)]| all[0].1["usage"][0]["triggers"][0] == "chest_open";
     scene.fleet.until("the trigger is in use", is_used).await?;
     scene.patch(r#"{"spec":{"version":"2.0.0"}}"#).await?;
@@ -104,23 +99,23 @@ async fn argo_cd_follows_a_gated_release_through_a_freeze_and_a_rollback() -> Re
     let gates = "--steps 50% --bake 1h --manual --max-failing 10% --max-refused 0.5% \
                  --max-p99 2s --min-evaluations 500 --progress-deadline 20m";
     ensure!(package(&scene, gates).await?.get("helm_timeout") == Some(&Value::Null));
-    scene.fleet.cairn_ok(0, &["rollout", "freeze", "--reason", "weekend"]).await?;
+    scene.fleet.cli(0)?.ok("rollout freeze --reason weekend").await?;
     scene.release(new).await?;
     scene.reaches(OBJECT, "Frozen").await?;
     scene.kill_bridges().await?;
     scene.start_bridge(0)?;
-    scene.fleet.cairn_ok(0, &["rollout", "unfreeze", "--reason", "Monday"]).await?;
+    scene.fleet.cli(0)?.ok("rollout unfreeze --reason Monday").await?;
     scene.reaches(OBJECT, "InSteps").await?;
     let expected = json!({"steps": ["50%", "100%"], "bake_ms": 3_600_000, "paused": true,
         "failing_share": 1_000, "refused_max": 50, "p99_us_max": 2_000_000,
         "evaluations_min": 500, "progress_deadline_ms": 1_200_000});
     check_rollout(&scene, expected).await?;
 
-    scene.fleet.cairn_ok(0, &["rollout", "resume", "--reason", "healthy"]).await?;
+    scene.fleet.cli(0)?.ok("rollout resume --reason healthy").await?;
     let resumed = r#"{.status.conditions[?(@.type=="Paused")].status}"#;
     scene.until("it resumes", async || Ok(scene.status(resumed).await?.is_empty())).await?;
     scene.reaches(OBJECT, "InSteps").await?;
-    scene.fleet.cairn_ok(0, &["rollout", "abort", "--reason", "drops twice"]).await?;
+    scene.fleet.cli(0)?.ok(&["rollout", "abort", "--reason", "drops twice"]).await?;
     scene.reaches(OBJECT, "WentBack").await?;
     break_running_games(&scene).await?;
     scene.patch(r#"{"spec":{"version":"9.0.0"}}"#).await?;
@@ -201,20 +196,8 @@ async fn every_rule_set_name_gives_an_installable_chart() -> Result<()> {
     let _serial = deadline::lock();
     let cut_at_underscore = format!("{}_{}", "a".repeat(62), "b".repeat(7));
     let names = ["no", "null", "hunt_", &cut_at_underscore, &"m".repeat(128)];
-    let binary = Path::new(env!("CARGO_BIN_EXE_cairn-under-test"));
-    let (cluster, mut fleet) =
-        tokio::try_join!(Cluster::start(), Fleet::start_embedded(binary, 0, 1, &[]))?;
-    let spec = Spec {
-        binary: binary.to_owned(),
-        name: "one".to_owned(),
-        state: fleet.directory().join("one"),
-        trust: fleet.directory().join("trust"),
-        seeds: Vec::new(),
-        coordinator: vec!["--embedded".to_owned()],
-        channels: names.map(|name| format!("{name}/prod")).to_vec(),
-        environment: Vec::new(),
-    };
-    fleet.agents.push(Agent::prepare(spec, 1).await?);
+    let (cluster, mut fleet) = tokio::try_join!(Cluster::start(), Fleet::builder(BINARY).build())?;
+    fleet.prepare(Node::new(Role::AllKeys, &names.map(|name| format!("{name}/prod")))).await?;
     fleet.agents[0].start().await?;
     let crds = charts().join("cairn/crds").display().to_string();
     cluster.kubectl_ok(&["create", "--filename", &crds]).await?;
@@ -226,9 +209,9 @@ async fn every_rule_set_name_gives_an_installable_chart() -> Result<()> {
         let source = format!("ruleset \"{name}\" {{\n  dialect = 1\n  context = \"tiny@1\"\n}}\n");
         std::fs::write(dir.join("all.rules.hcl"), source)?;
         let (dir, channel) = (dir.display().to_string(), format!("{name}/prod"));
-        fleet.cairn_ok(0, &["publish", &dir, "--version", "1.0.0"]).await?;
+        fleet.cli(0)?.ok(&["publish", &dir, "--version", "1.0.0"]).await?;
         let package = ["chart", "package", "1.0.0", "--channel", &channel, "--out", &dir];
-        fleet.cairn_ok(0, &package).await?;
+        fleet.cli(0)?.ok(&package).await?;
         let chart = format!("{dir}/{name}-1.0.0.tgz");
         for (major, helm) in (3..).zip(HELMS) {
             // A release name that YAML would read as a number.

@@ -3,10 +3,9 @@
 use anyhow::{Result, ensure};
 use cairn_harness::deadline;
 use tokio::process::Command;
-use tokio::time::{sleep, timeout};
 
 use super::Helm;
-use super::scene::{ASK_AGAIN, NAMESPACE, OBJECT, PATIENCE, Scene, VERSIONS};
+use super::scene::{NAMESPACE, OBJECT, Scene, VERSIONS};
 
 async fn every_way_back(with: Helm) -> Result<()> {
     let scene = Scene::start(with, true).await?;
@@ -43,7 +42,7 @@ async fn whatever_is_broken(with: Helm) -> Result<()> {
     scene.brings("helm upgrade", scene.release(new), new).await?;
 
     // A version that a person went back from stays away, whatever asks for it anew.
-    scene.fleet.cairn_ok(0, &["rollback", "--reason", "drops twice"]).await?;
+    scene.fleet.cli(0)?.ok(&["rollback", "--reason", "drops twice"]).await?;
     scene.serves(old).await?;
     let label = ["label", OBJECT, "team=loot"];
     scene.cluster.kubectl_ok(&[&label, &NAMESPACE[..]].concat()).await?;
@@ -73,13 +72,9 @@ async fn whatever_is_broken(with: Helm) -> Result<()> {
     let hooked = scene.hooked(old).await?;
     let upgrade = ["upgrade", "rules", &hooked];
     let mut killed = scene.cluster.helm(with, &[&upgrade, &NAMESPACE[..]].concat()).spawn()?;
-    let pending = async {
-        while !scene.helm(&["status", "rules"]).await?.contains("pending-upgrade") {
-            sleep(ASK_AGAIN).await;
-        }
-        anyhow::Ok(())
-    };
-    timeout(PATIENCE, pending).await??;
+    let is_pending =
+        async || Ok(scene.helm(&["status", "rules"]).await?.contains("pending-upgrade"));
+    scene.until("the upgrade is pending", is_pending).await?;
     killed.kill().await?;
     ensure!(scene.release(old).await.is_err(), "Helm goes on after all");
     scene.helm(&["rollback", "rules", "--no-hooks"]).await?;
@@ -90,7 +85,8 @@ async fn whatever_is_broken(with: Helm) -> Result<()> {
     let to = async |version: &str| {
         scene
             .fleet
-            .cairn_ok(0, &["rollback", "--to", version, "--reason", "Kubernetes is away"])
+            .cli(0)?
+            .ok(&["rollback", "--to", version, "--reason", "Kubernetes is away"])
             .await
     };
     to(new).await?;
@@ -98,7 +94,7 @@ async fn whatever_is_broken(with: Helm) -> Result<()> {
     scene.cluster.etcd.thaw()?;
     scene.brings("helm upgrade after its etcd hung", scene.release(new), new).await?;
     scene.cluster.kill_server().await?;
-    scene.fleet.cairn_ok(0, &["rollback", "--to", old, "--reason", "Kubernetes is gone"]).await?;
+    scene.fleet.cli(0)?.ok(&["rollback", "--to", old, "--reason", "Kubernetes is gone"]).await?;
     scene.serves(old).await?;
     scene.cluster.start_server().await?;
     scene.brings("helm rollback after a restart", scene.helm(&["rollback", "rules"]), old).await?;

@@ -2,23 +2,25 @@
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use cairn_harness::signal::Signal;
+use cairn_harness::{Cli, Process, http};
+use cairn_tests::check::until;
 use cairn_tests::fleet::{CHANNEL, Fleet, example};
-use cairn_tests::http;
 use serde_json::Value;
-use tokio::process::{Child, Command};
+use tokio::process::Child;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::cluster::Cluster;
 use super::{Helm, charts, program};
+use crate::BINARY;
 
 /// Long enough that only a bug runs into it.
 pub(super) const PATIENCE: Duration = Duration::from_secs(60);
 /// Between two questions to a process that cannot be waited for otherwise.
-pub(super) const ASK_AGAIN: Duration = Duration::from_millis(5);
+const ASK_AGAIN: Duration = Duration::from_millis(5);
 pub(super) const VERSIONS: [&str; 2] = ["1.0.0", "1.1.0"];
 /// In which everything is installed.
 pub(super) const NAMESPACE: [&str; 2] = ["--namespace", "games"];
@@ -30,7 +32,7 @@ pub(super) struct Scene {
     pub(super) cluster: Cluster,
     pub(super) fleet: Fleet,
     keys: PathBuf,
-    bridges: Vec<Child>,
+    bridges: Vec<Process>,
 }
 
 impl Scene {
@@ -42,29 +44,29 @@ impl Scene {
     }
 
     pub(super) async fn without_bridge(with: Helm, has_policy: bool) -> Result<Scene> {
-        let binary = PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
         let (cluster, fleet) =
-            tokio::try_join!(Cluster::start(), Fleet::start(&binary, 3, 18, &[]))?;
+            tokio::try_join!(Cluster::start(), Fleet::builder(BINARY).etcd(&[]).seed(18).start(3))?;
         let rules = example().display().to_string();
-        let trust = fleet.directory().join("trust");
+        let trust = fleet.path("keys");
         let out = cluster.path("charts").display().to_string();
         for version in VERSIONS {
-            fleet.cairn_ok(0, &["publish", &rules, "--version", version]).await?;
-            fleet.cairn_ok(0, &["chart", "package", version, "--out", &out]).await?;
+            fleet.cli(0)?.ok(&["publish", &rules, "--version", version]).await?;
+            fleet.cli(0)?.ok(&["chart", "package", version, "--out", &out]).await?;
         }
 
         let mut keys = (trust.clone(), vec!["operator.key"]);
         if has_policy {
-            let own = fleet.directory().join("bridge");
+            let own = fleet.path("bridge");
             let file = |name: &str| own.join(name).display().to_string();
             let (dir, key, policy) =
                 (trust.display().to_string(), file("bridge.key"), file("bridge.policy"));
             fleet
-                .cairn_ok(0, &["keys", "add", &dir, "bridge", "--role", "bridge", "--out", &key])
+                .cli(0)?
+                .ok(&["keys", "add", &dir, "bridge", "--role", "bridge", "--out", &key])
                 .await?;
             let allow = ["keys", "allow", &dir, "bridge", "--channel", CHANNEL, "--out", &policy];
-            fleet.cairn_ok(0, &[&allow[..], &["--publisher", "publisher"]].concat()).await?;
-            fleet.cairn_ok(0, &["keys", "send", &dir]).await?;
+            fleet.cli(0)?.ok(&[&allow[..], &["--publisher", "publisher"]].concat()).await?;
+            fleet.cli(0)?.ok(&["keys", "send", &dir]).await?;
             keys = (own, vec!["bridge.key", "bridge.policy"]);
         }
 
@@ -103,28 +105,25 @@ impl Scene {
     /// Starts a bridge beside the agent with this index.
     pub(super) fn start_bridge(&mut self, agent: usize) -> Result<()> {
         let Scene { cluster, fleet, keys, .. } = &*self;
-        let log = File::options().create(true).append(true).open(cluster.path("bridge.log"))?;
-        let bridge = Command::new(&fleet.binary)
-            .args(["bridge", "--kube", &cluster.url(), "--namespace", "games"])
+        let bridge = Cli::new(BINARY)
+            .args(&["bridge", "--kube", &cluster.url()])
             .arg("--kube-token")
             .arg(cluster.path("token"))
             .arg("--kube-ca")
             .arg(cluster.authority())
             .arg("--keys")
             .arg(keys)
-            .env("CAIRN_ADDR", format!("http://{}", fleet.agents[agent].api()?))
+            .agent(fleet.agents[agent].endpoint()?)
             .env_remove("RUST_LOG")
-            .stdin(Stdio::null())
-            .stderr(log)
-            .kill_on_drop(true)
-            .spawn()?;
+            .log(cluster.path("bridge.log"))
+            .spawn(&NAMESPACE)?;
         self.bridges.push(bridge);
         Ok(())
     }
 
     pub(super) async fn kill_bridges(&mut self) -> Result<()> {
         for mut bridge in self.bridges.drain(..) {
-            bridge.kill().await?;
+            bridge.stop(Signal::KILL).await?;
         }
         Ok(())
     }
@@ -140,15 +139,9 @@ impl Scene {
         what: &str,
         is_reached: impl AsyncFn() -> Result<bool>,
     ) -> Result<()> {
-        let reached = async {
-            while !is_reached().await? {
-                sleep(20 * ASK_AGAIN).await;
-            }
-            Ok(())
-        };
-        let reached = timeout(PATIENCE, reached).await;
-        reached
-            .with_context(|| format!("not in time: {what}; the bridges logged:\n{}", self.log()))?
+        until(what, is_reached)
+            .await
+            .with_context(|| format!("the bridges logged:\n{}", self.log()))
     }
 
     /// Waits until the status of an object's current generation has this reason, and returns the object.
@@ -240,8 +233,7 @@ impl Scene {
 
     /// One thing about every generation of the channel, newest first.
     pub(super) async fn history(&self, name: &str) -> Result<Vec<String>> {
-        let text = self.fleet.cairn_ok(1, &["history", "-o", "json"]).await?;
-        let history: Value = serde_json::from_str(&text)?;
+        let history = self.fleet.cli(1)?.json("history").await?;
         let steps = history["generations"].as_array().context("no generations")?;
         Ok(steps.iter().map(|step| step[name].as_str().unwrap_or_default().to_owned()).collect())
     }

@@ -14,7 +14,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, bail, ensure};
-use cairn_tests::http;
+use cairn_harness::http;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdout};
@@ -113,7 +113,7 @@ pub(super) fn check(driver: Driver<'_>) -> Result<()> {
         for first in (0..COUNT).step_by(ROUND) {
             // The previous round is still in flight.
             match first {
-                300 => cluster.agent(0).kill().await?,
+                300 => cluster.agents[0].kill().await?,
                 700 => cluster.stop(0).await?,
                 _ => {}
             }
@@ -168,7 +168,7 @@ pub(super) fn check_discovery(driver: Driver<'_>) -> Result<()> {
         let mut consumer = Game::start(driver, ("CAIRN_GAMES", &games), &["consume", "game", "1"])?;
         cluster.add_agent(&[PROD], &["--games", &games]).await?;
         assert_eq!(consumer.line().await?, "subscribed true");
-        cluster.agent(0).kill().await?;
+        cluster.agents[0].kill().await?;
         cluster.launch(0).await?;
         let mut publisher = Game::start(driver, ("CAIRN_GAMES", &games), &["publish"])?;
         publisher.send(0..1).await?;

@@ -36,7 +36,7 @@ fn java_passes_the_shared_cases_the_manual_and_events() -> Result<()> {
         anyhow::Ok(java)
     };
     let rules = cases().join("rules").display().to_string();
-    project.cairn(&["build", &rules, "--version", "1.0.0", "--out", "cases.bundle"])?;
+    project.cli()?.ok(&["build", &rules, "--version", "1.0.0", "--out", "cases.bundle"]);
     let as_module =
         ["-p", JAR, "--add-modules=cairn.game", "--enable-native-access=cairn.game", "Safety"];
     run(java(&as_module)?.arg(project.said("/channel")?))?;

@@ -1,60 +1,40 @@
 //! The fixture of the language tests.
 
 use std::ffi::OsString;
-use std::io::{BufRead as _, BufReader, Write as _};
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, bail, ensure};
+use cairn_harness::blocking::{Cli, Process};
 use cairn_harness::signal::{self, Signal};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::{CAIRN, MANUAL, WORKSPACE, blocks, cases, commands, reports, run};
+use super::{MANUAL, WORKSPACE, blocks, cases, commands, reports, run};
+use crate::BINARY;
 
 /// An empty project beside a running `cairn dev`, whose only agent serves the rules.
 pub(super) struct Project {
-    dev: Child,
+    dev: Process,
     folder: TempDir,
     ready: Value,
 }
 
 impl Project {
     pub(super) fn start(rules: fn(&Path) -> Result<PathBuf>) -> Result<Project> {
-        Project::start_with(Path::new(CAIRN), rules)
+        Project::start_with(&Cli::new(BINARY), rules)
     }
 
     /// Like [`Project::start`], with another binary for `cairn dev`.
-    pub(super) fn start_with(
-        binary: &Path,
-        rules: fn(&Path) -> Result<PathBuf>,
-    ) -> Result<Project> {
+    pub(super) fn start_with(cli: &Cli, rules: fn(&Path) -> Result<PathBuf>) -> Result<Project> {
         let folder = tempfile::Builder::new().prefix("cairn-game").tempdir()?;
         let rules = rules(folder.path())?;
         let ready = folder.path().join("ready.json");
-        let log = folder.path().join("dev.log");
-        let mut dev = Command::new(binary)
-            .arg("dev")
-            .arg(rules)
-            .args(["--nodes", "1", "--ready-file"])
-            .arg(&ready)
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(std::fs::File::create(&log)?)
-            .spawn()?;
-        let mut lines = BufReader::new(dev.stdout.take().context("its output")?).lines();
-        while !ready.is_file() {
-            let Some(line) = lines.next() else {
-                let _ = dev.wait();
-                bail!("dev ended: {}", std::fs::read_to_string(&log)?);
-            };
-            line?;
-        }
-        // Or it would stop at a full pipe.
-        std::thread::spawn(move || lines.for_each(drop));
-        let ready = serde_json::from_slice(&std::fs::read(ready)?)?;
+        let dev = cli.arg("dev").arg(rules).args("--nodes 1 --ready-file").serve(&[ready]);
+        let ready = dev.ready_file();
         std::fs::create_dir(folder.path().join("bin"))?;
-        std::os::unix::fs::symlink(CAIRN, folder.path().join("bin/cairn"))?;
+        std::os::unix::fs::symlink(BINARY, folder.path().join("bin/cairn"))?;
         Ok(Project { dev, folder, ready })
     }
 
@@ -77,8 +57,12 @@ impl Project {
         Ok(command)
     }
 
-    pub(super) fn cairn(&self, arguments: &[&str]) -> Result<()> {
-        run(self.command(CAIRN)?.args(arguments)).map(drop)
+    /// The CLI in the project's folder, connected to its agent.
+    pub(super) fn cli(&self) -> Result<Cli> {
+        Ok(Cli::new(BINARY)
+            .dir(self.path())
+            .agent(self.said("/nodes/0/api")?)
+            .keys(self.said("/keys")?))
     }
 
     /// Makes a package with the library of these tests, into the project.
@@ -115,7 +99,7 @@ impl Project {
         for (rules, file) in ["rules", "earlier"].into_iter().zip(files) {
             let rules = cases().join(rules);
             let rules = rules.to_str().context("a path in UTF-8")?;
-            self.cairn(&["codegen", rules, "--lang", language, "--out", file])?;
+            self.cli()?.ok(&["codegen", rules, "--lang", language, "--out", file]);
         }
         Ok(())
     }
@@ -138,14 +122,14 @@ impl Project {
             let off: Vec<&str> =
                 group["off"].as_array().context("off")?.iter().filter_map(Value::as_str).collect();
             for name in &off {
-                self.cairn(&["kill", name, "--reason", "a case"])?;
+                self.cli()?.ok(&["kill", name, "--reason", "a case"]);
             }
             let mut cases = group["cases"].as_array().context("cases")?.clone();
             cases.retain(|case| case["ask"].as_str().is_some_and(applies));
             self.converse(driver()?, &cases)?;
             count += cases.len();
             for name in &off {
-                self.cairn(&["unkill", name, "--reason", "over"])?;
+                self.cli()?.ok(&["unkill", name, "--reason", "over"]);
             }
         }
         ensure!(count >= 200, "{count} cases");

@@ -4,19 +4,20 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
-use cairn_tests::http;
+use cairn_harness::http;
 use serde_json::{Value, json};
 
-use super::{CAIRN, Project, cases};
+use super::{Project, cases};
+use crate::BINARY;
 use crate::control::fixture::eventually;
 
 pub(super) fn check(project: &Project, mut driver: Command) -> Result<()> {
     let (rules, channel) = (cases().join("rules").display().to_string(), project.said("/channel")?);
     let api: std::net::SocketAddr =
         project.said("/nodes/0/api")?.trim_start_matches("http://").parse()?;
-    project.cairn(&["publish", &rules, "--version", "9.0.0"])?;
+    project.cli()?.ok(&["publish", &rules, "--version", "9.0.0"]);
     let rollout = ["rollout", "9.0.0", "--steps", "100%", "--bake", "10m", "--reason", "test"];
-    project.cairn(&rollout)?;
+    project.cli()?.ok(&rollout);
 
     driver.args([project.said("/nodes/0/state")?, channel]);
     let mut game = driver.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
@@ -51,7 +52,7 @@ pub(super) fn check(project: &Project, mut driver: Command) -> Result<()> {
     ensure!(ask("signal chests_are_empty")? == "signalled");
     drop(asks);
     ensure!(game.wait()?.success());
-    let watched = project.command(CAIRN)?.args(["rollout", "status", "--watch"]).output()?;
+    let watched = project.command(BINARY)?.args(["rollout", "status", "--watch"]).output()?;
     let text = String::from_utf8([watched.stdout, watched.stderr].concat())?;
     ensure!(watched.status.code() == Some(4) && text.contains("chests_are_empty"), "{text}");
     Ok(())

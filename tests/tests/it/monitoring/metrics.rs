@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
-use cairn_harness::deadline;
-use cairn_tests::http;
+use cairn_harness::{deadline, http};
 use serde_json::{Value, json};
 
 use super::{promtool, shipped};

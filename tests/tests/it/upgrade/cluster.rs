@@ -1,19 +1,17 @@
-//! A fleet whose agents and CLIs are each of the previous or the current release.
+//! A fleet whose agents and CLIs are each of an old release or of the current one.
 
 use std::fmt;
 use std::path::PathBuf;
-use std::process::Output;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use cairn_tests::agent::Agent;
+use cairn_harness::Cli;
 use cairn_tests::fleet::Fleet;
-use cairn_tests::http;
-use cairn_tests::operator::Operator;
 use cairn_tests::seed::seed;
-use futures::future::try_join_all;
 use serde_json::{Value, json};
-use tokio::time::timeout;
+
+use super::release::OldRelease;
+use crate::BINARY;
 
 pub(super) const HOSTS: usize = 4;
 /// An evaluation that fires every rule that is enabled.
@@ -43,19 +41,8 @@ rule "reward" {
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Release {
-    Previous,
+    Old,
     Current,
-}
-
-impl Release {
-    fn binary(self) -> Result<PathBuf> {
-        match self {
-            Release::Current => Ok(env!("CARGO_BIN_EXE_cairn-under-test").into()),
-            Release::Previous => std::env::var_os("CAIRN_PREVIOUS").map(PathBuf::from).context(
-                "set CAIRN_PREVIOUS to the previous release's binary, or run `cargo xtask verify --long`",
-            ),
-        }
-    }
 }
 
 /// Which CLI runs a command, and at which host's agent.
@@ -67,7 +54,8 @@ pub(super) struct Via {
 
 pub(super) struct Cluster {
     pub(super) fleet: Fleet,
-    /// What each host runs.
+    old_binary: PathBuf,
+    /// The release that each host runs.
     releases: [Release; HOSTS],
     published_count: usize,
 }
@@ -79,13 +67,15 @@ impl fmt::Display for Cluster {
 }
 
 impl Cluster {
-    /// Starts a fleet of the previous release, with a first version live.
-    pub(super) async fn start() -> Result<Cluster> {
-        let fleet = Fleet::start(&Release::Previous.binary()?, HOSTS, seed()?, &[]).await?;
+    /// Starts a fleet of an old release, with a first version live.
+    pub(super) async fn start(old: OldRelease) -> Result<Cluster> {
+        let old_binary = old.binary().await?;
+        let builder = Fleet::builder(&old_binary).etcd(&[]).seed(seed()?).timeout(TIMEOUT);
+        let fleet = builder.start(HOSTS).await?;
         let mut cluster =
-            Cluster { fleet, releases: [Release::Previous; HOSTS], published_count: 0 };
+            Cluster { fleet, old_binary, releases: [Release::Old; HOSTS], published_count: 0 };
         cluster.leader().await?;
-        cluster.release(Via { cli: Release::Previous, host: 0 }).await?;
+        cluster.release(Via { cli: Release::Old, host: 0 }).await?;
         Ok(cluster)
     }
 
@@ -100,21 +90,12 @@ impl Cluster {
         ensure!(status.success(), "host {host} exited with {status}");
         self.leader().await?;
         self.releases[host] = release;
+        let binary = self.binary(release);
         let agent = &mut self.fleet.agents[host];
-        agent.set_binary(release.binary()?);
+        agent.set_binary(binary);
         agent.start().await?;
         agent.ready().await?;
         self.converged().await
-    }
-
-    /// Kills every agent, deletes every state directory, and starts them again.
-    pub(super) async fn lose_all_disks(&mut self) -> Result<()> {
-        for agent in &mut self.fleet.agents {
-            agent.kill().await?;
-            std::fs::remove_dir_all(agent.state())?;
-        }
-        try_join_all(self.fleet.agents.iter_mut().map(Agent::start)).await?;
-        try_join_all(self.fleet.agents.iter().map(Agent::ready)).await.map(drop)
     }
 
     /// Waits until all running agents agree on a leader among them, and returns its host.
@@ -125,13 +106,8 @@ impl Cluster {
             };
             statuses.iter().find(|(_, status)| leads(&status["node"])).map(|(host, _)| *host)
         };
-        let leader = std::cell::Cell::new(None);
-        let is_elected = |statuses: &[(usize, Value)]| {
-            leader.set(agreed(statuses));
-            leader.get().is_some()
-        };
-        self.fleet.until("the agents agree on a leader", is_elected).await?;
-        leader.get().context("no leader")
+        let elected = self.fleet.until("the agents agree on a leader", |all| agreed(all).is_some());
+        agreed(&elected.await?).context("no leader")
     }
 
     /// Waits until every agent has activated the newest generation, and knows that all others have.
@@ -148,19 +124,18 @@ impl Cluster {
                 channels.filter(current).count() == HOSTS
             })
         };
-        self.fleet.until("all agents are on the newest generation", converged).await
+        self.fleet.until("all agents are on the newest generation", converged).await.map(drop)
     }
 
     /// Publishes the next version and returns its name.
     pub(super) async fn publish(&mut self, via: Via) -> Result<String> {
         self.published_count += 1;
         let version = format!("1.0.{}", self.published_count);
-        let folder = self.fleet.directory().join(&version);
+        let folder = self.fleet.path(&version);
         std::fs::create_dir(&folder)?;
         let rules = RULES.replace("AMOUNT", &self.published_count.to_string());
         std::fs::write(folder.join("game.rules.hcl"), rules)?;
-        let folder = folder.to_str().context("a path in UTF-8")?;
-        self.operator(via)?.run(&["publish", folder, "--version", &version]).await?;
+        self.cli(via)?.ok(&["publish", &version, "--version", &version]).await?;
         Ok(version)
     }
 
@@ -172,29 +147,20 @@ impl Cluster {
         Ok(version)
     }
 
-    /// Like [`Cluster::run`], for a command that needs a reason.
+    /// Runs a command that needs a reason and must succeed.
     pub(super) async fn change(&self, via: Via, line: &str) -> Result<()> {
-        self.run(via, &format!("{line} --reason test")).await
+        self.cli(via)?.args(line).ok("--reason test").await.context(format!("{via:?}")).map(drop)
     }
 
-    /// Runs a command that must succeed.
-    pub(super) async fn run(&self, via: Via, line: &str) -> Result<()> {
-        let output = self.try_run(via, line).await?;
-        ensure!(output.status.success(), "cairn {line} by {via:?}: {output:?}");
-        Ok(())
+    pub(super) fn cli(&self, via: Via) -> Result<Cli> {
+        Ok(self.fleet.cli(via.host)?.program(self.binary(via.cli)))
     }
 
-    pub(super) async fn try_run(&self, via: Via, line: &str) -> Result<Output> {
-        let (operator, arguments) = (self.operator(via)?, line.split(' ').collect::<Vec<_>>());
-        timeout(TIMEOUT, operator.try_run(&arguments)).await.context(format!("cairn {line}"))?
-    }
-
-    fn operator(&self, via: Via) -> Result<Operator> {
-        Ok(Operator {
-            binary: via.cli.binary()?,
-            keys: self.fleet.directory().join("trust"),
-            agent: self.fleet.agents[via.host].api()?.into(),
-        })
+    fn binary(&self, release: Release) -> PathBuf {
+        match release {
+            Release::Old => self.old_binary.clone(),
+            Release::Current => BINARY.into(),
+        }
     }
 
     /// The version that a host's evaluations come from.
@@ -225,13 +191,6 @@ impl Cluster {
     }
 
     async fn evaluate(&self, host: usize) -> Result<Value> {
-        let api = self.fleet.agents[host].api()?;
-        Ok(http::send(api, "POST", "/v1/evaluate", &[], REQUEST).await?.ok()?["results"][0].take())
-    }
-
-    pub(super) fn print_logs(&self) {
-        for (agent, release) in self.fleet.agents.iter().zip(self.releases) {
-            eprintln!("--- {} ({release:?}):\n{}", agent.name(), agent.log_tail());
-        }
+        Ok(self.fleet.agents[host].post("/v1/evaluate", REQUEST).await?["results"][0].take())
     }
 }

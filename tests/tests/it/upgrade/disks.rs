@@ -1,27 +1,32 @@
-//! The decisions of a fleet of the previous release become durable through the upgrade alone.
+//! The decisions of a fleet of an old release are durable after the upgrade alone.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use cairn_harness::deadline;
 use serde_json::Value;
 
 use super::cluster::{Cluster, HOSTS, Release, Via};
+use super::release::{OLDEST, PREVIOUS};
 
-const PREVIOUS: Via = Via { cli: Release::Previous, host: 0 };
+const OLD: Via = Via { cli: Release::Old, host: 0 };
 const CURRENT: Via = Via { cli: Release::Current, host: 0 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "long: needs etcd and a build of the previous release"]
+#[ignore = "needs etcd and the previous release"]
 async fn an_upgraded_fleet_survives_the_loss_of_every_disk() -> Result<()> {
     let _serial = deadline::lock();
-    let mut cluster = Cluster::start().await?;
-    let outcome = upgrade_and_lose_disks(&mut cluster).await;
-    outcome.inspect_err(|_| cluster.print_logs())
+    upgrade_and_lose_disks(&mut Cluster::start(PREVIOUS).await?).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: needs etcd and release 0.1.0"]
+async fn a_fleet_upgraded_from_the_oldest_release_survives_the_loss_of_every_disk() -> Result<()> {
+    let _serial = deadline::lock();
+    upgrade_and_lose_disks(&mut Cluster::start(OLDEST).await?).await
 }
 
 /// The generations of the channel, newest first, by the digests of their directives.
 async fn history(cluster: &Cluster) -> Result<Vec<Value>> {
-    let output = cluster.try_run(CURRENT, "history -o json").await?;
-    let history: Value = serde_json::from_slice(&output.stdout).context(format!("{output:?}"))?;
+    let history = cluster.cli(CURRENT)?.json("history").await?;
     let generations = history["generations"].as_array().into_iter().flatten();
     Ok(generations.map(|generation| generation["directive"].clone()).collect())
 }
@@ -29,18 +34,15 @@ async fn history(cluster: &Cluster) -> Result<Vec<Value>> {
 async fn upgrade_and_lose_disks(cluster: &mut Cluster) -> Result<()> {
     // More generations than a channel record holds.
     for _ in 2..=6 {
-        cluster.release(PREVIOUS).await?;
+        cluster.release(OLD).await?;
     }
-    cluster.change(PREVIOUS, "kill bonus").await?;
-    let directory = cluster.fleet.directory().display().to_string();
-    let (trust, leaked) = (format!("{directory}/trust"), format!("{directory}/leaked"));
-    let add = format!("keys add {trust} leaked --role operator --out {leaked}/operator.key");
-    cluster.run(PREVIOUS, &add).await?;
-    let first_list = std::fs::read(format!("{trust}/keys.list"))?;
-    cluster.run(PREVIOUS, &format!("keys revoke {trust} leaked")).await?;
-    cluster.run(PREVIOUS, &format!("keys send {trust}")).await?;
+    cluster.change(OLD, "kill bonus").await?;
+    cluster.cli(OLD)?.ok("keys add keys leaked --role operator --out leaked/operator.key").await?;
+    let first_list = std::fs::read(cluster.fleet.path("keys/keys.list"))?;
+    cluster.cli(OLD)?.ok("keys revoke keys leaked").await?;
+    cluster.cli(OLD)?.ok("keys send keys").await?;
     // The hosts' trust files still authorise the key.
-    std::fs::write(format!("{trust}/keys.list"), first_list)?;
+    std::fs::write(cluster.fleet.path("keys/keys.list"), first_list)?;
     let before = history(cluster).await?;
     ensure!(before.len() == 6, "history: {before:?}");
 
@@ -60,7 +62,10 @@ async fn upgrade_and_lose_disks(cluster: &mut Cluster) -> Result<()> {
     cluster.fleet.until("everything is durable", is_durable).await?;
     let fleet = cluster.fleet.agents[0].status().await?["fleet"].take();
 
-    cluster.lose_all_disks().await?;
+    cluster.fleet.lose_all_disks().await?;
+    for agent in &cluster.fleet.agents {
+        agent.ready().await?;
+    }
     cluster.all_serve("1.0.6").await?;
     cluster.all_fire(&["reward"]).await?;
     for agent in &cluster.fleet.agents {
@@ -68,10 +73,8 @@ async fn upgrade_and_lose_disks(cluster: &mut Cluster) -> Result<()> {
     }
     let after = history(cluster).await?;
     ensure!(after == before, "the history is {after:?}, and was {before:?}");
-    let refused =
-        cluster.try_run(CURRENT, &format!("rollback --reason test --keys {leaked}")).await?;
-    let is_revoked = String::from_utf8_lossy(&refused.stderr).contains("revoked");
-    ensure!(!refused.status.success() && is_revoked, "{refused:?}");
+    let refused = cluster.cli(CURRENT)?.run("rollback --reason test --keys leaked").await?;
+    ensure!(!refused.status.success() && refused.stderr.contains("revoked"), "{refused}");
     cluster.change(CURRENT, "rollback").await?;
     cluster.all_serve("1.0.5").await
 }

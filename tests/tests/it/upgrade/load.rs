@@ -7,9 +7,10 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use cairn_chaos::history::Happened;
 use cairn_chaos::invariant;
+use cairn_harness::http::{Connection, Endpoint};
+use cairn_tests::check::until;
 use cairn_tests::consumer::Consumer;
 use cairn_tests::fleet::Fleet;
-use cairn_tests::http::{Connection, Endpoint};
 use cairn_tests::publisher::{Plan, publish};
 use cairn_tests::recorder::{Recorder, vector};
 use serde_json::Value;
@@ -60,19 +61,14 @@ impl Load {
     /// Waits until every publisher, evaluator and consumer has made progress.
     pub(super) async fn progresses(&mut self) -> Result<()> {
         let before = self.counts();
-        let progress = async {
-            loop {
-                if let Some(ended) = self.clients.try_join_next() {
-                    ended??;
-                    bail!("a client ended");
-                }
-                if self.counts().iter().zip(&before).all(|(now, before)| now > before) {
-                    return Ok(());
-                }
-                sleep(POLL_INTERVAL).await;
+        until("the load makes progress", async || {
+            if let Some(ended) = self.clients.try_join_next() {
+                ended??;
+                bail!("a client ended");
             }
-        };
-        timeout(TIMEOUT, progress).await.context("the load makes no progress")?
+            Ok(self.counts().iter().zip(&before).all(|(now, before)| now > before))
+        })
+        .await
     }
 
     fn counts(&self) -> Vec<usize> {
@@ -86,14 +82,11 @@ impl Load {
         self.clients.shutdown().await;
         self.recorder.record(Happened::FaultsEnded);
         // A request that was in flight may still add an event, so keep the statuses that agreed.
-        let agreed = std::cell::RefCell::new(Vec::new());
         let agree = |statuses: &[(usize, Value)]| {
-            agreed.replace(statuses.to_vec());
             let same = |field| statuses.iter().all(|(_, one)| one[field] == statuses[0].1[field]);
             same("root") && same("vector")
         };
-        fleet.until("all agents have the same events", agree).await?;
-        let statuses = agreed.into_inner();
+        let statuses = fleet.until("all agents have the same events", agree).await?;
         for (node, (_, status)) in (0..).zip(&statuses) {
             self.recorder.settle(node, status)?;
         }

@@ -1,12 +1,14 @@
-//! Rolling upgrade: a fleet of the previous release is upgraded to the binary under test, host by host.
+//! Rolling upgrade: a fleet of an old release is upgraded to the binary under test, host by host.
 //!
-//! `CAIRN_PREVIOUS` names the previous binary. `cargo xtask verify --long` builds it if that is not set.
+//! [`release`] lists the old releases and the variables that name their binaries. `cargo xtask verify`
+//! provides the previous release, and with `--long` also the oldest.
 
 mod cluster;
 mod disks;
 mod events;
 mod load;
 mod loot;
+mod release;
 mod transfer;
 
 use anyhow::{Context, Result, ensure};
@@ -14,38 +16,42 @@ use cairn_harness::deadline;
 
 use self::cluster::{Cluster, HOSTS, Release, Via};
 use self::load::Load;
+use self::release::{OLDEST, PREVIOUS};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "long: needs etcd and a build of the previous release"]
+#[ignore = "needs etcd and the previous release"]
 async fn a_fleet_of_the_previous_release_upgrades_under_load() -> Result<()> {
     let _serial = deadline::lock();
-    let mut cluster = Cluster::start().await?;
-    let outcome = upgrade_under_load(&mut cluster).await;
-    outcome.inspect_err(|_| cluster.print_logs())
+    upgrade_under_load(&mut Cluster::start(PREVIOUS).await?).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "long: needs etcd and a build of the previous release"]
+#[ignore = "long: needs etcd and release 0.1.0"]
+async fn a_fleet_of_the_oldest_release_upgrades_under_load() -> Result<()> {
+    let _serial = deadline::lock();
+    upgrade_under_load(&mut Cluster::start(OLDEST).await?).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: needs etcd and release 0.1.0"]
 async fn new_rollout_options_are_refused_until_every_agent_is_upgraded() -> Result<()> {
     let _serial = deadline::lock();
-    let mut cluster = Cluster::start().await?;
-    let outcome = gate_new_options(&mut cluster).await;
-    outcome.inspect_err(|_| cluster.print_logs())
+    gate_new_options(&mut Cluster::start(OLDEST).await?).await
 }
 
 async fn upgrade_under_load(cluster: &mut Cluster) -> Result<()> {
     let mut load = Load::start(&cluster.fleet);
     load.progresses().await?;
-    // The leader goes last, so that a previous leader drives the rollouts of upgraded agents.
+    // The leader goes last, so that an old leader drives the rollouts of upgraded agents.
     let leader = cluster.leader().await?;
     for host in (0..HOSTS).filter(|host| *host != leader) {
         upgrade_mid_rollout(cluster, host, leader).await?;
         operate(cluster, &mut load, &[host, leader]).await?;
     }
-    // Now an upgraded leader drives a previous agent, which restarts on records of the new binary.
+    // Now an upgraded leader drives an old agent, which restarts on records of the new binary.
     let upgraded = (leader + 1) % HOSTS;
-    cluster.restart(leader, Release::Previous).await?;
-    ensure!(cluster.leader().await? != leader, "the previous agent is still the leader");
+    cluster.restart(leader, Release::Old).await?;
+    ensure!(cluster.leader().await? != leader, "the old agent is still the leader");
     operate(cluster, &mut load, &[upgraded, leader]).await?;
 
     upgrade_mid_rollout(cluster, leader, upgraded).await?;
@@ -55,7 +61,7 @@ async fn upgrade_under_load(cluster: &mut Cluster) -> Result<()> {
 
 /// Upgrades `host` while a kill switch is set and a staged rollout is paused with `canary` in its step.
 async fn upgrade_mid_rollout(cluster: &mut Cluster, host: usize, canary: usize) -> Result<()> {
-    let before = Via { cli: Release::Previous, host };
+    let before = Via { cli: Release::Old, host };
     let after = Via { cli: Release::Current, host };
     let baseline = cluster.served(host).await?;
     let version = cluster.publish(before).await?;
@@ -70,7 +76,7 @@ async fn upgrade_mid_rollout(cluster: &mut Cluster, host: usize, canary: usize) 
 
     cluster.change(after, "unkill bonus").await?;
     cluster.change(after, "rollout resume").await?;
-    cluster.run(after, "rollout status --watch").await?;
+    cluster.cli(after)?.ok("rollout status --watch").await?;
     cluster.all_serve(&version).await?;
     cluster.all_fire(&["bonus", "reward"]).await
 }
@@ -78,9 +84,7 @@ async fn upgrade_mid_rollout(cluster: &mut Cluster, host: usize, canary: usize) 
 /// Runs every operation with both CLIs at each of `hosts`. The other CLI, at the next of `hosts`, undoes it.
 async fn operate(cluster: &mut Cluster, load: &mut Load, hosts: &[usize]) -> Result<()> {
     for (index, &host) in hosts.iter().enumerate() {
-        for (cli, other) in
-            [(Release::Previous, Release::Current), (Release::Current, Release::Previous)]
-        {
+        for (cli, other) in [(Release::Old, Release::Current), (Release::Current, Release::Old)] {
             let via = Via { cli, host };
             let undo = Via { cli: other, host: hosts[(index + 1) % hosts.len()] };
             let outcome = release_kill_and_roll_back(cluster, via, undo).await;
@@ -107,7 +111,7 @@ async fn release_kill_and_roll_back(cluster: &mut Cluster, via: Via, undo: Via) 
     cluster.all_fire(&["bonus", "reward"]).await
 }
 
-/// Options whose directives the previous release cannot read.
+/// Options whose directives release 0.1.0 cannot read.
 const NEW_OPTIONS: [&str; 2] = ["--progress-deadline 5m", "--max-failing 50%"];
 
 async fn gate_new_options(cluster: &mut Cluster) -> Result<()> {
@@ -119,11 +123,11 @@ async fn gate_new_options(cluster: &mut Cluster) -> Result<()> {
         cluster.restart(last_upgraded, Release::Current).await?;
         let live = cluster.release(via(0)).await?;
         let next = cluster.publish(via(0)).await?;
-        // At an upgraded agent and at a previous one.
+        // At an upgraded agent and at an old one.
         for (host, option) in [0, HOSTS - 1].into_iter().flat_map(|h| NEW_OPTIONS.map(|o| (h, o))) {
             let line = format!("{} --reason test", staged(&next, option));
-            let output = cluster.try_run(via(host), &line).await?;
-            let message = String::from_utf8_lossy(&output.stderr);
+            let output = cluster.cli(via(host))?.run(&line).await?;
+            let message = &output.stderr;
             let names = |other| message.contains(cluster.name(other));
             let says_why = match host {
                 0 => (0..HOSTS).all(|other| names(other) == (other > last_upgraded)),
@@ -132,7 +136,7 @@ async fn gate_new_options(cluster: &mut Cluster) -> Result<()> {
             ensure!(
                 output.status.code() == Some(2) && says_why,
                 "{option} at host {host} must exit 2 and say which agents to upgrade; \
-                 {cluster}: {output:?}"
+                 {cluster}: {output}"
             );
         }
         cluster.all_serve(&live).await?;

@@ -1,28 +1,34 @@
-//! Large versions between releases: the previous one reads neither compressed frames nor streamed uploads.
+//! Large versions between releases: 0.1.0 reads neither compressed frames nor streamed uploads.
 
 use anyhow::Result;
 use cairn_harness::deadline;
 
 use super::cluster::{Cluster, Release, Via};
+use super::release::{OLDEST, PREVIOUS};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "long: needs etcd and a build of the previous release"]
+#[ignore = "needs etcd and the previous release"]
 async fn large_versions_travel_between_releases_in_both_directions() -> Result<()> {
     let _serial = deadline::lock();
-    let mut cluster = Cluster::start().await?;
-    let outcome = exchange(&mut cluster).await;
-    outcome.inspect_err(|_| cluster.print_logs())
+    exchange(&mut Cluster::start(PREVIOUS).await?).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: needs etcd and release 0.1.0"]
+async fn large_versions_travel_to_and_from_the_oldest_release() -> Result<()> {
+    let _serial = deadline::lock();
+    exchange(&mut Cluster::start(OLDEST).await?).await
 }
 
 async fn exchange(cluster: &mut Cluster) -> Result<()> {
     cluster.restart(1, Release::Current).await?;
-    let ways = [(Release::Current, 0), (Release::Current, 1), (Release::Previous, 1)];
+    let ways = [(Release::Current, 0), (Release::Current, 1), (Release::Old, 1)];
     for (number, (cli, host)) in (2..).zip(ways) {
-        // Rules of over 1 MiB, because the previous release rejects files and tables.
-        let (version, directory) = (format!("1.0.{number}"), cluster.fleet.directory());
-        let folder = directory.join(&version);
+        // Rules of over 1 MiB, because 0.1.0 rejects files and tables.
+        let version = format!("1.0.{number}");
+        let folder = cluster.fleet.path(&version);
         std::fs::create_dir(&folder)?;
-        let rules = std::fs::read_to_string(directory.join("1.0.1/game.rules.hcl"))?;
+        let rules = std::fs::read_to_string(cluster.fleet.path("1.0.1/game.rules.hcl"))?;
         let rules = rules.replace("{ amount = 1 }", &format!("{{ amount = {number} }}"));
         std::fs::write(folder.join("game.rules.hcl"), rules)?;
         for file in 0..3 {
@@ -31,7 +37,7 @@ async fn exchange(cluster: &mut Cluster) -> Result<()> {
             std::fs::write(folder.join(format!("e{file}.rules.hcl")), text)?;
         }
         let via = Via { cli, host };
-        cluster.run(via, &format!("publish {} --version {version}", folder.display())).await?;
+        cluster.cli(via)?.ok(&format!("publish {} --version {version}", folder.display())).await?;
         cluster.change(via, &format!("rollout {version}")).await?;
         cluster.all_serve(&version).await?;
     }

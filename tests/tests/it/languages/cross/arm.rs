@@ -4,15 +4,18 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::blocking::Cli;
+use cairn_harness::{deadline, http};
 use cairn_tests::fleet::Fleet;
-use cairn_tests::http;
 use serde_json::json;
 
 use super::{VERSION, check_wheel, compile, provided, source, unpack};
+use crate::BINARY;
 use crate::control::fixture::items;
-use crate::languages::{CAIRN, Project, run, shared};
+use crate::languages::{Project, run, shared};
 
+/// The variable that `arm.sh` reads. Commands of the harness do not inherit it.
+const QEMU: &str = "CAIRN_QEMU";
 /// One rule: an unoptimised compiler under emulation is too slow for the example.
 const RULES: &str = r#"
 ruleset "treasure_hunt" {
@@ -47,15 +50,16 @@ async fn an_arm_agent_serves_in_an_x86_fleet() -> Result<()> {
     const X86: usize = 0;
     const ARM: usize = 2;
     let _serial = deadline::lock();
-    let mut fleet = Fleet::start_embedded(Path::new(CAIRN), 3, 1, &[]).await?;
-    let binary = install(&fleet.directory().join("arm"))?;
+    let qemu = format!("{QEMU}={}", provided(QEMU)?.display());
+    let mut fleet = Fleet::builder(BINARY).settings(&[qemu]).start(3).await?;
+    let binary = install(&fleet.path("arm"))?;
     fleet.agents[ARM].stop().await?;
     fleet.agents[ARM].set_binary(binary);
     fleet.agents[ARM].start().await?;
 
     let rules = tempfile::tempdir()?;
     std::fs::write(rules.path().join("game.rules.hcl"), RULES)?;
-    fleet.release(rules.path(), "1.0.0").await?;
+    fleet.deploy(rules.path(), "1.0.0").await?;
     fleet.agents[ARM].ready().await?;
     let mut find = Command::new("find");
     let code = run(find.arg(fleet.agents[ARM].state()).args(["-name", "*.cwasm"]))?;
@@ -90,7 +94,8 @@ async fn an_arm_agent_serves_in_an_x86_fleet() -> Result<()> {
 fn an_arm_game_answers_the_shared_cases() -> Result<()> {
     let _serial = deadline::lock();
     let installed = tempfile::tempdir()?;
-    let project = Project::start_with(&install(installed.path())?, shared)?;
+    let cli = Cli::new(install(installed.path())?).env(QEMU, provided(QEMU)?);
+    let project = Project::start_with(&cli, shared)?;
     let package = unpack("cairn-c", "linux-aarch64.tar.gz", project.path())?;
     project.generate("cpp", ["cases.hpp", "earlier.hpp"])?;
     // The driver's sources must be beside the generated headers.

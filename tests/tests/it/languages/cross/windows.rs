@@ -15,7 +15,8 @@ use tokio::process::{Child, ChildStdout};
 use tokio::time::timeout;
 
 use super::{check_wheel, compile, provided, source, unpack};
-use crate::languages::{CAIRN, PATIENCE, cases, run};
+use crate::BINARY;
+use crate::languages::{PATIENCE, cases, run};
 
 const SPAWNS: &str = "my-game/spawns.rules.hcl";
 
@@ -161,7 +162,7 @@ fn windows_builds_the_same_digest_from_crlf_sources() -> Result<()> {
     }
     let digest = |json: String| anyhow::Ok(serde_json::from_str::<Value>(&json)?["digest"].take());
     let built = digest(windows.succeeds(r"build .\rules -o json")?)?;
-    let mut linux = Command::new(CAIRN);
+    let mut linux = Command::new(BINARY);
     let expected = digest(run(linux.args(["build", "-o", "json"]).arg(cases().join("rules")))?)?;
     ensure!(expected.is_string() && built == expected, "{built}, not {expected}");
     Ok(())
@@ -219,8 +220,8 @@ fn windows_keeps_secret_keys_private() -> Result<()> {
 async fn windows_releases_to_a_linux_agent() -> Result<()> {
     let _serial = deadline::lock();
     let windows = Workstation::new()?;
-    let fleet = Fleet::start_embedded(Path::new(CAIRN), 1, 1, &[]).await?;
-    windows.copy(&fleet.directory().join("trust"), "keys")?;
+    let fleet = Fleet::builder(BINARY).seed(1).start(1).await?;
+    windows.copy(&fleet.path("keys"), "keys")?;
     windows.copy(&example(), "rules")?;
     let address = format!("http://{}", fleet.agents[0].api()?);
     let operate = |arguments: &str| {

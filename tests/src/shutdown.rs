@@ -1,31 +1,7 @@
-//! Starts a process and waits until it is ready.
-
-use std::process::Stdio;
+//! Cleanup when a signal stops the program.
 
 use anyhow::{Context, Result, bail};
-use tokio::io::{AsyncBufReadExt as _, BufReader};
-use tokio::process::{Child, Command};
 use tokio::signal::unix::{SignalKind, signal};
-
-/// Starts a program and waits for the first line of its standard output that `is_ready` takes. What it
-/// prints afterwards is read and dropped, or it would block on a full pipe.
-///
-/// # Errors
-/// It cannot be started, or ended instead.
-pub async fn launch(command: &mut Command, is_ready: impl Fn(&str) -> bool) -> Result<Child> {
-    let mut child = command.stdout(Stdio::piped()).spawn()?;
-    let Some(stdout) = child.stdout.take() else { bail!("it has no standard output") };
-    let mut lines = BufReader::new(stdout).lines();
-    loop {
-        match lines.next_line().await? {
-            Some(line) if is_ready(&line) => break,
-            Some(_) => {}
-            None => bail!("it ended with {} before it was ready", child.wait().await?),
-        }
-    }
-    tokio::spawn(async move { while let Ok(Some(_)) = lines.next_line().await {} });
-    Ok(child)
-}
 
 /// Runs a task, unless somebody ends this program before. Then the task is dropped, and with it the hosts,
 /// processes and files that it made.

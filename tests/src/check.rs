@@ -1,0 +1,37 @@
+//! Checks on conditions, JSON and text.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow, bail};
+use cairn_harness::eventually_within;
+use serde_json::Value;
+
+/// Long enough for failure detection to run twice on a loaded machine.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Polls `is_reached` until it returns true. Unlike in [`cairn_harness::eventually`], an error
+/// ends the wait.
+pub async fn until(what: &str, mut is_reached: impl AsyncFnMut() -> Result<bool>) -> Result<()> {
+    eventually_within(TIMEOUT, async || match is_reached().await {
+        Ok(false) => bail!("waiting until {what}"),
+        result => Ok(result.map(drop)),
+    })
+    .await?
+}
+
+/// The elements of a JSON array. The API omits some arrays when they are empty.
+pub fn items(array: &Value) -> &[Value] {
+    array.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// The first object of a JSON array whose `field` equals `value`.
+pub fn find<'a>(array: &'a Value, field: &str, value: &str) -> Result<&'a Value> {
+    let found = items(array).iter().find(|item| item[field] == value);
+    found.with_context(|| format!("no element with {field} = {value:?} in {array}"))
+}
+
+/// Checks that `text` contains every one of `parts`.
+pub fn assert_contains(text: &str, parts: &[&str]) -> Result<()> {
+    let missing = parts.iter().find(|part| !text.contains(*part));
+    missing.map_or(Ok(()), |part| Err(anyhow!("no {part:?} in: {text}")))
+}
