@@ -10,6 +10,8 @@ use std::sync::LazyLock;
 use anyhow::Result;
 use tokio::runtime::{Builder, Runtime};
 
+use crate::output::or_panic;
+
 pub use cli::{Blocking, Cli};
 pub use poll::until;
 pub use process::Process;
@@ -24,12 +26,4 @@ static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| {
 fn block_on<T: Send>(future: impl Future<Output = Result<T>> + Send) -> T {
     let joined = std::thread::scope(|scope| scope.spawn(|| RUNTIME.block_on(future)).join());
     or_panic(joined.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
-}
-
-#[track_caller]
-pub(crate) fn or_panic<T>(result: Result<T>) -> T {
-    match result {
-        Ok(value) => value,
-        Err(error) => panic!("{error:#}"),
-    }
 }

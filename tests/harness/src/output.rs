@@ -6,7 +6,6 @@ use std::process::ExitStatus;
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 
-use crate::blocking::or_panic;
 use crate::exit;
 
 /// A finished command. It displays as its command line, exit status and output.
@@ -74,5 +73,14 @@ impl Output {
 impl fmt::Display for Output {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "`{}` ended with {}\n{}", self.command_line, self.status, self.text())
+    }
+}
+
+/// Like `unwrap`, with the error's causes on one line.
+#[track_caller]
+pub(crate) fn or_panic<T>(result: Result<T>) -> T {
+    match result {
+        Ok(value) => value,
+        Err(error) => panic!("{error:#}"),
     }
 }
