@@ -18,8 +18,7 @@ pub(crate) fn sim(args: &[String]) -> Result<(), String> {
 
 /// The long run of the back ends' agreement, with the caller's arguments.
 ///
-/// Not optimised: what takes the time is `rustc` on the emitted code and Cranelift, which the
-/// development profile optimises anyway.
+/// The time goes to `rustc` on the emitted code and to Cranelift, which the `sim` profile optimises.
 ///
 /// # Errors
 /// That two back ends differ, or that one could not run.
@@ -28,7 +27,8 @@ pub(crate) fn agree(args: &[String]) -> Result<(), String> {
     run(
         "agreement",
         cargo()
-            .args(["run", "--quiet", "--locked", "-p", "cairn-agree", "--bin", "agree", "--"])
+            .args(["run", "--quiet", "--locked", "--profile=sim"])
+            .args(["-p", "cairn-agree", "--bin", "agree", "--"])
             .args(args)
             .env("CAIRN_NODE", node),
     )

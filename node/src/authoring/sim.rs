@@ -389,7 +389,7 @@ fn simulate(
                     }
                     let range = first..players.min(first + PLAYERS_AT_A_TIME);
                     let before = own.rolls;
-                    if let Err(error) = sim::players(image, plan, range, &mut own) {
+                    if let Err(error) = cairn_rolls::players(image, plan, range, &mut own) {
                         failed = Some(error);
                         break;
                     }
