@@ -4,11 +4,12 @@ use std::fs;
 use std::process::Command;
 
 use crate::fetch::{conda, tools_dir};
-use crate::step::{cargo, root, run};
+use crate::step::{cargo, root, run, target_dir};
 use crate::tools;
 
-/// Workspaces of their own, which no check builds: they are formatted, and run by name.
-const ASIDE: [&str; 2] = ["fuzz/Cargo.toml", "benches/rivals/Cargo.toml"];
+/// The separate workspaces, with the compiler flags that they need.
+const SEPARATE: [(&str, &str); 2] =
+    [("fuzz/Cargo.toml", "--cfg=fuzzing"), ("benches/rivals/Cargo.toml", "")];
 
 /// Runs rustfmt on everything, with these flags.
 ///
@@ -16,7 +17,7 @@ const ASIDE: [&str; 2] = ["fuzz/Cargo.toml", "benches/rivals/Cargo.toml"];
 /// The first step that failed.
 pub(crate) fn format(flags: &[&str]) -> Result<(), String> {
     run("format", cargo().args(["fmt", "--all"]).args(flags))?;
-    for manifest in ASIDE {
+    for (manifest, _) in SEPARATE {
         run("format", cargo().args(["fmt", "--manifest-path", manifest]).args(flags))?;
     }
     Ok(())
@@ -31,6 +32,21 @@ pub(crate) fn clippy() -> Result<(), String> {
     run("lints", cargo().args(clippy))
 }
 
+/// Type-checks the separate workspaces. They share no build with this one, so it takes minutes.
+///
+/// # Errors
+/// If one does not compile, or its lock file is out of date.
+pub(crate) fn separate_workspaces() -> Result<(), String> {
+    for (manifest, flags) in SEPARATE {
+        let mut check = cargo();
+        check.args(["check", "--workspace", "--all-targets", "--locked"]);
+        check.args(["--manifest-path", manifest]).env("RUSTFLAGS", flags);
+        check.env("CARGO_TARGET_DIR", target_dir().join("separate"));
+        run("type check", check.env("CARGO_PROFILE_DEV_DEBUG", "false"))?;
+    }
+    Ok(())
+}
+
 /// Runs ShellCheck and Luacheck.
 ///
 /// # Errors
@@ -41,6 +57,7 @@ pub(crate) fn scripts() -> Result<(), String> {
         ".ci/run",
         "tests/kubernetes/cluster.sh",
         "tests/samples/dev.sh",
+        "tests/samples/state.sh",
         "tests/tests/it/languages/cross/arm.sh",
     ];
     run("shell lints", Command::new(shellcheck).current_dir(root()).args(scripts))?;

@@ -19,8 +19,9 @@ mod lint;
 mod managed;
 mod npm;
 mod package;
-mod previous;
 mod programs;
+mod released;
+mod semver;
 mod shortcuts;
 mod step;
 mod target;
@@ -42,14 +43,15 @@ Usage: cargo xtask <command>
                   else on this branch, else in the last commit
   verify          format, lints, documentation, a type check for Windows and all tests but the
                   long ones; writes only below target/
-  verify --long   the same with the long tests; builds the previous release for the upgrade
-                  tests, unless CAIRN_PREVIOUS names its binary
+  verify --long   the same with the long tests, `semver`, and a type check of the fuzzers and
+                  the rival benchmarks
   verify --ci     the part of verify that `cargo test --workspace` does not cover; needs root
+  semver          check the public crates for breaking changes since the previous release
   cross [windows|arm|macos]...
                   build and package for other platforms, and test under Wine and qemu
   fix             format and apply the lints' own suggestions
   tools           fetch the missing tools that the tests need (etcd, Node, Go, Mono, Chromium,
-                  a JDK, .NET, Helm, a Kubernetes API server)
+                  a JDK, .NET, Helm, a Kubernetes API server, the previous release)
   sim [args]      run the simulation: --seed N replays one, --seeds A..B a range, --help lists more
   agree [args]    differential test of the back ends on random rule sets: --programs N,
                   --inputs N, --seed N repeats one, --help lists more
@@ -79,6 +81,7 @@ fn main() -> ExitCode {
         Some("verify") if rest == ["--ci"] => verify::verify(Mode::Ci),
         Some("tools") if rest.is_empty() => programs::print(),
         Some("fix") if rest.is_empty() => lint::fix(),
+        Some("semver") if rest.is_empty() => semver::check(),
         Some("cross") => cross::cross(&rest),
         Some("sim") => shortcuts::sim(&rest),
         Some("agree") => shortcuts::agree(&rest),

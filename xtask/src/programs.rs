@@ -4,10 +4,11 @@ use crate::fetch::on_path;
 use crate::kube;
 use crate::managed;
 use crate::npm::npm_packages;
+use crate::released::PREVIOUS;
 use crate::tools::{self, Programs};
 
 /// Programs that are not fetched, each with the Debian package that has it.
-const SYSTEM: [(&str, &str); 7] = [
+const SYSTEM: [(&str, &str); 8] = [
     ("c++", "g++"),
     ("git", "git"),
     ("gzip", "gzip"),
@@ -15,6 +16,7 @@ const SYSTEM: [(&str, &str); 7] = [
     ("script", "bsdutils"),
     ("strip", "binutils"),
     ("tar", "tar"),
+    ("xz", "xz-utils"),
 ];
 
 /// The same for the tests that need root.
@@ -57,6 +59,7 @@ pub(crate) fn fetch() -> Result<Programs, String> {
         ("CAIRN_NGINX", tools::nginx()?),
         ("CAIRN_LUA", lua),
         ("CAIRN_CHROMIUM", tools::chromium()?),
+        (PREVIOUS.variable, PREVIOUS.binary()?),
     ];
     tools::python()?;
     tools::openfeature()?;

@@ -5,9 +5,10 @@ use std::time::Instant;
 
 use crate::ignored::{self, Class};
 use crate::programs::{self, is_root};
+use crate::released::OLDEST;
 use crate::step::{cargo, root, run};
 use crate::tools::{self, Programs};
-use crate::{kube, lint, previous, toolchain, workspace};
+use crate::{kube, lint, semver, toolchain, workspace};
 
 /// Which tests `verify` runs.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -40,17 +41,25 @@ pub(crate) fn verify(mode: Mode) -> Result<(), String> {
     lint::scripts()?;
     toolchain::check_windows()?;
     if mode == Mode::Long {
-        programs.push((previous::VARIABLE, previous::binary()?));
+        lint::separate_workspaces()?;
+        semver::check()?;
+        programs.push((OLDEST.variable, OLDEST.binary()?));
     }
 
+    let selected = ignored::all_except(left_out.iter());
+    let run_ignored = if mode == Mode::Ci { "--run-ignored=only" } else { "--run-ignored=all" };
     let mut tests = tools::nextest(tools::node_folder()?)?;
-    tests.envs(programs).args(["-E", &ignored::all_except(left_out.iter())]);
-    if mode == Mode::Ci {
-        run("ignored tests", tests.args(["--run-ignored", "only"]))?;
-    } else {
-        // It may hold notes of tests that no longer exist.
-        let _ = std::fs::remove_dir_all(simulated_dir());
-        run("tests", tests.args(["--run-ignored", "all"]))?;
+    tests.envs(programs).args(["--workspace", run_ignored, "-E"]);
+    run("tests", tests.arg(format!("{selected} - binary_id(cairn-chaos::it)")))?;
+
+    // It may hold notes of tests that no longer exist.
+    let _ = std::fs::remove_dir_all(simulated_dir());
+    // Optimising the cores takes less time than it saves on hundreds of seeds.
+    let mut sweeps = tools::nextest(None)?;
+    sweeps.args(["--package=cairn-chaos", "--test=it", "--cargo-profile=sim"]);
+    run("simulation", sweeps.args([run_ignored, "-E", &selected]))?;
+
+    if mode != Mode::Ci {
         run("documentation examples", cargo().args(["test", "--workspace", "--locked", "--doc"]))?;
     }
     documentation()?;

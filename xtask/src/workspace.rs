@@ -15,6 +15,8 @@ pub(crate) struct Crate {
     /// The name of its library, with underscores.
     pub(crate) library: Option<String>,
     pub(crate) binaries: Vec<String>,
+    /// It can be published, and so is part of the public Rust API.
+    pub(crate) is_public: bool,
 }
 
 /// Lists the members of the workspace.
@@ -35,6 +37,7 @@ fn parse(metadata: &Value) -> Option<Vec<Crate>> {
         let mut member = Crate {
             name: package["name"].as_str()?.to_owned(),
             directory: directory.strip_prefix(root).ok()?.to_owned(),
+            is_public: package["publish"].is_null(),
             ..Crate::default()
         };
         for target in package["targets"].as_array()? {
@@ -61,6 +64,14 @@ pub(crate) fn documented_binaries(crates: &[Crate]) -> impl Iterator<Item = &Str
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn exactly_the_crates_of_the_public_api_are_publishable() {
+        let public = crates().unwrap().into_iter().filter(|member| member.is_public);
+        let mut names: Vec<_> = public.map(|member| member.name.replace("cairn-", "")).collect();
+        names.sort();
+        assert_eq!(names, ["build", "bundle", "merkle", "ruleset", "sdk", "sources"]);
+    }
 
     #[test]
     fn binaries_named_like_a_library_are_not_documented() {

@@ -38,14 +38,26 @@ const EXPECTED: &[(&str, &[&str])] = &[
     ("", &["out of scope exit 2", "concurrent kills merged", "write-back"]),
 ];
 
-#[test]
-fn seeds_have_no_violations_and_cover_every_fault_and_outcome() {
+fn sweep(seeds_count: u64) -> Coverage {
     let mut coverage = Coverage::default();
-    for seed in 0..SEEDS {
+    for seed in 0..seeds_count {
         let report = run(seed, &Config::default());
         assert!(report.violations.is_empty(), "{report}");
         coverage.add(&report.coverage);
     }
+    coverage
+}
+
+#[test]
+fn a_few_seeds_have_no_violations() {
+    let coverage = sweep(4);
+    assert!(coverage.of("rollout exit 0") > 0, "{coverage}");
+}
+
+#[test]
+#[ignore = "slow: a sweep of seeds"]
+fn seeds_have_no_violations_and_cover_every_fault_and_outcome() {
+    let coverage = sweep(SEEDS);
     let names = EXPECTED.iter().flat_map(|(prefix, endings)| {
         endings.iter().map(move |ending| format!("{prefix} {ending}"))
     });
@@ -65,13 +77,14 @@ fn the_same_seed_gives_the_same_trace() {
 }
 
 #[test]
+#[ignore = "slow: a search for each defect"]
 fn every_planted_bug_is_found() {
     let config = Config::default();
     for planted in &BUGS {
         let mut seeds = (planted.seed..).take(HUNT_SEEDS_MAX);
         let seed = seeds.find(|seed| !hunt(*seed, planted, &config).violations.is_empty());
         let Some(seed) = seed else { panic!("{} was not found", planted.name) };
-        // The first test checks the lower seeds without a bug.
+        // The sweep checks the lower seeds without a bug.
         if seed >= SEEDS {
             let unplanted = run(seed, &config);
             assert!(unplanted.violations.is_empty(), "also without {}: {unplanted}", planted.name);

@@ -5,6 +5,7 @@ use std::time::Duration;
 use cairn_chaos::sim::{SimConfig, control, run};
 
 #[test]
+#[ignore = "slow: a large fleet"]
 fn replaced_sidecars_publish_exactly_once_and_leave_no_streams() {
     let report = run(1, &SimConfig::elastic(30, Duration::from_secs(1_200)));
     assert!(report.violations.is_empty(), "{report}");
@@ -18,6 +19,7 @@ fn replaced_sidecars_publish_exactly_once_and_leave_no_streams() {
 }
 
 #[test]
+#[ignore = "slow: a large fleet"]
 fn a_fleet_of_sidecars_completes_a_staged_rollout_and_a_rollback() {
     let mut stages = Vec::new();
     control::large(1, 150, &mut |stage| stages.push(stage.name)).expect("every stage completes");

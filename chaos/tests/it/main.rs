@@ -1,5 +1,8 @@
 //! The integration tests, in one binary because each additional binary links all dependencies
 //! again.
+//!
+//! `cargo test` runs a few seeds without optimisation. `cargo xtask verify` runs the ignored sweeps
+//! with the `sim` profile.
 
 mod control;
 mod elastic;

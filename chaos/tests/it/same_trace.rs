@@ -6,6 +6,7 @@ use cairn_chaos::invariant::{i14_clocks, i18_same_trace};
 use cairn_chaos::sim::{SimConfig, run};
 
 #[test]
+#[ignore = "slow: a sweep of seeds"]
 fn twice_in_one_process() {
     let mut found = Vec::new();
     for seed in 0..20 {
@@ -25,6 +26,7 @@ fn twice_in_one_process() {
 
 /// I14: what wall clocks show changes nothing.
 #[test]
+#[ignore = "slow: a sweep of seeds"]
 fn with_steady_clocks() {
     let mut found = Vec::new();
     let steady = SimConfig { clocks_jump: false, ..SimConfig::default() };

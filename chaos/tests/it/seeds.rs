@@ -2,6 +2,7 @@
 //!
 //! Split into parts so that a test runner keeps every core busy.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use cairn_chaos::sim::{Counts, FAULTS, SimConfig, run, shrink};
@@ -14,12 +15,12 @@ const PARTS: u64 = 8;
 /// Every so many seeds are long enough for epochs to be forgotten.
 const LONG_EVERY: u64 = 4;
 
-fn part(index: u64) {
+/// Runs seeds that must have no violation, and returns what happened in them.
+fn sweep(seeds: Range<u64>) -> Counts {
     let long = SimConfig::default();
     let short = SimConfig { duration: Duration::from_secs(300), ..long.clone() };
-    let (first, end) = (SEEDS * index / PARTS, SEEDS * (index + 1) / PARTS);
     let (mut counts, mut node_hours) = (Counts::default(), 0.0);
-    for seed in first..end {
+    for seed in seeds.clone() {
         let is_long = seed.is_multiple_of(LONG_EVERY);
         let (config, options) = if is_long { (&long, "") } else { (&short, " --minutes 5") };
         let report = run(seed, config);
@@ -29,8 +30,20 @@ fn part(index: u64) {
         counts.add(&report.counts);
         node_hours += report.node_hours();
     }
-    simulated::add(&format!("seeds-{index}"), node_hours);
+    simulated::add(&format!("seeds-{seeds:?}"), node_hours);
     println!("{counts}");
+    counts
+}
+
+#[test]
+fn a_few_seeds_have_no_violations() {
+    let counts = sweep(0..8);
+    assert!(counts.crashes > 0 && counts.published > 0, "{counts}");
+}
+
+fn part(index: u64) {
+    let (first, end) = (SEEDS * index / PARTS, SEEDS * (index + 1) / PARTS);
+    let counts = sweep(first..end);
     // A calm run proves nothing: each kind of fault and of work must have happened.
     for fault in 0..FAULTS {
         assert!(
@@ -53,41 +66,49 @@ fn part(index: u64) {
 }
 
 #[test]
+#[ignore = "slow: a sweep of seeds"]
 fn seeds_part_1_of_8() {
     part(0);
 }
 
 #[test]
+#[ignore = "slow: a sweep of seeds"]
 fn seeds_part_2_of_8() {
     part(1);
 }
 
 #[test]
+#[ignore = "slow: a sweep of seeds"]
 fn seeds_part_3_of_8() {
     part(2);
 }
 
 #[test]
+#[ignore = "slow: a sweep of seeds"]
 fn seeds_part_4_of_8() {
     part(3);
 }
 
 #[test]
+#[ignore = "slow: a sweep of seeds"]
 fn seeds_part_5_of_8() {
     part(4);
 }
 
 #[test]
+#[ignore = "slow: a sweep of seeds"]
 fn seeds_part_6_of_8() {
     part(5);
 }
 
 #[test]
+#[ignore = "slow: a sweep of seeds"]
 fn seeds_part_7_of_8() {
     part(6);
 }
 
 #[test]
+#[ignore = "slow: a sweep of seeds"]
 fn seeds_part_8_of_8() {
     part(7);
 }

@@ -1,0 +1,106 @@
+//! The binaries and sources of earlier releases, for the upgrade tests and the API check.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use crate::fetch::{make_executable, tools_dir};
+use crate::step::{cargo, output, root, run};
+
+/// An optional directory of prebuilt binaries, `cairn-COMMIT.xz`, relative to the workspace.
+const PREBUILT: &str = "../shared/released";
+
+/// A release that this one must stay compatible with.
+pub(crate) struct Release {
+    /// The variable that names its binary for the tests.
+    pub(crate) variable: &'static str,
+    pub(crate) version: &'static str,
+    commit: &'static str,
+    /// Its cheapest Cargo profile, and that profile's directory below `target`.
+    profile: (&'static str, &'static str),
+}
+
+/// The latest release.
+pub(crate) const PREVIOUS: Release = Release {
+    variable: "CAIRN_PREVIOUS",
+    version: "0.5.1",
+    commit: "50f541c53fdde0d6a6c5b54ce086ab39235e5e46",
+    profile: ("cross", "cross"),
+};
+
+/// The oldest release that can share a fleet with this one.
+pub(crate) const OLDEST: Release = Release {
+    variable: "CAIRN_OLDEST",
+    version: "0.1.0",
+    commit: "712008ac5466598c775411aa8d6330893056c102",
+    profile: ("dev", "debug"),
+};
+
+impl Release {
+    /// The binary that the variable names, or else one below `target/tools`. That one is unpacked
+    /// from [`PREBUILT`] or built from the git history, once.
+    ///
+    /// # Errors
+    /// If the variable names no file, or unpacking or building fails.
+    pub(crate) fn binary(&self) -> Result<PathBuf, String> {
+        let variable = self.variable;
+        if let Some(named) = std::env::var_os(variable).map(PathBuf::from) {
+            // Absolute, because tests run in their package's directory.
+            let found = named.canonicalize().ok().filter(|path| path.is_file());
+            return found.ok_or_else(|| {
+                format!("{variable} names {}, which is not a file", named.display())
+            });
+        }
+        let name = format!("cairn-{}", &self.commit[..7]);
+        let binary = tools_dir().join(&name).join("cairn");
+        if binary.is_file() {
+            return Ok(binary);
+        }
+        // Renamed into place, so that an interrupted run leaves no partial binary.
+        let work = binary.with_file_name("work");
+        let failed = |error| format!("cannot write to {}: {error}", work.display());
+        let prebuilt = root().join(PREBUILT).join(name + ".xz");
+        let made = if prebuilt.is_file() { unpack(&prebuilt, &work) } else { self.build(&work) };
+        let made = made.map_err(|error| {
+            format!("{error}\nhint: set {variable} to the binary of release {}", self.version)
+        })?;
+        fs::rename(made, &binary).map_err(failed)?;
+        fs::remove_dir_all(&work).map_err(failed)?;
+        Ok(binary)
+    }
+
+    /// Writes the release's source tree into `directory`.
+    ///
+    /// # Errors
+    /// If the clone lacks the commit, or the directory cannot be written.
+    pub(crate) fn export(&self, directory: &Path) -> Result<(), String> {
+        fs::create_dir_all(directory)
+            .map_err(|error| format!("cannot create {}: {error}", directory.display()))?;
+        let archive = directory.join("source.tar");
+        let mut git = Command::new("git");
+        git.current_dir(root()).args(["archive", "--output"]).arg(&archive).arg(self.commit);
+        output(&mut git).map_err(|error| format!("{error}\nhint: fetch the full git history"))?;
+        output(Command::new("tar").arg("-xf").arg(&archive).arg("-C").arg(directory)).map(drop)
+    }
+
+    fn build(&self, work: &Path) -> Result<PathBuf, String> {
+        self.export(work)?;
+        let (profile, directory) = self.profile;
+        let mut build = cargo();
+        build.current_dir(work).env("CARGO_INCREMENTAL", "0");
+        build.args(["build", "--locked", "--package=cairn", "--bin=cairn", "--target-dir=target"]);
+        let title = format!("release {}, built once below target/tools", self.version);
+        run(&title, build.args(["--profile", profile]))?;
+        Ok(work.join("target").join(directory).join("cairn"))
+    }
+}
+
+fn unpack(archive: &Path, work: &Path) -> Result<PathBuf, String> {
+    let bytes = output(Command::new("xz").arg("-dc").arg(archive))?;
+    let binary = work.join("cairn");
+    fs::create_dir_all(work)
+        .and_then(|()| fs::write(&binary, bytes))
+        .map_err(|error| format!("cannot write {}: {error}", binary.display()))?;
+    make_executable(&binary)?;
+    Ok(binary)
+}
