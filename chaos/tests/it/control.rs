@@ -1,6 +1,6 @@
 //! The control-plane mode: seeds without violations, determinism, and seeded defects.
 
-use cairn_chaos::sim::control::{BUGS, Config, Coverage, hunt, run};
+use cairn_chaos::sim::control::{BUGS, Bug, Config, Coverage, Planted, hunt, run};
 
 const SEEDS: u64 = 60;
 /// Seeds within which each planted bug must be found.
@@ -77,17 +77,24 @@ fn the_same_seed_gives_the_same_trace() {
 }
 
 #[test]
+fn a_planted_bug_is_found() {
+    assert_found(BUGS.iter().find(|planted| planted.bug == Bug::SuccessByGeneration).unwrap());
+}
+
+#[test]
 #[ignore = "slow: a search for each defect"]
 fn every_planted_bug_is_found() {
+    BUGS.iter().for_each(assert_found);
+}
+
+fn assert_found(planted: &Planted) {
     let config = Config::default();
-    for planted in &BUGS {
-        let mut seeds = (planted.seed..).take(HUNT_SEEDS_MAX);
-        let seed = seeds.find(|seed| !hunt(*seed, planted, &config).violations.is_empty());
-        let Some(seed) = seed else { panic!("{} was not found", planted.name) };
-        // The sweep checks the lower seeds without a bug.
-        if seed >= SEEDS {
-            let unplanted = run(seed, &config);
-            assert!(unplanted.violations.is_empty(), "also without {}: {unplanted}", planted.name);
-        }
+    let mut seeds = (planted.seed..).take(HUNT_SEEDS_MAX);
+    let seed = seeds.find(|seed| !hunt(*seed, planted, &config).violations.is_empty());
+    let Some(seed) = seed else { panic!("{} was not found", planted.name) };
+    // The sweep checks the lower seeds without a bug.
+    if seed >= SEEDS {
+        let unplanted = run(seed, &config);
+        assert!(unplanted.violations.is_empty(), "also without {}: {unplanted}", planted.name);
     }
 }

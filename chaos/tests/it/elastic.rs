@@ -5,6 +5,13 @@ use std::time::Duration;
 use cairn_chaos::sim::{SimConfig, control, run};
 
 #[test]
+fn a_few_replaced_sidecars_publish_exactly_once() {
+    let report = run(1, &SimConfig::elastic(8, Duration::from_secs(120)));
+    assert!(report.violations.is_empty(), "{report}");
+    assert!(report.counts.replaced > 0 && report.counts.published > 0, "{}", report.counts);
+}
+
+#[test]
 #[ignore = "slow: a large fleet"]
 fn replaced_sidecars_publish_exactly_once_and_leave_no_streams() {
     let report = run(1, &SimConfig::elastic(30, Duration::from_secs(1_200)));
@@ -19,9 +26,19 @@ fn replaced_sidecars_publish_exactly_once_and_leave_no_streams() {
 }
 
 #[test]
-#[ignore = "slow: a large fleet"]
 fn a_fleet_of_sidecars_completes_a_staged_rollout_and_a_rollback() {
+    check_rollout(20);
+}
+
+#[test]
+#[ignore = "slow: a large fleet"]
+fn a_large_fleet_of_sidecars_completes_a_staged_rollout_and_a_rollback() {
+    check_rollout(150);
+}
+
+fn check_rollout(nodes_count: u32) {
     let mut stages = Vec::new();
-    control::large(1, 150, &mut |stage| stages.push(stage.name)).expect("every stage completes");
+    control::large(1, nodes_count, &mut |stage| stages.push(stage.name))
+        .expect("every stage completes");
     assert_eq!(stages, ["all have joined", "staged rollout", "rollback"]);
 }

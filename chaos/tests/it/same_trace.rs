@@ -1,5 +1,6 @@
 //! I18: the same seed gives the same trace, twice in one process and once in another.
 
+use std::ops::Range;
 use std::process::Command;
 
 use cairn_chaos::invariant::{i14_clocks, i18_same_trace};
@@ -25,17 +26,26 @@ fn twice_in_one_process() {
 }
 
 /// I14: what wall clocks show changes nothing.
-#[test]
-#[ignore = "slow: a sweep of seeds"]
-fn with_steady_clocks() {
+fn check_steady_clocks(seeds: Range<u64>) {
     let mut found = Vec::new();
     let steady = SimConfig { clocks_jump: false, ..SimConfig::default() };
-    for seed in 0..10 {
+    for seed in seeds {
         let (jumping, steady) = (run(seed, &SimConfig::default()), run(seed, &steady));
         let at = jumping.virtual_time;
         i14_clocks::check(seed, steady.trace_hash, jumping.trace_hash, at, &mut found);
     }
     assert_eq!(found, []);
+}
+
+#[test]
+fn with_steady_clocks() {
+    check_steady_clocks(0..1);
+}
+
+#[test]
+#[ignore = "slow: a sweep of seeds"]
+fn with_steady_clocks_on_more_seeds() {
+    check_steady_clocks(1..10);
 }
 
 #[test]

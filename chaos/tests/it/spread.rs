@@ -8,7 +8,6 @@ use std::time::Duration;
 use cairn_chaos::sim::spread;
 
 #[test]
-#[ignore = "slow: a large fleet"]
 fn news_reaches_all_of_a_fleet_in_three_regions_once() {
     let spread = spread(1, 60);
     println!("{spread}");
