@@ -7,7 +7,7 @@ use cairn_harness::eventually_within;
 use serde_json::Value;
 
 /// Long enough for failure detection to run twice on a loaded machine.
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Polls `is_reached` until it returns true. Unlike in [`cairn_harness::eventually`], an error
 /// ends the wait.

@@ -18,6 +18,8 @@ use serde_json::Value;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 
+use crate::TIMEOUT;
+
 pub use request::Request;
 
 /// The address of an API. A Unix socket also reaches an agent in another network namespace.
@@ -200,7 +202,7 @@ impl Connection {
 /// Sends one request on a new connection.
 ///
 /// # Errors
-/// The connection failed before the response was complete.
+/// The connection failed or timed out before the response was complete.
 pub async fn send(
     endpoint: impl Into<Endpoint>,
     method: &str,
@@ -208,5 +210,7 @@ pub async fn send(
     headers: &[(&str, &str)],
     body: impl Into<Bytes>,
 ) -> Result<Answer> {
-    Connection::new(endpoint).send(method, path, headers, body).await
+    let mut connection = Connection::new(endpoint);
+    let answer = tokio::time::timeout(TIMEOUT, connection.send(method, path, headers, body)).await;
+    answer.with_context(|| format!("{method} {path} got no response within {TIMEOUT:?}"))?
 }

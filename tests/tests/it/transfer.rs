@@ -22,6 +22,7 @@ async fn release(cluster: &Cluster, catalog: &mut Catalog, version: &str) -> Res
     let api = Proxy::start(cluster.api(0)?, 0).await?;
     cluster
         .offline_cli()
+        .timeout(cairn_harness::TIMEOUT)
         .agent(format!("http://{}", api.address()))
         .ok(&["publish", version])
         .await?;

@@ -30,7 +30,9 @@ fn the_tutorial_works_word_for_word() {
     let home = tempfile::tempdir().unwrap();
     let program = Path::new(CAIRN).parent().unwrap();
     let path = format!("{}:{}", program.display(), std::env::var("PATH").unwrap());
-    let shell = Cli::new("sh").dir(&home).env("PATH", path).timeout(5 * TIMEOUT);
+    // After a hang, `timeout` ends the agents too. The runner would kill only the shell.
+    let shell = Cli::new("timeout").arg((4 * TIMEOUT).as_secs().to_string()).arg("sh");
+    let shell = shell.dir(&home).env("PATH", path).timeout(5 * TIMEOUT);
     let stdout = shell.ok(&["-c", &format!("{PRELUDE}{script}")]);
 
     // Each `ask` has its answer in a comment.
