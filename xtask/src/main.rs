@@ -51,7 +51,7 @@ Usage: cargo xtask <command>
                   build and package for other platforms, and test under Wine and qemu
   fix             format and apply the lints' own suggestions
   tools           fetch the missing tools that the tests need (etcd, Node, Go, Mono, Chromium,
-                  a JDK, .NET, Helm, a Kubernetes API server, the previous release)
+                  a JDK, .NET, Helm, a Kubernetes API server)
   sim [args]      run the simulation: --seed N replays one, --seeds A..B a range, --help lists more
   agree [args]    differential test of the back ends on random rule sets: --programs N,
                   --inputs N, --seed N repeats one, --help lists more

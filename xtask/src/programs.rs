@@ -4,11 +4,10 @@ use crate::fetch::on_path;
 use crate::kube;
 use crate::managed;
 use crate::npm::npm_packages;
-use crate::released::PREVIOUS;
 use crate::tools::{self, Programs};
 
 /// Programs that are not fetched, each with the Debian package that has it.
-const SYSTEM: [(&str, &str); 8] = [
+const SYSTEM: [(&str, &str); 7] = [
     ("c++", "g++"),
     ("git", "git"),
     ("gzip", "gzip"),
@@ -16,7 +15,6 @@ const SYSTEM: [(&str, &str); 8] = [
     ("script", "bsdutils"),
     ("strip", "binutils"),
     ("tar", "tar"),
-    ("xz", "xz-utils"),
 ];
 
 /// The same for the tests that need root.
@@ -59,7 +57,6 @@ pub(crate) fn fetch() -> Result<Programs, String> {
         ("CAIRN_NGINX", tools::nginx()?),
         ("CAIRN_LUA", lua),
         ("CAIRN_CHROMIUM", tools::chromium()?),
-        (PREVIOUS.variable, PREVIOUS.binary()?),
     ];
     tools::python()?;
     tools::openfeature()?;

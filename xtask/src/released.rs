@@ -41,7 +41,7 @@ impl Release {
     /// from [`PREBUILT`] or built from the git history, once.
     ///
     /// # Errors
-    /// If the variable names no file, or unpacking or building fails.
+    /// If the variable names no file, or the build fails.
     pub(crate) fn binary(&self) -> Result<PathBuf, String> {
         let variable = self.variable;
         if let Some(named) = std::env::var_os(variable).map(PathBuf::from) {
@@ -60,7 +60,10 @@ impl Release {
         let work = binary.with_file_name("work");
         let failed = |error| format!("cannot write to {}: {error}", work.display());
         let prebuilt = root().join(PREBUILT).join(name + ".xz");
-        let made = if prebuilt.is_file() { unpack(&prebuilt, &work) } else { self.build(&work) };
+        let made = unpack(&prebuilt, &work).or_else(|reason| {
+            eprintln!("no prebuilt binary of release {}: {reason}", self.version);
+            self.build(&work)
+        });
         let made = made.map_err(|error| {
             format!("{error}\nhint: set {variable} to the binary of release {}", self.version)
         })?;
@@ -102,5 +105,7 @@ fn unpack(archive: &Path, work: &Path) -> Result<PathBuf, String> {
         .and_then(|()| fs::write(&binary, bytes))
         .map_err(|error| format!("cannot write {}: {error}", binary.display()))?;
     make_executable(&binary)?;
+    // It may be for another platform.
+    output(Command::new(&binary).arg("--version"))?;
     Ok(binary)
 }

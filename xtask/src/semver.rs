@@ -44,7 +44,7 @@ fn describe(source: &Path, public: &[Crate], name: &str) -> Result<PathBuf, Stri
     let target = target_dir().join("semver");
     let in_source = |subcommand| {
         let mut command = cargo();
-        command.current_dir(source).args([subcommand, "--locked", "--target-dir"]).arg(&target);
+        command.current_dir(source).args([subcommand, "--locked"]).env("CARGO_TARGET_DIR", &target);
         command.args(public.iter().flat_map(|member| ["--package", &member.name]));
         command
     };

@@ -11,7 +11,7 @@ pub(crate) fn sim(args: &[String]) -> Result<(), String> {
     run(
         "simulation",
         cargo()
-            .args(["run", "--release", "--quiet", "-p", "cairn-chaos", "--bin", "sim", "--"])
+            .args(["run", "--profile=dist", "--quiet", "-p", "cairn-chaos", "--bin", "sim", "--"])
             .args(args),
     )
 }

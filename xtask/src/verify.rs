@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use crate::ignored::{self, Class};
 use crate::programs::{self, is_root};
-use crate::released::OLDEST;
+use crate::released::{OLDEST, PREVIOUS};
 use crate::step::{cargo, root, run};
 use crate::tools::{self, Programs};
 use crate::{kube, lint, semver, toolchain, workspace};
@@ -40,6 +40,7 @@ pub(crate) fn verify(mode: Mode) -> Result<(), String> {
     let mut programs = lint_while_fetching()?;
     lint::scripts()?;
     toolchain::check_windows()?;
+    programs.push((PREVIOUS.variable, PREVIOUS.binary()?));
     if mode == Mode::Long {
         lint::separate_workspaces()?;
         semver::check()?;
