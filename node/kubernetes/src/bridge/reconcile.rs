@@ -51,7 +51,8 @@ pub(super) async fn run(bridge: Arc<Bridge>, updates: Receiver<RulesetRelease>) 
     };
     let (mut writer, mut warnings) = (StatusWriter::new(), Throttle::after(WARNING_GRACE));
     loop {
-        let object = updates.borrow().clone();
+        let mut object = updates.borrow().clone();
+        this.restore_pruned_gates(&mut object).await;
         let report = this.poll(&object).await.unwrap_or_else(|report| report);
         // The status may never show a tentative report, so the log must.
         if report.is_tentative && warnings.failed() {
@@ -68,6 +69,18 @@ pub(super) async fn run(bridge: Arc<Bridge>, updates: Receiver<RulesetRelease>) 
 }
 
 impl Reconciliation {
+    /// Reads the spec again if its strategy would be refused. For a moment after a CRD upgrade, open watches
+    /// still prune fields by the old schema, and they never repeat the event.
+    async fn restore_pruned_gates(&self, object: &mut RulesetRelease) {
+        if let Ok(spec) = &object.spec
+            && matches!(object.request(spec, None).pace, Some(Err(_)))
+            && let Ok(Some(stored)) = self.bridge.server.object(&object.metadata.name).await
+            && stored.change() == object.change()
+        {
+            object.spec = stored.spec;
+        }
+    }
+
     /// Releases the object's version if that is due, and reports the fleet's progress or the obstacle.
     async fn poll(&mut self, object: &RulesetRelease) -> Result<Report, Report> {
         let spec = object.spec.as_ref().map_err(|why| Report::unreadable(why))?;
