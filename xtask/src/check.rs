@@ -46,7 +46,7 @@ pub(crate) fn check(revision: Option<&str>) -> Result<(), String> {
     lint::clippy()?;
     let filter: Vec<String> = names.iter().map(|name| format!("package(={name})")).collect();
     let mut tests = tools::nextest(None)?;
-    run("tests", tests.args(["--workspace", "--no-tests=warn", "-E", &filter.join(" | ")]))?;
+    run("tests", tests.args(["--no-tests=warn", "-E", &filter.join(" | ")]))?;
     eprintln!("\ncheck: passed for {list}");
     Ok(())
 }

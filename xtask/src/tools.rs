@@ -372,14 +372,14 @@ pub(crate) fn launchers(bin: &Path, lines: &[(&str, String)]) -> Result<(), Stri
     Ok(())
 }
 
-/// `cargo nextest run`, with `first` in front of `PATH`. With `--workspace`, it uses the build of
-/// `cargo test --workspace`.
+/// `cargo nextest run` on the build that `cargo test --workspace --locked` makes, with `first` in front
+/// of `PATH`.
 ///
 /// # Errors
 /// If nextest is missing and cannot be built.
 pub(crate) fn nextest(first: Option<PathBuf>) -> Result<Command, String> {
     let mut command = cargo();
-    command.args(["nextest", "run", "--locked"]);
+    command.args(["nextest", "run", "--workspace", "--locked"]);
     command.env("PATH", path_with(nextest_folder()?.into_iter().chain(first))?);
     Ok(command)
 }

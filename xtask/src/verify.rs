@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 use std::time::Instant;
 
-use crate::ignored::{self, Class};
+use crate::ignored::{self, Class, Test};
 use crate::programs::{self, is_root};
 use crate::released::{OLDEST, PREVIOUS};
-use crate::step::{cargo, root, run};
+use crate::step::{cargo, in_workspace, root, run};
 use crate::tools::{self, Programs};
 use crate::{kube, lint, semver, toolchain, workspace};
 
@@ -50,16 +50,13 @@ pub(crate) fn verify(mode: Mode) -> Result<(), String> {
     let selected = ignored::all_except(left_out.iter());
     let run_ignored = if mode == Mode::Ci { "--run-ignored=only" } else { "--run-ignored=all" };
     let mut tests = tools::nextest(tools::node_folder()?)?;
-    tests.envs(programs).args(["--workspace", run_ignored, "-E"]);
-    run("tests", tests.arg(format!("{selected} - binary_id(cairn-chaos::it)")))?;
-
-    // It may hold notes of tests that no longer exist.
-    let _ = std::fs::remove_dir_all(simulated_dir());
-    // Optimising the cores takes less time than it saves on hundreds of seeds.
-    let mut sweeps = tools::nextest(None)?;
-    sweeps.args(["--package=cairn-chaos", "--test=it", "--cargo-profile=sim"]);
-    run("simulation", sweeps.args([run_ignored, "-E", &selected]))?;
-
+    tests.envs(programs).args([run_ignored, "-E"]);
+    tests.arg(format!("{selected} - binary_id(cairn-chaos::it)"));
+    std::thread::scope(|threads| {
+        let sweeps = threads.spawn(|| simulation(&left_out));
+        let tested = run("tests", &mut tests);
+        tested.and(sweeps.join().map_err(|_| "the simulation's thread panicked".to_owned())?)
+    })?;
     if mode != Mode::Ci {
         run("documentation examples", cargo().args(["test", "--workspace", "--locked", "--doc"]))?;
     }
@@ -94,6 +91,17 @@ fn lint_while_fetching() -> Result<Programs, String> {
         lint::clippy()?;
         fetching.join().map_err(|_| "the thread that fetches programs panicked".to_owned())?
     })
+}
+
+/// Runs the simulation's tests with optimised cores, which saves more time than it costs on hundreds
+/// of seeds. It has the lowest priority, to use the CPU while tests on real processes wait.
+fn simulation(left_out: &[Test]) -> Result<(), String> {
+    // It may hold notes of tests that no longer exist.
+    let _ = std::fs::remove_dir_all(simulated_dir());
+    let mut sweeps = in_workspace("nice");
+    sweeps.args(["-n", "19"]).arg(cargo().get_program()).args(["test", "--locked"]);
+    sweeps.args(["--profile=sim", "--package=cairn-chaos", "--test=it", "--", "--include-ignored"]);
+    run("simulation", sweeps.args(left_out.iter().flat_map(|test| ["--skip", &test.name])))
 }
 
 fn documentation() -> Result<(), String> {
