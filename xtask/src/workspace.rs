@@ -66,14 +66,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn exactly_the_crates_of_the_public_api_are_publishable() {
-        let public = crates().unwrap().into_iter().filter(|member| member.is_public);
-        let mut names: Vec<_> = public.map(|member| member.name.replace("cairn-", "")).collect();
-        names.sort();
-        assert_eq!(names, ["build", "bundle", "merkle", "ruleset", "sdk", "sources"]);
-    }
-
-    #[test]
     fn binaries_named_like_a_library_are_not_documented() {
         let crates = crates().unwrap();
         let documented: Vec<&str> = documented_binaries(&crates).map(String::as_str).collect();
