@@ -3,9 +3,9 @@
 //! Both the simulation and real-process tests can record one, because it needs no access to a
 //! node's internals. The recorder numbers the nodes, publishers and consumers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_gossip::{Dot, EventKey, NodeId, Time, VersionVector};
+use cairn_gossip::{Dot, DotRange, EventKey, NodeId, Time, VersionVector};
 use cairn_merkle::Digest;
 
 /// A node's number in this history.
@@ -56,6 +56,35 @@ pub enum Happened {
         key: Option<EventKey>,
         /// What the publisher had seen: deliveries must respect it.
         context: VersionVector,
+    },
+    /// A node began to write an event of its own stream, whether or not it answered the publisher.
+    Written {
+        /// Its position.
+        dot: Dot,
+        /// Its topic.
+        topic: String,
+        /// Its key.
+        key: Option<EventKey>,
+    },
+    /// The last disks that had these events were lost.
+    Destroyed {
+        /// The events.
+        events: Vec<DotRange>,
+    },
+    /// A session began with a gap.
+    Gap {
+        /// The consumer.
+        consumer: ConsumerIndex,
+        /// The events by which its cursor advanced, as far as the node had a cause to skip them.
+        skipped: Vec<Dot>,
+        /// Whether the gap had a count, which claims that the consumer missed something.
+        is_counted: bool,
+    },
+    /// A new consumer replaces games that lost their cursors. It must not receive any event that a
+    /// consumer has received so far.
+    Succeeds {
+        /// The new consumer.
+        consumer: ConsumerIndex,
     },
     /// A timer came due: whoever subscribes by now is owed an event under this key.
     Due {
@@ -234,6 +263,11 @@ pub enum Happened {
     },
 }
 
+/// The events of a range.
+pub(crate) fn dots(&DotRange { stream, first, last }: &DotRange) -> impl Iterator<Item = Dot> {
+    (first..=last).map(move |seq| Dot { stream, seq })
+}
+
 /// One line of a history.
 #[derive(Clone, Debug)]
 pub struct Entry {
@@ -265,6 +299,16 @@ impl History {
     #[must_use]
     pub fn entries(&self) -> &[Entry] {
         &self.entries
+    }
+
+    /// The events of which every copy was lost.
+    #[must_use]
+    pub fn destroyed(&self) -> BTreeSet<Dot> {
+        let ranges = self.entries.iter().flat_map(|entry| match &entry.happened {
+            Happened::Destroyed { events } => events.as_slice(),
+            _ => &[],
+        });
+        ranges.flat_map(dots).collect()
     }
 
     /// The last state of each node, as recorded at the end.

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::cursor::{Cursor, Tag};
+use crate::cursor::{Cursor, Entry, Slot};
 use crate::lives::Lives;
 use crate::time::Time;
 use crate::vector::{STREAMS_MAX, VersionVector};
@@ -19,19 +19,19 @@ const ENTRIES_MAX: usize = 2 * STREAMS_MAX;
 /// stream do not reset each other's time.
 #[derive(Debug, Default)]
 pub struct Absent {
-    awaited: BTreeMap<((u32, Tag), u64), Time>,
+    awaited: BTreeMap<(Slot, u64), Time>,
 }
 
 impl Absent {
-    /// Somebody waits for these: epoch and tag of a life, and up to which event.
-    pub fn note(&mut self, lacking: impl IntoIterator<Item = ((u32, Tag), u64)>, now: Time) {
-        for event in lacking {
+    /// Starts the wait for these entries of a cursor.
+    pub fn note(&mut self, lacking: impl IntoIterator<Item = (Slot, Entry)>, now: Time) {
+        for (slot, entry) in lacking {
             if self.awaited.len() >= ENTRIES_MAX {
                 let mut all: Vec<_> = std::mem::take(&mut self.awaited).into_iter().collect();
                 all.sort_by_key(|(_, since)| *since);
                 self.awaited.extend(all.split_off(ENTRIES_MAX / 2));
             }
-            self.awaited.entry(event).or_insert(now);
+            self.awaited.entry((slot, entry.seq)).or_insert(now);
         }
     }
 
@@ -42,18 +42,15 @@ impl Absent {
         (lives, delivered): (&Lives, &VersionVector),
         (now, wait_max): (Time, Duration),
     ) {
-        if self.awaited.is_empty() {
-            return;
-        }
-        for (place, seq) in lives.lacking(context, delivered) {
-            if self.is_lost(&place, seq, (now, wait_max)) {
+        for (place, entry) in lives.lacking(context, delivered) {
+            if entry.is_lost || self.is_lost(&place, entry.seq, (now, wait_max)) {
                 context.cut(&place, lives.reaches(&place.1, delivered));
             }
         }
     }
 
     /// Whether this very event was waited for since longer than `wait_max`.
-    pub fn is_lost(&self, place: &(u32, Tag), seq: u64, (now, wait_max): (Time, Duration)) -> bool {
+    pub fn is_lost(&self, place: &Slot, seq: u64, (now, wait_max): (Time, Duration)) -> bool {
         self.awaited.get(&(*place, seq)).is_some_and(|since| now.since(*since) >= wait_max)
     }
 
@@ -95,7 +92,7 @@ mod tests {
         absent.forget(3);
         assert_eq!(left(100, &mut absent), Err(2));
         // Callers may name whatever they like.
-        absent.note((0..100_000).map(|tag| ((3, tag), 1)), now);
+        absent.note((0..100_000).map(|tag| ((3, tag), Entry { seq: 1, ..Entry::default() })), now);
         assert!(absent.awaited.len() <= ENTRIES_MAX);
         assert!(absent.is_lost(&(3, 99_999), 1, (now.plus(wait_max), wait_max)));
     }

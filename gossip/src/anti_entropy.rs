@@ -341,7 +341,7 @@ impl AntiEntropy {
         let gaps = log.gaps(|stream| peer.reaches(stream));
         for lives in gaps.chunks(GONE_MAX) {
             let (lamport, lives) = (log.lamport, lives.to_vec());
-            fx.send(id, Body::Gone { lamport, lives }, Class::Event);
+            fx.send(id, Body::Gone { lamport, lives, has_keys: true }, Class::Event);
         }
         if !gaps.is_empty() && peer.held_back.is_some_and(|until| fx.now < until) {
             return;

@@ -105,9 +105,9 @@ pub struct Config {
     /// them; ten times as long while a peer that may have them is out of reach. Longer finds them with
     /// certainty in large clusters, and delays what comes after them.
     pub gap_wait: Duration,
-    /// Most keys that are remembered, of events and of publishes together, at about 100 bytes each. One
-    /// more frees the oldest.
-    pub keys_max: u64,
+    /// The number of keys that are kept of each [`KeyKind`](crate::KeyKind), at about 100 bytes each.
+    /// Further keys displace the oldest.
+    pub keys_max: usize,
     /// Most events in the log. When full, the oldest go. While all are from the last ten seconds, or the
     /// oldest are own ones that no other node has, publishing is refused; what peers published is still
     /// taken, because refusing it would lose it.
@@ -140,6 +140,9 @@ pub struct Config {
     /// Whether this node's disk ends with it. It then opens no event stream, but forwards its publishes to one of
     /// [`Input::Hosts`](crate::Input::Hosts). See [`Config::ephemeral`].
     pub is_ephemeral: bool,
+    /// The wall clock at this start, in milliseconds since the Unix epoch. It only numbers an
+    /// [era](crate::era).
+    pub started_ms: u64,
 
     /// Most channels. One more is refused, with an alarm when a peer sent it.
     pub channels_max: usize,
@@ -182,6 +185,12 @@ pub struct Defects {
     pub accept_lower_generation: bool,
     /// Forward events without an event key, so that a retry at another host is delivered again.
     pub forward_without_key: bool,
+    /// Accept a gap without fetching the keys of its events.
+    pub gap_without_keys: bool,
+    /// Scope every idempotency key to one node, so that a retry at its replacement is a new event.
+    pub retry_keys_per_node: bool,
+    /// Forward the first events after a start without ordering them after earlier ones.
+    pub forward_unordered: bool,
 }
 
 impl Config {
@@ -232,6 +241,7 @@ impl Config {
             epoch_wait: Duration::from_secs(1),
             seeds_follow: false,
             is_ephemeral: false,
+            started_ms: 0,
             channels_max: 256,
             bundles_newest_max: 16,
             fetch_only: None,

@@ -28,7 +28,9 @@ use crate::channel::Channels;
 use crate::config::Config;
 use crate::content::Content;
 use crate::diff::{self, Sessions};
+use crate::era;
 use crate::event::{BATCH_FORMAT, SignedBatch};
+use crate::evicted::Download;
 use crate::fault::Fault;
 use crate::frame::{Body, CHUNK_BYTES_MAX, Frame};
 use crate::fx::{Done, Due, Fx};
@@ -85,6 +87,7 @@ pub(crate) struct Core {
     pub(crate) log: Log,
     pub(crate) ages: Ages,
     pub(crate) gaps: Gaps,
+    download: Download,
     pub(crate) held: Held,
     pub(crate) journal: Journal,
     pub(crate) publisher: Publisher,
@@ -144,10 +147,12 @@ impl Core {
         log.vector.raise(epoch.floor);
         recovered.dropped.iter().for_each(|life| log.skip(life));
         recovered.dropped_keys.iter().for_each(|(place, batch)| log.recall(*place, batch));
-        log.lamport = recovered.lamport;
+        recovered.fetched_keys.iter().for_each(|keys| drop(log.index_fetched(keys)));
+        (log.evicted, log.lamport) = (recovered.evicted, recovered.lamport);
         for header in headers.iter() {
             log.append(&header, None);
         }
+        log.limit_keys(config.keys_max);
         let held = Held::recover(recovered.held, log.next_local());
         let log_alone = held.alone(&log, epoch.floor);
         let log_first = log.forget(epoch.floor);
@@ -168,10 +173,11 @@ impl Core {
             ages: Ages::recover(&recovered.log_ages, log.next_local()),
             log,
             gaps: Gaps::default(),
+            download: Download::default(),
             held,
             journal,
             publisher,
-            forwarder: Forwarder::new(own),
+            forwarder: Forwarder::new(own, recovered.forwarded),
             guests: Guests::default(),
             receiver: Receiver::default(),
             anti: AntiEntropy::default(),
@@ -211,6 +217,7 @@ impl Core {
                 self.receiver.connection_changed(peer);
                 self.anti.disconnected(peer, fx.now);
                 self.gaps.left(&peer);
+                self.download.disconnected(peer);
                 self.sessions.disconnected(&peer);
                 self.forwarder.disconnected(peer, fx.now);
                 self.transfer.recipients.disconnected(&peer);
@@ -228,6 +235,7 @@ impl Core {
                     self.announce_bundle(digest, trace.as_deref(), fx);
                 }
                 Some(Done::Notice(name, digest)) => self.notice_written(name, digest, fx),
+                Some(Done::Forwarded(answers)) => fx.out.extend(answers),
                 Some(Done::Nothing) => {}
                 None => tracing::debug!(ticket, "an unknown ticket completed"),
             },
@@ -285,6 +293,9 @@ impl Core {
         // Before anything else: it may be about to publish.
         if let Some(epoch) = self.notices.epoch() {
             fx.send(peer, Body::Notice(epoch.clone()), Class::Directive);
+        }
+        if era::of(self.log.lamport) > 0 {
+            fx.send(peer, Body::Lamport(self.log.lamport), Class::Directive);
         }
         self.receiver.connection_changed(peer);
         self.anti.connected(peer, fx.now);
@@ -501,7 +512,14 @@ impl Core {
                 self.statuses.told_missing(peer, told, self.membership.others(), fx);
             }
             Body::Notice(notice) => self.noticed(Some(peer), notice, Some(self.own.node), fx),
-            Body::Gone { lamport, lives } => self.gone(peer, lives, lamport, fx),
+            Body::Gone { lamport, lives, has_keys } => {
+                self.gone(peer, lives, (lamport, has_keys), fx)
+            }
+            Body::EvictedAsk(after) => {
+                fx.send(peer, Body::Evicted(self.log.evicted_pages(&after)), Class::Event)
+            }
+            Body::Evicted(pages) => self.evicted(peer, pages, fx),
+            Body::Lamport(lamport) => self.observe_lamport(lamport, Some(peer), fx),
             Body::Durable(streams) => {
                 for (stream, seq) in streams.of(self.own.node) {
                     self.publisher.confirmed(peer.node, *stream, *seq, fx);

@@ -1,25 +1,31 @@
 //! Cursors: the events that a consumer or publisher has seen, encoded compactly enough for a URI.
 //!
-//! A cursor identifies streams by their [`Tag`] and omits entries implied by others, so it holds
-//! about one entry (8 bytes and a number) per publisher. Any node that knows the streams can expand
-//! it to a version vector with [`Lives::resolve`](crate::Lives::resolve).
+//! A cursor identifies stream incarnations by their [`Tag`] and omits most entries that a successor
+//! implies, so it holds about one entry per publisher. [`Lives`](crate::Lives) expands it to a
+//! version vector.
 //!
-//! A stream incarnation that may exist on only one node, and could be lost with its disk, is named in
-//! full, and its predecessor keeps its own entry. No node therefore has to wait to learn of it.
+//! A node may never learn of an incarnation, because all its copies can be lost. So each entry also
+//! records what it [`Implies`], and it stays in the cursor until its epoch expires.
+
+mod encoding;
 
 use std::collections::BTreeMap;
 
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
-use crate::id::{Life, NodeId, Stream};
-use crate::vector::{STREAMS_MAX, VersionVector};
+use self::encoding::Encoded;
+use crate::id::{NodeId, Stream};
+use crate::vector::VersionVector;
 
 /// A stream's short name in a cursor.
 ///
-/// Eight bytes of a digest: the lives of a cluster are thousands, and who could make two of them
-/// meet could only confuse readers of its own events.
+/// Eight bytes of a digest. A fleet has thousands of incarnations, and a publisher that forced a
+/// collision could only confuse the readers of its own events.
 pub type Tag = u64;
+
+/// The key of a cursor's entry: the stream's epoch and tag.
+pub type Slot = (u32, Tag);
 
 impl Stream {
     /// Its short name.
@@ -30,87 +36,156 @@ impl Stream {
         tag.copy_from_slice(&digest.0[..8]);
         Tag::from_le_bytes(tag)
     }
+
+    /// The key of its entry in a cursor.
+    pub fn slot(&self) -> Slot {
+        (self.life.epoch, self.tag())
+    }
 }
 
-/// Per epoch: tags, and the last event that was seen of each. Of a tag that stands there four times the
-/// first three numbers are the life that it is: its node, and which start of it. Who reads no names takes
-/// the last.
-type Epochs = Vec<(u32, Vec<([u8; 8], u64)>)>;
+/// The publishers whose earlier incarnations an entry may stand for. A higher value is more precise.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Implies(u8);
+
+impl Implies {
+    /// Any publisher. Cursors of releases before 0.6 do not specify more.
+    pub const ANY: Implies = Implies(0);
+    /// None: the incarnation has no predecessor, or the predecessor has its own entry.
+    pub const NOTHING: Implies = Implies(u8::MAX);
+
+    /// This publisher, and about one in 254 of the others.
+    pub fn publisher(origin: &NodeId) -> Implies {
+        Implies(origin.0[0].clamp(1, u8::MAX - 1))
+    }
+
+    /// Whether `origin` is among the publishers.
+    pub fn includes(self, origin: &NodeId) -> bool {
+        self == Implies::ANY || self == Implies::publisher(origin)
+    }
+}
+
+/// A cursor's position in one stream incarnation.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Entry {
+    /// The last event seen.
+    pub seq: u64,
+    /// The incarnations that were omitted in its favour.
+    pub implies: Implies,
+    /// A node has waited in vain for that event. No node waits for it again.
+    pub is_lost: bool,
+    /// The events up to `seq` were skipped as possible repeats, and later ones may be repeats too.
+    pub is_inexact: bool,
+    /// The latest timer instant seen in this stream or its predecessors; 0 for none. It identifies
+    /// an instant that is fired again after the first copy was lost.
+    pub instant_ms: u64,
+}
+
+/// The start of a consumer's subscription. It excludes earlier events that the consumer's node did
+/// not know of.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Subscribed {
+    /// Milliseconds since the Unix epoch.
+    pub at_ms: u64,
+    /// The node's [era](crate::era) at that time; 0 if it was too old to matter.
+    pub era: u64,
+}
 
 /// A position in the event log of a cluster, valid at any of its nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "(u32, Epochs)", into = "(u32, Epochs)")]
+#[serde(try_from = "Encoded", into = "Encoded")]
 pub struct Cursor {
     /// Everything of earlier epochs counts as seen.
     pub(crate) floor: u32,
-    /// By epoch and name of the stream.
-    pub(crate) entries: BTreeMap<(u32, Tag), u64>,
-    /// Which lives some of them are.
-    named: BTreeMap<(u32, Tag), Stream>,
-}
-
-/// More streams than a cursor may name.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("a cursor of {actual} streams, limit {STREAMS_MAX}")]
-pub struct CursorTooLarge {
-    actual: usize,
+    pub(crate) entries: BTreeMap<Slot, Entry>,
+    /// The last epoch in which the consumer reached the end of a log.
+    pub current_in: u32,
+    /// Present during the first days of a subscription.
+    pub subscribed: Option<Subscribed>,
 }
 
 impl Cursor {
     /// The position in front of everything.
     pub const fn new() -> Cursor {
-        Cursor { floor: 0, entries: BTreeMap::new(), named: BTreeMap::new() }
+        Cursor { floor: 0, entries: BTreeMap::new(), current_in: 0, subscribed: None }
     }
 
-    /// How many streams it names.
+    /// The number of entries.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Whether it names no stream.
+    /// Whether it has no entries.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    pub(crate) fn advance(&mut self, stream: &Stream, seq: u64) {
-        if stream.life.epoch >= self.floor {
-            let seen = self.entries.entry(place(stream)).or_insert(0);
-            *seen = (*seen).max(seq);
+    /// One entry.
+    pub fn get(&self, slot: &Slot) -> Option<&Entry> {
+        self.entries.get(slot)
+    }
+
+    /// One entry, to annotate.
+    pub fn get_mut(&mut self, slot: &Slot) -> Option<&mut Entry> {
+        self.entries.get_mut(slot)
+    }
+
+    /// Covers a stream up to `seq`. Returns its entry, unless its epoch has expired.
+    pub fn advance(&mut self, stream: &Stream, seq: u64) -> Option<&mut Entry> {
+        let entry = (stream.life.epoch >= self.floor)
+            .then(|| self.entries.entry(stream.slot()).or_default())?;
+        if seq > entry.seq {
+            (entry.seq, entry.is_lost, entry.is_inexact) = (seq, false, false);
         }
+        Some(entry)
     }
 
-    pub(crate) fn drop_implied(&mut self, stream: &Stream) {
-        self.entries.remove(&place(stream));
-        self.named.remove(&place(stream));
-    }
-
-    /// Says which life one of the entries is: where it has not begun, its tag alone says nothing.
-    pub(crate) fn name(&mut self, stream: Stream) {
-        if self.entries.contains_key(&place(&stream)) {
-            self.named.insert(place(&stream), stream);
+    /// Covers everything that `other` covers.
+    pub fn join(&mut self, other: &Cursor) {
+        self.raise(other.floor);
+        // A lost entry may imply more of a stream than the other cursor has recorded.
+        let has_own_loss = |one: &Cursor, other: &Cursor| {
+            one.entries.iter().any(|(slot, entry)| {
+                entry.is_lost && entry.implies != Implies::NOTHING && other.get(slot).is_none()
+            })
+        };
+        let (doubts_ours, doubts_theirs) = (has_own_loss(other, self), has_own_loss(self, other));
+        for (slot, ours) in &mut self.entries {
+            ours.is_inexact |= doubts_ours && other.get(slot).is_none();
         }
+        for (slot, theirs) in other.entries.range((self.floor, 0)..) {
+            let ours =
+                self.entries.entry(*slot).or_insert(Entry { is_inexact: doubts_theirs, ..*theirs });
+            *ours = Entry {
+                seq: ours.seq.max(theirs.seq),
+                implies: ours.implies.max(theirs.implies),
+                is_lost: (ours.seq, ours.is_lost).max((theirs.seq, theirs.is_lost)).1,
+                is_inexact: (ours.seq, ours.is_inexact).max((theirs.seq, theirs.is_inexact)).1,
+                instant_ms: ours.instant_ms.max(theirs.instant_ms),
+            };
+        }
+        self.current_in = self.current_in.max(other.current_in);
+        self.subscribed = self.subscribed.or(other.subscribed);
     }
 
-    /// Has seen no more than `seq` of an entry's stream.
-    pub fn cut(&mut self, place: &(u32, Tag), seq: u64) {
+    /// Covers no more than `seq` of an entry's stream. A consumer would receive the rest again.
+    pub fn cut(&mut self, slot: &Slot, seq: u64) {
         if seq == 0 {
-            self.entries.remove(place);
-            self.named.remove(place);
-        } else if let Some(seen) = self.entries.get_mut(place) {
-            *seen = (*seen).min(seq);
+            self.entries.remove(slot);
+        } else if let Some(entry) = self.entries.get_mut(slot) {
+            entry.seq = entry.seq.min(seq);
         }
     }
 
-    /// Which life an entry is, if it is named.
-    pub(crate) fn named(&self, place: &(u32, Tag)) -> Option<&Stream> {
-        self.named.get(place)
+    /// Forgets the timer instants after `limit_ms`.
+    pub fn forget_instants_after(&mut self, limit_ms: u64) {
+        let future = self.entries.values_mut().filter(|entry| entry.instant_ms > limit_ms);
+        future.for_each(|entry| entry.instant_ms = 0);
     }
 
-    /// Whether it has seen nothing of the epochs from `floor` on, and is from before them: what came
-    /// between is forgotten, and nobody knows how much it was.
-    pub fn is_older_than(&self, floor: u32) -> bool {
+    /// Whether it last moved before this epoch.
+    pub fn is_older_than(&self, epoch: u32) -> bool {
         let newest = self.entries.last_key_value().map_or(self.floor, |((epoch, _), _)| *epoch);
-        newest < floor
+        newest.max(self.current_in) < epoch
     }
 
     /// The first epoch that does not count as seen in full.
@@ -118,135 +193,19 @@ impl Cursor {
         self.floor
     }
 
-    /// Forgets the lives of epochs below `floor`; all of them count as seen from now on.
+    /// Drops the entries of epochs below `floor`; all their events count as seen from now on.
     pub fn raise(&mut self, floor: u32) {
         if floor > self.floor {
             self.floor = floor;
             self.entries = self.entries.split_off(&(floor, 0));
-            self.named = self.named.split_off(&(floor, 0));
         }
     }
-}
-
-/// Where a stream's entry stands.
-fn place(stream: &Stream) -> (u32, Tag) {
-    (stream.life.epoch, stream.tag())
-}
-
-/// What stands in front of an entry that is named.
-fn name_of(stream: &Stream) -> [u64; 3] {
-    let half = |from: usize| {
-        let mut bytes = [0; 8];
-        bytes.copy_from_slice(&stream.origin.0[from..from + 8]);
-        u64::from_le_bytes(bytes)
-    };
-    [half(0), half(8), stream.life.boot]
-}
-
-/// The life of a name that [`name_of`] wrote.
-fn life_of(epoch: u32, [first, second, boot]: [u64; 3]) -> Stream {
-    let mut origin = [0; 16];
-    origin[..8].copy_from_slice(&first.to_le_bytes());
-    origin[8..].copy_from_slice(&second.to_le_bytes());
-    Stream { origin: NodeId(origin), life: Life { epoch, boot } }
 }
 
 impl From<&VersionVector> for Cursor {
     fn from(vector: &VersionVector) -> Cursor {
         let mut cursor = Cursor { floor: vector.floor(), ..Cursor::new() };
-        vector.iter().for_each(|(stream, seq)| cursor.advance(stream, *seq));
+        vector.iter().for_each(|(stream, seq)| _ = cursor.advance(stream, *seq));
         cursor
-    }
-}
-
-impl TryFrom<(u32, Epochs)> for Cursor {
-    type Error = CursorTooLarge;
-
-    fn try_from((floor, epochs): (u32, Epochs)) -> Result<Cursor, CursorTooLarge> {
-        let of_one_tag = |a: &([u8; 8], u64), b: &([u8; 8], u64)| a.0 == b.0;
-        let entries = epochs.iter().flat_map(|(epoch, entries)| {
-            entries.chunk_by(of_one_tag).map(move |entry| (*epoch, entry))
-        });
-        let actual = entries.clone().count();
-        if actual > STREAMS_MAX {
-            return Err(CursorTooLarge { actual });
-        }
-        let mut cursor = Cursor { floor, ..Cursor::new() };
-        for (epoch, entry) in entries.filter(|(epoch, _)| *epoch >= floor) {
-            let Some((tag, seq)) = entry.last() else { continue };
-            cursor.entries.insert((epoch, Tag::from_le_bytes(*tag)), *seq);
-            if let [(_, first), (_, second), (_, boot), _] = entry {
-                cursor.name(life_of(epoch, [*first, *second, *boot]));
-            }
-        }
-        Ok(cursor)
-    }
-}
-
-impl From<Cursor> for (u32, Epochs) {
-    fn from(cursor: Cursor) -> (u32, Epochs) {
-        let mut epochs: Epochs = Vec::new();
-        for ((epoch, tag), seq) in cursor.entries {
-            if epochs.last().is_none_or(|(last, _)| *last != epoch) {
-                epochs.push((epoch, Vec::new()));
-            }
-            if let Some((_, entries)) = epochs.last_mut() {
-                let name = cursor.named.get(&(epoch, tag)).map(name_of);
-                let numbers = name.into_iter().flatten().chain([seq]);
-                entries.extend(numbers.map(|number| (tag.to_le_bytes(), number)));
-            }
-        }
-        (cursor.floor, epochs)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::id::{Life, NodeId};
-
-    #[test]
-    fn five_hundred_publishers_fit_a_uri() {
-        let stream = |n: u32| {
-            let mut origin = [0; 16];
-            origin[..4].copy_from_slice(&n.to_le_bytes());
-            Stream { origin: NodeId(origin), life: Life { epoch: 700 + n % 4, boot: u64::MAX } }
-        };
-        let vector: VersionVector = (0..500).map(|n| (stream(n), 1_000_000)).collect();
-        let mut cursor = Cursor::from(&vector);
-        let bytes = postcard::to_stdvec(&cursor).unwrap();
-        assert!(bytes.len() * 4 / 3 < 8_192, "{} bytes", bytes.len());
-        assert_eq!(postcard::from_bytes::<Cursor>(&bytes).unwrap(), cursor);
-        assert!(cursor.is_older_than(704) && !cursor.is_older_than(703));
-        cursor.raise(702);
-        assert_eq!(cursor.len(), 250);
-    }
-
-    #[test]
-    fn lives_are_named_where_readers_of_tags_find_nothing() {
-        let stream = |epoch| Stream {
-            origin: NodeId(*b"sixteen  letters"),
-            life: Life { epoch, boot: 1 << 40 },
-        };
-        let vector: VersionVector = [(stream(3), 2), (stream(4), 1)].into_iter().collect();
-        let mut cursor = Cursor::from(&vector);
-        let plain = cursor.clone();
-        cursor.name(stream(4));
-        cursor.name(stream(5));
-        let bytes = postcard::to_stdvec(&cursor).unwrap();
-        let read: Cursor = postcard::from_bytes(&bytes).unwrap();
-        assert_eq!(read, cursor);
-        assert_eq!(read.named(&(4, stream(4).tag())), Some(&stream(4)));
-        assert_eq!(read.named.len(), 1, "only what it has seen");
-        // The last release reads no names, also in a fleet that has forgotten no epoch yet.
-        let (floor, epochs): (u32, Epochs) = postcard::from_bytes(&bytes).unwrap();
-        let entries = epochs.into_iter().flat_map(|(epoch, entries)| {
-            let entry = move |(tag, seq)| ((epoch, Tag::from_le_bytes(tag)), seq);
-            entries.into_iter().map(entry)
-        });
-        let read: BTreeMap<_, _> = entries.filter(|((epoch, _), _)| *epoch >= floor).collect();
-        assert_eq!((floor, read), (0, plain.entries));
-        cursor.raise(5);
-        assert_eq!(cursor, Cursor { floor: 5, ..Cursor::new() });
     }
 }

@@ -10,6 +10,7 @@ use crate::element::Element;
 use crate::event::EventKey;
 use crate::header::BatchHeader;
 use crate::id::{Dot, NodeId, Stream};
+use crate::keys::{Displaced, KeyKind};
 
 /// The first events of a life, whose payloads are gone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,6 +51,13 @@ pub struct DroppedKeys {
 }
 
 impl DroppedKeys {
+    /// Removes the displaced keys of the batch at `position`. Returns the row, if any keys remain.
+    pub fn without(mut self, position: u64, displaced: &Displaced) -> Option<(u64, DroppedKeys)> {
+        self.keys.retain(|(_, key)| displaced.keeps(key.kind(), position));
+        self.idempotency.retain(|_| displaced.keeps(KeyKind::Idempotency, position));
+        (!self.keys.is_empty() || !self.idempotency.is_empty()).then_some((position, self))
+    }
+
     /// What must be remembered of a batch at a node that is, or was, called `own`; none when nothing.
     pub fn of(header: &BatchHeader, own: &[NodeId]) -> Option<DroppedKeys> {
         let is_own = own.contains(&header.stream.origin);

@@ -14,6 +14,7 @@ use self::format1::OldSignedBatch;
 use crate::element::{Element, appended, is_default};
 use crate::fault::Fault;
 use crate::id::{Dot, Life, NodeId, Stream};
+use crate::keys::{KeyDigest, KeyKind};
 use crate::signature::Signature;
 use crate::vector::VersionVector;
 
@@ -52,7 +53,7 @@ pub struct Event {
     pub key: Option<EventKey>,
     /// A retry with the same value at the same agent gets the first event's dot.
     pub idempotency: Option<[u8; 16]>,
-    /// The publisher's wall clock, milliseconds since the Unix epoch. Informative only.
+    /// The publisher's wall clock, milliseconds since the Unix epoch. Never used for ordering.
     pub time_ms: u64,
     /// Its channel, and how it was published. Releases before 0.5 ignore this.
     #[serde(deserialize_with = "appended", skip_serializing_if = "is_default")]
@@ -66,15 +67,32 @@ pub struct Routing {
     pub channel: Option<String>,
     /// An ephemeral agent published it. After a failover it can have copies in several streams.
     pub is_forwarded: bool,
+    /// An earlier leader may have fired this timer instant, in an event that was lost. Releases before
+    /// 0.6 ignore this.
+    #[serde(deserialize_with = "appended", skip_serializing_if = "is_default")]
+    pub may_repeat: bool,
 }
 
 impl EventKey {
-    /// The value that a node's index stores in place of the key.
-    pub(crate) fn digest(&self) -> [u8; 16] {
-        short(Digest::derive(
-            "cairn 2026 event key v1",
-            &[&self.n.to_le_bytes(), self.scope.as_bytes()],
-        ))
+    /// The values that a node's index stores in place of this [scoped key](Event::scoped_key).
+    pub(crate) fn indexed(&self) -> (KeyKind, KeyDigest) {
+        let parts = [&self.n.to_le_bytes(), self.scope.as_bytes()];
+        (self.kind(), short(Digest::derive("cairn 2026 event key v1", &parts)))
+    }
+
+    /// Whether it has the form that a leader gives the timers of a channel: its name, or a digest of
+    /// a scope that was too long.
+    pub fn is_timer_of(&self, channel: &str) -> bool {
+        self.scope.strip_prefix(TIMER_SCOPE).is_some_and(|rest| {
+            rest.strip_prefix(channel).is_some_and(|name| name.starts_with('/'))
+                || rest.parse::<Digest>().is_ok()
+        })
+    }
+
+    /// Recognises a [derived](EventKey::derived) key by its form.
+    pub(crate) fn kind(&self) -> KeyKind {
+        let digits = self.scope.rsplit('\0').next().and_then(|scope| scope.strip_prefix('~'));
+        if digits.is_some_and(|hex| hex.len() == 16) { KeyKind::Forwarded } else { KeyKind::Event }
     }
 
     /// The key that deduplicates the copies of a forwarded event which has none of its own.

@@ -6,7 +6,8 @@
 //! The node keeps one host until that one disconnects, refuses or falls silent, and then resends what is
 //! unconfirmed to the next. Two hosts may therefore store one event. Every forwarded event has a key, so that
 //! consumers receive one copy, and an [id](crate::Event::id) that all copies share. Events that follow a failover
-//! depend on those that the previous host confirmed, which keeps the node's order.
+//! depend on those that the previous host confirmed, which keeps the node's order. The node stores their
+//! position before it responds, so the order also survives its restart.
 
 pub(crate) mod guests;
 
@@ -16,12 +17,12 @@ use std::time::Duration;
 use crate::cursor::Cursor;
 use crate::event::Event;
 use crate::frame::{Body, EVENTS_BYTES_MAX, Forward, Frame, Outcome};
-use crate::fx::{Due, Fx};
-use crate::id::Peer;
+use crate::fx::{Done, Due, Fx};
+use crate::id::{NodeId, Peer};
 use crate::input::{Level, Publish};
 use crate::member::Member;
 use crate::membership::Membership;
-use crate::output::{Class, Output, PublishError, Published};
+use crate::output::{Class, Output, PublishError, Published, Write};
 use crate::publish::admit;
 use crate::time::Time;
 use crate::vector::VersionVector;
@@ -34,6 +35,8 @@ const SILENCE_MAX: Duration = Duration::from_secs(2);
 const UNSENT_MAX: Duration = Duration::from_secs(3);
 /// Most bytes of a publisher's cursor: with the largest event, it must fit a frame.
 const CONTEXT_BYTES_MAX: usize = 32 * 1024;
+/// The scope of idempotency keys that are unique in the fleet.
+const ANY_NODE: NodeId = NodeId([0; 16]);
 
 /// A publish that no host has confirmed.
 #[derive(Debug)]
@@ -71,7 +74,7 @@ pub(crate) struct Forwarder {
 }
 
 impl Forwarder {
-    pub(crate) fn new(own: Peer) -> Forwarder {
+    pub(crate) fn new(own: Peer, confirmed: VersionVector) -> Forwarder {
         Forwarder {
             own,
             hosts: Some(Vec::new()),
@@ -80,7 +83,7 @@ impl Forwarder {
             paused_until: Time::ZERO,
             failure: None,
             pending: BTreeMap::new(),
-            confirmed: VersionVector::new(),
+            confirmed,
             barrier: None,
             is_armed: false,
         }
@@ -90,7 +93,10 @@ impl Forwarder {
     pub(crate) fn publish(&mut self, mut publish: Publish, fx: &mut Fx<'_>) -> Option<Publish> {
         let (request, has_key) = (publish.request, publish.event.key.is_some());
         let unique = [self.own.boot.to_le_bytes(), request.to_le_bytes(), [0; 8]].concat();
-        publish.event.stamp(self.own.node, &unique);
+        let is_fleet_wide = publish.has_fleet_key
+            && publish.event.idempotency.is_some()
+            && !fx.config.defects.retry_keys_per_node;
+        publish.event.stamp(if is_fleet_wide { ANY_NODE } else { self.own.node }, &unique);
         publish.event.key.take_if(|_| fx.config.defects.forward_without_key && !has_key);
         if self.hosts.is_none() {
             return Some(publish);
@@ -174,6 +180,7 @@ impl Forwarder {
         if is_host {
             self.heard = fx.now;
         }
+        let (stored, mut answers) = (self.confirmed.clone(), Vec::new());
         for (request, outcome) in outcomes {
             let Some(pending) = self.pending.get_mut(&request) else { continue };
             match outcome {
@@ -188,7 +195,7 @@ impl Forwarder {
                     let Publish { event, level, .. } = &pending.publish;
                     let result = Ok(Published { dot, id: event.id(dot), level: *level, retry });
                     self.pending.remove(&request);
-                    fx.out.push(Output::Published { request, result });
+                    answers.push(Output::Published { request, result });
                 }
                 _ if !is_host || pending.sent_after.is_none() => {}
                 Outcome::Refused(reason) => {
@@ -197,6 +204,11 @@ impl Forwarder {
                 }
                 Outcome::Unconfirmed(reason) => failure = Some(format!("answers: {reason}")),
             }
+        }
+        if self.confirmed == stored || fx.config.defects.forward_unordered {
+            fx.out.extend(answers);
+        } else {
+            fx.persist(vec![Write::Forwarded(self.confirmed.clone())], Done::Forwarded(answers));
         }
         if let Some(failure) = failure {
             self.fail_over(&failure, fx.now);
@@ -269,7 +281,10 @@ impl Forwarder {
         for (request, pending) in
             self.pending.iter_mut().filter(|(_, one)| one.sent_after.is_none())
         {
-            let next = settings(pending, &after, fx.now);
+            let next = Forward {
+                is_first: self.confirmed.is_empty(),
+                ..settings(pending, &after, fx.now)
+            };
             let Publish { event, trace, .. } = &pending.publish;
             let is_alike = |last: &Forward| {
                 (&last.context, last.replicas, last.timeout_ms)

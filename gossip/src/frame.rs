@@ -24,6 +24,7 @@ use crate::directive::ChannelRecord;
 use crate::dropped::Dropped;
 use crate::element::{Element, appended, is_default};
 use crate::event::{Event, SignedBatch};
+use crate::evicted::EvictedPage;
 use crate::head::{BundleHead, BundleRef};
 use crate::id::{Dot, FleetId, NodeId, Peer};
 use crate::notice::Notice;
@@ -131,6 +132,10 @@ pub struct Forward {
     pub replicas: u8,
     /// How long the sender waits.
     pub timeout_ms: u32,
+    /// The sender has no record of earlier events. It may have replaced a node that had some, so these
+    /// follow the receiver's whole log. Sent from release 0.6 on.
+    #[serde(deserialize_with = "appended", skip_serializing_if = "is_default")]
+    pub is_first: bool,
 }
 
 /// The result of forwarding an event.
@@ -283,6 +288,9 @@ pub enum Body {
         /// Up to where, by life.
         #[serde(with = "crate::element")]
         lives: Vec<Dropped>,
+        /// Whether the sender answers [`Body::EvictedAsk`]. Sent from release 0.6 on.
+        #[serde(deserialize_with = "appended", skip_serializing_if = "is_default")]
+        has_keys: bool,
     },
     /// Whose news the receiver should send to the sender, or leave out because others are faster.
     Branch {
@@ -429,12 +437,18 @@ pub enum Body {
     },
     /// A status that takes effect only once its node is down. Releases before 0.5.1 skip it.
     StatusBackup(NodeStatus),
+    /// Asks for the topics and keys of the evicted events that follow these in their streams.
+    EvictedAsk(Vec<Dot>),
+    /// The response, for as many of them as fit.
+    Evicted(#[serde(with = "crate::element")] Vec<EvictedPage>),
+    /// The sender's Lamport time, which carries its [era](crate::era). Releases before 0.6 skip it.
+    Lamport(u64),
 }
 
 /// Most lives in a [`Body::Gone`], so that it fits a frame. The rest follows in others.
 pub const GONE_MAX: usize = 512;
 /// How many kinds of frames this release knows.
-pub const KINDS: u8 = 43;
+pub const KINDS: u8 = 46;
 /// Their names, for figures.
 pub const KIND_NAMES: [&str; KINDS as usize] = [
     "hello",
@@ -480,6 +494,9 @@ pub const KIND_NAMES: [&str; KINDS as usize] = [
     "members",
     "delta",
     "status_backup",
+    "evicted_ask",
+    "evicted",
+    "lamport",
 ];
 /// A whole frame of a kind that is never given out: everybody skips it. It says that a link is
 /// wanted while there is nothing else to say.

@@ -70,6 +70,8 @@ pub(crate) enum Done {
     Head(Digest, Option<String>),
     /// A notice, by kind and name, and its digest.
     Notice((u8, String), Digest),
+    /// The position of forwarded events, and the responses that wait for it.
+    Forwarded(Vec<Output>),
     /// Nothing waits for it.
     Nothing,
 }

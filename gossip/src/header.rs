@@ -3,7 +3,7 @@
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
-use crate::event::{Batch, EventKey, SignedBatch};
+use crate::event::{Batch, Event, EventKey, SignedBatch};
 use crate::fault::Fault;
 use crate::id::{Dot, Stream};
 use crate::vector::VersionVector;
@@ -27,14 +27,32 @@ pub struct BatchHeader {
     pub digest: Digest,
     /// Bytes it takes in a frame, at most.
     pub bytes: u32,
-    /// Topics of its events, in order: what consumers filter by.
-    pub topics: Vec<String>,
-    /// Channels of its events, by index.
-    pub channels: Vec<(u32, String)>,
+    /// Its events, in order.
+    pub events: Vec<EventHeader>,
     /// [Scoped keys](crate::Event::scoped_key) of its events, by index.
     pub keys: Vec<(u32, EventKey)>,
     /// Idempotency keys of its events, by index.
     pub idempotency: Vec<(u32, [u8; 16])>,
+}
+
+/// The fields that decide whether a consumer receives an event.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EventHeader {
+    /// See [`Event::topic`].
+    pub topic: String,
+    /// See [`Routing::channel`](crate::Routing::channel).
+    pub channel: Option<String>,
+    /// See [`Event::time_ms`].
+    pub time_ms: u64,
+    /// See [`Routing::may_repeat`](crate::Routing::may_repeat).
+    pub may_repeat: bool,
+}
+
+impl EventHeader {
+    fn of(Event { topic, time_ms, routing, .. }: &Event) -> EventHeader {
+        let (topic, channel) = (topic.clone(), routing.channel.clone());
+        EventHeader { topic, channel, time_ms: *time_ms, may_repeat: routing.may_repeat }
+    }
 }
 
 impl BatchHeader {
@@ -57,8 +75,7 @@ impl BatchHeader {
             deps: batch.deps.clone(),
             digest: signed.digest(),
             bytes: u32::try_from(signed.encoded_bytes_max()).unwrap_or(u32::MAX),
-            topics: batch.events.iter().map(|event| event.topic.clone()).collect(),
-            channels: events().filter_map(|(i, e)| Some((i, e.routing.channel.clone()?))).collect(),
+            events: batch.events.iter().map(EventHeader::of).collect(),
             keys: events().filter_map(|(i, e)| Some((i, e.scoped_key()?))).collect(),
             idempotency: events().filter_map(|(i, e)| e.idempotency.map(|key| (i, key))).collect(),
         }

@@ -38,6 +38,9 @@ pub struct Publish {
     pub request: u64,
     /// What to publish.
     pub event: Event,
+    /// The event's idempotency key is unique in the fleet, so a retry may come through any ephemeral
+    /// node.
+    pub has_fleet_key: bool,
     /// What the publisher has seen (its cursor); the event is delivered nowhere before it. What never
     /// came here counts as lost after [`crate::Config::context_wait_max`].
     /// Absent: nothing but what this node published before.

@@ -3,178 +3,167 @@
 //!
 //! An incarnation's first batch is delivered after everything that it continues. Any event of the
 //! incarnation therefore implies all of that, and one entry per publisher suffices, however often it
-//! restarted. Two kinds of incarnation keep their own entry: one that kept writing after it was
-//! continued (its disk was restored from a copy), and one that may be unknown to all other nodes,
-//! because what it implies would be lost with its node.
+//! restarted. An incarnation that kept writing after it was continued (its disk was restored from a
+//! copy) keeps its own entry.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::cursor::{Cursor, Tag};
+use crate::cursor::{Cursor, Entry, Implies, Slot, Tag};
 use crate::id::{Dot, Stream};
 use crate::vector::VersionVector;
 
-/// The lives that the log has seen begin and that are not below the floor.
-#[derive(Debug, Default)]
-pub struct Lives {
-    /// By life: the last event of the one that it continues.
-    began: BTreeMap<Stream, Option<Dot>>,
-    tags: BTreeMap<Tag, Stream>,
-    /// By place in the log: where lives of this node began that no other node is known to have.
-    alone: BTreeMap<u64, Stream>,
+/// The predecessors of so many of a cursor's newest incarnations keep their entries. Those
+/// incarnations are the most likely to be unknown at another node, which can then resolve the cursor
+/// exactly and without waiting.
+const RECENT_MAX: usize = 3;
+
+#[derive(Clone, Copy, Debug)]
+struct Incarnation {
+    /// The last event of its predecessor.
+    parent: Option<Dot>,
+    slot: Slot,
+    /// Higher for one that began later at this node.
+    rank: u64,
 }
 
-/// So many of the newest lives of a node may be alone. One that starts over and over without a peer has
-/// short cursors all the same.
-const ALONE_MAX: usize = 2;
+/// The unexpired incarnations that have begun in the log.
+#[derive(Debug, Default)]
+pub struct Lives {
+    began: BTreeMap<Stream, Incarnation>,
+    tags: BTreeMap<Tag, Stream>,
+    began_count: u64,
+}
 
 impl Lives {
-    /// The first batch of a life is in the log.
+    /// The first batch of an incarnation is in the log.
     pub fn began(&mut self, stream: Stream, parent: Option<Dot>) {
-        self.tags.insert(stream.tag(), stream);
-        self.began.insert(stream, parent);
+        let slot = stream.slot();
+        self.began_count += 1;
+        self.tags.insert(slot.1, stream);
+        self.began.insert(stream, Incarnation { parent, slot, rank: self.began_count });
     }
 
-    /// A life of this node began at this place of its log, and maybe nowhere else yet.
-    pub fn began_alone(&mut self, stream: Stream, place: u64) {
-        self.alone.insert(place, stream);
-        if self.alone.len() > ALONE_MAX {
-            self.alone.pop_first();
-        }
-    }
-
-    /// Some other node has all own events before this place.
-    pub fn shared(&mut self, before: u64) {
-        if self.alone.first_key_value().is_some_and(|(place, _)| *place < before) {
-            self.alone = self.alone.split_off(&before);
-        }
-    }
-
-    fn is_alone(&self, stream: &Stream) -> bool {
-        self.alone.values().any(|alone| alone == stream)
-    }
-
-    /// Lives of epochs below `floor` are forgotten.
+    /// Expires the epochs below `floor`.
     pub fn forget(&mut self, floor: u32) {
-        self.alone.retain(|_, stream| stream.life.epoch >= floor);
         self.began.retain(|stream, _| stream.life.epoch >= floor);
         self.tags.retain(|_, stream| stream.life.epoch >= floor);
     }
 
-    /// Whether the life has begun here.
+    /// Whether the incarnation has begun here.
     pub fn knows(&self, stream: &Stream) -> bool {
         self.began.contains_key(stream)
     }
 
-    /// The last event of the life that this one continues.
+    /// The last event of the incarnation that this one continues.
     pub(crate) fn parent(&self, stream: &Stream) -> Option<Dot> {
-        *self.began.get(stream)?
+        self.began.get(stream)?.parent
     }
 
-    /// What `cursor` has seen, as a vector.
+    /// The events that `cursor` covers, as a vector.
     ///
     /// # Errors
-    /// Of how many streams it has seen more than is in `delivered`.
+    /// The number of its entries that cover more than `delivered`.
     pub fn resolve(
         &self,
         cursor: &Cursor,
         delivered: &VersionVector,
     ) -> Result<VersionVector, usize> {
-        self.read(cursor, delivered.floor(), |stream, seq| delivered.get(stream) >= seq)
+        match self.lacking(cursor, delivered).len() {
+            0 => Ok(self.seen(cursor, delivered.floor())),
+            ahead => Err(ahead),
+        }
     }
 
-    /// What `cursor` has seen, as a vector, whether this node has all of it or not. What is below
-    /// `floor` counts as seen.
-    ///
-    /// # Errors
-    /// Of how many streams that have not begun here it has seen something: what those continue is not
-    /// known yet.
-    pub fn seen(&self, cursor: &Cursor, floor: u32) -> Result<VersionVector, usize> {
-        self.read(cursor, floor, |_, _| true)
+    /// The events that `cursor` is known to cover, whether or not this node has them. It omits the
+    /// incarnations that have not begun here, and what they [imply](Lives::unresolved). Epochs below
+    /// `floor` count as seen.
+    pub fn seen(&self, cursor: &Cursor, floor: u32) -> VersionVector {
+        let entries = cursor.entries.iter();
+        let mut short: VersionVector = entries
+            .filter_map(|(slot, entry)| Some((*self.tags.get(&slot.1)?, entry.seq)))
+            .collect();
+        short.raise(cursor.floor.max(floor));
+        self.whole(&short)
     }
 
-    /// The entries of `cursor` that stand for more than is in `delivered`.
-    pub fn lacking(&self, cursor: &Cursor, delivered: &VersionVector) -> Vec<((u32, Tag), u64)> {
-        let floor = delivered.floor();
-        let entries = cursor.entries.iter().filter(|((epoch, _), _)| *epoch >= floor);
-        let lacking = entries.filter(|((_, tag), seq)| self.reaches(tag, delivered) < **seq);
-        lacking.map(|(place, seq)| (*place, *seq)).collect()
+    /// The entries of `cursor` that cover more than `delivered`.
+    pub fn lacking(&self, cursor: &Cursor, delivered: &VersionVector) -> Vec<(Slot, Entry)> {
+        let entries = cursor.entries.range((delivered.floor(), 0)..);
+        let lacking = entries.filter(|(slot, entry)| self.reaches(&slot.1, delivered) < entry.seq);
+        lacking.map(|(slot, entry)| (*slot, *entry)).collect()
     }
 
-    /// The entries of `cursor` that say nothing here: their lives have not begun and are not named. What is
-    /// below `floor` counts as seen.
-    pub fn unknown(&self, cursor: &Cursor, floor: u32) -> Vec<((u32, Tag), u64)> {
-        let entries = cursor.entries.iter().filter(|((epoch, _), _)| *epoch >= floor);
-        let unknown = entries.filter(|(place, _)| {
-            !self.tags.contains_key(&place.1) && cursor.named(place).is_none()
+    /// The entries of `cursor` that may stand for predecessors which this node cannot identify.
+    pub fn unresolved(&self, cursor: &Cursor, floor: u32) -> Vec<(Slot, Entry)> {
+        let unresolved = cursor.entries.range((floor, 0)..).filter(|(slot, entry)| {
+            entry.implies != Implies::NOTHING && !self.tags.contains_key(&slot.1)
         });
-        unknown.map(|(place, seq)| (*place, *seq)).collect()
+        unresolved.map(|(slot, entry)| (*slot, *entry)).collect()
     }
 
-    /// Up to where the life with this tag is in `delivered`.
+    /// The last event in `delivered` of the incarnation with this tag.
     pub(crate) fn reaches(&self, tag: &Tag, delivered: &VersionVector) -> u64 {
         self.tags.get(tag).map_or(0, |stream| delivered.get(stream))
     }
 
-    fn read(
-        &self,
-        cursor: &Cursor,
-        floor: u32,
-        is_here: impl Fn(&Stream, u64) -> bool,
-    ) -> Result<VersionVector, usize> {
-        let mut short = VersionVector::new();
-        short.raise(cursor.floor.max(floor));
-        let mut ahead = 0;
-        for (place, seq) in &cursor.entries {
-            match self.tags.get(&place.1).or_else(|| cursor.named(place)) {
-                _ if place.0 < short.floor() => {}
-                Some(stream) if is_here(stream, *seq) => short.advance(*stream, *seq),
-                _ => ahead += 1,
+    /// The cursor that covers `vector`.
+    pub fn cursor(&self, vector: &VersionVector) -> Cursor {
+        let mut cursor = Cursor::new();
+        cursor.raise(vector.floor());
+        for (stream, seq) in vector.iter() {
+            if let Some(entry) = cursor.advance(stream, *seq) {
+                entry.implies = Implies::publisher(&stream.origin);
             }
         }
-        if ahead == 0 { Ok(self.whole(&short)) } else { Err(ahead) }
-    }
-
-    /// Moves `cursor` past one more event, the next of its stream for a consumer that has seen
-    /// `seen`.
-    pub fn pass(&self, cursor: &mut Cursor, seen: &VersionVector, event: &Dot) {
-        cursor.advance(&event.stream, event.seq);
-        if event.seq > 1 {
-            return;
-        }
-        if self.is_alone(&event.stream) {
-            cursor.name(event.stream);
-        } else if let Some(parent) = self.parent(&event.stream)
-            && seen.get(&parent.stream) == parent.seq
-        {
-            cursor.drop_implied(&parent.stream);
-        }
-    }
-
-    /// The cursor of who has seen `whole`.
-    pub fn cursor(&self, whole: &VersionVector) -> Cursor {
-        let short = self.short(whole);
-        let mut cursor = Cursor::from(&short);
-        let unheard = short.iter().filter(|(stream, _)| !self.knows(stream));
-        unheard.for_each(|(stream, _)| cursor.name(*stream));
-        self.name_alone(&mut cursor);
+        self.compact(&mut cursor);
         cursor
     }
 
-    /// Names what other nodes may never hear of.
-    pub fn name_alone(&self, cursor: &mut Cursor) {
-        self.alone.values().for_each(|stream| cursor.name(*stream));
+    /// Removes the entries that others imply, and records what the remaining ones imply. Entries of
+    /// unknown incarnations stay as they are.
+    pub fn compact(&self, cursor: &mut Cursor) {
+        // The oldest first, so that an entry is passed down a whole chain.
+        let streams = cursor.entries.keys().filter_map(|(_, tag)| self.tags.get(tag));
+        let streams: BTreeSet<&Stream> = streams.collect();
+        let floor = cursor.floor;
+        let predecessor = |of: &Incarnation| {
+            let parent = of.parent.filter(|parent| parent.stream.life.epoch >= floor)?;
+            Some((*self.began.get(&parent.stream)?, parent.seq))
+        };
+        let successors = streams.iter().filter_map(|stream| self.began.get(stream));
+        let mut recent: Vec<&Incarnation> = successors.filter(|one| one.parent.is_some()).collect();
+        recent.sort_unstable_by_key(|one| Reverse(one.rank));
+        recent.truncate(RECENT_MAX);
+        for stream in streams {
+            let Some(incarnation) = self.began.get(stream) else { continue };
+            let (mut implies, mut instant_ms) = (Implies::NOTHING, 0);
+            let mut keeps_parent = recent.iter().any(|one| one.slot == incarnation.slot);
+            let mut next = predecessor(incarnation);
+            while let Some((parent, seq)) = next {
+                let entry = cursor.entries.get(&parent.slot);
+                if entry.is_some_and(|entry| entry.seq > seq || keeps_parent && entry.seq == seq) {
+                    break;
+                }
+                let implied = cursor.entries.remove(&parent.slot).unwrap_or_default();
+                instant_ms = instant_ms.max(implied.instant_ms);
+                (implies, keeps_parent) = (Implies::publisher(&stream.origin), false);
+                // A predecessor that had an entry has been compacted already.
+                next = predecessor(&parent).filter(|_| implied.seq == 0);
+            }
+            if let Some(entry) = cursor.entries.get_mut(&incarnation.slot) {
+                (entry.implies, entry.instant_ms) = (implies, entry.instant_ms.max(instant_ms));
+            }
+        }
     }
 
     /// `whole` without the entries that others imply.
     pub fn short(&self, whole: &VersionVector) -> VersionVector {
-        let shared = whole.iter().filter(|(stream, _)| !self.is_alone(stream));
-        let parents = shared.filter_map(|(stream, _)| self.parent(stream));
-        let implied: BTreeSet<Stream> = parents
-            .filter(|parent| whole.get(&parent.stream) == parent.seq)
-            .map(|parent| parent.stream)
-            .collect();
+        let parents = whole.iter().filter_map(|(stream, _)| self.parent(stream));
         let mut short = whole.clone();
-        implied.iter().for_each(|stream| short.drop_implied(stream));
+        for implied in parents.filter(|parent| whole.get(&parent.stream) == parent.seq) {
+            short.drop_implied(&implied.stream);
+        }
         short
     }
 
@@ -231,64 +220,53 @@ mod tests {
         assert!(lives.knows(&d) && !lives.knows(&a));
     }
 
-    #[test]
-    fn a_life_that_may_be_lost_with_its_node_implies_nothing() {
-        let (a, b, c) = (stream(0, 1), stream(0, 2), stream(0, 3));
-        let (mut here, mut there) = (Lives::default(), Lives::default());
-        for (place, (life, parent)) in (0..).zip([(a, None), (b, Some(a)), (c, Some(b))]) {
-            here.began(life, parent.map(|stream| Dot { stream, seq: 1 }));
-            if life != a {
-                here.began_alone(life, place);
-            }
+    /// A publisher that has started so often, with two events each time.
+    fn restarted(starts: u64) -> Lives {
+        let mut lives = Lives::default();
+        for boot in 1..=starts {
+            let parent = (boot > 1).then(|| Dot { stream: stream(0, boot - 1), seq: 2 });
+            lives.began(stream(0, boot), parent);
         }
-        there.began(a, None);
-        let whole = vector(&[(a, 1), (b, 1), (c, 1)]);
-        let cursor = here.cursor(&whole);
-        assert_eq!(cursor.len(), 3);
-        let (mut passed, mut seen) = (Cursor::new(), VersionVector::new());
-        for stream in [a, b, c] {
-            seen.advance(stream, 1);
-            here.pass(&mut passed, &seen, &Dot { stream, seq: 1 });
-        }
-        assert_eq!(passed, cursor);
-        // Who never hears of the two waits for nothing, and remembers them.
-        assert_eq!(there.seen(&cursor, 0), Ok(whole.clone()));
-        assert_eq!(there.cursor(&whole), cursor);
-        assert_eq!(there.resolve(&cursor, &vector(&[(a, 1)])), Err(2), "an effect of them waits");
-        here.shared(2);
-        assert_eq!(
-            here.cursor(&whole).len(),
-            2,
-            "the second one is known elsewhere, with the first"
-        );
-        here.shared(3);
-        assert_eq!(here.cursor(&whole), Cursor::from(&vector(&[(c, 1)])));
+        lives
+    }
+
+    fn all(starts: u64) -> VersionVector {
+        (1..=starts).map(|boot| (stream(0, boot), 2)).collect()
     }
 
     #[test]
-    fn a_cursor_moves_with_its_consumer_and_says_how_far_it_is_ahead() {
-        let (a, b, c) = (stream(0, 1), stream(0, 2), stream(1, 3));
-        let mut lives = Lives::default();
-        lives.began(a, None);
-        lives.began(b, Some(Dot { stream: a, seq: 2 }));
-        let (mut cursor, mut seen) = (Cursor::new(), VersionVector::new());
-        for (stream, seq) in [(a, 1), (a, 2), (b, 1)] {
-            seen.advance(stream, seq);
-            lives.pass(&mut cursor, &seen, &Dot { stream, seq });
+    fn a_cursor_does_not_grow_with_restarts() {
+        let (lives, mut cursor) = (restarted(20), Cursor::new());
+        cursor.advance(&stream(0, 1), 1).unwrap().instant_ms = 7;
+        let first = cursor.clone();
+        for boot in 1..=20 {
+            cursor.advance(&stream(0, boot), 2);
+            lives.compact(&mut cursor);
+            assert_eq!(lives.resolve(&cursor, &all(20)), Ok(all(boot)));
+            assert!(cursor.len() <= RECENT_MAX + 1);
         }
-        assert_eq!(cursor, Cursor::from(&vector(&[(b, 1)])));
-        assert_eq!(lives.resolve(&cursor, &seen), Ok(seen.clone()));
-        let ahead = Cursor::from(&vector(&[(a, 2), (b, 2), (c, 1)]));
-        assert_eq!(lives.resolve(&ahead, &seen), Err(2));
-        assert_eq!(lives.seen(&ahead, 0), Err(1), "who has begun is known");
-        let next = Cursor::from(&vector(&[(b, 9)]));
-        assert_eq!(lives.seen(&next, 0), Ok(vector(&[(a, 2), (b, 9)])));
-        // What everybody has forgotten was seen.
-        let mut later = VersionVector::new();
-        later.raise(1);
-        lives.forget(1);
-        lives.began(c, None);
-        later.advance(c, 1);
-        assert_eq!(lives.resolve(&ahead, &later), Ok(later));
+        assert_eq!(cursor.get(&stream(0, 17).slot()).unwrap().instant_ms, 7);
+        let mut joined = lives.cursor(&all(20));
+        joined.join(&first);
+        lives.compact(&mut joined);
+        assert_eq!(joined, cursor);
+    }
+
+    #[test]
+    fn a_node_that_missed_a_few_restarts_resolves_a_cursor_exactly() {
+        let (cursor, behind) = (restarted(20).cursor(&all(20)), restarted(17));
+        assert_eq!((behind.seen(&cursor, 0), behind.unresolved(&cursor, 0)), (all(17), Vec::new()));
+        assert_eq!(behind.resolve(&cursor, &all(17)), Err(3), "an effect of them waits");
+        let mut kept = cursor.clone();
+        behind.compact(&mut kept);
+        assert_eq!(kept, cursor);
+    }
+
+    #[test]
+    fn a_node_that_missed_more_learns_the_publisher() {
+        let (cursor, behind) = (restarted(20).cursor(&all(20)), restarted(16));
+        let [(_, entry)] = behind.unresolved(&cursor, 0)[..] else { panic!("{cursor:?}") };
+        assert_eq!([1, 2].map(|n| entry.implies.includes(&NodeId([n; 16]))), [true, false]);
+        assert_eq!(behind.unresolved(&cursor, 1), [], "an expired epoch counts as seen");
     }
 }

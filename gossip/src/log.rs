@@ -1,8 +1,9 @@
 //! The index of the event log: what is durable and delivered here, in this node's order.
 
+mod deduplication;
+
 use std::cmp::Reverse;
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::ops::Range;
 
 use std::time::Duration;
@@ -10,11 +11,13 @@ use std::time::Duration;
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
-use crate::dropped::{Dropped, DroppedKeys};
-use crate::event::EventKey;
+use self::deduplication::Run;
+use crate::dropped::Dropped;
+use crate::evicted::Evicted;
 use crate::frontier::Frontier;
 use crate::header::BatchHeader;
 use crate::id::{Dot, NodeId, Stream};
+use crate::keys::Keys;
 use crate::lives::Lives;
 use crate::paged::{Paged, Paging};
 use crate::places::Places;
@@ -58,22 +61,6 @@ pub(crate) struct Lacked {
     pub(crate) bytes: u64,
 }
 
-/// A key that is remembered.
-#[derive(Debug)]
-enum Key {
-    Event([u8; 16]),
-    Publish([u8; 16]),
-}
-
-/// The event that won a key. Every forwarded event has a key on every node, so this is kept small.
-#[derive(Clone, Copy, Debug)]
-struct FirstCopy {
-    place: u64,
-    index: u32,
-    /// The newest epoch with a copy: the key expires with it.
-    epoch: u32,
-}
-
 /// Batches are [`Paged`]; keys and idempotency keys are in memory, up to `Config::keys_max`.
 #[derive(Debug)]
 pub(crate) struct Log {
@@ -83,11 +70,9 @@ pub(crate) struct Log {
     first: u64,
     entries: Paged<Batched>,
     places: Places,
-    /// By [`EventKey::digest`].
-    keys: BTreeMap<[u8; 16], FirstCopy>,
-    idempotency: BTreeMap<[u8; 16], Dot>,
-    /// All of them, the oldest first, with the places of the batches that brought them.
-    key_ages: VecDeque<(u64, Key)>,
+    labels: Paged<Run>,
+    pub(crate) keys: Keys,
+    pub(crate) evicted: BTreeMap<Stream, Evicted>,
     pub(crate) vector: VersionVector,
     /// Up to where events of streams are known and not here any more.
     gone: VersionVector,
@@ -105,9 +90,9 @@ impl Log {
             first,
             entries: Paged::new(paging.clone()),
             places: Places::new(paging.clone()),
-            keys: BTreeMap::new(),
-            idempotency: BTreeMap::new(),
-            key_ages: VecDeque::new(),
+            labels: Paged::new(paging.clone()),
+            keys: Keys::default(),
+            evicted: BTreeMap::new(),
             vector: VersionVector::new(),
             gone: VersionVector::new(),
             frontier: Frontier::default(),
@@ -144,76 +129,10 @@ impl Log {
         self.vector.advance(stream, entry.last_seq());
         self.frontier.append(header);
 
-        self.remember_publishes(place, (stream, first_seq), &header.idempotency);
-        let mut suppressed = vec![false; events];
-        for (index, key) in &header.keys {
-            let later = self
-                .remember_key(key, FirstCopy { place, index: *index, epoch: stream.life.epoch });
-            let slot = usize::try_from(*index).ok().and_then(|index| suppressed.get_mut(index));
-            if let Some(slot) = slot {
-                *slot = later;
-            }
-        }
-        suppressed
-    }
-
-    /// Only this agent's own events, of whatever life: a key is a promise of one agent.
-    fn remember_publishes(
-        &mut self,
-        place: u64,
-        (stream, first_seq): (Stream, u64),
-        keys: &[(u32, [u8; 16])],
-    ) {
-        if !self.own.contains(&stream.origin) {
-            return;
-        }
-        for (index, key) in keys {
-            let dot = Dot { stream, seq: first_seq + u64::from(*index) };
-            if let Entry::Vacant(vacant) = self.idempotency.entry(*key) {
-                vacant.insert(dot);
-                self.key_ages.push_back((place, Key::Publish(*key)));
-            }
-        }
-    }
-
-    /// Returns whether another event had the key before.
-    fn remember_key(&mut self, key: &EventKey, copy: FirstCopy) -> bool {
-        match self.keys.entry(key.digest()) {
-            Entry::Occupied(mut first) => {
-                first.get_mut().epoch = first.get().epoch.max(copy.epoch);
-                true
-            }
-            Entry::Vacant(vacant) => {
-                self.key_ages.push_back((copy.place, Key::Event(*vacant.key())));
-                vacant.insert(copy);
-                false
-            }
-        }
-    }
-
-    /// The oldest keys are free again when there are more than `keys_max`.
-    pub(crate) fn forget_oldest_keys(&mut self, keys_max: u64) {
-        while self.key_ages.len() as u64 > keys_max {
-            match self.key_ages.pop_front() {
-                Some((_, Key::Event(key))) => drop(self.keys.remove(&key)),
-                Some((_, Key::Publish(key))) => drop(self.idempotency.remove(&key)),
-                None => return,
-            }
-        }
-    }
-
-    /// The place of the first batch of which a key is remembered, whether it is still here or not.
-    pub(crate) fn first_key(&self) -> u64 {
-        self.key_ages.front().map_or(self.next_local(), |(place, _)| *place)
-    }
-
-    /// Keys of a batch that an earlier run dropped at this place. Before any batch that is still here.
-    pub(crate) fn recall(&mut self, place: u64, batch: &DroppedKeys) {
-        let DroppedKeys { stream, first_seq, keys, idempotency } = batch;
-        self.remember_publishes(place, (*stream, *first_seq), idempotency);
-        for (index, key) in keys {
-            self.remember_key(key, FirstCopy { place, index: *index, epoch: stream.life.epoch });
-        }
+        self.index_labels(place, header);
+        let first = (place, Dot { stream, seq: first_seq });
+        let copies = self.index_keys(first, &header.keys, &header.idempotency);
+        (0..count).map(|index| copies.binary_search(&index).is_ok()).collect()
     }
 
     /// Events that are not here count as known: they were dropped here, or nobody has them.
@@ -246,6 +165,12 @@ impl Log {
     }
 
     fn leave_out(&mut self, old: &Batched) {
+        let mut first = old.first_seq;
+        while let Some(run) = self.labels.pop_front_if(|run| run.position == self.first) {
+            let next = first + u64::from(run.count);
+            self.evicted.entry(old.stream).or_default().record(run.label, first, next - 1);
+            first = next;
+        }
         self.first += 1;
         self.places.drop_oldest(&old.stream);
         self.events -= u64::from(old.count);
@@ -326,13 +251,8 @@ impl Log {
         }
         let remembered = self.gone.len();
         self.gone.raise(floor);
-        self.idempotency.retain(|_, dot| dot.stream.life.epoch >= floor);
-        self.keys.retain(|_, first| first.epoch >= floor);
-        let (keys, publishes) = (&self.keys, &self.idempotency);
-        self.key_ages.retain(|(_, key)| match key {
-            Key::Event(key) => keys.contains_key(key),
-            Key::Publish(key) => publishes.contains_key(key),
-        });
+        self.keys.forget(floor);
+        self.evicted.retain(|stream, _| stream.life.epoch >= floor);
         let is_news = self.first > before || self.gone.len() < remembered;
         is_news.then_some(self.first)
     }
@@ -352,23 +272,6 @@ impl Log {
 
     fn entry(&self, local: u64) -> Option<Batched> {
         self.entries.get(usize::try_from(local.checked_sub(self.first)?).ok()?)
-    }
-
-    /// Whether an event with this key was delivered, in the log or not.
-    pub(crate) fn knows_key(&self, key: &EventKey) -> bool {
-        self.keys.contains_key(&key.digest())
-    }
-
-    /// The event that won this key, while it is in the log.
-    pub(crate) fn first_copy(&self, key: &EventKey) -> Option<Dot> {
-        let first = self.keys.get(&key.digest())?;
-        let batch = self.entry(first.place)?;
-        Some(Dot { stream: batch.stream, seq: batch.first_seq + u64::from(first.index) })
-    }
-
-    /// What an earlier publish with this idempotency key got.
-    pub(crate) fn published(&self, key: &[u8; 16]) -> Option<Dot> {
-        self.idempotency.get(key).copied()
     }
 
     /// What to send to a node that knows each stream up to `known`: at most `bytes_max`, but at least
@@ -416,6 +319,8 @@ impl Log {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::dropped::DroppedKeys;
+    use crate::event::EventKey;
     use crate::id::Life;
 
     fn stream(n: u8) -> Stream {
@@ -432,8 +337,7 @@ mod tests {
             deps: VersionVector::new(),
             digest: Digest::of(&[n, u8::try_from(first_seq).unwrap()]),
             bytes: 100,
-            topics: Vec::new(),
-            channels: Vec::new(),
+            events: Vec::new(),
             keys: Vec::new(),
             idempotency: Vec::new(),
         }
@@ -534,18 +438,13 @@ mod tests {
         let mut next = Log::new(BTreeSet::from([NodeId([1; 16])]), 1, &Default::default());
         next.skip(&first);
         next.recall(0, &DroppedKeys::of(&keyed(1, 1), &[NodeId([1; 16])]).unwrap());
-        assert_eq!(next.first_key(), 0);
         next.append(&header(2, 1, 1), None);
         next.append(&header(1, 3, 1), None);
         assert_eq!(next.vector, log.vector);
-        assert_eq!(next.published(&[1; 16]), Some(Dot { stream: stream(1), seq: 1 }));
+        assert_eq!(next.keys.published(&[1; 16]), Some(Dot { stream: stream(1), seq: 1 }));
         assert_eq!(next.append(&keyed(3, 1), None), vec![true, false]);
-        // Keys are bounded, whatever epochs say.
-        next.forget_oldest_keys(1);
-        assert_eq!((next.published(&[1; 16]), next.knows_key(&key)), (None, true));
         assert_eq!(next.forget(1), Some(4), "the disk forgets the gap, too");
-        assert!(!next.knows_key(&key) && next.key_ages.is_empty());
-        assert_eq!(next.first_key(), 4);
+        assert!(!next.knows_key(&key));
     }
 
     #[test]

@@ -10,13 +10,17 @@ use crate::address::Address;
 use crate::directive::{ChannelRecord, Directive};
 use crate::dropped::Dropped;
 use crate::event::{Batch, SignedBatch};
+use crate::evicted::{Evicted, FetchedKeys};
 use crate::fault::Fault;
 use crate::frame::Frame;
 use crate::head::BundleHead;
+use crate::header::BatchHeader;
 use crate::id::{Dot, NodeId, Peer, Stream};
 use crate::input::{Level, Token};
+use crate::keys::Displaced;
 use crate::notice::Notice;
 use crate::time::Time;
+use crate::vector::VersionVector;
 
 /// Which of a peer's queues a frame waits in. Smaller is sent first; a full queue drops the
 /// frame, and anti-entropy brings again what mattered.
@@ -93,9 +97,15 @@ pub enum Write {
         lamport: u64,
         /// Whose idempotency keys count: this node, and what it was called.
         own: Vec<NodeId>,
-        /// Keys of batches before this place are not remembered any more.
-        keys_first: u64,
+        /// The keys to delete, including [`Write::FetchedKeys`].
+        displaced: Displaced,
     },
+    /// Replaces the summary of a stream's evicted events. It expires with the stream's epoch.
+    Evicted(Stream, Evicted),
+    /// Adds the keys of events that this node never had. They expire with their stream's epoch.
+    FetchedKeys(FetchedKeys),
+    /// Replaces the record of this ephemeral node's latest events in its hosts' streams.
+    Forwarded(VersionVector),
     /// Remembers how old places of the log are at least; replaces the older ones.
     LogAges(Vec<(u64, Duration)>),
     /// Remembers that all own events before this place are held by some other node, too.
@@ -428,6 +438,8 @@ pub enum Output {
         local: u64,
         /// The events.
         batch: Arc<Batch>,
+        /// The same without payloads.
+        header: Box<BatchHeader>,
         /// Per event: a copy of a key that was delivered here before. Counts as delivered, is not
         /// shown to consumers.
         suppressed: Vec<bool>,
@@ -443,6 +455,8 @@ pub enum Output {
     Gap {
         /// Up to where, by life.
         lives: Vec<Dropped>,
+        /// Retained events that have the key of one of them, each with that copy.
+        copies: Vec<(Dot, Dot)>,
     },
     /// This node was alone for longer than anything is kept. Its own events of that time are put aside:
     /// see [`Write::SetAside`].

@@ -43,6 +43,8 @@ pub(crate) struct Present {
     quiet_since: Option<Time>,
     /// A current peer had the same records, and so the same epoch.
     pub(crate) has_records: bool,
+    /// At the start, the log showed no sign of an established fleet.
+    pub(crate) is_new_node: bool,
 }
 
 impl Present {

@@ -137,7 +137,7 @@ impl Publisher {
         confirmed: impl FnOnce(&Dot) -> BTreeSet<NodeId>,
         fx: &mut Fx<'_>,
     ) {
-        let Publish { request, event, mut context, level, timeout, trace } = publish;
+        let Publish { request, event, mut context, level, timeout, trace, .. } = publish;
         if let Err(error) = self.check(&event, level, fx) {
             fx.out.push(Output::Published { request, result: Err(error) });
             return;
@@ -145,7 +145,7 @@ impl Publisher {
         let deadline = fx.now.plus(timeout.min(fx.config.publish_timeout_max));
         let (key, id) = (event.idempotency, event.forwarded_id());
         // A retry gets the first event, and writes nothing.
-        let first = key.and_then(|key| log.published(&key));
+        let first = key.and_then(|key| log.keys.published(&key));
         if let Some(dot) = first.or_else(|| self.stored_elsewhere(&event, level, log)) {
             let state = State::Confirming(dot, confirmed(&dot));
             self.requests.insert(request, Request { deadline, level, retry: true, id, state });
@@ -195,6 +195,11 @@ impl Publisher {
         let dot = log.first_copy(&key).filter(|dot| dot.stream.life.epoch >= log.vector.floor())?;
         self.owed.advance(dot.stream, dot.seq);
         Some(dot)
+    }
+
+    /// Orders the next batch after every event in the log.
+    pub(crate) fn follow_all(&mut self, log: &Log) {
+        self.owed.join(log.frontier.events());
     }
 
     fn check(&self, event: &Event, level: Level, fx: &Fx<'_>) -> Result<(), PublishError> {
@@ -604,8 +609,7 @@ mod tests {
             deps: deps.iter().map(|(n, seq)| (stream(*n), *seq)).collect(),
             digest: Default::default(),
             bytes: 1,
-            topics: Vec::new(),
-            channels: Vec::new(),
+            events: Vec::new(),
             keys: Vec::new(),
             idempotency: Vec::new(),
         };

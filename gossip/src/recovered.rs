@@ -7,11 +7,13 @@ use cairn_merkle::Digest;
 
 use crate::directive::ChannelRecord;
 use crate::dropped::{Dropped, DroppedKeys};
+use crate::evicted::{Evicted, FetchedKeys};
 use crate::head::{BlobRef, BundleHead};
 use crate::header::BatchHeader;
-use crate::id::NodeId;
+use crate::id::{NodeId, Stream};
 use crate::notice::Notice;
 use crate::paged::{Paged, Paging};
+use crate::vector::VersionVector;
 
 /// A bundle whose envelope is stored and was verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,6 +43,12 @@ pub struct Recovered {
     pub dropped: Vec<Dropped>,
     /// The keys of dropped batches by their places, in the order of the log.
     pub dropped_keys: Vec<(u64, DroppedKeys)>,
+    /// The last [`crate::Write::Evicted`] of each stream.
+    pub evicted: BTreeMap<Stream, Evicted>,
+    /// Every [`crate::Write::FetchedKeys`] that is neither displaced nor expired.
+    pub fetched_keys: Vec<FetchedKeys>,
+    /// The last [`crate::Write::Forwarded`].
+    pub forwarded: VersionVector,
     /// The highest Lamport time of dropped batches.
     pub lamport: u64,
     /// How old places of the log were: see [`crate::Write::LogAges`].
@@ -72,6 +80,9 @@ impl Recovered {
             log_first: 0,
             dropped: Vec::new(),
             dropped_keys: Vec::new(),
+            evicted: BTreeMap::new(),
+            fetched_keys: Vec::new(),
+            forwarded: VersionVector::new(),
             lamport: 0,
             log_ages: Vec::new(),
             held: None,

@@ -17,6 +17,7 @@ use crate::fx::{Fx, Pending};
 use crate::head::{BlobRef, BundleHead, BundleRef};
 use crate::id::{Dot, NodeId, Peer, Stream};
 use crate::input::Input;
+use crate::keys::KeyKind;
 use crate::lives::Lives;
 use crate::log::Located;
 use crate::member::Member;
@@ -28,6 +29,19 @@ use crate::status::{Down, NodeStatus};
 use crate::time::Time;
 use crate::vector::VersionVector;
 use crate::verify::{Sign, Verify};
+
+/// This node's knowledge of an event's copies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Replication {
+    /// It has not arrived, but this node is still catching up.
+    Unknown,
+    /// Neither this node nor a peer has it.
+    Missing,
+    /// It is this node's own, and no peer has confirmed it yet.
+    Local,
+    /// Another node has had it, or there is no other node.
+    Done,
+}
 
 /// The replication core of one node.
 ///
@@ -243,6 +257,36 @@ impl Replica {
     /// there. O(log n).
     pub fn locate(&self, dot: &Dot) -> Option<Located> {
         self.core.log.locate(dot)
+    }
+
+    /// The state of an event's replication.
+    pub fn replication(&self, dot: &Dot) -> Replication {
+        if !self.vector().contains(dot) {
+            let is_missing = self.is_synchronized() && !self.ahead().contains(dot);
+            return if is_missing { Replication::Missing } else { Replication::Unknown };
+        }
+        let is_local = dot.stream.origin == self.own().node
+            && self.others_count() > 0
+            && self.locate(dot).is_some_and(|found| found.local >= self.held_before());
+        if is_local { Replication::Local } else { Replication::Done }
+    }
+
+    /// The latest [era](crate::era) that this node has heard of.
+    pub fn era(&self) -> u64 {
+        crate::era::of(self.core.log.lamport)
+    }
+
+    /// Whether the process that wrote a stream is still a member.
+    pub fn is_running(&self, stream: &Stream) -> bool {
+        let run = Peer { node: stream.origin, boot: stream.life.boot };
+        run == self.own() || self.member(&run.node).is_some_and(|member| member.peer == run)
+    }
+
+    /// The most important kind of which this node is missing unexpired keys, and for about how long
+    /// back it is sure to have them all.
+    pub fn missing_keys(&self, now: Time) -> Option<(KeyKind, Duration)> {
+        let (kind, complete_from) = self.core.log.missing_keys()?;
+        Some((kind, self.core.ages.oldest(complete_from, now)))
     }
 
     /// How long the oldest difference of content roots to a peer has lasted.

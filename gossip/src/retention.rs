@@ -6,7 +6,7 @@
 //!
 //! A node keeps its own events until another node has them.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use crate::dropped::Dropped;
@@ -121,6 +121,8 @@ pub(crate) struct Agreed {
 #[derive(Debug, Default)]
 pub(crate) struct Gaps {
     claims: BTreeMap<Peer, BTreeMap<Stream, Claim>>,
+    /// The peers among them that can supply keys.
+    pub(crate) with_keys: BTreeSet<Peer>,
     /// When a peer came in reach last: it may have what others dropped, and needs a moment to say so.
     pub(crate) met: Time,
 }
@@ -153,6 +155,18 @@ impl Gaps {
         })
     }
 
+    /// The gaps that a peer has reported.
+    pub(crate) fn of(&self, peer: &Peer) -> Vec<Dropped> {
+        self.claims.get(peer).into_iter().flat_map(BTreeMap::values).map(|one| one.gap).collect()
+    }
+
+    /// Whether a peer can supply the keys of a stream up to `seq`.
+    pub(crate) fn has_keys(&self, stream: &Stream, seq: u64) -> bool {
+        let mut claims =
+            self.with_keys.iter().filter_map(|peer| self.claims.get(peer)?.get(stream));
+        claims.any(|claim| claim.gap.seq >= seq)
+    }
+
     /// Nobody looks for these events any more.
     pub(crate) fn settle(&mut self, stream: &Stream) {
         for claims in self.claims.values_mut() {
@@ -168,6 +182,7 @@ impl Gaps {
     /// A peer is out of reach: it says nothing any more.
     pub(crate) fn left(&mut self, peer: &Peer) {
         self.claims.remove(peer);
+        self.with_keys.remove(peer);
     }
 
     pub(crate) fn forget(&mut self, floor: u32) {

@@ -78,6 +78,8 @@ fn event() -> PublishEvent {
         payload: Bytes::from(vec![b'7'; PAYLOAD_BYTES]),
         key: None,
         idempotency: None,
+        has_fleet_key: false,
+        may_repeat: false,
         context: None,
         level: Level::Local,
         timeout: TIMEOUT,

@@ -4,16 +4,17 @@
 //! the cursor together with its effects; a consumer whose cursor the node stores never sees a
 //! duplicate at or below an ack that this node confirmed. Two copies with one idempotency key are one
 //! event, unless the first was lost with its host before it was replicated, which leaves no record of
-//! its delivery.
+//! its delivery. A timer's instant has no such exception.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cairn_gossip::event::TIMER_SCOPE;
 use cairn_gossip::{Dot, EventKey, NodeId, VersionVector};
 
 use super::Violation;
 use crate::history::{ConsumerIndex, Happened, History, Keeping, NodeIndex, SessionIndex};
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Seen {
     dots: BTreeSet<Dot>,
     /// Under which event each key came last.
@@ -27,7 +28,8 @@ impl Seen {
             return Some(format!("event {dot}"));
         }
         let key = key?;
-        let first = self.keys.insert(key.clone(), dot).filter(|first| !lost.contains(first))?;
+        let counts = |first: &Dot| key.scope.starts_with(TIMER_SCOPE) || !lost.contains(first);
+        let first = self.keys.insert(key.clone(), dot).filter(counts)?;
         Some(format!("key {key:?}, as {first} and as {dot},"))
     }
 }
@@ -35,13 +37,15 @@ impl Seen {
 /// What went with its host.
 struct Lost<'a> {
     replaced: BTreeSet<NodeId>,
+    destroyed: BTreeSet<Dot>,
     /// What each node has at the end.
     left: Vec<&'a VersionVector>,
 }
 
 impl Lost<'_> {
     fn of(history: &History) -> Lost<'_> {
-        let mut lost = Lost { replaced: BTreeSet::new(), left: Vec::new() };
+        let mut lost =
+            Lost { replaced: BTreeSet::new(), destroyed: history.destroyed(), left: Vec::new() };
         for entry in history.entries() {
             match &entry.happened {
                 Happened::Replaced { host } => {
@@ -56,7 +60,7 @@ impl Lost<'_> {
 
     fn contains(&self, dot: &Dot) -> bool {
         let is_left = self.left.is_empty() || self.left.iter().any(|vector| vector.contains(dot));
-        !is_left && self.replaced.contains(&dot.stream.origin)
+        self.destroyed.contains(dot) || !is_left && self.replaced.contains(&dot.stream.origin)
     }
 }
 
@@ -73,6 +77,14 @@ pub fn check(history: &History, found: &mut Vec<Violation>) {
         match &entry.happened {
             Happened::SessionOpened { session, node, keeping, .. } => {
                 by_session.insert(*session, (Seen::default(), *node, *keeping));
+            }
+            Happened::Succeeds { consumer } => {
+                let mut all = Seen::default();
+                for Seen { dots, keys } in by_life.values().cloned() {
+                    all.dots.extend(dots);
+                    all.keys.extend(keys);
+                }
+                by_life.insert(*consumer, all);
             }
             Happened::Acked { consumer, node, cursor } => {
                 acked.entry((*consumer, *node)).or_default().join(cursor)

@@ -34,6 +34,14 @@ pub enum Bug {
     UnseededChance,
     ForwardWithoutKey,
     PollsWaitForever,
+    CutLostIncarnations,
+    TimerCheckpointsOnDisk,
+    ForgetInstants,
+    GapWithoutKeys,
+    RetryKeysPerNode,
+    NoFencing,
+    NoEras,
+    ForwardUnordered,
 }
 
 /// How the simulation finds a bug.
@@ -60,6 +68,8 @@ pub struct Planted {
     pub breaks: &'static [&'static str],
     /// How it shows.
     pub shows: Shows,
+    /// Whether it needs [`SimConfig::with_disasters`](super::SimConfig::with_disasters).
+    pub needs_disasters: bool,
     /// The first seed that caught it when this was written. The search begins there: a change of a core
     /// gives every seed another story.
     pub seed: u64,
@@ -72,11 +82,17 @@ const fn planted(
     breaks: &'static [&'static str],
     seed: u64,
 ) -> Planted {
-    Planted { bug, name, what, breaks, shows: Shows::InOneRun, seed }
+    Planted { bug, name, what, breaks, shows: Shows::InOneRun, needs_disasters: false, seed }
+}
+
+impl Planted {
+    const fn in_disasters(self) -> Planted {
+        Planted { needs_disasters: true, ..self }
+    }
 }
 
 /// Every bug that can be put back. Those marked as real were in a release or in the tree.
-pub const BUGS: [Planted; 27] = [
+pub const BUGS: [Planted; 35] = [
     planted(
         Bug::DedupePerConnection,
         "dedupe_per_connection",
@@ -260,6 +276,64 @@ pub const BUGS: [Planted; 27] = [
             0,
         )
     },
+    planted(
+        Bug::CutLostIncarnations,
+        "cut_lost_incarnations",
+        "real: a lost incarnation is cut from a cursor, with the history that it implies",
+        &["I1"],
+        0,
+    )
+    .in_disasters(),
+    planted(
+        Bug::TimerCheckpointsOnDisk,
+        "timer_checkpoints_on_disk",
+        "real: timer checkpoints are not in etcd",
+        &["I1"],
+        0,
+    )
+    .in_disasters(),
+    planted(
+        Bug::ForgetInstants,
+        "forget_instants",
+        "real: an instant that was lost with its leader is delivered again",
+        &["I1"],
+        0,
+    )
+    .in_disasters(),
+    planted(
+        Bug::GapWithoutKeys,
+        "gap_without_keys",
+        "real: a new node never learns the keys of evicted events",
+        &["I1"],
+        0,
+    )
+    .in_disasters(),
+    planted(
+        Bug::RetryKeysPerNode,
+        "retry_keys_per_node",
+        "real: a retry through a replaced sidecar is a new event",
+        &["I1"],
+        0,
+    )
+    .in_disasters(),
+    planted(Bug::NoFencing, "no_fencing", "real: a hung consumer takes its name back", &["I1"], 0)
+        .in_disasters(),
+    planted(
+        Bug::NoEras,
+        "no_eras",
+        "real: isolated new nodes later deliver the fleet's history",
+        &["I1"],
+        0,
+    )
+    .in_disasters(),
+    planted(
+        Bug::ForwardUnordered,
+        "forward_unordered",
+        "real: a restarted sidecar's events overtake its earlier ones",
+        &["I3"],
+        0,
+    )
+    .in_disasters(),
 ];
 
 impl Bug {
@@ -270,6 +344,9 @@ impl Bug {
             seen_before_fsync: bug == Some(Bug::SeenBeforeFsync),
             accept_lower_generation: bug == Some(Bug::AcceptLowerGeneration),
             forward_without_key: bug == Some(Bug::ForwardWithoutKey),
+            gap_without_keys: bug == Some(Bug::GapWithoutKeys),
+            retry_keys_per_node: bug == Some(Bug::RetryKeysPerNode),
+            forward_unordered: bug == Some(Bug::ForwardUnordered),
         }
     }
 
@@ -282,6 +359,9 @@ impl Bug {
             // Sessions would leave out what their node took twice.
             deliver_again: bug == Some(Bug::DedupePerConnection),
             polls_wait_forever: bug == Some(Bug::PollsWaitForever),
+            cut_lost_incarnations: bug == Some(Bug::CutLostIncarnations),
+            forget_instants: bug == Some(Bug::ForgetInstants),
+            no_fencing: bug == Some(Bug::NoFencing),
         }
     }
 }

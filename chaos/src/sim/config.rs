@@ -20,6 +20,8 @@ pub struct SimConfig {
     pub epoch: Option<Duration>,
     /// Whether all but the controllers are short-lived sidecars: see [`SimConfig::elastic`].
     pub is_elastic: bool,
+    /// See [`SimConfig::with_disasters`].
+    pub has_disasters: bool,
     /// Whether somebody leads, who signs epochs: without them nothing is ever forgotten.
     pub is_led: bool,
     /// Whether wall clocks jump.
@@ -41,6 +43,7 @@ impl Default for SimConfig {
             settle_max: Duration::from_secs(30),
             epoch: None,
             is_elastic: false,
+            has_disasters: false,
             is_led: true,
             clocks_jump: true,
             bug: None,
@@ -80,6 +83,15 @@ impl SimConfig {
             is_elastic: true,
             ..SimConfig::default()
         }
+    }
+
+    /// Two zones of three nodes, with small logs and a real timer. Zones are lost, and sometimes every
+    /// disk, while consumers move between the nodes.
+    #[must_use]
+    pub fn with_disasters(&self) -> SimConfig {
+        // The five minutes of I19, because consumers may still be waiting for lost events.
+        let settle_max = Duration::from_secs(300);
+        SimConfig { nodes: 6, settle_max, has_disasters: true, ..self.clone() }
     }
 
     /// Puts the bug of that name back. False for a name that is none of [`BUGS`].
@@ -124,6 +136,11 @@ pub(crate) struct Faults {
     /// Hosts lose what their disks had. Then everything is published so that a second one has it, and
     /// no node is trusted with a consumer's place.
     pub(crate) loses_disks: bool,
+    /// A failed zone stays out of reach for longer than nodes wait for its events. Games then use no
+    /// keys and no causal order, which are guaranteed only within that wait.
+    pub(crate) has_outages: bool,
+    /// A limit that makes logs evict.
+    pub(crate) log_events_max: Option<u64>,
     /// So many first nodes never lose theirs, and crash with all others only: an epoch ends when
     /// somebody remembers that it lasted long enough.
     pub(crate) steady: usize,
@@ -181,6 +198,8 @@ impl Faults {
             away_one_in: 0,
             away_max: Duration::ZERO,
             loses_disks: false,
+            has_outages: false,
+            log_events_max: None,
             steady: 0,
             ephemeral_from: usize::MAX,
             short_for: millis(chance, 1_000, 30_000),
@@ -216,6 +235,38 @@ impl Faults {
         faults
     }
 
+    /// The faults of [`SimConfig::with_disasters`].
+    pub(crate) fn disasters(chance: &mut Chance) -> Faults {
+        let (seconds, has_outages) = (Duration::from_secs, chance.percent(40));
+        let mut every = vec![
+            (Fault::CutLinks, seconds(20)),
+            (Fault::Crash, seconds(60)),
+            (Fault::CutSession, seconds(6)),
+            (Fault::Lead, seconds(15)),
+            (Fault::LoseZone, seconds(chance.between(150, 400))),
+            (Fault::LoseAllDisks, seconds(chance.between(300, 1_200))),
+            (Fault::RestartSidecar, seconds(30)),
+            (Fault::Hang, seconds(25)),
+        ];
+        if !has_outages {
+            every.extend([(Fault::Partition, seconds(150)), (Fault::ReuseKey, seconds(15))]);
+        }
+        Faults {
+            every,
+            partition_for: seconds(10),
+            down_for: seconds(chance.between(1, 10)),
+            loses_disks: true,
+            has_outages,
+            log_events_max: chance.percent(50).then(|| chance.between(30, 80)),
+            ephemeral_from: if has_outages { usize::MAX } else { 4 },
+            publish_every: seconds(4),
+            because_percent: if has_outages { 0 } else { 10 },
+            epoch_lasts: seconds(chance.between(100, 200)),
+            periods: Periods { membership: 2, ..USUAL },
+            ..Faults::draw(chance)
+        }
+    }
+
     /// What [`SimConfig::month`] does to its fleet.
     pub(crate) fn month(epoch: Duration) -> Faults {
         let seconds = Duration::from_secs;
@@ -249,6 +300,8 @@ impl Faults {
             // Longer than anything is kept.
             away_max: epoch * 7,
             loses_disks: true,
+            has_outages: false,
+            log_events_max: None,
             steady: 3,
             ephemeral_from: usize::MAX,
             short_for: seconds(30),
@@ -302,6 +355,8 @@ impl Faults {
             away_one_in: 0,
             away_max: Duration::ZERO,
             loses_disks: false,
+            has_outages: false,
+            log_events_max: None,
             steady: 0,
             ephemeral_from: usize::MAX,
             short_for: Duration::ZERO,

@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
-use cairn_core::{ConsumerError, Input, SessionId};
+use cairn_core::{ConsumerError, Gap, Input, Instance, SessionId, Subscription};
 use cairn_gossip::{Cursor, VersionVector};
 
 use super::chance::Chance;
 use super::world::{Given, Happening, World};
-use crate::history::{Happened, Keeping};
+use crate::history::{Happened, Keeping, dots};
 
 /// One consumer.
 #[derive(Debug)]
@@ -16,6 +16,11 @@ pub(crate) struct Consumer {
     name: String,
     keeping: Keeping,
     node: usize,
+    /// Its next session is at `node`.
+    stays: bool,
+    instance: Instance,
+    /// The node and the state of an instance that it has replaced.
+    hung: Option<(usize, Subscription)>,
     topics: Vec<String>,
     session: Option<SessionId>,
     opened: bool,
@@ -37,6 +42,16 @@ impl Consumer {
         // Nodes may still be given what the cursor's node has forgotten.
         let done = self.done.iter().map(|(stream, seq)| (*stream, *seq)).collect();
         (self.cursor.clone().unwrap_or_default(), done)
+    }
+
+    fn subscription(&self) -> Subscription {
+        Subscription {
+            name: self.name.clone(),
+            cursor: self.cursor.clone().filter(|_| self.keeping == Keeping::WithEffect),
+            topics: self.topics.clone(),
+            instance: Some(self.instance),
+            ..Subscription::default()
+        }
     }
 
     pub(crate) fn is_streaming(&self) -> bool {
@@ -73,23 +88,73 @@ impl World {
                 1 => vec!["spawn".to_owned(), "timer".to_owned()],
                 _ => Vec::new(),
             };
-            self.consumers.push(Consumer {
-                name: format!("consumer-{index}"),
-                keeping: if wanders { Keeping::WithEffect } else { Keeping::ByNode },
-                node: index % nodes,
-                topics,
-                session: None,
-                opened: false,
-                cursor: None,
-                done: VersionVector::new(),
-                ack_planned: false,
-                wake: 0,
-                polls: index == trusting + 2,
-                is_empty: true,
-            });
-            let first = Duration::from_millis(self.chance.between(100, 3_000));
-            self.wake_consumer_in(index, first);
+            let keeping = if wanders { Keeping::WithEffect } else { Keeping::ByNode };
+            self.add_consumer(keeping, index % nodes, topics).polls = index == trusting + 2;
         }
+        if self.config.has_disasters {
+            self.add_consumer(Keeping::WithEffect, 0, vec!["quiet".to_owned()]);
+        }
+    }
+
+    fn add_consumer(
+        &mut self,
+        keeping: Keeping,
+        node: usize,
+        topics: Vec<String>,
+    ) -> &mut Consumer {
+        let index = self.consumers.len();
+        self.consumers.push(Consumer {
+            name: format!("consumer-{index}"),
+            keeping,
+            node,
+            stays: false,
+            instance: Instance { number: 1, resumes: false },
+            hung: None,
+            topics,
+            session: None,
+            opened: false,
+            cursor: None,
+            done: VersionVector::new(),
+            ack_planned: false,
+            wake: 0,
+            polls: false,
+            is_empty: true,
+        });
+        let first = Duration::from_millis(self.chance.between(100, 3_000));
+        self.wake_consumer_in(index, first);
+        &mut self.consumers[index]
+    }
+
+    /// Adds a game that has lost its cursor.
+    pub(super) fn add_successor(&mut self, node: usize) {
+        self.record(Happened::Succeeds { consumer: self.consumers.len() as u32 });
+        self.add_consumer(Keeping::WithEffect, node, Vec::new()).stays = true;
+    }
+
+    /// Moves the first consumer to a node.
+    pub(super) fn send_consumer_to(&mut self, node: usize) {
+        (self.consumers[0].node, self.consumers[0].stays) = (node, true);
+        self.lose_session(0);
+    }
+
+    /// Replaces the first consumer by a new instance at the same node. The next call wakes the old one,
+    /// if that node has stored the change.
+    pub(super) fn hang_or_wake(&mut self) -> bool {
+        let (session, consumer) = (self.request(), &mut self.consumers[0]);
+        let Some((node, subscription)) = consumer.hung.take() else {
+            let node = consumer.node;
+            consumer.hung = consumer.is_streaming().then(|| (node, consumer.subscription()));
+            consumer.instance = Instance { number: consumer.instance.number + 1, resumes: false };
+            self.send_consumer_to(node);
+            return false;
+        };
+        let owner = self.nodes[node].disk.owners.get(&consumer.name);
+        let wakes = owner.is_some_and(|owner| owner.current == Some(consumer.instance.number));
+        if wakes {
+            self.replaced_sessions.insert(session);
+            self.handle(node, Input::Open { session, subscription, wall_ms: self.wall_ms(node) });
+        }
+        wakes
     }
 
     fn wake_consumer_in(&mut self, index: usize, by: Duration) {
@@ -109,7 +174,7 @@ impl World {
             return;
         }
         // At the end it asks the same one again: each node has to find out by itself what is lost for good.
-        if consumer.keeping == Keeping::WithEffect && !self.calm {
+        if consumer.keeping == Keeping::WithEffect && !self.calm && !consumer.stays {
             let node = self.chance.below(self.nodes.len());
             self.consumers[index].node = node;
         }
@@ -128,13 +193,10 @@ impl World {
         consumer.ack_planned = false;
         consumer.is_empty = true;
         let patience = if consumer.polls { POLL } else { PATIENCE };
-        let presents = consumer.keeping == Keeping::WithEffect;
         let open = Input::Open {
             session,
-            name: consumer.name.clone(),
-            cursor: consumer.cursor.clone().filter(|_| presents),
-            topics: consumer.topics.clone(),
-            channels: Vec::new(),
+            subscription: consumer.subscription(),
+            wall_ms: self.wall_ms(node),
         };
         self.sessions.insert(session, index);
         self.trace.fold(self.now, 13, index as u64, session);
@@ -173,7 +235,19 @@ impl World {
         }
     }
 
-    pub(super) fn opened(&mut self, node: usize, session: SessionId, cursor: Cursor) {
+    pub(super) fn opened(
+        &mut self,
+        node: usize,
+        session: SessionId,
+        cursor: Cursor,
+        gap: Option<Gap>,
+    ) {
+        if self.replaced_sessions.remove(&session) {
+            self.violate(
+                "I1",
+                format!("a replaced consumer resumed from its old cursor at node {node}"),
+            );
+        }
         let Some(index) = self.sessions.get(&session).copied() else {
             return;
         };
@@ -181,12 +255,21 @@ impl World {
         if consumer.session != Some(session) {
             return;
         }
-        // A node that is behind cannot tell yet; when no other can, it is what the consumer was given.
-        let others = self.nodes.iter().find_map(|other| other.seen(&cursor));
-        if let Some(seen) = self.nodes[node].seen(&cursor).or(others) {
-            consumer.done = seen;
+        let mut seen = self.nodes[node].seen(&cursor).unwrap_or_default();
+        let mut skipped = Vec::new();
+        if gap.is_some() {
+            skipped.extend(seen.missing_from(&consumer.done).iter().flat_map(dots));
+            skipped.retain(|dot| self.nodes[node].may_skip(dot, &cursor));
         }
-        consumer.opened = true;
+        // A node that is behind cannot resolve the whole cursor.
+        for other in self.nodes.iter().filter_map(|other| other.seen(&cursor)) {
+            other.iter().for_each(|(stream, seq)| seen.advance(*stream, *seq));
+        }
+        if consumer.keeping == Keeping::WithEffect {
+            seen.join(&consumer.done);
+        }
+        (consumer.done, consumer.opened) = (seen, true);
+        (consumer.stays, consumer.instance.resumes) = (false, true);
         let is_first = consumer.cursor.replace(cursor).is_none();
         let happened = Happened::SessionOpened {
             consumer: index as u32,
@@ -197,6 +280,14 @@ impl World {
             topics: consumer.topics.clone(),
         };
         self.record(happened);
+        // Without disasters, no gap excuses a missing event.
+        if let Some(Gap { events }) = gap.filter(|_| self.config.has_disasters && !is_first) {
+            self.record(Happened::Gap {
+                consumer: index as u32,
+                skipped,
+                is_counted: events.is_some(),
+            });
+        }
     }
 
     pub(super) fn closed(&mut self, session: SessionId, reason: &ConsumerError) {
@@ -262,7 +353,12 @@ impl World {
         let sent = AckSent { consumer: index, cursor: consumer.done.clone() };
         self.acking.insert(request, sent);
         self.trace.fold(self.now, 15, index as u64, request);
-        let ack = Input::Ack { request, name, cursor };
+        let ack = Input::Ack {
+            request,
+            name,
+            cursor,
+            instance: Some(self.consumers[index].instance.number),
+        };
         self.handle(node, ack);
     }
 

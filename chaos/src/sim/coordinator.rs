@@ -40,6 +40,8 @@ pub(crate) struct Coordinator {
     events: Vec<SignedBatch>,
     /// How many records of kills were written.
     kills: u64,
+    /// The newest epoch that a leader signed.
+    pub(crate) epoch: Epoch,
 }
 
 impl Coordinator {
@@ -248,6 +250,9 @@ impl World {
             let mut floor = epoch.floor.max(number.saturating_sub(EPOCHS_KEPT));
             if self.has(Bug::FloorNeverRises) {
                 floor = 0;
+            }
+            if number > self.coordinator.epoch.number {
+                self.coordinator.epoch = Epoch { number, floor };
             }
             self.trace.fold(self.now, 19, leader as u64, u64::from(number));
             self.tell(leader, Input::Notice(sign_epoch(Epoch { number, floor })));

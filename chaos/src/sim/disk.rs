@@ -9,10 +9,10 @@ use std::num::NonZeroU16;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_core::{ActivationRecord, Ticket};
+use cairn_core::{ActivationRecord, Owner, Ticket};
 use cairn_gossip::{
-    BatchHeader, BundleHead, ChannelRecord, Cursor, Dropped, DroppedKeys, FleetId, HeldBundle,
-    NodeId, Notice, Paged, Paging, SignedBatch, Stream, id,
+    BatchHeader, BundleHead, ChannelRecord, Cursor, Dropped, DroppedKeys, Evicted, FetchedKeys,
+    FleetId, HeldBundle, NodeId, Notice, Paged, Paging, SignedBatch, Stream, VersionVector, id,
 };
 use cairn_merkle::Digest;
 
@@ -80,6 +80,9 @@ pub(crate) struct Disk {
     log_first: u64,
     dropped: BTreeMap<Stream, Dropped>,
     dropped_keys: VecDeque<(u64, DroppedKeys)>,
+    evicted: BTreeMap<Stream, Evicted>,
+    fetched_keys: Vec<FetchedKeys>,
+    forwarded: VersionVector,
     lamport: u64,
     log_ages: Vec<(u64, Duration)>,
     held: Option<u64>,
@@ -91,6 +94,7 @@ pub(crate) struct Disk {
     blobs: BTreeMap<Digest, Bytes>,
     cursors: BTreeMap<String, Cursor>,
     idle: BTreeMap<String, Duration>,
+    pub(crate) owners: BTreeMap<String, Owner>,
     activations: BTreeMap<String, Vec<ActivationRecord>>,
     in_flight: VecDeque<(Asked, Vec<Change>)>,
 }
@@ -187,8 +191,10 @@ impl Disk {
                 }
                 self.dropped.retain(|stream, _| stream.life.epoch >= floor);
                 self.dropped_keys.retain(|(_, batch)| batch.stream.life.epoch >= floor);
+                self.evicted.retain(|stream, _| stream.life.epoch >= floor);
+                self.fetched_keys.retain(|row| row.stream.life.epoch >= floor);
             }
-            Change::Replica(Write::Drop { first, lives, lamport, own, keys_first }) => {
+            Change::Replica(Write::Drop { first, lives, lamport, own, displaced }) => {
                 while self.log_first < first
                     && let Some((_, header)) = self.log.pop_front()
                 {
@@ -196,10 +202,18 @@ impl Disk {
                     self.dropped_keys.extend(keys.map(|keys| (self.log_first, keys)));
                     self.log_first += 1;
                 }
-                self.dropped_keys.retain(|(place, _)| *place >= keys_first);
+                let rows = self.dropped_keys.drain(..);
+                self.dropped_keys =
+                    rows.filter_map(|(place, row)| row.without(place, &displaced)).collect();
+                self.fetched_keys.retain(|row| displaced.keeps(row.kind, row.position));
                 self.lamport = lamport;
                 self.dropped.extend(lives.into_iter().map(|life| (life.stream, life)));
             }
+            Change::Replica(Write::Evicted(stream, summary)) => {
+                drop(self.evicted.insert(stream, summary))
+            }
+            Change::Replica(Write::FetchedKeys(keys)) => self.fetched_keys.push(keys),
+            Change::Replica(Write::Forwarded(events)) => self.forwarded = events,
             Change::Replica(Write::LogAges(ages)) => self.log_ages = ages,
             Change::Replica(Write::Held { before }) => self.held = Some(before),
             // Nobody publishes it again here.
@@ -236,6 +250,10 @@ impl Disk {
             Change::Agent(cairn_core::Write::RemoveConsumer { name }) => {
                 self.cursors.remove(&name);
                 self.idle.remove(&name);
+                self.owners.remove(&name);
+            }
+            Change::Agent(cairn_core::Write::Owner { name, owner }) => {
+                self.owners.insert(name, owner);
             }
             Change::Agent(cairn_core::Write::Activations { channel, records }) => {
                 self.activations.insert(channel, records);
@@ -261,6 +279,13 @@ impl Disk {
     pub(crate) fn batch(&self, local: u64) -> Option<&SignedBatch> {
         let place = usize::try_from(local.checked_sub(self.log_first)?).ok()?;
         self.log.get(place).map(|(batch, _)| batch)
+    }
+
+    /// The events that are in the log, or were evicted from it.
+    pub(crate) fn events(&self) -> VersionVector {
+        let retained =
+            self.log.iter().map(|(_, one)| (one.stream, one.first_seq + u64::from(one.count) - 1));
+        retained.chain(self.dropped.values().map(|one| (one.stream, one.seq))).collect()
     }
 
     /// The first batch of the log.
@@ -295,6 +320,9 @@ impl Disk {
             log_first: self.log_first,
             dropped: self.dropped.values().copied().collect(),
             dropped_keys: self.dropped_keys.iter().cloned().collect(),
+            evicted: self.evicted.clone(),
+            fetched_keys: self.fetched_keys.clone(),
+            forwarded: self.forwarded.clone(),
             lamport: self.lamport,
             log_ages: self.log_ages.clone(),
             held: self.held,
@@ -309,6 +337,7 @@ impl Disk {
             replica,
             cursors: self.cursors.clone(),
             idle: self.idle.clone(),
+            owners: self.owners.clone(),
             activations: self.activations.clone(),
         }
     }

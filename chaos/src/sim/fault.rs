@@ -60,6 +60,11 @@ impl World {
                 true
             }
             Fault::Lead => self.lead(other),
+            Fault::LoseZone => self.isolate_zone(dice),
+            Fault::LoseAllDisks => self.lose_all_disks(dice),
+            Fault::RestartSidecar => self.restart_sidecar(dice),
+            Fault::ReuseKey => self.reuse_key(other),
+            Fault::Hang => self.hang_or_wake(),
         };
         if struck {
             self.counts.struck[fault as usize] += 1;
@@ -88,6 +93,13 @@ impl World {
             self.network.side[node] = u8::from(dice.percent(40));
         }
         self.network.one_way = dice.percent(25);
+        self.break_links_across();
+        let lasts = dice.around(self.faults.partition_for);
+        self.after(lasts, Happening::Heal);
+        true
+    }
+
+    pub(super) fn break_links_across(&mut self) {
         let side = self.network.side.clone();
         self.trace.say(self.now, || format!("partition {side:?}"));
         self.counts.partitions += 1;
@@ -102,9 +114,6 @@ impl World {
                 self.break_up(connection, lost, LATE);
             }
         }
-        let lasts = dice.around(self.faults.partition_for);
-        self.after(lasts, Happening::Heal);
-        true
     }
 
     pub(super) fn heal(&mut self) {

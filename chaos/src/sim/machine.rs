@@ -12,10 +12,10 @@ use crate::history::Happened;
 
 /// After a disk was lost or a partition healed, everybody has time to learn what was accepted before the
 /// next disk goes.
-const LOSSES_APART: Duration = Duration::from_secs(20);
+pub(super) const LOSSES_APART: Duration = Duration::from_secs(20);
 
 /// What wall clocks show at the start, in milliseconds since the Unix epoch.
-const BEGAN_MS: u64 = 1_900_000_000_000;
+pub(super) const BEGAN_MS: u64 = 1_900_000_000_000;
 /// The most that one is ahead.
 const AHEAD_MS_MAX: u64 = 10 * 3_600_000;
 

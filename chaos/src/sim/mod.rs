@@ -19,6 +19,7 @@ mod config;
 mod consumer;
 pub mod control;
 mod coordinator;
+mod disaster;
 mod disk;
 mod ephemeral;
 mod fault;
@@ -40,6 +41,7 @@ mod shrink;
 mod size;
 mod spread;
 mod tap;
+mod timers;
 mod trace;
 mod traffic;
 mod trust;
@@ -262,7 +264,8 @@ pub fn run(seed: u64, config: &SimConfig) -> Report {
 /// Simulates one seed with a planted bug, and once more if that is how the bug shows.
 #[must_use]
 pub fn hunt(seed: u64, planted: &Planted, config: &SimConfig) -> Report {
-    let config = SimConfig { bug: Some(planted.bug), ..config.clone() };
+    let config = if planted.needs_disasters { config.with_disasters() } else { config.clone() };
+    let config = SimConfig { bug: Some(planted.bug), ..config };
     let mut report = run(seed, &config);
     let again = |config: &SimConfig| run(seed, config).trace_hash;
     let (first, at, found) = (report.trace_hash, report.virtual_time, &mut report.violations);

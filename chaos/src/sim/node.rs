@@ -6,7 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_core::Agent;
-use cairn_gossip::{Address, Batch, BatchHeader, Cursor, Epoch, NodeId, Peer, Time, VersionVector};
+use cairn_gossip::cursor::Implies;
+use cairn_gossip::{
+    Address, Batch, BatchHeader, Cursor, Dot, Epoch, NodeId, Peer, Time, VersionVector,
+};
 use cairn_merkle::Digest;
 
 use super::bugs::Bug;
@@ -153,10 +156,24 @@ impl Node {
         Some(self.agent.as_ref()?.replica().epoch(self.clock(now)))
     }
 
-    /// What a cursor stands for, if everything that it names has begun here.
+    /// The events that a cursor covers, as far as this node can tell.
     pub(crate) fn seen(&self, cursor: &Cursor) -> Option<VersionVector> {
         let agent = self.agent.as_ref()?;
-        agent.replica().lives().seen(cursor, agent.delivered().floor()).ok()
+        Some(agent.replica().lives().seen(cursor, agent.delivered().floor()))
+    }
+
+    /// Whether a gap has a cause to skip an event: it is evicted, or a timer's, or of a publisher whose
+    /// incarnation in the cursor is unknown here.
+    pub(crate) fn may_skip(&self, dot: &Dot, cursor: &Cursor) -> bool {
+        let Some(replica) = self.agent.as_ref().map(Agent::replica) else { return false };
+        let Some(found) = replica.locate(dot) else { return true };
+        let batch = self.disk.batch(found.local).and_then(|signed| signed.batch().ok());
+        let unresolved = replica.lives().unresolved(cursor, 0);
+        batch.is_some_and(|batch| {
+            batch.events[(dot.seq - found.first_seq) as usize].routing.channel.is_some()
+        }) || unresolved
+            .iter()
+            .any(|(_, entry)| entry.implies == Implies::publisher(&dot.stream.origin))
     }
 
     /// The batch at a place in the local order, from memory or from the log.
@@ -205,6 +222,7 @@ fn config(index: usize, count: usize, faults: &Faults, bug: Option<Bug>) -> cair
         gossip.swim_news_delay = Duration::from_secs(2);
         gossip.pulse_after_change = Duration::from_secs(2);
     }
+    gossip.log_events_max = faults.log_events_max.unwrap_or(gossip.log_events_max);
     let periods = faults.periods;
     gossip.probe_period *= periods.membership;
     gossip.probe_rtt *= periods.membership;
@@ -239,7 +257,12 @@ impl World {
         if self.nodes[index].is_up() {
             return;
         }
-        let config = config(index, self.nodes.len(), &self.faults, self.config.bug);
+        let mut config = config(index, self.nodes.len(), &self.faults, self.config.bug);
+        config.gossip.started_ms = if self.has(Bug::NoEras) { 0 } else { self.wall_ms(index) };
+        if self.config.has_disasters {
+            config.cursor_lost_after = Duration::from_secs(90);
+            config.gossip.context_wait_max = config.cursor_lost_after;
+        }
         let clock_offset = Duration::from_millis(self.chance.between(0, 3_600_000));
         let (seed, mut chance) = (self.chance.next(), self.chance.next() as u32);
         if self.has(Bug::SnapshotReusesIds) {
@@ -277,6 +300,7 @@ impl World {
             self.record(Happened::Switched { node: host, rule, order, off });
         }
         self.tell(index, cairn_gossip::Input::Start);
+        self.restore_epoch(index);
         self.announce_hosts(index);
         // A life without an event leaves no trace.
         let soon = self.chance.around(Duration::from_secs(5));

@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::ephemeral::history_key;
 use bytes::Bytes;
 use cairn_gossip::{
-    Cursor, Event, EventKey, Input, Level, Publish, PublishError, Published, Time, VersionVector,
-    Write,
+    Cursor, Dot, Event, EventKey, Input, Level, Publish, PublishError, Published, Time,
+    VersionVector, Write,
 };
 
 use super::bugs::Bug;
@@ -25,6 +25,8 @@ struct Attempt {
     /// What the publisher has seen, as it says it and as the checkers know it.
     context: Option<(Cursor, VersionVector)>,
     level: Level,
+    /// The previous event of the same ephemeral node.
+    after: Option<Dot>,
     /// It was asked for before.
     is_retry: bool,
     /// The publisher lost the answer once: it asks again although the event is accepted.
@@ -38,6 +40,8 @@ pub(crate) struct Publisher {
     /// Fired keys that wait for the current attempt to end.
     keys: Vec<u64>,
     request: u64,
+    /// Its last event at its present ephemeral node.
+    last: Option<Dot>,
     /// The last answer came at once, because the event was accepted before.
     was_known: bool,
     /// Voids older alarm clocks.
@@ -48,6 +52,12 @@ impl Publisher {
     /// Gives up the current event, unless it is a timer's.
     pub(crate) fn abandon(&mut self) {
         self.attempt.take_if(|attempt| attempt.event.key.is_none());
+    }
+
+    /// Its node was replaced. Events are ordered only within one node.
+    pub(crate) fn change_agent(&mut self) {
+        self.last = None;
+        self.attempt.iter_mut().for_each(|attempt| attempt.after = None);
     }
 
     pub(crate) fn is_idle(&self) -> bool {
@@ -90,6 +100,13 @@ impl World {
         true
     }
 
+    /// Publishes the key of the current period, which is longer than a small log lasts.
+    pub(super) fn reuse_key(&mut self, index: usize) -> bool {
+        let now_ms = self.now.as_millis();
+        self.tell_of(index, now_ms - now_ms % 150_000, Duration::ZERO);
+        true
+    }
+
     /// A publisher has a fired key to tell of.
     fn tell_of(&mut self, index: usize, n: u64, within: Duration) {
         self.publishers[index].keys.push(n);
@@ -118,6 +135,7 @@ impl World {
             let publish = Publish {
                 request,
                 event,
+                has_fleet_key: false,
                 context: Some(Cursor::default()),
                 level: Level::Local,
                 timeout: PATIENCE,
@@ -188,7 +206,9 @@ impl World {
             self.consumers[reader].seen()
         });
         // What must survive its host is wanted on another one too.
-        let level = match self.faults.loses_disks || self.chance.percent(20) {
+        let level = match self.faults.loses_disks && !self.config.has_disasters
+            || self.chance.percent(20)
+        {
             true => Level::Replicated { count: 1 },
             false => Level::Local,
         };
@@ -205,6 +225,7 @@ impl World {
             },
             context,
             level,
+            after: self.publishers[index].last,
             is_retry: false,
             forgot: false,
         }
@@ -212,6 +233,7 @@ impl World {
 
     fn try_publish(&mut self, index: usize) {
         let request = self.request();
+        let time_ms = self.wall_ms(index);
         let loses_key = self.has(Bug::RetryWithoutItsKey);
         let loses_causes = self.has(Bug::CausesAreLeftOut);
         let publisher = &mut self.publishers[index];
@@ -227,7 +249,8 @@ impl World {
         let context = attempt.context.as_ref().map(|(cursor, _)| cursor.clone());
         let mut publish = Publish {
             request,
-            event: attempt.event.clone(),
+            event: Event { time_ms, ..attempt.event.clone() },
+            has_fleet_key: self.config.has_disasters,
             context,
             level: attempt.level,
             timeout: Duration::from_secs(3),
@@ -283,6 +306,9 @@ impl World {
             }
         };
         publisher.was_known = published.retry;
+        let mut context = attempt.context.clone().unwrap_or_default().1;
+        attempt.after.iter().for_each(|dot| context.advance(dot.stream, dot.seq));
+        publisher.last = (is_forwarded && self.config.has_disasters).then_some(published.dot);
         let happened = Happened::Published {
             node: self.nodes[node].host,
             attempt: u128::from_le_bytes(attempt.id),
@@ -291,7 +317,7 @@ impl World {
             payload: hash_bytes(&attempt.event.payload),
             topic: attempt.event.topic.clone(),
             key: history_key(&attempt.event, is_forwarded),
-            context: attempt.context.clone().unwrap_or_default().1,
+            context,
         };
         self.last_progress = self.now;
         self.counts.published += 1;

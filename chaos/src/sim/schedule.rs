@@ -58,10 +58,21 @@ pub enum Fault {
     Look,
     /// Whoever leads signs the next epoch, if it is time.
     Lead,
+    /// A zone is partitioned, and then fails. This and the following need
+    /// [`SimConfig::with_disasters`](super::SimConfig::with_disasters).
+    LoseZone,
+    /// Every disk is lost.
+    LoseAllDisks,
+    /// An ephemeral node restarts during a publish, with or without its disk.
+    RestartSidecar,
+    /// An event key is used again much later.
+    ReuseKey,
+    /// A consumer hangs and is replaced, or the hung one wakes up.
+    Hang,
 }
 
 /// How many faults there are.
-pub const FAULTS: usize = Fault::Lead as usize + 1;
+pub const FAULTS: usize = Fault::Hang as usize + 1;
 
 /// One of them, at its time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

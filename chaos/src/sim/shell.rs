@@ -21,6 +21,8 @@ use crate::history::Happened;
 
 /// What a node needs for anything new: a signature is checked, and a write handed over.
 const NEWS_TAKES: Duration = Duration::from_micros(60);
+/// Fixed, so that the messages of one session keep their order.
+const SESSION_LATENCY: Duration = Duration::from_micros(300);
 
 impl World {
     /// What a replica counted goes with its process.
@@ -99,8 +101,10 @@ impl World {
                 let changes = writes.into_iter().map(Change::Agent).collect();
                 self.submit(index, Asked::Agent(ticket), changes);
             }
-            Output::Opened { session, cursor, .. } => self.opened(index, session, cursor),
-            Output::Closed { session, reason } => self.closed(session, &reason),
+            Output::Opened { session, cursor, gap } => self.opened(index, session, cursor, gap),
+            Output::Closed { session, reason } => {
+                self.after(SESSION_LATENCY, Happening::Closed { session, reason })
+            }
             Output::Deliver { session, delivery } => {
                 let Some(consumer) = self.sessions.get(&session).copied() else {
                     return;
@@ -118,10 +122,9 @@ impl World {
                     key: history_key(event, event.routing.is_forwarded),
                     delivery,
                 };
-                // Fixed, so that deliveries of one session keep their order.
                 let happening =
                     Happening::Given { index: consumer, session, delivery: Box::new(given) };
-                self.after(Duration::from_micros(300), happening);
+                self.after(SESSION_LATENCY, happening);
             }
             Output::Acked { request, result } => self.acked(index, request, result.is_ok()),
             Output::Stage { channel, generation, digest } => {
@@ -172,6 +175,9 @@ impl World {
                 self.queue.add(at, Happening::Timer { node, life, token });
             }
             Output::Persist { ticket, writes } => {
+                if self.config.has_disasters {
+                    writes.iter().for_each(|write| self.record_own_events(index, write));
+                }
                 let changes = writes.into_iter().map(Change::Replica).collect();
                 self.submit(index, Asked::Replica(ticket), changes);
             }
@@ -220,6 +226,22 @@ impl World {
             | Output::ProposalRefused { .. }
             | Output::BundleStored { .. }
             | Output::BundleRejected { .. } => {}
+        }
+    }
+
+    fn record_own_events(&mut self, index: usize, write: &cairn_gossip::Write) {
+        if let cairn_gossip::Write::Batch { batch, .. } = write
+            && batch.key == self.nodes[index].disk.key
+            && let Ok(batch) = batch.batch()
+        {
+            for (at, event) in batch.events.iter().enumerate() {
+                let key = history_key(event, event.routing.is_forwarded);
+                self.record(Happened::Written {
+                    dot: batch.dot(at),
+                    topic: event.topic.clone(),
+                    key,
+                });
+            }
         }
     }
 

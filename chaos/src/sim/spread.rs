@@ -208,6 +208,7 @@ impl World {
         };
         let publish = Publish {
             request: 0,
+            has_fleet_key: false,
             event,
             context: Some(Cursor::default()),
             level: Level::Local,

@@ -420,6 +420,7 @@ fn must_be_written(body: &Body) -> bool {
         | Body::BlobTell { .. }
         | Body::Patch { .. }
         | Body::RecordTell { .. }
+        | Body::Evicted(_)
         | Body::Gone { .. } => true,
         _ => false,
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use cairn_core::{Delivery, SessionId};
+use cairn_core::{ConsumerError, Delivery, SessionId};
 use cairn_gossip::{Dot, Peer, Stream, Time, Token};
 use cairn_merkle::Digest;
 
@@ -12,6 +12,7 @@ use super::chance::Chance;
 use super::config::{Faults, SimConfig};
 use super::consumer::{AckSent, Consumer};
 use super::coordinator::Coordinator;
+use super::disaster::ZoneFailure;
 use super::disk::Asked;
 use super::network::{End, Network};
 use super::node::Node;
@@ -21,6 +22,7 @@ use super::queue::Queue;
 use super::schedule::{Strike, schedule};
 use super::size::Sizes;
 use super::tap::Tapped;
+use super::timers::{self, FleetTimers};
 use super::trace::Trace;
 use super::{Counts, Report};
 use crate::history::{Happened, History};
@@ -102,6 +104,10 @@ pub(super) enum Happening {
         session: SessionId,
         delivery: Box<Given>,
     },
+    Closed {
+        session: SessionId,
+        reason: ConsumerError,
+    },
     AckNow {
         index: usize,
         session: SessionId,
@@ -127,6 +133,13 @@ pub(super) enum Happening {
         place: usize,
     },
     Heal,
+    ZoneFails(ZoneFailure),
+    SidecarFails {
+        node: usize,
+        loses_disk: bool,
+    },
+    /// Leaders check their timers.
+    Timers,
     /// There is room on the disk again, and memory.
     Relieve {
         node: usize,
@@ -166,6 +179,7 @@ pub(super) struct World {
     pub(super) publishers: Vec<Publisher>,
     pub(super) consumers: Vec<Consumer>,
     pub(super) coordinator: Coordinator,
+    pub(super) timers: FleetTimers,
     /// Faults have ended.
     pub(super) calm: bool,
     pub(super) done: bool,
@@ -177,6 +191,8 @@ pub(super) struct World {
     pub(super) publishing: BTreeMap<u64, usize>,
     pub(super) acking: BTreeMap<u64, AckSent>,
     pub(super) sessions: BTreeMap<SessionId, usize>,
+    /// The sessions that replaced consumers have requested.
+    pub(super) replaced_sessions: BTreeSet<SessionId>,
     /// Lives of publishers that began, by epoch.
     pub(super) begun: BTreeMap<u32, BTreeSet<Stream>>,
     /// When each event was delivered, node by node, for whoever measures.
@@ -203,6 +219,7 @@ impl World {
         let faults = match config.epoch {
             Some(epoch) => Faults::month(epoch),
             None if config.is_elastic => Faults::elastic(config.nodes),
+            None if config.has_disasters => Faults::disasters(&mut chance),
             None => Faults::draw(&mut chance),
         };
         let mut world = World::of(seed, config, faults, chance);
@@ -215,6 +232,9 @@ impl World {
             world.after(after, Happening::Restart { node });
         }
         world.add_clients();
+        if config.has_disasters {
+            world.after(timers::TICK, Happening::Timers);
+        }
         world.after(config.duration, Happening::EndFaults);
         world
     }
@@ -240,6 +260,7 @@ impl World {
             publishers: Vec::new(),
             consumers: Vec::new(),
             coordinator: Coordinator::default(),
+            timers: FleetTimers::default(),
             calm: false,
             done: false,
             last_progress: Time::ZERO,
@@ -248,6 +269,7 @@ impl World {
             publishing: BTreeMap::new(),
             acking: BTreeMap::new(),
             sessions: BTreeMap::new(),
+            replaced_sessions: BTreeSet::new(),
             begun: BTreeMap::new(),
             sightings: None,
             history: History::new(),
@@ -380,6 +402,7 @@ impl World {
             Happening::Publisher { index, wake } => self.wake_publisher(index, wake),
             Happening::Consumer { index, wake } => self.wake_consumer(index, wake),
             Happening::Given { index, session, delivery } => self.given(index, session, *delivery),
+            Happening::Closed { session, reason } => self.closed(session, &reason),
             Happening::AckNow { index, session } => self.ack_now(index, session),
             Happening::CloseSession { node, life, session } => {
                 if self.nodes[node].lives(life) {
@@ -400,6 +423,9 @@ impl World {
             Happening::Restart { node } => self.start(node),
             Happening::Strike { place } => self.strike(place),
             Happening::Heal => self.heal(),
+            Happening::ZoneFails(failure) => self.continue_zone_failure(failure),
+            Happening::SidecarFails { node, loses_disk } => self.fail_sidecar(node, loses_disk),
+            Happening::Timers => self.run_timers(),
             Happening::Relieve { node } => self.relieve(node),
             Happening::EndFaults => self.end_faults(),
             Happening::Settle => self.settle(),

@@ -5,7 +5,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use cairn_chaos::sim::{Counts, FAULTS, SimConfig, run, shrink};
+use cairn_chaos::sim::{Counts, FAULTS, Fault, SimConfig, run, shrink};
 
 use crate::simulated;
 
@@ -41,11 +41,33 @@ fn a_few_seeds_have_no_violations() {
     assert!(counts.crashes > 0 && counts.published > 0, "{counts}");
 }
 
+fn sweep_disasters(seeds: Range<u64>) -> Counts {
+    let (config, mut counts) = (SimConfig::default().with_disasters(), Counts::default());
+    for seed in seeds {
+        let report = run(seed, &config);
+        assert!(report.violations.is_empty(), "{report} --disasters");
+        counts.add(&report.counts);
+    }
+    counts
+}
+
+#[test]
+fn a_lost_zone_causes_no_violation() {
+    assert!(sweep_disasters(3..4).of(Fault::LoseZone) > 0);
+}
+
+#[test]
+#[ignore = "slow: a sweep of seeds"]
+fn seeds_with_disasters() {
+    let struck = &sweep_disasters(0..120).struck[Fault::LoseZone as usize..FAULTS];
+    assert!(struck.iter().all(|count| *count > 10), "{struck:?}");
+}
+
 fn part(index: u64) {
     let (first, end) = (SEEDS * index / PARTS, SEEDS * (index + 1) / PARTS);
     let counts = sweep(first..end);
     // A calm run proves nothing: each kind of fault and of work must have happened.
-    for fault in 0..FAULTS {
+    for fault in 0..Fault::LoseZone as usize {
         assert!(
             counts.struck[fault] > 2,
             "fault {fault} of `sim::Fault`: only {} strikes",

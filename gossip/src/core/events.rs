@@ -141,7 +141,13 @@ impl Core {
                 own_trace = own_trace.or_else(|| trace.clone());
                 own.push(signed);
             }
-            fx.out.push(Output::Delivered { local, batch, suppressed, trace });
+            fx.out.push(Output::Delivered {
+                local,
+                batch,
+                header: Box::new(header),
+                suppressed,
+                trace,
+            });
         }
         if !own.is_empty() {
             self.push(&own, wanted, self.listeners(), own_trace.as_deref(), fx);

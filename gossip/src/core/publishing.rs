@@ -1,21 +1,34 @@
 //! Routes a publish into this node's stream, or to a [host](crate::forward).
 
 use super::Core;
+use crate::event::Event;
 use crate::frame::Forward;
 use crate::fx::Fx;
-use crate::id::Peer;
+use crate::id::{Peer, starts};
 use crate::input::Publish;
 use crate::member::Member;
 
 impl Core {
     /// A local client publishes.
-    pub(super) fn publish(&mut self, publish: Publish, fx: &mut Fx<'_>) {
+    pub(super) fn publish(&mut self, mut publish: Publish, fx: &mut Fx<'_>) {
         let own = if fx.config.is_ephemeral {
+            publish.has_fleet_key =
+                publish.has_fleet_key && !self.has_node_scoped_copy(&publish.event);
             self.forwarder.publish(publish, fx)
         } else {
             Some(publish)
         };
         self.write(own, fx);
+    }
+
+    /// Whether this node forwarded the event before its upgrade from release 0.5, which scoped every
+    /// idempotency key to one node.
+    fn has_node_scoped_copy(&self, event: &Event) -> bool {
+        starts(self.own.boot) > 1 && event.key.is_none() && {
+            let mut copy = event.clone();
+            copy.stamp(self.own.node, &[]);
+            copy.scoped_key().is_some_and(|key| self.log.knows_key(&key))
+        }
     }
 
     /// An ephemeral node publishes through this one.
@@ -26,6 +39,9 @@ impl Core {
         trace: Option<&str>,
         fx: &mut Fx<'_>,
     ) {
+        if forward.is_first && !fx.config.defects.forward_unordered {
+            self.publisher.follow_all(&self.log);
+        }
         let publishes = self.guests.forwarded(guest, forward, trace, fx);
         self.write(publishes, fx);
     }

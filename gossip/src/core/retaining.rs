@@ -5,12 +5,15 @@ use std::time::Duration;
 
 use super::Core;
 use crate::dropped::Dropped;
+use crate::evicted::{EvictedPage, FetchedKeys};
 use crate::fault::Fault;
+use crate::frame::{Body, Frame};
 use crate::fx::{Done, Due, Fx};
 use crate::id::{Dot, NodeId, Peer, Stream};
-use crate::output::{Output, Write};
+use crate::member::Member;
+use crate::output::{Class, Output, Write};
 use crate::retention::{Agreed, DOUBT};
-use crate::vector::STREAMS_MAX;
+use crate::vector::{DotRange, STREAMS_MAX};
 
 /// How often ages are written down: what a restart may add to them at most.
 const NOTE_EVERY: Duration = Duration::from_secs(600);
@@ -47,6 +50,7 @@ impl Core {
         writes.extend(self.held.note());
         fx.persist(writes, Done::Nothing);
         self.trim(fx);
+        self.download.prune(&self.log.vector);
         self.note_ages_later(fx);
     }
 
@@ -64,14 +68,17 @@ impl Core {
             let fits = self.log.fits(kept(events_max), kept(bytes_max), fx.now, YOUNG);
             first = first.max(fits);
         }
-        self.log.forget_oldest_keys(fx.config.keys_max);
+        let incomplete = self.log.limit_keys(fx.config.keys_max);
+        if !incomplete.is_empty() {
+            fx.persist(self.summaries(incomplete).collect(), Done::Nothing);
+        }
         if first > self.log.first() {
             first = self.spare_own(first, fx);
         }
         if first > self.log.first() {
             self.ages.is_short = first > old && self.ages.know(first);
             let lives = self.log.drop_events(first);
-            self.write_dropped(lives, fx);
+            self.write_dropped(lives, Vec::new(), fx);
             fx.out.push(Output::Forgotten { first: self.log.first() });
         }
     }
@@ -104,25 +111,49 @@ impl Core {
         first
     }
 
-    fn write_dropped(&self, lives: Vec<Dropped>, fx: &mut Fx<'_>) {
+    fn write_dropped(&mut self, lives: Vec<Dropped>, keys: Vec<FetchedKeys>, fx: &mut Fx<'_>) {
         let (first, lamport) = (self.log.first(), self.log.lamport);
-        let own = self.log.own().collect();
-        let keys_first = self.log.first_key();
-        fx.persist(vec![Write::Drop { first, lives, lamport, own, keys_first }], Done::Nothing);
+        let (own, displaced) = (self.log.own().collect(), self.log.keys.take_displaced());
+        let mut writes: Vec<Write> = self.summaries(lives.iter().map(|life| life.stream)).collect();
+        writes.extend(keys.into_iter().map(Write::FetchedKeys));
+        writes.push(Write::Drop { first, lives, lamport, own, displaced });
+        fx.persist(writes, Done::Nothing);
+    }
+
+    fn summaries(&self, of: impl IntoIterator<Item = Stream>) -> impl Iterator<Item = Write> {
+        let write = |stream| Some(Write::Evicted(stream, self.log.evicted.get(&stream)?.clone()));
+        of.into_iter().filter_map(write)
     }
 
     /// A peer does not hold what we asked for.
     pub(crate) fn gone(
         &mut self,
         peer: Peer,
-        mut lives: Vec<Dropped>,
-        lamport: u64,
+        lives: Vec<Dropped>,
+        (lamport, has_keys): (u64, bool),
         fx: &mut Fx<'_>,
     ) {
         if let Some(wrong) = lives.iter().find(|life| !life.holds_together()) {
             let reason = format!("{} up to {}", wrong.stream, wrong.seq);
             return fx.fault(peer, Fault::Malformed { what: "gap", reason });
         }
+        self.observe_lamport(lamport, Some(peer), fx);
+        if has_keys && !fx.config.defects.gap_without_keys {
+            self.gaps.with_keys.insert(peer);
+        }
+        self.accept_gaps(peer, lives, fx);
+    }
+
+    /// A peer has described evicted events.
+    pub(crate) fn evicted(&mut self, peer: Peer, pages: Vec<EvictedPage>, fx: &mut Fx<'_>) {
+        if self.download.receive(pages, fx.config.keys_max) {
+            self.accept_gaps(peer, self.gaps.of(&peer), fx);
+        }
+    }
+
+    /// Skips the gaps that are confirmed and whose keys have arrived, and requests the missing keys.
+    fn accept_gaps(&mut self, peer: Peer, mut lives: Vec<Dropped>, fx: &mut Fx<'_>) {
+        let (mut wanted, mut keys, mut unconfirmed) = (Vec::new(), Vec::new(), Vec::new());
         let wait = fx.config.gap_wait * if self.misses_peers(fx) { DOUBT } else { 1 };
         let floor = self.log.vector.floor();
         let mut gaps: Vec<Dropped> = Vec::new();
@@ -139,25 +170,59 @@ impl Core {
             // All are looked for at once: a publisher may have hundreds of lives, one after another.
             self.gaps.told(peer, life, known, fx.now);
             let agreed = self.gaps.agreed(&life, known);
+            if agreed.as_ref().is_some_and(|it| it.peers == 1 && fx.now.since(it.since) > wait) {
+                unconfirmed.push(life.stream);
+            }
             let believed =
                 agreed.filter(|agreed| follows && self.believes(peer, &life, agreed, wait, fx));
-            let Some(Agreed { seq, .. }) = believed else { continue };
+            let (stream, fetched) = (life.stream, self.download.reaches(&life.stream, known));
+            let ready =
+                believed.filter(|it| it.seq <= fetched || !self.gaps.has_keys(&stream, it.seq));
+            let Some(Agreed { seq, .. }) = ready else {
+                wanted.extend((fetched < life.seq).then_some(Dot { stream, seq: fetched }));
+                continue;
+            };
+            let range = DotRange { stream, first: known + 1, last: seq };
+            keys.extend(self.log.describe_gap(range, self.download.take(&stream)));
             self.gaps.settle(&life.stream);
             let life = Dropped { seq, ..life };
             self.log.skip(&life);
             self.journal.staged.advance(life.stream, seq);
             gaps.push(life);
         }
+        // A response from outside the view must not cause another request.
+        if self.view.contains(&peer) {
+            self.ask_publisher(&unconfirmed, fx);
+        }
+        if self.gaps.with_keys.contains(&peer) {
+            self.download.ask(peer, wanted, fx);
+        }
         if gaps.is_empty() {
             return;
         }
-        self.log.lamport = self.log.lamport.max(lamport);
-        self.write_dropped(gaps.clone(), fx);
+        let copies = keys.iter().flat_map(|row| self.log.index_fetched(row)).collect();
+        self.write_dropped(gaps.clone(), keys, fx);
         let streams: Vec<Stream> = gaps.iter().map(|life| life.stream).collect();
-        fx.out.push(Output::Gap { lives: gaps });
+        fx.out.push(Output::Gap { lives: gaps, copies });
         self.receiver.staged(streams, &mut self.journal);
         self.changed(fx);
         self.pulse(peer, fx);
+    }
+
+    /// Compares vectors with a running publisher whose gap only one peer reports. If all other
+    /// neighbours are missing the same events, no second report would ever come.
+    fn ask_publisher(&mut self, streams: &[Stream], fx: &mut Fx<'_>) {
+        let running = streams.iter().filter_map(|stream| {
+            let member = self.membership.others().get(&stream.origin)?;
+            (member.peer.boot == stream.life.boot).then_some(member)
+        });
+        let running: Vec<&Member> = running.filter(|one| !self.view.contains(&one.peer)).collect();
+        let Some(Member { peer, addr }) = running.get(fx.pick(running.len())) else { return };
+        // This dials it.
+        let frame = Frame::new(Body::Lamport(self.log.lamport));
+        fx.out.push(Output::Send { to: *peer, at: Some(addr.clone()), frame, class: Class::Event });
+        let ours = (self.content.root(), self.present.state(&self.log.vector));
+        self.anti.send_vector(&[*peer], ours, &self.log, false, fx);
     }
 
     /// Whether somebody is out of reach who may have what others dropped.

@@ -31,7 +31,7 @@ impl Guests {
         trace: Option<&str>,
         fx: &mut Fx<'_>,
     ) -> Vec<Publish> {
-        let Forward { requests, events, context, replicas, timeout_ms } = forward;
+        let Forward { requests, events, context, replicas, timeout_ms, .. } = forward;
         if events.is_empty() {
             fx.send(guest, Body::Forwarded(Vec::new()), Class::Event);
         }
@@ -45,6 +45,7 @@ impl Guests {
             Publish {
                 request,
                 event,
+                has_fleet_key: false,
                 context: context.clone(),
                 level,
                 timeout,

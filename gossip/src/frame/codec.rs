@@ -143,9 +143,7 @@ mod tests {
 
     use super::*;
     use crate::frame::SILENCE;
-    use crate::id::NodeId;
     use crate::notice::Notice;
-    use crate::status::NodeStatus;
 
     fn decoded(bytes: &[u8]) -> Result<Option<Frame>, FrameError> {
         Frame::decode(&mut bytes[4..].to_vec())
@@ -188,9 +186,7 @@ mod tests {
         assert_eq!(with(5, 4), Ok(None), "an unknown flag");
         assert_eq!(decoded(&SILENCE), Ok(None));
         // The last kind is known: the count is right.
-        let (node, bytes) = (NodeId([1; 16]), Bytes::new());
-        let status = NodeStatus { node, boot: 1, seq: 1, bytes, is_ephemeral: false };
-        let last = Frame::new(Body::StatusBackup(status)).encode().unwrap();
+        let last = Frame::new(Body::Lamport(1)).encode().unwrap();
         assert_eq!(last[4], KINDS - 1);
     }
 }

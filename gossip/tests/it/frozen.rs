@@ -5,10 +5,12 @@ use std::fmt::Debug;
 
 use bytes::Bytes;
 use cairn_gossip::JoinState;
+use cairn_gossip::KeyKind;
 use cairn_gossip::Routing;
 use cairn_gossip::changes::{Change, Sayings};
 use cairn_gossip::directive::Quarantined;
 use cairn_gossip::event::format1::OldSignedBatch;
+use cairn_gossip::evicted::{EvictedPage, Label};
 use cairn_gossip::frame::{Forward, Outcome};
 use cairn_gossip::frame::{KINDS, Record, VectorPage};
 use cairn_gossip::notice::Signed;
@@ -302,14 +304,22 @@ fn frames_of_protocols_2_to_4() {
     let summary =
         cairn_merkle::Summary::Leaves { prefix: Prefix::ROOT, entries: vec![(root, digest)] };
     let dropped = Dropped { stream: stream(0xaa, 5, peer.boot), seq: 900, parent: None };
-    let routing = Routing { channel: Some("hunt/prod".into()), is_forwarded: true };
+    let routing =
+        Routing { channel: Some("hunt/prod".into()), is_forwarded: true, may_repeat: false };
     let forward = Forward {
         requests: vec![300],
         events: vec![Event { routing, ..events().remove(0) }],
         context: Some(Cursor::from(&entries)),
         replicas: 1,
         timeout_ms: 9_500,
+        is_first: false,
     };
+    let mut first = Forward { is_first: true, ..forward.clone() };
+    first.events[0].routing.may_repeat = true;
+    let after = Dot { stream: dropped.stream, seq: 17 };
+    let keys = vec![(18, KeyKind::Event, [1; 16]), (19, KeyKind::Forwarded, [2; 16])];
+    let mut evicted = EvictedPage { after, through: 900, keys, summary: Default::default() };
+    evicted.summary.record(Label::new("boss", Some("hunt/prod")), 2, 900);
     let stored = Outcome::Stored { dot: Dot { stream: dropped.stream, seq: 17 }, retry: true };
     let frames = [
         Body::Hello(hello),
@@ -335,7 +345,7 @@ fn frames_of_protocols_2_to_4() {
         Body::Notice(Notice { kind: Notice::KILL, body: bytes_sent.clone() }),
         Body::Clock { time_ms: 1_790_000_000_000 },
         Body::Missing(vec![Missing { down_ms: 3_000, status: status(2, "two") }]),
-        Body::Gone { lamport: 70_000, lives: vec![dropped] },
+        Body::Gone { lamport: 70_000, lives: vec![dropped], has_keys: false },
         Body::Branch { kind: Kind::Statuses, wanted: true, origins: vec![origin] },
         Body::Unfed,
         Body::News { origin, records: vec![Record::Channel(channel)] },
@@ -376,6 +386,12 @@ fn frames_of_protocols_2_to_4() {
         Body::Status(vec![NodeStatus { is_ephemeral: true, ..status(2, "two") }]),
         // Release 0.5.1.
         Body::StatusBackup(status(2, "two")),
+        // Release 0.6.
+        Body::Gone { lamport: 70_000, lives: vec![dropped], has_keys: true },
+        Body::Forward(first),
+        Body::EvictedAsk(vec![after]),
+        Body::Evicted(vec![evicted]),
+        Body::Lamport(1 << 54),
     ];
     let written = frames.iter().map(|body| hex(&Frame::new(body.clone()).encode().unwrap()));
     let written: Vec<String> = written.collect();
@@ -386,7 +402,7 @@ fn frames_of_protocols_2_to_4() {
     ];
     let samples: Vec<&str> = samples.into_iter().flat_map(str::lines).collect();
     assert_eq!(written, samples, "\n{}", written.join("\n"));
-    assert_eq!(frames.len(), usize::from(KINDS) + 4, "one of each, and the appended fields");
+    assert_eq!(frames.len(), usize::from(KINDS) + 6, "one of each, and the appended fields");
     for (sample, body) in samples.iter().zip(frames) {
         let read = Frame::decode(&mut bytes(sample)[4..]).unwrap();
         assert_eq!(read, Some(Frame::new(body)));

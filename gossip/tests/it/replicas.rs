@@ -222,6 +222,7 @@ fn a_context_that_is_not_here_is_waited_for() {
     net.run(50);
     let context = net.nodes[&2].replica.vector().clone();
     let publish = |request, timeout| Publish {
+        has_fleet_key: false,
         request,
         event: event("after"),
         context: Some(Cursor::from(&context)),
@@ -250,7 +251,8 @@ fn an_event_names_what_its_publisher_presents() {
     let seen = Cursor::from(net.nodes[&2].replica.vector());
     for (request, context) in [(2, None), (3, Some(seen))] {
         let (event, level, timeout) = (event("effect"), Level::Local, Duration::from_secs(1));
-        let publish = Publish { request, event, context, level, timeout, trace: None };
+        let publish =
+            Publish { has_fleet_key: false, request, event, context, level, timeout, trace: None };
         net.input(2, Input::Publish(publish));
         net.run(50);
     }

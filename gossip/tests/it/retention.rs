@@ -51,7 +51,7 @@ fn the_log_makes_room_and_who_was_away_hears_of_the_gap() {
     assert!(net.nodes[&1].published[&100].clone().unwrap().retry);
     let seen = Cursor::from(&net.nodes[&2].replica.lives().short(net.nodes[&2].replica.vector()));
     let known = net.nodes[&3].replica.lives().seen(&seen, 0);
-    assert_eq!(known.as_ref(), Ok(net.nodes[&3].replica.vector()));
+    assert_eq!(&known, net.nodes[&3].replica.vector());
 }
 
 #[test]
@@ -126,7 +126,8 @@ fn what_one_peer_says_of_a_running_publisher_is_no_gap() {
     let lives = vec![Dropped { stream, seq: u64::MAX, parent: None }];
     for _ in 0..8 {
         for n in [1, 2] {
-            let frame = Frame::new(Body::Gone { lamport: 0, lives: lives.clone() });
+            let frame =
+                Frame::new(Body::Gone { lamport: 0, lives: lives.clone(), has_keys: false });
             net.input(n, Input::Received { from: net.peer(3), frame });
         }
         net.run(5_000);
@@ -134,6 +135,38 @@ fn what_one_peer_says_of_a_running_publisher_is_no_gap() {
     net.publish(1, 2, event("t"), Level::Local);
     net.until(5_000, "delivered", |net| net.nodes[&2].delivered.len() == 2);
     assert!(net.nodes.values().all(|node| node.gaps.is_empty() && node.copied.is_none()));
+}
+
+#[test]
+fn a_new_node_fetches_the_keys_of_evicted_events_or_knows_that_it_lacks_them() {
+    let key = |n| cairn_gossip::EventKey { scope: "season".into(), n };
+    let mut net = joined(|config| {
+        config.log_age_max = Duration::from_secs(20);
+        config.defects.gap_without_keys = config.addr == addr(5);
+    });
+    // More than one page.
+    let publish = |request| cairn_gossip::Publish {
+        request,
+        event: cairn_gossip::Event { key: Some(key(request)), ..event("payout") },
+        has_fleet_key: false,
+        context: None,
+        level: Level::Local,
+        timeout: Duration::from_secs(5),
+        trace: None,
+    };
+    net.input(1, Input::PublishAll((0..4_500).map(publish).collect()));
+    net.run(40_000);
+    assert!(net.nodes.values().all(|node| node.disk.log.is_empty()));
+    for (n, known) in [(4, 4_500), (5, 0)] {
+        net.boot(n, Disk::default());
+        net.until(40_000, "agree", Net::vectors_agree);
+        net.run(100);
+        let disk = net.crash(n);
+        net.boot(n, disk);
+        let replica = &net.nodes[&n].replica;
+        assert_eq!((0..5_000).filter(|n| replica.knows_key(&key(*n))).count(), known);
+        assert_eq!(replica.missing_keys(cairn_gossip::Time::ZERO).is_some(), known == 0);
+    }
 }
 
 /// Keys of dropped events are bounded on the disk as in memory, also where no epoch ever passes.

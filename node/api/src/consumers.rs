@@ -1,12 +1,14 @@
 //! `/v1/consumers`: lists and deletes consumers, and acknowledges their events.
 
+use std::str::FromStr;
+
 use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use cairn_agent::agent::ConsumeError;
-use cairn_core::ConsumerError;
+use cairn_core::{ConsumerError, Instance};
 use cairn_types::body::{BODY_BYTES_MAX, from_json};
 use cairn_types::events::{Ack, Acked, Consumers, Deleted};
 use cairn_types::problem::Problem;
@@ -54,8 +56,38 @@ pub async fn ack(
     let bytes = body::read(&headers, body, BODY_BYTES_MAX).await?;
     let request: Ack = from_json(&bytes)?;
     let vector = cursor::decode(&request.cursor)?;
-    api.agent.ack(&name, vector).await.map_err(refused)?;
+    let number = instance(&headers)?.map(|instance| instance.number);
+    api.agent.ack(&name, vector, number).await.map_err(refused)?;
     Ok(Json(Acked { consumer: name, cursor: request.cursor }).into_response())
+}
+
+/// Parses the fencing headers.
+///
+/// # Errors
+/// 400 for an invalid value.
+pub fn instance(headers: &HeaderMap) -> Result<Option<Instance>, Problem> {
+    let number = header(headers, "Cairn-Instance", "an unsigned 64-bit integer")?;
+    let resumes = header(headers, "Cairn-Resume", "true or false")?.unwrap_or(false);
+    if resumes && number.is_none() {
+        return Err(bad_instance("Cairn-Resume requires Cairn-Instance".to_owned()));
+    }
+    Ok(number.map(|number| Instance { number, resumes }))
+}
+
+fn header<T: FromStr>(
+    headers: &HeaderMap,
+    name: &str,
+    expected: &str,
+) -> Result<Option<T>, Problem> {
+    let Some(value) = headers.get(name) else { return Ok(None) };
+    let parsed = value.to_str().ok().and_then(|text| text.parse().ok());
+    parsed
+        .map(Some)
+        .ok_or_else(|| bad_instance(format!("{name} is {value:?}, expected {expected}")))
+}
+
+fn bad_instance(detail: String) -> Problem {
+    Problem::bad("bad-instance", "invalid consumer instance", detail)
 }
 
 /// A consumer's error as a problem.
@@ -68,6 +100,7 @@ pub fn refused(error: ConsumeError) -> Problem {
             ConsumerError::CursorFromLaterEpoch { .. } => {
                 (StatusCode::CONFLICT, "cursor-from-later-epoch")
             }
+            ConsumerError::Fenced { .. } => (StatusCode::CONFLICT, "consumer-replaced"),
             _ => (StatusCode::BAD_REQUEST, "consumer-refused"),
         },
         ConsumeError::DiskFull { .. } => (StatusCode::INSUFFICIENT_STORAGE, "disk-full"),

@@ -13,8 +13,8 @@ use axum::response::{IntoResponse as _, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
-use cairn_agent::agent::{ConsumeRequest, Consumer, Delivery};
-use cairn_core::Gap;
+use cairn_agent::agent::{Consumer, Delivery};
+use cairn_core::{Gap, Subscription};
 
 use cairn_types::events::{Delivered, Key, Polled};
 use cairn_types::problem::Problem;
@@ -44,6 +44,16 @@ pub struct Which {
     topics: Option<String>,
     channel: Option<String>,
     wait: Option<String>,
+    max_age: Option<String>,
+}
+
+fn parse_age(text: &str) -> Result<Duration, Problem> {
+    let reason = match cairn_types::duration::parse(text) {
+        Ok(Duration::ZERO) => format!("`{text}` would skip every event; omit max_age for no limit"),
+        Ok(age) => return Ok(age),
+        Err(reason) => reason,
+    };
+    Err(Problem::bad("bad-max-age", "invalid maximum age", reason).field("max_age"))
 }
 
 fn delivered(delivery: Delivery) -> Delivered {
@@ -90,6 +100,8 @@ pub async fn consume(
         .field("consumer")
     })?;
     let hold = wait::parse(which.wait.as_deref())?;
+    let age_max = which.max_age.as_deref().map(parse_age).transpose()?;
+    let instance = consumers::instance(&headers)?;
     // One that is no text is refused like any other that is not ours: to leave it out would go on
     // from elsewhere.
     let resumed = headers.get(LAST_EVENT_ID).map(|value| value.to_str().unwrap_or("?"));
@@ -110,7 +122,7 @@ pub async fn consume(
     }
     let consumer = api
         .agent
-        .consume(ConsumeRequest { name, cursor, topics, channels })
+        .consume(Subscription { name, cursor, topics, channels, age_max, instance })
         .await
         .map_err(consumers::refused)?;
     let streams = headers

@@ -23,6 +23,7 @@ const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest that a publish waits.
 const PUBLISH_TIMEOUT_MAX: Duration = Duration::from_secs(60);
 const IDEMPOTENCY_KEY: &str = "idempotency-key";
+const IDEMPOTENCY_SCOPE: &str = "idempotency-scope";
 /// Most bytes of a batch's idempotency key: each event's index and the count are appended to it.
 const BATCH_KEY_BYTES_MAX: usize = IDEMPOTENCY_BYTES_MAX - 8;
 
@@ -32,6 +33,7 @@ struct Settings {
     timeout: Duration,
     context: Option<Cursor>,
     idempotency: Option<String>,
+    has_fleet_key: bool,
 }
 
 impl Settings {
@@ -49,6 +51,13 @@ impl Settings {
         let idempotency = idempotency.map_err(|_| {
             Problem::bad("bad-key", "invalid idempotency key", "use printable ASCII")
         })?;
+        let has_fleet_key = match headers.get(IDEMPOTENCY_SCOPE) {
+            Some(scope) if scope != "fleet" && scope != "agent" => {
+                let detail = format!("Idempotency-Scope is {scope:?}; use agent or fleet");
+                return Err(Problem::bad("bad-key", "invalid idempotency scope", detail));
+            }
+            scope => scope.is_some_and(|scope| scope == "fleet"),
+        };
         let timeout =
             timeout_ms.map_or(PUBLISH_TIMEOUT, Duration::from_millis).min(PUBLISH_TIMEOUT_MAX);
         Ok(Settings {
@@ -56,6 +65,7 @@ impl Settings {
             timeout,
             context: cursor.map(cursor::decode).transpose()?,
             idempotency,
+            has_fleet_key,
         })
     }
 
@@ -71,6 +81,8 @@ impl Settings {
                 .map_or_else(Bytes::new, |raw| String::from(Box::<str>::from(raw)).into()),
             key: key.map(|key| EventKey { scope: key.scope, n: key.n }),
             idempotency,
+            has_fleet_key: self.has_fleet_key,
+            may_repeat: false,
             context: self.context.clone(),
             level: self.level,
             timeout: self.timeout,

@@ -7,6 +7,7 @@
 //! | node | [`authority`], [`admission`] | the agent's verifier and API |
 //! | node | [`archive`], [`durability`] | the controller's tasks that reconcile etcd |
 //! | node | [`survey`] | the agent's questions to other nodes about their games |
+//! | node | [`timers`] | the leader's timer loop |
 //! | client | [`command`], [`bridge`] | the command line and the Kubernetes controller |
 //!
 //! Time and randomness are arguments, and effects are returned as data. The simulation in `cairn-chaos`
@@ -35,6 +36,7 @@ mod report;
 pub mod rollout;
 mod supply;
 pub mod survey;
+pub mod timers;
 
 #[doc(hidden)]
 pub use defects::Defects;

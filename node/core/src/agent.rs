@@ -9,11 +9,13 @@ use cairn_gossip::{
 
 use crate::activation::Activation;
 use crate::config::Config;
-use crate::consumer::{Consumers, Open};
+use crate::consumer::{Consumers, NodeState, Open};
+use crate::cursor::Cursors;
 use crate::error::ConsumerError;
 use crate::input::Input;
-use crate::log::{Filter, Log};
+use crate::log::Log;
 use crate::output::Output;
+use crate::owner::Owner;
 use crate::status::{ActivationRecord, ChannelStatus, ConsumerStatus};
 
 /// What an agent starts from: a pure function of what is on disk.
@@ -25,6 +27,8 @@ pub struct Recovered {
     pub cursors: BTreeMap<String, Cursor>,
     /// The last [`Write::Idle`](crate::Write::Idle) of each consumer that has one.
     pub idle: BTreeMap<String, Duration>,
+    /// The last [`Write::Owner`](crate::Write::Owner) of each consumer that has one.
+    pub owners: BTreeMap<String, Owner>,
     /// The last [`Write::Activations`](crate::Write::Activations) of each channel.
     pub activations: BTreeMap<String, Vec<ActivationRecord>>,
 }
@@ -66,10 +70,11 @@ impl Agent {
         recovered: Recovered,
         seed: u64,
     ) -> Agent {
-        let Recovered { replica, cursors, idle, activations } = recovered;
+        let Recovered { replica, cursors, idle, owners, activations } = recovered;
         let mut log = Log::new(replica.log.paging());
         replica.dropped.iter().for_each(|life| log.skip(life));
-        let (headers, first, held) = (replica.log.clone(), replica.log_first, replica.held);
+        log.evicted = replica.evicted.clone();
+        let (headers, first) = (replica.log.clone(), replica.log_first);
         let stored: BTreeSet<_> = replica
             .bundles
             .iter()
@@ -88,7 +93,7 @@ impl Agent {
         let node = NodeId::of_key(&sign.key());
         let mut agent = Agent {
             recovered: directives.collect(),
-            consumers: Consumers::new(&config, cursors, &idle),
+            consumers: Consumers::new(&config, Cursors::new(&config, cursors, &idle, &owners)),
             join_wait_max: config.join_wait_max,
             activation: Activation::new(&config, node, activations, stored),
             replica: Replica::new(config.gossip, verify, sign, replica, seed),
@@ -100,21 +105,15 @@ impl Agent {
             made: Vec::new(),
         };
         for (local, header) in (first..).zip(headers.iter()) {
-            agent.log.push_header(local, &header, |key| agent.replica.first_copy(key));
-            if header.stream.origin == node
-                && header.first_seq == 1
-                && held.is_some_and(|held| local >= held)
-            {
-                agent.log.lives.began_alone(header.stream, local);
-            }
+            agent.log.push(local, &header, &[], |key| agent.replica.first_copy(key));
         }
         agent.log.raise(agent.replica.vector().floor());
         agent.epoch = agent.replica.epoch(Time::ZERO).0.number;
         agent
     }
 
-    /// What the replica has forgotten with its epoch is forgotten here too. Returns whether there was
-    /// anything.
+    /// What the replica has forgotten with its epoch is forgotten here too. Returns whether the epoch
+    /// changed.
     fn raise(&mut self, now: Time, out: &mut Vec<Output>) -> bool {
         let floor = self.replica.vector().floor();
         let is_higher = floor > self.log.delivered().floor();
@@ -123,28 +122,38 @@ impl Agent {
             self.consumers.raise(floor, knows_all.then_some(&self.log), out);
             self.log.raise(floor);
         }
-        self.epoch = self.replica.epoch(now).0.number;
-        is_higher
+        let previous = std::mem::replace(&mut self.epoch, self.replica.epoch(now).0.number);
+        is_higher || previous < self.epoch
     }
 
     fn open(&mut self, open: Open, out: &mut Vec<Output>) {
+        self.list_running();
         let (log, replica) = (&self.log, &self.replica);
-        // Now is the cluster's: this node may still be catching up with it.
-        let newest = || {
-            let mut newest = log.delivered().clone();
-            newest.join(&replica.present());
-            let mut cursor = Cursor::from(&log.lives.short(&newest));
-            log.lives.name_alone(&mut cursor);
-            cursor
+        // The present is the fleet's: this node may still be catching up with it.
+        self.consumers.open(open, || log.lives.cursor(&replica.present()), log, out);
+    }
+
+    fn list_running(&mut self) {
+        let streams = self.replica.vector().iter().map(|(stream, _)| *stream);
+        self.log.running = streams.filter(|stream| self.replica.is_running(stream)).collect();
+    }
+
+    /// Passes the replica's state to the consumers.
+    fn observe(&mut self, now: Time) {
+        self.consumers.node = NodeState {
+            now,
+            epoch: self.replica.stream().life.epoch,
+            era: self.replica.era(),
+            is_synchronized: self.replica.is_synchronized(),
+            has_peers: self.replica.others_count() > 0,
         };
-        self.consumers.open(open, newest, log, out);
     }
 
     /// Takes one thing that happened and adds what to do to `out`, in the order to do it.
     ///
     /// Never blocks, reads no clock and does no I/O. `now` never goes back.
     pub fn handle(&mut self, input: Input, now: Time, out: &mut Vec<Output>) {
-        self.consumers.at(now, self.replica.stream().life.epoch, self.replica.is_synchronized());
+        self.observe(now);
         match input {
             Input::Gossip(input) => self.gossip(input, now, out),
             Input::Timer => {
@@ -154,11 +163,14 @@ impl Agent {
                 {
                     out.push(Output::Closed { session, reason: ConsumerError::NotSynchronized });
                 }
+                if self.consumers.has_unresolved() {
+                    self.list_running();
+                }
                 self.consumers.expire(&self.log, out);
                 self.consumers.walk(&self.log, out);
             }
-            Input::Open { session, name, cursor, topics, channels } => {
-                let open = Open { session, name, cursor, filter: Filter { topics, channels } };
+            Input::Open { session, subscription, wall_ms } => {
+                let open = Open { session, subscription, wall_ms };
                 if !self.consumers.needs_peer(&open, self.replica.has_compared()) {
                     self.open(open, out);
                 } else if self.early.len() < EARLY_MAX {
@@ -168,8 +180,8 @@ impl Agent {
                 }
             }
             Input::Delete { request, name } => self.consumers.delete(request, name, out),
-            Input::Ack { request, name, cursor } => {
-                self.consumers.ack(request, &name, &cursor, &self.log, out)
+            Input::Ack { request, name, cursor, instance } => {
+                self.consumers.ack(request, (&name, instance), cursor, &self.log, out)
             }
             Input::Close { session } => {
                 self.early.retain(|(open, _)| open.session != session);
@@ -218,25 +230,23 @@ impl Agent {
         }
         let mut told = std::mem::take(&mut self.scratch);
         self.replica.handle(input, now, &mut told);
-        self.consumers.at(now, self.replica.stream().life.epoch, self.replica.is_synchronized());
+        self.observe(now);
         let mut log_changed = false;
         // What the replica says comes before what the agent makes of it, so that a shell knows a
         // directive and its trace before it is asked to stage.
         let mut made = std::mem::take(&mut self.made);
         for output in told.drain(..) {
             match &output {
-                cairn_gossip::Output::Delivered { local, batch, suppressed, .. } => {
-                    self.log.push(*local, batch, suppressed, |key| self.replica.first_copy(key));
-                    if batch.first_seq == 1 && batch.stream.origin == self.replica.own().node {
-                        self.log.lives.began_alone(batch.stream, *local);
-                    }
+                cairn_gossip::Output::Delivered { local, header, suppressed, .. } => {
+                    self.log.push(*local, header, suppressed, |key| self.replica.first_copy(key));
                     log_changed = true;
                 }
                 cairn_gossip::Output::Forgotten { first } => {
                     self.log.forget(*first);
                     log_changed = true;
                 }
-                cairn_gossip::Output::Gap { lives } => {
+                cairn_gossip::Output::Gap { lives, copies } => {
+                    copies.iter().for_each(|(first, copy)| self.log.add_copy(*first, *copy));
                     lives.iter().for_each(|life| self.log.skip(life));
                     log_changed = true;
                 }
@@ -264,9 +274,11 @@ impl Agent {
         }
         self.scratch = told;
         self.made = made;
-        self.log.lives.shared(self.replica.held_before());
         // A session may have waited for what is forgotten now.
         if self.raise(now, out) || log_changed {
+            if self.consumers.has_unresolved() {
+                self.list_running();
+            }
             self.consumers.pump(&self.log, out);
         }
         let has_compared = self.replica.has_compared();
@@ -279,6 +291,9 @@ impl Agent {
     fn written_by_replica(&mut self, write: &cairn_gossip::Write, out: &mut Vec<Output>) {
         match write {
             cairn_gossip::Write::RemoveBundle { digest, .. } => self.activation.removed(digest),
+            cairn_gossip::Write::Evicted(stream, summary) => {
+                self.log.evicted.insert(*stream, summary.clone());
+            }
             cairn_gossip::Write::Channel { record, .. } => {
                 // It was checked before it is written, so there is a newest one and it reads.
                 if let Some(newest) = record.newest()
@@ -339,7 +354,7 @@ impl Agent {
     pub fn consumers(&self, now: Time) -> Vec<ConsumerStatus> {
         let delivered = self.log.delivered();
         let behind = |cursor: &Cursor| {
-            let seen = self.log.seen(cursor).unwrap_or_else(|_| delivered.clone());
+            let seen = self.log.seen(cursor);
             delivered.missing_from(&seen).iter().map(|range| range.last - range.first + 1).sum()
         };
         let consumers = self.consumers.iter(now).map(|(name, cursor, idle)| ConsumerStatus {

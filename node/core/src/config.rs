@@ -91,4 +91,10 @@ pub struct Defects {
     pub deliver_again: bool,
     /// Starts the clock for lost events only when one session has waited in vain, which no short poll does.
     pub polls_wait_forever: bool,
+    /// Removes lost incarnations from a cursor, and with them the predecessors that they imply.
+    pub cut_lost_incarnations: bool,
+    /// Ignores the timer instants that a cursor has seen.
+    pub forget_instants: bool,
+    /// Lets a replaced instance take its name back.
+    pub no_fencing: bool,
 }

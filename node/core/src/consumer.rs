@@ -7,30 +7,53 @@
 //! - whether the consumer has received another event with the same key on another node.
 //!
 //! Those waits are bounded (I19). The node remembers since when each event is awaited, across sessions, and then
-//! counts it as lost with its host.
+//! marks it as lost in the cursor, so that no node waits for it again. See [`position`].
 
+mod position;
 mod session;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cairn_gossip::{Absent, Cursor, Stream, Time, VersionVector};
+use cairn_gossip::cursor::{Entry, Slot, Subscribed};
+use cairn_gossip::{Absent, Cursor, STREAMS_MAX, Time, VersionVector};
 
+use self::position::Position;
 use self::session::{Phase, Session};
 use crate::config::{Config, Defects};
 use crate::cursor::{Cursors, Waiting};
 use crate::error::ConsumerError;
-use crate::input::{NAME_BYTES_MAX, SessionId, TOPICS_MAX, Ticket};
+use crate::input::{NAME_BYTES_MAX, SessionId, Subscription, TOPICS_MAX, Ticket};
 use crate::log::{Filter, Log};
 use crate::output::Output;
+
+/// A cursor keeps its [`Subscribed`] for a week, which is longer than any event is retained.
+const SUBSCRIBED_KEPT_MS: u64 = 7 * 24 * 3_600_000;
+/// An instant so far in the future was fired by a wrong clock, and says nothing about earlier ones.
+const INSTANT_AHEAD_MS_MAX: u64 = 3_600_000;
+/// A consumer without events gets a new cursor after so many epochs. Its old one would expire, and be
+/// reported as a gap.
+const RENEWAL_EPOCHS: u32 = 2;
 
 /// A consumer asks for events: see [`Input::Open`](crate::Input::Open).
 #[derive(Debug)]
 pub(crate) struct Open {
     pub(crate) session: SessionId,
-    pub(crate) name: String,
-    pub(crate) cursor: Option<Cursor>,
-    pub(crate) filter: Filter,
+    pub(crate) subscription: Subscription,
+    pub(crate) wall_ms: u64,
+}
+
+/// The time and the replica's state.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct NodeState {
+    pub(crate) now: Time,
+    /// The newest epoch that this node has heard of.
+    pub(crate) epoch: u32,
+    /// See [`Replica::era`](cairn_gossip::Replica::era).
+    pub(crate) era: u64,
+    /// See [`Replica::is_synchronized`](cairn_gossip::Replica::is_synchronized).
+    pub(crate) is_synchronized: bool,
+    pub(crate) has_peers: bool,
 }
 
 /// All sessions and cursors of this node.
@@ -39,11 +62,7 @@ pub(crate) struct Consumers {
     sessions: BTreeMap<SessionId, Session>,
     by_name: BTreeMap<String, SessionId>,
     cursors: Cursors,
-    now: Time,
-    /// The newest epoch that this node has heard of.
-    epoch: u32,
-    /// See [`Replica::is_synchronized`](cairn_gossip::Replica::is_synchronized).
-    is_synchronized: bool,
+    pub(crate) node: NodeState,
     unacked_max: usize,
     sessions_max: usize,
     cursor_wait_max: Duration,
@@ -54,18 +73,12 @@ pub(crate) struct Consumers {
 }
 
 impl Consumers {
-    pub(crate) fn new(
-        config: &Config,
-        stored: BTreeMap<String, Cursor>,
-        idle: &BTreeMap<String, Duration>,
-    ) -> Consumers {
+    pub(crate) fn new(config: &Config, cursors: Cursors) -> Consumers {
         Consumers {
             sessions: BTreeMap::new(),
             by_name: BTreeMap::new(),
-            cursors: Cursors::new(config, stored, idle),
-            now: Time::ZERO,
-            epoch: 0,
-            is_synchronized: false,
+            cursors,
+            node: NodeState::default(),
             unacked_max: config.unacked_max.max(1),
             sessions_max: config.sessions_max,
             cursor_wait_max: config.cursor_wait_max,
@@ -75,14 +88,14 @@ impl Consumers {
         }
     }
 
-    /// The time and the replica's state for what is asked next.
-    pub(crate) fn at(&mut self, now: Time, epoch: u32, is_synchronized: bool) {
-        (self.now, self.epoch, self.is_synchronized) = (now, epoch, is_synchronized);
+    /// Whether a session depends on [`Log::running`].
+    pub(crate) fn has_unresolved(&self) -> bool {
+        self.sessions.values().any(|session| !session.position.is_resolved())
     }
 
     /// The node starts.
     pub(crate) fn start(&mut self) {
-        self.cursors.start(self.now);
+        self.cursors.start(self.node.now);
     }
 
     /// The number of names, and its limit.
@@ -92,9 +105,9 @@ impl Consumers {
 
     /// Whether a peer must first tell where this session starts, or which epoch it is.
     pub(crate) fn needs_peer(&self, open: &Open, has_compared: bool) -> bool {
-        match &open.cursor {
-            Some(cursor) => cursor.floor() > self.epoch && !self.is_synchronized,
-            None => !has_compared && !self.knows(&open.name),
+        match &open.subscription.cursor {
+            Some(cursor) => cursor.floor() > self.node.epoch && !self.node.is_synchronized,
+            None => !has_compared && !self.knows(&open.subscription.name),
         }
     }
 
@@ -111,39 +124,69 @@ impl Consumers {
         log: &Log,
         out: &mut Vec<Output>,
     ) {
-        let Open { session, name, cursor: presented, filter } = open;
+        let session = open.session;
+        if let Err(reason) = self.try_open(open, newest, log, out) {
+            out.push(Output::Closed { session, reason });
+        }
+    }
+
+    fn try_open(
+        &mut self,
+        Open { session: id, subscription, wall_ms }: Open,
+        newest: impl FnOnce() -> Cursor,
+        log: &Log,
+        out: &mut Vec<Output>,
+    ) -> Result<(), ConsumerError> {
+        let Subscription { name, cursor, topics, channels, age_max, instance } = subscription;
+        self.admit(id, &name, &topics)?;
+        let owner = self.cursors.owner(&name).after(instance);
+        let owner = owner.ok_or_else(|| ConsumerError::Fenced { name: name.clone() })?;
         let stored = self.cursors.get(&name).cloned();
-        let is_new = stored.is_none();
-        let from = presented.or(stored).unwrap_or_else(newest);
-        let admitted =
-            self.admit(session, &name, &filter.topics).and_then(|()| self.usable(from, log));
-        let from = match admitted {
-            Ok(from) => from,
-            Err(reason) => return out.push(Output::Closed { session, reason }),
-        };
+        let (is_new, is_stored) = (stored.is_none(), stored.is_some() && cursor.is_none());
+        let mut from = self.start_of(cursor.or(stored), newest, wall_ms);
+        self.settle(&mut from, log)?;
+
+        let (filter, again) = (Filter { topics, channels }, self.defects.deliver_again);
+        let mut session = Session::new(name.clone(), filter, from.clone(), log, again);
+        let cutoff_ms = |age: Duration| wall_ms.checked_sub(age.as_millis().try_into().ok()?);
+        session.cutoff = age_max.and_then(cutoff_ms).map(|cutoff_ms| (self.node.now, cutoff_ms));
+        session.renews_stored =
+            is_stored && from.is_older_than(self.node.epoch.saturating_sub(RENEWAL_EPOCHS - 1));
+        if is_new {
+            // The first cursor must survive a crash too: without it, a consumer that has acked
+            // nothing yet would start at a later "now" and lose what was published in between.
+            session.phase = Phase::Opening;
+            self.cursors.advance(&name, from, Some(Waiting::Open(id)), out)?;
+        }
         if let Some(older) = self.by_name.get(&name).copied() {
             self.end(older, ConsumerError::Superseded { name: name.clone() }, out);
         }
-        self.cursors.touch(&name, self.now, out);
-        self.by_name.insert(name.clone(), session);
-        let opened =
-            Session::new(name.clone(), filter, from.clone(), log, self.defects.deliver_again);
-        self.sessions.insert(session, opened);
-        if !is_new {
-            return self.opened(session, log, out);
-        }
-        // The first cursor must survive a crash too: without it, a consumer that has acked
-        // nothing yet would start at a later "now" and lose what was published in between.
-        if let Some(opened) = self.sessions.get_mut(&session) {
-            opened.phase = Phase::Opening;
-        }
-        let waiting = Waiting::Open(session);
-        let written = self.cursors.advance(&name, from, waiting, out);
-        if let Err(reason) = written {
-            self.end(session, reason, out);
-        } else {
-            self.cursors.touch(&name, self.now, out);
-        }
+        self.cursors.touch(&name, self.node.now, out);
+        self.cursors.set_owner(&name, owner, out);
+        self.by_name.insert(name, id);
+        self.sessions.insert(id, session);
+        self.pump_one(id, log, out);
+        Ok(())
+    }
+
+    /// The cursor at which a session starts, without marks that no longer apply.
+    fn start_of(
+        &self,
+        known: Option<Cursor>,
+        newest: impl FnOnce() -> Cursor,
+        wall_ms: u64,
+    ) -> Cursor {
+        let is_recent = |at_ms: u64| wall_ms.saturating_sub(at_ms) < SUBSCRIBED_KEPT_MS;
+        let mut cursor = known.unwrap_or_else(|| {
+            let (mut cursor, era) = (newest(), self.node.era);
+            let era = if is_recent(era * 1_000) { era } else { 0 };
+            cursor.subscribed = Some(Subscribed { at_ms: wall_ms, era });
+            cursor
+        });
+        cursor.subscribed.take_if(|start| !is_recent(start.at_ms));
+        let limit_ms = wall_ms.saturating_add(INSTANT_AHEAD_MS_MAX);
+        cursor.forget_instants_after(if self.defects.forget_instants { 0 } else { limit_ms });
+        cursor
     }
 
     fn admit(
@@ -174,13 +217,17 @@ impl Consumers {
     pub(crate) fn ack(
         &mut self,
         request: u64,
-        name: &str,
-        cursor: &Cursor,
+        (name, instance): (&str, Option<u64>),
+        cursor: Cursor,
         log: &Log,
         out: &mut Vec<Output>,
     ) {
-        if let Err(error) = self.try_ack(request, name, cursor, log, out) {
-            out.push(Output::Acked { request, result: Err(error) });
+        let result = match instance.is_some_and(|number| self.cursors.owner(name).fences(number)) {
+            true => Err(ConsumerError::Fenced { name: name.to_owned() }),
+            false => self.try_ack(request, name, cursor, log, out),
+        };
+        if result.is_err() {
+            out.push(Output::Acked { request, result });
         }
     }
 
@@ -188,39 +235,37 @@ impl Consumers {
         &mut self,
         request: u64,
         name: &str,
-        cursor: &Cursor,
+        mut cursor: Cursor,
         log: &Log,
         out: &mut Vec<Output>,
     ) -> Result<(), ConsumerError> {
         let Some(stored) = self.cursors.get(name) else {
             return Err(ConsumerError::UnknownConsumer { name: name.to_owned() });
         };
-        let cursor = self.seen(cursor, log)?;
-        let session = self.by_name.get(name).copied();
+        let id = self.by_name.get(name).copied();
         // A session resumes where the consumer said, which may be below what was stored: from
         // there its own acks count. An ack out of order never moves it back.
-        let mut at = match session.and_then(|session| self.sessions.get(&session)) {
-            Some(open) if open.phase == Phase::Streaming => open.acked.clone(),
-            Some(open) => self.seen(&open.cursor, log)?,
-            None => self.seen(stored, log)?,
-        };
-        at.join(&cursor);
-        let short = log.lives.cursor(&at);
-        self.cursors.advance(name, short, Waiting::Ack(request), out)?;
-        self.cursors.touch(name, self.now, out);
-        if let Some(session) = session {
-            if let Some(open) = self.sessions.get_mut(&session) {
-                open.unacked.retain(|dot| !at.contains(dot));
-                if !open.seen.dominates(&at) {
-                    // Taken at another node.
-                    open.ahead.join(&at.delta_from(log.delivered()));
-                    open.seen.join(&at);
-                    open.cursor = log.lives.cursor(&open.seen);
-                }
-                open.acked = at;
-            }
-            self.pump_one(session, log, out);
+        cursor.join(id.and_then(|id| self.sessions.get(&id)).map_or(stored, |open| &open.acked));
+        self.settle(&mut cursor, log)?;
+        log.compact(&mut cursor);
+        let at = Position::new(cursor, log);
+        if at.is_blocked() || at.cursor.len() > STREAMS_MAX {
+            return Err(ConsumerError::CursorAhead { streams: at.awaited().count() });
         }
+        self.cursors.advance(name, at.cursor.clone(), Some(Waiting::Ack(request)), out)?;
+        self.cursors.touch(name, self.node.now, out);
+        let Some((id, open)) = id.and_then(|id| Some((id, self.sessions.get_mut(&id)?))) else {
+            return Ok(());
+        };
+        open.unacked.retain(|dot| !at.seen.contains(dot));
+        // The consumer has received more at another node.
+        if !open.position.seen.dominates(&at.seen) || at.awaited().next().is_some() {
+            open.position.cursor.join(&at.cursor);
+            log.compact(&mut open.position.cursor);
+            open.position = Position::new(std::mem::take(&mut open.position.cursor), log);
+        }
+        open.acked = at.cursor;
+        self.pump_one(id, log, out);
         Ok(())
     }
 
@@ -244,7 +289,7 @@ impl Consumers {
             && self.by_name.get(&closed.name) == Some(&session)
         {
             self.by_name.remove(&closed.name);
-            self.cursors.touch(&closed.name, self.now, out);
+            self.cursors.touch(&closed.name, self.node.now, out);
         }
     }
 
@@ -268,59 +313,41 @@ impl Consumers {
                     if opened.phase == Phase::Opening {
                         opened.phase = Phase::Behind;
                     }
-                    self.opened(session, log, out);
+                    self.pump_one(session, log, out);
                 }
             }
         }
         true
     }
 
-    /// A session stands: its consumer hears where it is, and what it missed.
-    fn opened(&mut self, id: SessionId, log: &Log, out: &mut Vec<Output>) {
-        let Some(session) = self.sessions.get_mut(&id) else { return };
-        session.open(log);
-        self.leave_out_lost(id);
-        self.pump_one(id, log, out);
-    }
-
-    /// What a cursor has seen, once everything that it names has begun here or is lost for good.
-    fn seen(&self, cursor: &Cursor, log: &Log) -> Result<VersionVector, ConsumerError> {
-        log.seen(&self.usable(cursor.clone(), log)?)
-            .map_err(|streams| ConsumerError::CursorAhead { streams })
-    }
-
-    /// A cursor without the lives that were lost with their node before they began here.
+    /// Marks the entries of a cursor that this node has awaited in vain.
     ///
     /// Nothing of a later epoch counts as lost: either this node is partitioned, or the cursor is from before the
     /// fleet was rebuilt, and its floor would hide the new fleet's events.
-    fn usable(&self, mut cursor: Cursor, log: &Log) -> Result<Cursor, ConsumerError> {
-        let (patience, mut cursor_epoch) = ((self.now, self.cursor_lost_after), cursor.floor());
-        for (place, seq) in log.unknown(&cursor) {
-            if self.absent.is_lost(&place, seq, patience) {
-                // To cut what is still on its way would replay that publisher's history.
-                if !self.is_synchronized {
-                    return Err(ConsumerError::NotSynchronized);
-                }
-                cursor_epoch = cursor_epoch.max(place.0);
-                cursor.cut(&place, 0);
-            }
-        }
-        match cursor_epoch > self.epoch {
-            true if !self.is_synchronized => Err(ConsumerError::NotSynchronized),
-            true => Err(ConsumerError::CursorFromLaterEpoch { cursor_epoch, epoch: self.epoch }),
-            false => Ok(cursor),
-        }
-    }
-
-    /// What is lost for good holds nobody up.
-    fn leave_out_lost(&mut self, id: SessionId) {
-        let Some(session) = self.sessions.get_mut(&id) else { return };
-        let is_awaited = |entry: &(&Stream, &u64)| {
-            let (place, seq) = place(*entry);
-            !self.absent.is_lost(&place, seq, (self.now, self.cursor_lost_after))
+    fn settle(&self, cursor: &mut Cursor, log: &Log) -> Result<(), ConsumerError> {
+        let NodeState { now, epoch, is_synchronized, has_peers, .. } = self.node;
+        let is_overdue = |(slot, entry): &(Slot, Entry)| {
+            !entry.is_lost && self.absent.is_lost(slot, entry.seq, (now, self.cursor_lost_after))
         };
-        session.ahead =
-            session.ahead.iter().filter(is_awaited).map(|(stream, seq)| (*stream, *seq)).collect();
+        let overdue: Vec<_> = log.lacking(cursor).into_iter().filter(is_overdue).collect();
+        let cursor_epoch = overdue.iter().map(|(slot, _)| slot.0).fold(cursor.floor(), u32::max);
+        if !is_synchronized
+            && (cursor_epoch > epoch || log.unresolved(cursor).iter().any(is_overdue))
+        {
+            return Err(ConsumerError::NotSynchronized);
+        }
+        if cursor_epoch > epoch {
+            return Err(ConsumerError::CursorFromLaterEpoch { cursor_epoch, epoch });
+        }
+        // While this node catches up, the events may still be on their way.
+        for (slot, _) in overdue.iter().filter(|_| is_synchronized || !has_peers) {
+            cursor.get_mut(slot).into_iter().for_each(|entry| entry.is_lost = true);
+        }
+        if self.defects.cut_lost_incarnations {
+            let lost = log.unresolved(cursor).into_iter().filter(|(_, entry)| entry.is_lost);
+            lost.for_each(|(slot, _)| cursor.cut(&slot, 0));
+        }
+        Ok(())
     }
 
     /// The local order changed: every session that may is given more.
@@ -330,31 +357,54 @@ impl Consumers {
     }
 
     fn pump_one(&mut self, id: SessionId, log: &Log, out: &mut Vec<Output>) {
-        let Some(session) = self.sessions.get_mut(&id) else { return };
-        if session.pump(id, self.unacked_max, log, self.now, out).is_err() {
-            // The consumer is told what it missed when it comes back.
-            let name = session.name.clone();
-            self.end(id, ConsumerError::Overtaken { name }, out);
-        } else if session.waits == Some(self.now) && !self.defects.polls_wait_forever {
-            self.absent.note(log.lacking(&session.cursor), self.now);
+        if let Err(reason) = self.try_pump(id, log, out) {
+            self.end(id, reason, out);
+        }
+    }
+
+    fn try_pump(
+        &mut self,
+        id: SessionId,
+        log: &Log,
+        out: &mut Vec<Output>,
+    ) -> Result<(), ConsumerError> {
+        let Some(Session { position, .. }) = self.sessions.get(&id) else { return Ok(()) };
+        let mut awaiting = position.awaited().next().map(|_| position.cursor.clone());
+        if let Some(cursor) = &mut awaiting {
+            if !self.defects.polls_wait_forever {
+                self.absent.note(position.awaited(), self.node.now);
+            }
+            self.settle(cursor, log)?;
+        }
+        let Some(session) = self.sessions.get_mut(&id) else { return Ok(()) };
+        if let Some(settled) = awaiting {
+            session.position.cursor = settled;
+        }
+        let pumped = session.pump(id, self.unacked_max, log, self.node, out);
+        pumped.map_err(|_| ConsumerError::Overtaken { name: session.name.clone() })?;
+        let Some(sent_in) = session.sent_in else { return Ok(()) };
+        if std::mem::take(&mut session.renews_stored) && session.waits.is_none() {
+            self.cursors.advance(&session.name, session.position.cursor.clone(), None, out)?;
+        }
+        match self.node.epoch.saturating_sub(sent_in) >= RENEWAL_EPOCHS {
+            true if session.unacked.is_empty() => Err(ConsumerError::Idle),
+            _ => Ok(()),
         }
     }
 
     /// Expires unused names, and ends sessions that waited too long for this node to catch up: another one may have.
     pub(crate) fn expire(&mut self, log: &Log, out: &mut Vec<Output>) {
-        self.cursors.sweep(|name| self.by_name.contains_key(name), self.now, out);
-        let late = |since: Time| self.now.since(since) >= self.cursor_wait_max;
+        self.cursors.sweep(|name| self.by_name.contains_key(name), self.node.now, out);
+        let late = |since: Time| self.node.now.since(since) >= self.cursor_wait_max;
         let late = self.sessions.iter().filter(|(_, session)| session.waits.is_some_and(late));
         for id in late.map(|(id, _)| *id).collect::<Vec<_>>() {
-            self.leave_out_lost(id);
             self.pump_one(id, log, out);
             let Some(session) = self.sessions.get(&id).filter(|session| session.waits.is_some())
             else {
                 continue;
             };
-            // An ack from another node may have added some meanwhile.
-            self.absent.note(log.lacking(&session.cursor), self.now);
-            let streams = log.seen(&session.cursor).err().unwrap_or(session.ahead.len());
+            self.absent.note(session.position.awaited(), self.node.now);
+            let streams = session.position.awaited().count();
             self.end(id, ConsumerError::CursorAhead { streams }, out);
         }
     }
@@ -369,7 +419,7 @@ impl Consumers {
     /// When [`Consumers::expire`] or [`Consumers::walk`] has something to do.
     pub(crate) fn wakes_at(&self) -> Option<Time> {
         if self.sessions.values().any(|session| session.walks) {
-            return Some(self.now);
+            return Some(self.node.now);
         }
         let first = self.sessions.values().filter_map(|session| session.waits).min();
         first
@@ -385,14 +435,13 @@ impl Consumers {
         if let Some(log) = log {
             let old = log.delivered().iter().filter(|(stream, _)| stream.life.epoch < floor);
             let old: VersionVector = old.map(|(stream, seq)| (*stream, *seq)).collect();
-            let has_all = |at: &Cursor| log.seen(at).is_ok_and(|seen| seen.dominates(&old));
+            let has_all = |at: &Cursor| log.seen(at).dominates(&old);
             self.cursors.raise(floor, has_all, out);
         }
         self.absent.forget(floor);
         for session in self.sessions.values_mut() {
-            session.cursor.raise(floor);
-            session.ahead.raise(floor);
-            session.seen.raise(floor);
+            session.position.cursor.raise(floor);
+            session.position.seen.raise(floor);
             session.acked.raise(floor);
         }
     }
@@ -407,11 +456,6 @@ impl Consumers {
             (name, cursor, (!self.by_name.contains_key(name)).then_some(idle))
         })
     }
-}
-
-/// An entry of a vector as cursors have it.
-fn place((stream, seq): (&Stream, &u64)) -> ((u32, u64), u64) {
-    ((stream.life.epoch, stream.tag()), *seq)
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ use crate::config::{Config, Defects};
 use crate::error::ConsumerError;
 use crate::input::{SessionId, Ticket};
 use crate::output::{Output, Write};
+use crate::owner::Owner;
 
 /// Whoever waits for a cursor to be durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +30,7 @@ pub(crate) enum Waiting {
 struct Consumer {
     /// The cursor that is durable or being written; `None` while it is being removed.
     at: Option<Cursor>,
+    owner: Owner,
     /// When it was last used, or this node started.
     used: Time,
     /// How long it had been unused by then.
@@ -73,11 +75,22 @@ impl Cursors {
         config: &Config,
         stored: BTreeMap<String, Cursor>,
         idle: &BTreeMap<String, Duration>,
+        owners: &BTreeMap<String, Owner>,
     ) -> Cursors {
         let known = stored.into_iter().map(|(name, at)| {
             let idle_before = idle.get(&name).copied().unwrap_or_default();
             let is_idle_stored = !idle_before.is_zero();
-            (name, Consumer { at: Some(at), idle_before, is_idle_stored, ..Consumer::default() })
+            let owner = owners.get(&name).copied().unwrap_or_default();
+            (
+                name,
+                Consumer {
+                    at: Some(at),
+                    owner,
+                    idle_before,
+                    is_idle_stored,
+                    ..Consumer::default()
+                },
+            )
         });
         Cursors {
             known: known.collect(),
@@ -112,6 +125,19 @@ impl Cursors {
                 vec![Write::Idle { name: name.to_owned(), idle: Duration::ZERO }],
                 out,
             );
+        }
+    }
+
+    pub(crate) fn owner(&self, name: &str) -> Owner {
+        let consumer = self.known.get(name).filter(|_| !self.defects.no_fencing);
+        consumer.map(|consumer| consumer.owner).unwrap_or_default()
+    }
+
+    /// Nothing waits for this write: it is durable before the new owner's first acknowledgement.
+    pub(crate) fn set_owner(&mut self, name: &str, owner: Owner, out: &mut Vec<Output>) {
+        if let Some(consumer) = self.known.get_mut(name).filter(|one| one.owner != owner) {
+            consumer.owner = owner;
+            self.persist(None, vec![Write::Owner { name: name.to_owned(), owner }], out);
         }
     }
 
@@ -155,7 +181,7 @@ impl Cursors {
     /// Forgets a consumer; `waiting` is told once that is durable.
     pub(crate) fn remove(&mut self, name: &str, waiting: Option<Waiting>, out: &mut Vec<Output>) {
         let Some(consumer) = self.known.get_mut(name) else { return };
-        (consumer.at, consumer.is_stale) = (None, true);
+        (consumer.at, consumer.owner, consumer.is_stale) = (None, Owner::default(), true);
         consumer.next.extend(waiting);
         self.write(name, out);
     }
@@ -199,7 +225,7 @@ impl Cursors {
         &mut self,
         name: &str,
         at: Cursor,
-        waiting: Waiting,
+        waiting: Option<Waiting>,
         out: &mut Vec<Output>,
     ) -> Result<(), ConsumerError> {
         if !self.known.contains_key(name) && self.known.len() >= self.consumers_max {
@@ -213,7 +239,7 @@ impl Cursors {
             });
         }
         (cursor.at, cursor.is_stale) = (Some(at), true);
-        cursor.next.push(waiting);
+        cursor.next.extend(waiting);
         self.write(name, out);
         Ok(())
     }

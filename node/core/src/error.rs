@@ -68,8 +68,8 @@ pub enum ConsumerError {
         /// The name.
         name: String,
     },
-    /// Events that the consumer had not taken yet were dropped.
-    #[error("events expired before consumer `{name}` received them")]
+    /// The session has reached a gap.
+    #[error("consumer `{name}` has to skip events")]
     Overtaken {
         /// The name.
         name: String,
@@ -80,6 +80,15 @@ pub enum ConsumerError {
         /// The name.
         name: String,
     },
+    /// Another instance has taken the name since this one last had a session.
+    #[error("another instance has replaced this one as consumer `{name}`")]
+    Fenced {
+        /// The name.
+        name: String,
+    },
+    /// The session has been silent for so long that its last cursor is in danger of expiring.
+    #[error("the session has had no event for two epochs")]
+    Idle,
     /// The session's number is in use.
     #[error("session {session} is already open")]
     SessionInUse {
@@ -121,6 +130,10 @@ impl ConsumerError {
                 "reopen the session: it reports how many events were missed"
             }
             ConsumerError::Superseded { .. } => "run one instance per consumer name and node",
+            ConsumerError::Fenced { .. } => {
+                "stop this instance, or give each instance its own name"
+            }
+            ConsumerError::Idle => "reopen the session, and store its cursor",
             ConsumerError::SessionInUse { .. } => "this is a bug in the agent",
         }
     }

@@ -1,7 +1,11 @@
 //! The inputs of the agent's core.
 
+use std::time::Duration;
+
 use cairn_gossip::Cursor;
 use cairn_merkle::Digest;
+
+use crate::owner::Instance;
 
 /// Names one transaction of the agent's own (consumers and activation). The replica counts its
 /// own, so the two never meet.
@@ -16,6 +20,24 @@ pub const NAME_BYTES_MAX: usize = 128;
 /// Most topics that one session may ask for.
 pub const TOPICS_MAX: usize = 64;
 
+/// A request to start or resume consuming.
+#[derive(Clone, Debug, Default)]
+pub struct Subscription {
+    /// The consumer's name on this node. An older session of the same name ends.
+    pub name: String,
+    /// The position to resume from; it overrides the stored cursor. Without either, the consumer
+    /// starts from the present.
+    pub cursor: Option<Cursor>,
+    /// The topics to deliver; empty means all. Others count as delivered.
+    pub topics: Vec<String>,
+    /// The channels to deliver, besides events for the whole fleet; empty means all.
+    pub channels: Vec<String>,
+    /// Older events are skipped, and reported as a gap.
+    pub age_max: Option<Duration>,
+    /// Without one, the client always takes the name.
+    pub instance: Option<Instance>,
+}
+
 /// Something that happened. Give it to [`Agent::handle`](crate::Agent::handle).
 #[derive(Clone, Debug)]
 pub enum Input {
@@ -29,15 +51,10 @@ pub enum Input {
     Open {
         /// The shell's number for this session.
         session: SessionId,
-        /// The consumer. An older session of the same name ends.
-        name: String,
-        /// Where to resume; wins over the stored cursor. Without either, the consumer starts with
-        /// what is published from now on.
-        cursor: Option<Cursor>,
-        /// Topics it wants; empty means all. Others count as delivered.
-        topics: Vec<String>,
-        /// Channels whose events it wants, besides those of the whole fleet; empty means all.
-        channels: Vec<String>,
+        /// The request.
+        subscription: Subscription,
+        /// The wall clock, in milliseconds since the Unix epoch.
+        wall_ms: u64,
     },
     /// A consumer is done with everything up to `cursor`. Answered by
     /// [`Output::Acked`](crate::Output::Acked) after the cursor's fsync.
@@ -48,6 +65,8 @@ pub enum Input {
         name: String,
         /// A cursor that came with a delivery.
         cursor: Cursor,
+        /// The client's [`Instance::number`].
+        instance: Option<u64>,
     },
     /// Forgets a consumer and ends its session. Answered by [`Output::Acked`](crate::Output::Acked) after the fsync.
     Delete {

@@ -24,6 +24,7 @@ pub mod files;
 mod input;
 mod log;
 mod output;
+mod owner;
 mod status;
 
 pub use agent::{Agent, Recovered};
@@ -31,6 +32,7 @@ pub use config::Config;
 #[doc(hidden)]
 pub use config::Defects;
 pub use error::ConsumerError;
-pub use input::{Input, NAME_BYTES_MAX, SessionId, StageFault, TOPICS_MAX, Ticket};
+pub use input::{Input, NAME_BYTES_MAX, SessionId, StageFault, Subscription, TOPICS_MAX, Ticket};
 pub use output::{Delivery, Gap, Output, Write};
+pub use owner::{Instance, Owner};
 pub use status::{ActivationRecord, ChannelStatus, ConsumerStatus, Pointers, Rejection};

@@ -1,13 +1,13 @@
 //! The node's causal local order of events, without payloads. Sessions iterate over it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use cairn_gossip::cursor::{Entry, Slot};
 use cairn_gossip::{
-    Batch, BatchHeader, Cursor, Dot, Dropped, EventKey, Lives, Paged, Paging, Places, VersionVector,
+    BatchHeader, Cursor, Dot, DotRange, Dropped, EventKey, Evicted, Lives, Paged, Paging, Places,
+    Stream, VersionVector, era, tombstone,
 };
 use serde::{Deserialize, Serialize};
-
-use crate::output::Gap;
 
 /// One delivered event, as far as a session must know it.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -19,15 +19,41 @@ pub(crate) struct Item {
     pub(crate) dot: Dot,
     topic: u32,
     channel: Option<u32>,
-    has_key: bool,
+    pub(crate) kind: Kind,
+    /// By its publisher's clock.
+    pub(crate) time_ms: u64,
+    /// Its batch's [era].
+    pub(crate) era: u64,
     /// Another copy of its key was delivered here before it.
     suppressed: bool,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Kind {
+    Plain,
+    Keyed,
+    Timer {
+        instant_ms: u64,
+        may_repeat: bool,
+    },
+    /// See [`tombstone`].
+    Tombstone {
+        instant_ms: u64,
+    },
+}
+
 impl Item {
-    /// Whether somebody may have published the same elsewhere, under its key.
-    pub(crate) fn may_have_copies(&self) -> bool {
-        self.has_key && !self.suppressed
+    /// Whether a consumer may have received another copy elsewhere.
+    pub(crate) fn has_key(&self) -> bool {
+        matches!(self.kind, Kind::Keyed | Kind::Timer { .. })
+    }
+
+    /// The start of its age. A timer that fires late counts from its instant.
+    pub(crate) fn occurred_ms(&self) -> u64 {
+        match self.kind {
+            Kind::Timer { instant_ms, .. } => instant_ms,
+            _ => self.time_ms,
+        }
     }
 }
 
@@ -58,6 +84,12 @@ pub(crate) struct Log {
     gone: VersionVector,
     /// How often that changed.
     losses: u64,
+    /// The replica's summaries of `gone`.
+    pub(crate) evicted: BTreeMap<Stream, Evicted>,
+    /// For each tombstone in `items`, the lost event.
+    tombstones: BTreeMap<Dot, Dot>,
+    /// The streams whose processes are still running. It is current only while a cursor is unresolved.
+    pub(crate) running: BTreeSet<Stream>,
 }
 
 impl Log {
@@ -73,79 +105,74 @@ impl Log {
             copies: BTreeMap::new(),
             gone: VersionVector::new(),
             losses: 0,
+            evicted: BTreeMap::new(),
+            tombstones: BTreeMap::new(),
+            running: BTreeSet::new(),
         }
     }
 
-    /// Adds a batch at the end of the order. `suppressed` tells, event by event, whether another
-    /// copy of its key came first, and `first_copy` which one. O(events × log n).
+    /// Appends a batch. `first_copy` returns the event that won a key, if that is still in the log.
+    /// `suppressed` has the replica's verdict on each event; for a recovered batch it is empty, and
+    /// the first copy wins again. O(events × log n).
     pub(crate) fn push(
         &mut self,
         local: u64,
-        batch: &Batch,
+        header: &BatchHeader,
         suppressed: &[bool],
         first_copy: impl Fn(&EventKey) -> Option<Dot>,
     ) {
-        // Forgotten while it was written: it keeps its place and counts as seen.
-        let is_old = batch.stream.life.epoch < self.delivered.floor();
-        if batch.first_seq == 1 && !is_old {
-            self.lives.began(batch.stream, batch.parent());
+        let BatchHeader { stream, first_seq, .. } = *header;
+        // A batch that expired while it was written keeps its place, and counts as seen.
+        if first_seq == 1 && stream.life.epoch >= self.delivered.floor() {
+            self.lives.began(stream, header.parent);
         }
-        for (index, event) in batch.events.iter().enumerate() {
-            let item = Item {
-                local,
-                index: index as u32,
-                dot: batch.dot(index),
-                topic: self.name_id(&event.topic),
-                channel: event.routing.channel.as_ref().map(|channel| self.name_id(channel)),
-                has_key: event.key.is_some() && !is_old,
-                suppressed: suppressed.get(index).copied().unwrap_or(false),
+        let mut keys = header.keys.iter().peekable();
+        for (index, event) in (0_u32..).zip(&header.events) {
+            let dot = Dot { stream, seq: first_seq.saturating_add(u64::from(index)) };
+            let key = keys.next_if(|(at, _)| *at == index).map(|(_, key)| key);
+            let is_copy = || key.is_some_and(|key| first_copy(key) != Some(dot));
+            let suppressed = suppressed.get(index as usize).copied().unwrap_or_else(is_copy);
+            if let Some(first) = key.filter(|_| suppressed).and_then(&first_copy) {
+                self.add_copy(first, dot);
+            }
+            let mut channel = event.channel.as_deref();
+            let kind = match key.zip(channel) {
+                Some((key, name)) if key.is_timer_of(name) => {
+                    Kind::Timer { instant_ms: key.n, may_repeat: event.may_repeat }
+                }
+                Some((key, name)) if let Some((of, lost)) = tombstone::parse(name, key) => {
+                    channel = Some(of);
+                    self.tombstones.insert(dot, lost);
+                    Kind::Tombstone { instant_ms: key.n }
+                }
+                _ => key.map_or(Kind::Plain, |_| Kind::Keyed),
             };
-            let key = (item.has_key && item.suppressed).then(|| event.scoped_key()).flatten();
-            self.append(item, key.and_then(|key| first_copy(&key)));
-        }
-    }
-
-    /// Adds a batch that was delivered before a restart. The order is the same, so the same copy
-    /// of a key wins: the first.
-    pub(crate) fn push_header(
-        &mut self,
-        local: u64,
-        header: &BatchHeader,
-        first_copy: impl Fn(&EventKey) -> Option<Dot>,
-    ) {
-        if header.first_seq == 1 {
-            self.lives.began(header.stream, header.parent);
-        }
-        let (mut keys, mut channels) =
-            (header.keys.iter().peekable(), header.channels.iter().peekable());
-        for (index, topic) in (0_u32..).zip(&header.topics) {
-            let dot = Dot {
-                stream: header.stream,
-                seq: header.first_seq.saturating_add(u64::from(index)),
-            };
-            let first = keys.next_if(|(at, _)| *at == index).map(|(_, key)| first_copy(key));
-            let item = Item {
+            let (topic, channel) = (self.name_id(&event.topic), channel.map(|it| self.name_id(it)));
+            let (time_ms, era) = (event.time_ms, era::of(header.lamport));
+            self.places.push(dot, self.end() as u64);
+            self.items.push(Item {
                 local,
                 index,
                 dot,
-                topic: self.name_id(topic),
-                channel: channels
-                    .next_if(|(at, _)| *at == index)
-                    .map(|(_, name)| self.name_id(name)),
-                has_key: first.is_some(),
-                suppressed: first.is_some_and(|first| first != Some(dot)),
-            };
-            self.append(item, first.flatten());
+                topic,
+                channel,
+                kind,
+                time_ms,
+                era,
+                suppressed,
+            });
+            self.delivered.advance(stream, dot.seq);
         }
     }
 
-    fn append(&mut self, item: Item, first_copy: Option<Dot>) {
-        if let Some(first) = first_copy.filter(|_| item.suppressed) {
-            self.copies.entry(first).or_default().push(item.dot);
-        }
-        self.places.push(item.dot, self.end() as u64);
-        self.items.push(item);
-        self.delivered.advance(item.dot.stream, item.dot.seq);
+    /// A consumer that has seen `copy` must not receive `first`.
+    pub(crate) fn add_copy(&mut self, first: Dot, copy: Dot) {
+        self.copies.entry(first).or_default().push(copy);
+    }
+
+    /// The event that a tombstone reports, unless it has arrived after all.
+    pub(crate) fn lost_event(&self, tombstone: &Dot) -> Option<&Dot> {
+        self.tombstones.get(tombstone).filter(|lost| !self.delivered.contains(lost))
     }
 
     fn name_id(&mut self, name: &str) -> u32 {
@@ -165,6 +192,7 @@ impl Log {
             self.places.drop_oldest(&old.dot.stream);
             self.gone.advance(old.dot.stream, old.dot.seq);
             self.copies.remove(&old.dot);
+            self.tombstones.remove(&old.dot);
         }
         self.losses += 1;
     }
@@ -184,14 +212,11 @@ impl Log {
         self.losses
     }
 
-    /// What a consumer that comes back with `cursor`, and has seen `seen`, is never given.
-    pub(crate) fn missed(&self, cursor: &Cursor, seen: &VersionVector) -> Option<Gap> {
-        let ranges = self.gone.missing_from(seen);
-        let events = ranges.iter().map(|range| range.last - range.first + 1);
-        match events.fold(0, u64::saturating_add) {
-            0 => cursor.is_older_than(self.delivered.floor()).then_some(Gap { events: None }),
-            events => Some(Gap { events: Some(events) }),
-        }
+    /// Whether one of these evicted events may have matched a filter.
+    pub(crate) fn may_match(&self, range: &DotRange, Filter { topics, channels }: &Filter) -> bool {
+        self.evicted.get(&range.stream).is_none_or(|evicted| {
+            evicted.may_have(range.first, range.last, |label| label.matches(topics, channels))
+        })
     }
 
     /// What is known and not here any more, as a vector.
@@ -199,18 +224,24 @@ impl Log {
         &self.gone
     }
 
-    /// What a cursor has seen, once everything that it names has begun here.
-    pub(crate) fn seen(&self, cursor: &Cursor) -> Result<VersionVector, usize> {
+    /// See [`Lives::seen`].
+    pub(crate) fn seen(&self, cursor: &Cursor) -> VersionVector {
         self.lives.seen(cursor, self.delivered.floor())
     }
 
-    /// The entries of a cursor whose lives have not begun here and are not named.
-    pub(crate) fn unknown(&self, cursor: &Cursor) -> Vec<((u32, u64), u64)> {
-        self.lives.unknown(cursor, self.delivered.floor())
+    /// See [`Lives::unresolved`].
+    pub(crate) fn unresolved(&self, cursor: &Cursor) -> Vec<(Slot, Entry)> {
+        self.lives.unresolved(cursor, self.delivered.floor())
     }
 
-    /// The entries of a cursor that stand for more than is here.
-    pub(crate) fn lacking(&self, cursor: &Cursor) -> Vec<((u32, u64), u64)> {
+    /// Removes a cursor's expired and implied entries.
+    pub(crate) fn compact(&self, cursor: &mut Cursor) {
+        cursor.raise(self.delivered.floor());
+        self.lives.compact(cursor);
+    }
+
+    /// See [`Lives::lacking`].
+    pub(crate) fn lacking(&self, cursor: &Cursor) -> Vec<(Slot, Entry)> {
         self.lives.lacking(cursor, &self.delivered)
     }
 
@@ -219,6 +250,7 @@ impl Log {
         self.delivered.raise(floor);
         self.lives.forget(floor);
         self.gone.raise(floor);
+        self.evicted.retain(|stream, _| stream.life.epoch >= floor);
         self.copies.retain(|first, copies| {
             copies.retain(|dot| dot.stream.life.epoch >= floor);
             first.stream.life.epoch >= floor && !copies.is_empty()
@@ -264,7 +296,7 @@ impl Log {
                 || self.names.get(id as usize).is_none_or(|name| wanted.contains(name))
         };
         !item.suppressed
-            && admits(&filter.topics, item.topic)
+            && (admits(&filter.topics, item.topic) || matches!(item.kind, Kind::Tombstone { .. }))
             && item.channel.is_none_or(|channel| admits(&filter.channels, channel))
             && !self
                 .copies

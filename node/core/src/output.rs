@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::ConsumerError;
 use crate::input::{SessionId, StageFault, Ticket};
+use crate::owner::Owner;
 use crate::status::ActivationRecord;
 
 /// Something to do. The order within one call matters: earlier ones come first.
@@ -37,8 +38,7 @@ pub enum Output {
         session: SessionId,
         /// Where it resumes.
         cursor: Cursor,
-        /// What the consumer missed, if it was away for longer than events are kept. Its cursor is
-        /// past it.
+        /// The events that were skipped. The cursor is past them.
         gap: Option<Gap>,
     },
     /// A session was refused or has ended.
@@ -92,11 +92,21 @@ pub enum Output {
     },
 }
 
-/// Events that a consumer is never given: they were dropped before it came back for them.
+/// Events that a consumer will never receive: they expired, were lost, or may be repeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gap {
-    /// How many, of whatever topic. None when even that is forgotten; then there may have been none.
+    /// Their number, which includes expired events of other topics. `None` if it is unknown, and then it
+    /// may be zero.
     pub events: Option<u64>,
+}
+
+impl Gap {
+    pub(crate) const UNKNOWN: Gap = Gap { events: None };
+
+    /// Both gaps as one.
+    pub(crate) fn and(self, other: Gap) -> Gap {
+        Gap { events: self.events.zip(other.events).map(|(one, other)| one.saturating_add(other)) }
+    }
 }
 
 /// One event for one session.
@@ -129,7 +139,14 @@ pub enum Write {
         /// In this node's running time. Zero removes the figure.
         idle: Duration,
     },
-    /// Removes a consumer's cursor and its idle time.
+    /// Replaces the owner of a consumer name.
+    Owner {
+        /// The name.
+        name: String,
+        /// Its owner.
+        owner: Owner,
+    },
+    /// Removes a consumer's cursor, idle time and owner.
     RemoveConsumer {
         /// Whose.
         name: String,

@@ -95,6 +95,9 @@ struct Tail {
     /// Comma-separated channels to follow, besides events for the whole fleet [default: those that the agent serves]
     #[arg(long, value_name = "CHANNELS")]
     channel: Option<String>,
+    /// Skip events older than this, such as 30s, and report their number
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    max_age: Option<Duration>,
     /// Advance the stored cursor after each event
     #[arg(long)]
     ack: bool,
@@ -268,6 +271,9 @@ async fn follow(args: &Tail, format: Format) -> Result<Exit, Failure> {
             path.push_str("&channel=");
             path.push_str(&escape(channels));
         }
+        if let Some(age) = args.max_age {
+            path.push_str(&format!("&max_age={}", duration::exact(age)));
+        }
         if let Some(cursor) = &cursor {
             path.push_str("&cursor=");
             path.push_str(&escape(cursor));
@@ -284,9 +290,8 @@ async fn follow(args: &Tail, format: Format) -> Result<Exit, Failure> {
                 Some(events) => {
                     format!("{events} events were dropped before this consumer received them")
                 }
-                None => {
-                    "this consumer was offline for so long that events may be missing".to_owned()
-                }
+                None => "events may be missing: they have expired, or were lost with their hosts"
+                    .to_owned(),
             });
         }
         for raw in &polled.events {

@@ -73,6 +73,7 @@ fn show(status: &Status) -> String {
         }
         parts.push(shown.join("\n"));
     }
+    parts.extend(status.warnings.iter().map(|one| format!("warning: {}", words(one))));
     let killed = status.kills.iter().map(|kill| {
         let KillStatus { rule, channel, confirmed, nodes, actor, reason, .. } = kill;
         let line = format!(

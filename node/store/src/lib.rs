@@ -109,6 +109,9 @@ impl Store {
             log: recorded.log,
             dropped: recorded.dropped,
             dropped_keys: recorded.dropped_keys,
+            evicted: journal.evicted()?,
+            fetched_keys: journal.fetched_keys()?,
+            forwarded: recorded.meta.forwarded,
             lamport: recorded.meta.lamport,
             log_ages: recorded.meta.log_ages,
             held: recorded.meta.held,
@@ -122,6 +125,7 @@ impl Store {
             replica,
             cursors: recorded.cursors,
             idle: recorded.idle,
+            owners: recorded.owners,
             activations: recorded.activations,
         };
         let inner = Inner { dir, journal, swap, spared: Mutex::default() };

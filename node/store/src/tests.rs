@@ -374,7 +374,13 @@ fn what_is_dropped_stays_known_until_its_epoch_is_forgotten() {
     let life = Dropped { stream, seq: 4, parent: None };
     let ages = vec![(2, std::time::Duration::from_secs(60))];
     let (lives, own) = (vec![life], vec![node]);
-    let dropped = Write::Drop { first: 2, lives, lamport: 9, own: own.clone(), keys_first: 0 };
+    let dropped = Write::Drop {
+        first: 2,
+        lives,
+        lamport: 9,
+        own: own.clone(),
+        displaced: Default::default(),
+    };
     let aside = Write::SetAside { places: vec![0] };
     opened.write(vec![aside, dropped, Write::LogAges(ages.clone())], vec![]);
     opened.write(vec![Write::Held { before: 1 }], vec![]);
@@ -393,7 +399,13 @@ fn what_is_dropped_stays_known_until_its_epoch_is_forgotten() {
     assert!(again.store.aside().unwrap().is_empty());
 
     // Keys are bounded, also where no epoch passes.
-    let dropped = Write::Drop { first: 2, lives: vec![], lamport: 9, own, keys_first: 1 };
+    let dropped = Write::Drop {
+        first: 2,
+        lives: vec![],
+        lamport: 9,
+        own,
+        displaced: cairn_gossip::Displaced([0..1, 0..0, 0..1]),
+    };
     again.write(vec![dropped], vec![]);
     drop(again);
     let again = open(&state).unwrap();

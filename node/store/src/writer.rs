@@ -211,10 +211,14 @@ impl Inner {
                         Write::Head(head) => tx.head(head)?,
                         Write::Notice { kind, name, notice } => tx.notice(*kind, name, notice)?,
                         Write::Forget { first, floor } => tx.forget(*first, *floor)?,
-                        Write::Drop { first, lives, lamport, own, keys_first } => {
-                            tx.drop_events(*first, own, *keys_first)?;
+                        Write::Drop { first, lives, lamport, own, displaced } => {
+                            tx.drop_events(*first, own, displaced)?;
+                            tx.displace_fetched(displaced)?;
                             tx.skip(*first, lives, *lamport)?;
                         }
+                        Write::Evicted(stream, summary) => tx.evicted(stream, summary)?,
+                        Write::FetchedKeys(keys) => tx.fetched_keys(keys)?,
+                        Write::Forwarded(events) => tx.forwarded(events)?,
                         Write::LogAges(ages) => tx.log_ages(ages)?,
                         Write::Held { before } => tx.held(*before)?,
                         Write::SetAside { places } => tx.set_aside(places)?,
@@ -227,6 +231,7 @@ impl Inner {
                     match write {
                         cairn_core::Write::Cursor { name, cursor } => tx.cursor(name, cursor)?,
                         cairn_core::Write::Idle { name, idle } => tx.idle(name, *idle)?,
+                        cairn_core::Write::Owner { name, owner } => tx.owner(name, owner)?,
                         cairn_core::Write::RemoveConsumer { name } => tx.remove_consumer(name)?,
                         cairn_core::Write::Activations { channel, records } => {
                             tx.activations(channel, records)?;

@@ -62,3 +62,20 @@ fn signed_timer_checkpoint() {
     assert_eq!(notice, written);
     assert_eq!(Handled::taken(&notice), Some(checkpoint));
 }
+
+#[test]
+fn signed_timer_progress() {
+    use cairn_control::timers::ledger::{Fired, Progress};
+
+    let dot = "abababababababababababababababab-3.9-42".parse().unwrap();
+    let last = Some(Fired { instant_ms: 1_800_000_000_000, dot });
+    let progress = Progress {
+        completed_ms: Some(1_800_000_000_500),
+        claimed_ms: Some(1_800_000_005_000),
+        last,
+    };
+    golden(
+        "timer-progress.bin",
+        &crate::timer_checkpoint::sign_progress("hunt/prod", &progress, &key()),
+    );
+}

@@ -9,11 +9,13 @@
 //! timers.
 //!
 //! Checkpoints are sent on each new connection and repeated by the leader. They are outside the content
-//! root, which would otherwise change every few minutes and never match that of an older agent.
+//! root, which would otherwise change every few minutes and never match that of an older agent. The leader
+//! also keeps a more detailed [`Progress`] in etcd, which survives the loss of every disk.
 
 use bytes::Bytes;
 use cairn_bundle::key::SecretKey;
 use cairn_bundle::trust::Role;
+use cairn_control::timers::ledger::Progress;
 use cairn_gossip::directive::CHANNEL_BYTES_MAX;
 use cairn_gossip::{Fault, Noted, Notice, Signature, notice};
 use cairn_merkle::Digest;
@@ -22,6 +24,8 @@ use serde::{Deserialize, Serialize};
 use crate::identity::{Signed, Verifier};
 
 const DOMAIN: &str = "cairn 2026 handled timers signature v1";
+const PROGRESS_DOMAIN: &str = "cairn 2026 timer progress signature v1";
+const PROGRESS_FORMAT: u8 = 1;
 const WHAT: &str = "record of handled timers";
 
 /// The format that this release writes, and the only one it reads.
@@ -68,21 +72,29 @@ impl Handled {
 
     /// Signs it as whoever leads.
     pub fn sign(&self, controller: &SecretKey) -> Notice {
-        let body = self.encode();
-        let signature = Signature(controller.sign(DOMAIN, &body).bytes);
-        let signed = notice::Signed { body, key: controller.public().to_bytes(), signature };
-        let body = Bytes::from(postcard::to_stdvec(&signed).unwrap_or_default());
-        Notice { kind: Notice::TIMERS, body }
+        Notice { kind: Notice::TIMERS, body: sign(DOMAIN, self.encode(), controller) }
     }
 
     /// What a notice says that this node has taken before: its signature is not checked again.
     pub fn taken(notice: &Notice) -> Option<Handled> {
-        Handled::decode(&signed(notice).ok()?.body).ok()
+        Handled::decode(&signed(&notice.body).ok()?.body).ok()
     }
 }
 
-fn signed(notice: &Notice) -> Result<notice::Signed, Fault> {
-    let read = postcard::take_from_bytes::<notice::Signed>(&notice.body);
+/// The value of a channel's checkpoint in etcd.
+pub fn sign_progress(channel: &str, progress: &Progress, controller: &SecretKey) -> Bytes {
+    let body = postcard::to_extend(&(channel, progress), vec![PROGRESS_FORMAT]).unwrap_or_default();
+    sign(PROGRESS_DOMAIN, body.into(), controller)
+}
+
+fn sign(domain: &'static str, body: Bytes, controller: &SecretKey) -> Bytes {
+    let signature = Signature(controller.sign(domain, &body).bytes);
+    let signed = notice::Signed { body, key: controller.public().to_bytes(), signature };
+    postcard::to_stdvec(&signed).unwrap_or_default().into()
+}
+
+fn signed(bytes: &[u8]) -> Result<notice::Signed, Fault> {
+    let read = postcard::take_from_bytes::<notice::Signed>(bytes);
     read.map(|(signed, _later)| signed).map_err(|error| Fault::malformed(WHAT, &error))
 }
 
@@ -92,16 +104,35 @@ impl Verifier {
     /// # Errors
     /// The fault of whoever sent it.
     pub fn handled(&self, notice: &Notice) -> Result<Handled, Fault> {
-        let signed = signed(notice)?;
+        Handled::decode(&self.by_controller(DOMAIN, &notice.body)?)
+    }
+
+    /// Reads a value of [`sign_progress`]. Fields of later releases are skipped.
+    ///
+    /// # Errors
+    /// If it is not a controller's checkpoint of this channel.
+    pub fn timer_progress(&self, channel: &str, value: Bytes) -> Result<Progress, Fault> {
+        let body = self.by_controller(PROGRESS_DOMAIN, &value)?;
+        match postcard::take_from_bytes::<(u8, &str, Progress)>(&body) {
+            Ok(((PROGRESS_FORMAT, of, progress), _later)) if of == channel => Ok(progress),
+            _ => {
+                let reason = format!("not a record of format {PROGRESS_FORMAT} for {channel}");
+                Err(Fault::Malformed { what: WHAT, reason })
+            }
+        }
+    }
+
+    fn by_controller(&self, domain: &'static str, bytes: &[u8]) -> Result<Bytes, Fault> {
+        let signed = signed(bytes)?;
         let record = Signed {
             what: WHAT,
-            domain: DOMAIN,
+            domain,
             bytes: &signed.body,
             by: &signed.key,
             signature: &signed.signature,
         };
         self.role(Role::Controller, &record, &Digest::of(&signed.body))?;
-        Handled::decode(&signed.body)
+        Ok(signed.body)
     }
 }
 

@@ -114,7 +114,7 @@ pub struct Polled<E = Delivered> {
     pub events: Vec<E>,
     /// The position after the last of them.
     pub cursor: String,
-    /// What the consumer missed, because it was away for longer than events are kept.
+    /// The events that were skipped before these.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gap: Option<Gap>,
     /// This agent had no cursor under the consumer's name.

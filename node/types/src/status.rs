@@ -53,6 +53,9 @@ pub struct Status {
     /// What somebody should look at, one sentence each; empty when all is well.
     #[serde(default)]
     pub problems: Vec<String>,
+    /// Conditions worth knowing that do not fail `status --check`, one sentence each.
+    #[serde(default)]
+    pub warnings: Vec<String>,
     /// The problems that keep a release or a rollback from succeeding, or soon will.
     #[serde(default)]
     pub blockers: Vec<Blocker>,

@@ -23,6 +23,7 @@ usage: sim --seed N [options]          replay one seed and tell everything that 
 options:
   --control       simulate the control plane (by default up to 8 nodes, for 3 minutes);
                   not with --spread, --days or --only
+  --disasters     lose zones and every disk, with small logs, sidecars and a timer, on 6 nodes
   --jobs N        threads for --seeds (default 2)
   --nodes N       nodes of the fleet (default 5)
   --minutes N     virtual minutes with faults (default 10)
@@ -81,10 +82,13 @@ fn options() -> Result<Options, String> {
     let mut arguments = std::env::args().skip(1);
     while let Some(argument) = arguments.next() {
         match argument.as_str() {
-            "--spread" | "--elastic" | "--rollout" | "--days" | "--only" if options.is_control => {
+            "--spread" | "--elastic" | "--rollout" | "--days" | "--only" | "--disasters"
+                if options.is_control =>
+            {
                 return Err(format!("{argument} cannot be combined with --control"));
             }
             "--control" => {}
+            "--disasters" => options.config.has_disasters = true,
             "--quiet" => options.is_quiet = true,
             "--spread" => options.task = Task::Spread,
             "--elastic" => options.task = Task::Elastic,
@@ -99,6 +103,9 @@ fn options() -> Result<Options, String> {
     }
     if let Some(nodes) = options.nodes {
         options.config.nodes = nodes;
+    }
+    if options.config.has_disasters || options.defect.is_some_and(|one| one.needs_disasters) {
+        options.config = options.config.with_disasters();
     }
     (options.first, options.end) = match options.task {
         Task::Judge => seeds.ok_or("--seed or --seeds is missing")?,
@@ -337,6 +344,9 @@ fn repeat_options(options: &Options) -> String {
     let mut text = String::new();
     if let Some(nodes) = options.nodes {
         text += &format!(" --nodes {nodes}");
+    }
+    if options.config.has_disasters {
+        text += " --disasters";
     }
     let duration = options.config.duration;
     if options.config.epoch.is_some() {

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use cairn_gossip::{
-    BatchHeader, BundleHead, ChannelRecord, Dropped, DroppedKeys, HeldBundle, Notice, Paged,
-    Paging, Peer, Recovered, SignedBatch, Stream, Write,
+    BatchHeader, BundleHead, ChannelRecord, Dropped, DroppedKeys, Evicted, FetchedKeys, HeldBundle,
+    Notice, Paged, Paging, Peer, Recovered, SignedBatch, Stream, Write,
 };
 use cairn_merkle::Digest;
 use std::collections::BTreeMap;
@@ -17,6 +17,8 @@ pub(crate) struct Disk {
     pub(crate) log_first: u64,
     pub(crate) dropped: BTreeMap<Stream, Dropped>,
     pub(crate) dropped_keys: Vec<(u64, DroppedKeys)>,
+    evicted: BTreeMap<Stream, Evicted>,
+    fetched_keys: Vec<FetchedKeys>,
     lamport: u64,
     log_ages: Vec<(u64, Duration)>,
     held: Option<u64>,
@@ -41,14 +43,16 @@ impl Disk {
                 self.dropped.retain(|stream, _| stream.life.epoch >= floor);
                 self.dropped_keys.retain(|(_, batch)| batch.stream.life.epoch >= floor);
             }
-            Write::Drop { first, lives, lamport, own, keys_first } => {
+            Write::Drop { first, lives, lamport, own, displaced } => {
                 let old = self.log.drain(..usize::try_from(first - self.log_first).unwrap());
                 for (place, old) in (self.log_first..).zip(old) {
                     let header = BatchHeader::read(&old).unwrap();
                     let keys = DroppedKeys::of(&header, &own);
                     self.dropped_keys.extend(keys.map(|keys| (place, keys)));
                 }
-                self.dropped_keys.retain(|(place, _)| *place >= keys_first);
+                let rows = self.dropped_keys.drain(..);
+                self.dropped_keys =
+                    rows.filter_map(|(place, row)| row.without(place, &displaced)).collect();
                 (self.log_first, self.lamport) = (first, lamport);
                 self.dropped.extend(lives.into_iter().map(|life| (life.stream, life)));
             }
@@ -58,7 +62,9 @@ impl Disk {
                 let at = |place: u64| usize::try_from(place - self.log_first).unwrap();
                 self.aside.extend(places.into_iter().map(|place| self.log[at(place)].clone()));
             }
-            Write::EpochAge(_) => {}
+            Write::Evicted(stream, summary) => drop(self.evicted.insert(stream, summary)),
+            Write::FetchedKeys(keys) => self.fetched_keys.push(keys),
+            Write::EpochAge(_) | Write::Forwarded(_) => {}
             Write::Notice { kind, name, notice } => {
                 self.notices.insert((kind, name), notice);
             }
@@ -96,6 +102,8 @@ impl Disk {
             log_first: self.log_first,
             dropped: self.dropped.values().copied().collect(),
             dropped_keys: self.dropped_keys.clone(),
+            evicted: self.evicted.clone(),
+            fetched_keys: self.fetched_keys.clone(),
             lamport: self.lamport,
             log_ages: self.log_ages.clone(),
             held: self.held,

@@ -345,7 +345,7 @@ impl Net {
             Output::NewKeyNeeded(copied) => {
                 self.nodes.get_mut(&n).unwrap().copied = Some(copied);
             }
-            Output::Gap { lives } => self.nodes.get_mut(&n).unwrap().gaps.extend(lives),
+            Output::Gap { lives, .. } => self.nodes.get_mut(&n).unwrap().gaps.extend(lives),
             Output::Noticed(_)
             | Output::NoticeRevoked(_)
             | Output::Forgotten { .. }
@@ -417,6 +417,7 @@ impl Net {
 
     pub(crate) fn publish(&mut self, n: u8, request: u64, event: Event, level: Level) {
         let publish = Publish {
+            has_fleet_key: false,
             request,
             event,
             context: None,

@@ -107,6 +107,8 @@ pub(super) fn again(dot: Dot, event: GossipEvent) -> PublishEvent {
         payload: event.payload,
         key: event.key,
         idempotency: Some(format!("set aside {dot}")),
+        has_fleet_key: false,
+        may_repeat: event.routing.may_repeat,
         context: None,
         level: Level::Local,
         timeout: AGAIN_TIMEOUT,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
-use cairn_core::{Agent, ConsumerError, Gap, Input, SessionId};
+use cairn_core::{Agent, ConsumerError, Gap, Input, SessionId, Subscription};
 use cairn_gossip::{Batch, Cursor, Dot, Event, Replica};
 use cairn_store::{Store, StoreError};
 use tokio::sync::{mpsc, oneshot};
@@ -13,7 +13,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::cache::Batches;
 use super::error::ConsumeError;
 use super::fx::Fx;
-use super::request::{ConsumeReply, ConsumeRequest, Consumer, Delivery};
+use super::request::{ConsumeReply, Consumer, Delivery};
 
 type AckReply = oneshot::Sender<Result<(), ConsumeError>>;
 
@@ -57,12 +57,12 @@ impl Consumers {
 
     pub(super) fn open(
         &mut self,
-        request: ConsumeRequest,
+        subscription: Subscription,
         reply: oneshot::Sender<ConsumeReply>,
         core: &Agent,
         fx: &mut Fx,
     ) {
-        let ConsumeRequest { name, cursor, topics, channels } = request;
+        let name = subscription.name.clone();
         let is_new = !core.knows_consumer(&name);
         // A new one begins with a write.
         if is_new && let Err(full) = self.store.room_for_record() {
@@ -83,9 +83,8 @@ impl Consumers {
             dropped: fx.completions(),
         };
         let opening = Some((reply, consumer));
-        self.sessions
-            .insert(session, Session { name: name.clone(), is_replaced, deliveries, opening });
-        fx.input(Input::Open { session, name, cursor, topics, channels });
+        self.sessions.insert(session, Session { name, is_replaced, deliveries, opening });
+        fx.input(Input::Open { session, subscription, wall_ms: cairn_types::clock::wall_ms() });
     }
 
     pub(super) fn opened(&mut self, session: SessionId, cursor: Cursor, gap: Option<Gap>) {
@@ -120,10 +119,17 @@ impl Consumers {
         }
     }
 
-    pub(super) fn ack(&mut self, name: String, cursor: Cursor, reply: AckReply, fx: &mut Fx) {
+    pub(super) fn ack(
+        &mut self,
+        name: String,
+        cursor: Cursor,
+        instance: Option<u64>,
+        reply: AckReply,
+        fx: &mut Fx,
+    ) {
         let request = self.next_id();
         self.acks.insert(request, (name.clone(), reply));
-        fx.input(Input::Ack { request, name, cursor });
+        fx.input(Input::Ack { request, name, cursor, instance });
     }
 
     pub(super) fn delete(&mut self, name: String, reply: AckReply, fx: &mut Fx) {

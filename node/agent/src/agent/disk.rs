@@ -148,6 +148,7 @@ impl Disk {
                 | Body::Patch { .. }
                 | Body::RecordTell { .. }
                 | Body::Gone { .. }
+                | Body::Evicted(_)
         );
         let can_wait = |notice: &Notice| notice.kind != Notice::KILL;
         let is_kept = is_kept

@@ -5,6 +5,7 @@ use cairn_types::events::Consumers;
 
 use cairn_control::archive::identity::Foreign;
 use cairn_control::{Snapshot, durability};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -26,7 +27,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::error::{
     AddBundleError, ConsumeError, KillError, ProposeError, PublishError, RenewKeysError,
 };
-use super::request::{ConsumeReply, ConsumeRequest, PublishEvent, Published};
+use super::request::{ConsumeReply, PublishEvent, Published};
 
 use super::timer_channels::TimedChannels;
 
@@ -67,12 +68,13 @@ pub(crate) enum Request {
         reply: oneshot::Sender<Result<Vec<Published>, PublishError>>,
     },
     Consume {
-        request: ConsumeRequest,
+        request: cairn_core::Subscription,
         reply: oneshot::Sender<ConsumeReply>,
     },
     Ack {
         name: String,
         cursor: Cursor,
+        instance: Option<u64>,
         reply: oneshot::Sender<Result<(), ConsumeError>>,
     },
     Consumers {
@@ -140,7 +142,14 @@ pub(crate) enum Request {
     },
     KnownKeys {
         keys: Vec<EventKey>,
-        reply: oneshot::Sender<Vec<bool>>,
+        reply: oneshot::Sender<BTreeMap<EventKey, Option<Dot>>>,
+    },
+    Replication {
+        events: Vec<Dot>,
+        reply: oneshot::Sender<BTreeMap<Dot, cairn_gossip::Replication>>,
+    },
+    ControllerKey {
+        reply: oneshot::Sender<Option<Arc<SecretKey>>>,
     },
     Event {
         dot: Dot,

@@ -1,5 +1,6 @@
 //! The handle through which callers use a running agent.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,7 +35,7 @@ use super::error::{
 };
 use super::event::{Event, Request};
 
-use super::request::{ConsumeRequest, Consumer, PublishEvent, Published};
+use super::request::{Consumer, PublishEvent, Published};
 
 use super::timer_channels::TimedChannels;
 use crate::telemetry::Metrics;
@@ -207,8 +208,12 @@ impl AgentHandle {
         self.ask(|reply| Request::Event { dot, reply }).await
     }
 
-    /// Start or resume consuming under a name. A running session of that name ends.
-    pub async fn consume(&self, mut request: ConsumeRequest) -> Result<Consumer, ConsumeError> {
+    /// Start or resume consuming under a name. A running session of that name ends. Without channels, the
+    /// consumer gets those that this agent serves.
+    pub async fn consume(
+        &self,
+        mut request: cairn_core::Subscription,
+    ) -> Result<Consumer, ConsumeError> {
         if request.channels.is_empty() {
             request.channels = self.channels().to_vec();
         }
@@ -228,10 +233,15 @@ impl AgentHandle {
     }
 
     /// Advance a consumer's stored cursor. Returns once that is fsynced; it never moves back.
-    pub async fn ack(&self, name: &str, cursor: Cursor) -> Result<(), ConsumeError> {
+    pub async fn ack(
+        &self,
+        name: &str,
+        cursor: Cursor,
+        instance: Option<u64>,
+    ) -> Result<(), ConsumeError> {
         let room = self.store().room_for_record();
         room.map_err(|full| ConsumeError::DiskFull { reason: full.to_string() })?;
-        self.ask(|reply| Request::Ack { name: name.to_owned(), cursor, reply }).await?
+        self.ask(|reply| Request::Ack { name: name.to_owned(), cursor, instance, reply }).await?
     }
 
     /// Whether this node fires the timers while no leader is elected.
@@ -286,8 +296,19 @@ impl AgentHandle {
         self.send(Request::TimersHandled { channel, until_ms }).await
     }
 
-    /// For each key whether an event with it was delivered here.
-    pub async fn known_keys(&self, keys: Vec<EventKey>) -> Result<Vec<bool>, Stopped> {
+    /// The replication of these events.
+    pub(crate) async fn replication(
+        &self,
+        events: Vec<Dot>,
+    ) -> Result<BTreeMap<Dot, cairn_gossip::Replication>, Stopped> {
+        self.ask(|reply| Request::Replication { events, reply }).await
+    }
+
+    /// Those of the keys that are in use, each with its event while that is in the log.
+    pub async fn known_keys(
+        &self,
+        keys: Vec<EventKey>,
+    ) -> Result<BTreeMap<EventKey, Option<Dot>>, Stopped> {
         self.ask(|reply| Request::KnownKeys { keys, reply }).await
     }
 

@@ -91,8 +91,7 @@ pub use files::FilesConfig;
 pub use handle::AgentHandle;
 pub use intake::Intake;
 pub use request::{
-    ConsumeRequest, Consumer, Delivery, EventChannel, IDEMPOTENCY_BYTES_MAX, PublishEvent,
-    Published,
+    Consumer, Delivery, EventChannel, IDEMPOTENCY_BYTES_MAX, PublishEvent, Published,
 };
 pub use survey_requests::SurveyError;
 pub(crate) use timer_channels::{Timed, TimedChannels};

@@ -44,9 +44,17 @@ impl Publishers {
         let publish = |(request, one): (u64, PublishEvent)| {
             let PublishEvent { topic, channel, payload, key, context, level, timeout, .. } = one;
             let idempotency = one.idempotency.as_deref().map(idempotency);
-            let routing = Routing { channel, is_forwarded: false };
+            let routing = Routing { channel, is_forwarded: false, may_repeat: one.may_repeat };
             let event = Event { topic, payload, key, idempotency, time_ms, routing };
-            Publish { request, event, context, level, timeout, trace: trace.take() }
+            Publish {
+                request,
+                event,
+                has_fleet_key: one.has_fleet_key,
+                context,
+                level,
+                timeout,
+                trace: trace.take(),
+            }
         };
         fx.input(Input::PublishAll((first..).zip(events).map(publish).collect()));
     }

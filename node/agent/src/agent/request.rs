@@ -41,6 +41,10 @@ pub struct PublishEvent {
     pub key: Option<EventKey>,
     /// Deduplicates retries at this agent: a retry returns the first id. At most 256 bytes.
     pub idempotency: Option<String>,
+    /// See [`cairn_gossip::Publish::has_fleet_key`].
+    pub has_fleet_key: bool,
+    /// See [`cairn_gossip::Routing::may_repeat`].
+    pub may_repeat: bool,
     /// The publisher's cursor, when the event depends on what it has read.
     pub context: Option<Cursor>,
     /// What must be durable before the call returns.
@@ -92,21 +96,6 @@ pub struct Published {
     pub level: Level,
     /// Whether this was a retry, answered with the id of the first call.
     pub repeated: bool,
-}
-
-/// Start or resume consuming.
-#[derive(Debug, Clone)]
-pub struct ConsumeRequest {
-    /// The consumer's name on this node, 1 to 128 bytes. One session a name: a new one replaces
-    /// the old, whose receiver ends.
-    pub name: String,
-    /// Where to go on. A cursor presented here wins over the stored one; `None` uses the stored
-    /// one, and a consumer never seen before starts from now.
-    pub cursor: Option<Cursor>,
-    /// Exact topics; others count as delivered. Empty means all.
-    pub topics: Vec<String>,
-    /// The channels whose events it wants, besides those of the whole fleet. Empty means those that this agent serves.
-    pub channels: Vec<String>,
 }
 
 /// One event for one consumer.

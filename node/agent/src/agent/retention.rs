@@ -74,6 +74,22 @@ impl Trouble {
     }
 }
 
+/// Describes a key retention that is shorter than the documented four days.
+pub(super) fn key_warning(replica: &cairn_gossip::Replica, now: Time) -> Option<String> {
+    let (kind, kept) = replica.missing_keys(now)?;
+    let (minutes, keys_max) = (kept.as_secs() / 60, replica.config().keys_max);
+    Some(match kind {
+        cairn_gossip::KeyKind::Event => format!(
+            "event keys are only guaranteed for {minutes} min instead of 4 days, so an older key may be \
+             delivered again: more than {keys_max} keys were used, or only agents before 0.6 knew them"
+        ),
+        _ => format!(
+            "idempotency keys are only guaranteed for {minutes} min instead of 4 days, because more \
+             than {keys_max} were used: give an event a key if it may be retried later"
+        ),
+    })
+}
+
 /// See the [module](self).
 pub(super) struct Retention {
     store: Store,

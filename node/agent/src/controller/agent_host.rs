@@ -6,8 +6,11 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use cairn_bundle::ir::Audience;
+use cairn_control::timers::events::{key, seed};
+use cairn_control::timers::ledger::Progress;
+use cairn_control::timers::{Epoch, Instant, Skipped, View};
 use cairn_coordinator::Leadership;
-use cairn_gossip::{BundleRef, Directive, EventKey, Level};
+use cairn_gossip::{BundleRef, Directive, Dot, EventKey, Level, Replication};
 use cairn_merkle::Digest;
 use cairn_runtime::live::{EvalRequest, Live, Place};
 use cairn_sdk::Kills;
@@ -18,14 +21,14 @@ use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt};
 use serde::Serialize;
 
-use super::host::{Broadcast, Host, NotPublished, Sight};
-use super::timer_events::{key, seed};
-use super::timers::{Epoch, Instant, Skipped, View};
+use super::host::{Broadcast, Host, KnownKeys, NotPublished, Sight};
 use super::versions::{Version, Versions};
 use crate::agent::{AgentHandle, PublishError, PublishEvent, Timed, TimedChannels};
 
 /// For one event to become durable here.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(3);
+/// The longest that an instant waits for its claim.
+const ETCD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// See the [module](self).
 pub(super) struct AgentHost {
@@ -157,6 +160,14 @@ fn not_published(error: &PublishError) -> NotPublished {
     }
 }
 
+async fn within<T, E: ToString>(
+    limit: Duration,
+    request: impl Future<Output = Result<T, E>>,
+) -> Result<T, String> {
+    let result = tokio::time::timeout(limit, request).await;
+    result.map_err(|_| format!("no response within {limit:?}"))?.map_err(|error| error.to_string())
+}
+
 impl Host for AgentHost {
     fn campaign(&self) -> BoxStream<'static, Leadership> {
         self.agent.campaign()
@@ -224,11 +235,42 @@ impl Host for AgentHost {
         .boxed()
     }
 
-    fn known<'a>(&'a self, keys: &'a [EventKey]) -> BoxFuture<'a, Vec<bool>> {
+    fn known<'a>(&'a self, keys: &'a [EventKey]) -> BoxFuture<'a, KnownKeys> {
         async move { self.agent.known_keys(keys.to_vec()).await.unwrap_or_default() }.boxed()
     }
 
-    fn publish(&self, broadcast: Broadcast) -> BoxFuture<'_, Result<(), NotPublished>> {
+    fn replication(&self, events: Vec<Dot>) -> BoxFuture<'_, BTreeMap<Dot, Replication>> {
+        async move { self.agent.replication(events).await.unwrap_or_default() }.boxed()
+    }
+
+    fn load_progress<'a>(
+        &'a self,
+        channel: &'a str,
+    ) -> BoxFuture<'a, Result<Option<Progress>, String>> {
+        match &self.agent.shared.archiver {
+            Some(archiver) => within(2 * ETCD_TIMEOUT, archiver.timer_progress(channel)).boxed(),
+            None => async { Ok(Some(Progress::default())) }.boxed(),
+        }
+    }
+
+    fn store_progress<'a>(
+        &'a self,
+        channel: &'a str,
+        progress: Progress,
+    ) -> BoxFuture<'a, Result<(), String>> {
+        match &self.agent.shared.archiver {
+            Some(archiver) => {
+                within(ETCD_TIMEOUT, archiver.store_timer_progress(channel, progress)).boxed()
+            }
+            None => async { Ok(()) }.boxed(),
+        }
+    }
+
+    fn publish(
+        &self,
+        broadcast: Broadcast,
+        may_repeat: bool,
+    ) -> BoxFuture<'_, Result<Dot, NotPublished>> {
         async move {
             let key = broadcast.key;
             let event = PublishEvent {
@@ -238,11 +280,17 @@ impl Host for AgentHost {
                 // A retry of ours whose first attempt went through gets that one's id.
                 idempotency: Some(format!("{}@{}", key.scope, key.n)),
                 key: Some(key),
+                has_fleet_key: false,
+                may_repeat,
                 context: None,
                 level: Level::Local,
                 timeout: PUBLISH_TIMEOUT,
             };
-            self.agent.publish_event(event).await.map(drop).map_err(|error| not_published(&error))
+            self.agent
+                .publish_event(event)
+                .await
+                .map(|done| done.dot)
+                .map_err(|error| not_published(&error))
         }
         .boxed()
     }

@@ -1,12 +1,17 @@
 //! The interface that the controller needs from its node.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
+use cairn_control::timers::ledger::Progress;
+use cairn_control::timers::{Instant, Skipped, View};
 use cairn_coordinator::Leadership;
-use cairn_gossip::EventKey;
+use cairn_gossip::{Dot, EventKey, Replication};
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 
-use super::timers::{Instant, Skipped, View};
+/// See [`Host::known`].
+pub type KnownKeys = BTreeMap<EventKey, Option<Dot>>;
 
 /// One event that an instant causes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -74,11 +79,31 @@ pub trait Host: Send + Sync + 'static {
         instant: &'a Instant,
     ) -> BoxFuture<'a, Result<Vec<Broadcast>, String>>;
 
-    /// Which of these keys have arrived here, in order. All false when the agent is gone.
-    fn known<'a>(&'a self, keys: &'a [EventKey]) -> BoxFuture<'a, Vec<bool>>;
+    /// Those of the keys that are in use, each with its event while that is in the log.
+    fn known<'a>(&'a self, keys: &'a [EventKey]) -> BoxFuture<'a, KnownKeys>;
 
-    /// Publish, durable here when it returns.
-    fn publish(&self, broadcast: Broadcast) -> BoxFuture<'_, Result<(), NotPublished>>;
+    /// The replication of these events. Empty when the agent is gone.
+    fn replication(&self, events: Vec<Dot>) -> BoxFuture<'_, BTreeMap<Dot, Replication>>;
+
+    /// Reads a channel's checkpoint from etcd, within a few seconds.
+    fn load_progress<'a>(
+        &'a self,
+        channel: &'a str,
+    ) -> BoxFuture<'a, Result<Option<Progress>, String>>;
+
+    /// Writes it, within a second.
+    fn store_progress<'a>(
+        &'a self,
+        channel: &'a str,
+        progress: Progress,
+    ) -> BoxFuture<'a, Result<(), String>>;
+
+    /// Publishes an event, which is durable here when this returns.
+    fn publish(
+        &self,
+        broadcast: Broadcast,
+        may_repeat: bool,
+    ) -> BoxFuture<'_, Result<Dot, NotPublished>>;
 
     /// Put on the record that an instant was fired now, as `count` events.
     fn fired(&self, instant: &Instant, count: usize);

@@ -35,6 +35,12 @@ impl Leading {
         }
     }
 
+    /// Whether the coordinator has elected this node.
+    #[must_use]
+    pub fn is_elected(&self) -> bool {
+        self.elected == Some(true)
+    }
+
     /// Whether the question who is the lowest live node matters now.
     #[must_use]
     pub fn may_stand_in(&self, now_ms: i64) -> bool {

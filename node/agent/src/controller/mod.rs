@@ -2,12 +2,11 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | [`timers`] | which instants are due (pure) |
-//! | [`leadership`] | whether this node fires them (pure) |
-//! | [`timer_events`] | the keys and seeds of an instant's events (pure) |
+//! | [`leadership`] | whether this node fires timers (pure) |
+//! | `checkpoints` | the record of how far timers have fired |
 //! | `rollout_driver` | signing and proposing what `cairn_control` decides for the leader |
 //! | [`host`] | the interface that the controller needs from its node |
-//! | `run` | the loop that connects them |
+//! | `run` | the loop around [`cairn_control::timers`] |
 //! | `agent_host` | the host implementation for an agent |
 //! | `versions` | the versions whose timers are evaluated |
 //!
@@ -20,13 +19,12 @@
 //! because its event loop sees both states.
 
 mod agent_host;
+mod checkpoints;
 pub mod host;
 pub mod leadership;
 
 mod rollout_driver;
 mod run;
-pub mod timer_events;
-pub mod timers;
 mod versions;
 
 use std::sync::Arc;

@@ -3,22 +3,20 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_control::timers::events::{Known, handled_up_to};
+use cairn_control::timers::{Instant, Limits, Timers};
 use cairn_coordinator::Leadership;
 use cairn_gossip::EventKey;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use tokio::time::{Instant as Monotonic, sleep_until};
 
+use super::checkpoints::Checkpoints;
 use super::host::{Host, NotPublished, Sight};
 use super::leadership::Leading;
-use super::timer_events::{Known, handled_up_to};
-use super::timers::{Instant, Limits, Timers};
 
 /// Longest time between two looks at the clock: it may have been set.
 const LOOK_AGAIN: Duration = Duration::from_millis(500);
-
-/// How often it is put on record how far the timers are. The keys of events say the rest.
-const RECORD_PERIOD: Duration = Duration::from_secs(600);
 
 /// A clock that is off by more milliseconds than this since the latest look at it was set, or the machine
 /// slept.
@@ -45,8 +43,7 @@ struct Run<H> {
     wake: Monotonic,
     /// The next instant could not be published: not before this time again.
     retry: Option<(Monotonic, Duration)>,
-    /// When the next record is due.
-    record_at: Monotonic,
+    checkpoints: Checkpoints,
 }
 
 /// Lead, or wait to, until the agent is gone.
@@ -69,7 +66,7 @@ impl<H: Host> Run<H> {
             started,
             wake: started,
             retry: None,
-            record_at: started,
+            checkpoints: Checkpoints::default(),
         }
     }
 
@@ -142,6 +139,7 @@ impl<H: Host> Run<H> {
 
     fn begin(&mut self, timers: Option<Timers>) {
         self.timers = timers;
+        self.checkpoints = Checkpoints::default();
         self.retry = None;
     }
 
@@ -172,15 +170,18 @@ impl<H: Host> Run<H> {
             self.begin(Some(Timers::new(Limits::default(), now_ms)));
         }
         let Some(timers) = &mut self.timers else { return true };
-        for view in views {
+        let (host, checkpoints) = (self.host.as_ref(), &mut self.checkpoints);
+        checkpoints.is_elected = self.leading.is_elected();
+        for mut view in views {
             let channel = view.channel.clone();
-            if timers.live(view) {
-                survey(self.host.as_ref(), timers, &channel).await;
-                self.record_at = Monotonic::now();
+            if checkpoints.restore(host, &mut view, now_ms).await && timers.live(view) {
+                survey(host, timers, checkpoints, &channel).await;
             }
         }
         self.tick(now_ms);
-        self.record().await;
+        if let Some(timers) = &self.timers {
+            self.checkpoints.advance(self.host.as_ref(), timers, now_ms).await;
+        }
         true
     }
 
@@ -195,16 +196,6 @@ impl<H: Host> Run<H> {
         let ms = next_ms.and_then(|next_ms| u64::try_from(next_ms - now_ms).ok());
         let until_next = ms.map_or(LOOK_AGAIN, Duration::from_millis);
         self.wake = Monotonic::now() + until_next.min(LOOK_AGAIN);
-    }
-
-    /// Put on record how far the timers are, when it is time and nothing waits.
-    async fn record(&mut self) {
-        let now = Monotonic::now();
-        let Some(timers) = self.timers.as_ref().filter(|_| self.record_at <= now) else { return };
-        for (channel, until_ms) in timers.all_handled() {
-            self.host.handled(channel.to_owned(), until_ms).await;
-            self.record_at = now + RECORD_PERIOD;
-        }
     }
 
     /// Publish the events of the next instant. `false`: the agent is gone.
@@ -237,18 +228,21 @@ impl<H: Host> Run<H> {
         true
     }
 
-    async fn fire(&self, instant: &Instant) -> Result<(), NotPublished> {
+    async fn fire(&mut self, instant: &Instant) -> Result<(), NotPublished> {
         let broadcasts = self.host.broadcasts(instant).await.map_err(NotPublished::Never)?;
         let keys: Vec<EventKey> = broadcasts.iter().map(|one| one.key.clone()).collect();
-        let known = if keys.is_empty() { Vec::new() } else { self.host.known(&keys).await };
+        let known = self.host.known(&keys).await;
         let mut count = 0;
-        for (index, broadcast) in broadcasts.into_iter().enumerate() {
+        for broadcast in broadcasts {
             // Ours from an earlier attempt, or another node's: its duplicate would be suppressed
             // everywhere, but cost everybody its bytes.
-            if known.get(index).copied().unwrap_or(false) {
+            if let Some(event) = known.get(&broadcast.key) {
+                event.iter().for_each(|dot| self.checkpoints.fired(instant, *dot));
                 continue;
             }
-            self.host.publish(broadcast).await?;
+            let may_repeat = self.checkpoints.claim(self.host.as_ref(), instant).await;
+            let dot = self.host.publish(broadcast, may_repeat).await?;
+            self.checkpoints.fired(instant, dot);
             count += 1;
         }
         // Fired before, by another leader or by a clock that was ahead.
@@ -260,11 +254,16 @@ impl<H: Host> Run<H> {
 }
 
 /// Learn from the replicated keys what was fired on a channel after its record was written.
-async fn survey<H: Host>(host: &H, timers: &mut Timers, channel: &str) {
+async fn survey<H: Host>(
+    host: &H,
+    timers: &mut Timers,
+    checkpoints: &mut Checkpoints,
+    channel: &str,
+) {
     for instants in timers.unhandled(channel) {
         let mut states = Vec::new();
         for part in instants.chunks(SURVEY_CHUNK) {
-            states.extend(known(host, part).await);
+            states.extend(known(host, checkpoints, part).await);
             // What is complete stands for everything older.
             if states.iter().any(|(_, known)| *known == Known::All) {
                 break;
@@ -276,7 +275,11 @@ async fn survey<H: Host>(host: &H, timers: &mut Timers, channel: &str) {
     }
 }
 
-async fn known<H: Host>(host: &H, instants: &[Instant]) -> Vec<(i64, Known)> {
+async fn known<H: Host>(
+    host: &H,
+    checkpoints: &mut Checkpoints,
+    instants: &[Instant],
+) -> Vec<(i64, Known)> {
     let mut evaluated = Vec::with_capacity(instants.len());
     for instant in instants {
         // An instant that cannot be evaluated is not known to be handled.
@@ -284,13 +287,14 @@ async fn known<H: Host>(host: &H, instants: &[Instant]) -> Vec<(i64, Known)> {
     }
     let keys: Vec<EventKey> =
         evaluated.iter().flatten().flatten().map(|one| one.key.clone()).collect();
-    let mut arrived = host.known(&keys).await.into_iter();
-    let states = evaluated.iter().map(|broadcasts| match broadcasts {
+    let arrived = host.known(&keys).await;
+    let states = evaluated.iter().zip(instants).map(|(broadcasts, instant)| match broadcasts {
         None => Known::NotAll,
         Some(broadcasts) if broadcasts.is_empty() => Known::Nothing,
         Some(broadcasts) => {
-            let here = arrived.by_ref().take(broadcasts.len()).filter(|here| *here).count();
-            if here == broadcasts.len() { Known::All } else { Known::NotAll }
+            let here = broadcasts.iter().filter_map(|one| arrived.get(&one.key));
+            here.clone().flatten().for_each(|dot| checkpoints.fired(instant, *dot));
+            if here.count() == broadcasts.len() { Known::All } else { Known::NotAll }
         }
     });
     instants.iter().map(|instant| instant.at_ms).zip(states).collect()

@@ -1,11 +1,15 @@
 //! Tests of the loop on a simulated host, whose clock, election and log the test controls.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use bytes::Bytes;
 use cairn_bundle::ir::{Except, Missed, Schedule, TimerDef};
+use cairn_control::timers::events::key;
+use cairn_control::timers::ledger::{Fired, Progress};
+use cairn_control::timers::{Epoch, Skipped, Timer, View};
+use cairn_gossip::{Dot, Life, NodeId, Replication, Stream};
 use cairn_merkle::Digest;
 use futures::future::BoxFuture;
 use futures::{FutureExt, stream};
@@ -13,9 +17,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::*;
-use crate::controller::host::Broadcast;
-use crate::controller::timer_events::key;
-use crate::controller::timers::{Epoch, Skipped, Timer, View};
+use crate::controller::host::{Broadcast, KnownKeys};
 
 const CHANNEL: &str = "hunt/prod";
 const START: i64 = 1_700_000_000_000;
@@ -24,6 +26,8 @@ const START: i64 = 1_700_000_000_000;
 #[derive(Debug, PartialEq, Eq)]
 enum Did {
     Published(u64),
+    Repeated(i64),
+    Tombstone(i64),
     Skipped(usize),
     Failed(i64),
     /// Put on record that everything up to this second is handled.
@@ -43,6 +47,11 @@ struct Fake {
     epoch: Epoch,
     /// What an earlier leader put on record.
     handled_ms: Mutex<Option<i64>>,
+    etcd: Mutex<Progress>,
+}
+
+fn dot(seq: u64) -> Dot {
+    Dot { stream: Stream { origin: NodeId([1; 16]), life: Life::default() }, seq }
 }
 
 impl Host for Fake {
@@ -96,19 +105,51 @@ impl Host for Fake {
         async { Ok(vec![broadcast]) }.boxed()
     }
 
-    fn known<'a>(&'a self, keys: &'a [EventKey]) -> BoxFuture<'a, Vec<bool>> {
+    fn known<'a>(&'a self, keys: &'a [EventKey]) -> BoxFuture<'a, KnownKeys> {
         let arrived = self.arrived.lock().unwrap();
-        let known = keys.iter().map(|key| arrived.contains(key)).collect();
+        let known = keys
+            .iter()
+            .filter_map(|key| Some((arrived.get(key)?.clone(), Some(dot(key.n)))))
+            .collect();
         async move { known }.boxed()
     }
 
-    fn publish(&self, broadcast: Broadcast) -> BoxFuture<'_, Result<(), NotPublished>> {
+    fn replication(&self, events: Vec<Dot>) -> BoxFuture<'_, BTreeMap<Dot, Replication>> {
+        let has = |dot: Dot| self.arrived.lock().unwrap().iter().any(|key| key.n == dot.seq);
+        let state = |dot| (dot, if has(dot) { Replication::Done } else { Replication::Missing });
+        futures::future::ready(events.into_iter().map(state).collect()).boxed()
+    }
+
+    fn load_progress<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Result<Option<Progress>, String>> {
+        async { Ok(Some(*self.etcd.lock().unwrap())) }.boxed()
+    }
+
+    fn store_progress<'a>(
+        &'a self,
+        _: &'a str,
+        progress: Progress,
+    ) -> BoxFuture<'a, Result<(), String>> {
+        *self.etcd.lock().unwrap() = progress;
+        async { Ok(()) }.boxed()
+    }
+
+    fn publish(
+        &self,
+        broadcast: Broadcast,
+        may_repeat: bool,
+    ) -> BoxFuture<'_, Result<Dot, NotPublished>> {
+        let n = broadcast.key.n;
+        assert!(self.etcd.lock().unwrap().claimed_ms >= Some(n as i64), "{n} is not claimed");
         let result = match self.troubles.lock().unwrap().pop() {
             Some(trouble) => Err(trouble),
             None => {
-                let _ = self.did.send(Did::Published(broadcast.key.n));
+                let _ = self.did.send(match broadcast.topic.as_str() {
+                    cairn_gossip::tombstone::TOPIC => Did::Tombstone(n as i64 - START),
+                    _ if may_repeat => Did::Repeated(n as i64 - START),
+                    _ => Did::Published(n),
+                });
                 self.arrived.lock().unwrap().insert(broadcast.key);
-                Ok(())
+                Ok(dot(n))
             }
         };
         async move { result }.boxed()
@@ -172,6 +213,7 @@ impl Bench {
             troubles: Mutex::default(),
             epoch,
             handled_ms: Mutex::default(),
+            etcd: Mutex::default(),
         });
         Bench { host, lead, change, did, task: tokio::spawn(async {}) }
     }
@@ -224,7 +266,7 @@ async fn a_new_leader_goes_on_where_the_replicated_keys_end() {
     bench.arrive(8);
     bench.set_clock(9);
     bench.lead.send(Leadership::Leader { term: 3 }).unwrap();
-    bench.published([9]).await;
+    assert_eq!(bench.next().await, Did::Repeated(9_000), "it is within the first claim");
     drop(bench.change);
     timeout(Duration::from_secs(20), bench.task).await.expect("ends with the agent").unwrap();
 }
@@ -267,6 +309,21 @@ async fn a_record_stands_for_all_before_it() {
     assert_eq!(bench.any().await, Did::Recorded(50));
 }
 
+#[tokio::test]
+async fn a_leader_without_a_disk_continues_from_etcd() {
+    let mut bench = Bench::start(Missed::Fire, 50);
+    let last = Fired { instant_ms: START + 48_000, dot: dot(START as u64 + 48_000) };
+    *bench.host.etcd.lock().unwrap() = Progress {
+        completed_ms: Some(START + 48_500),
+        claimed_ms: Some(START + 49_000),
+        last: Some(last),
+    };
+    bench.lead.send(Leadership::Leader { term: 1 }).unwrap();
+    assert_eq!(bench.next().await, Did::Tombstone(48_000));
+    assert_eq!(bench.next().await, Did::Repeated(49_000));
+    bench.published([50]).await;
+}
+
 /// The loop, driven by hand.
 struct Driven {
     bench: Bench,
@@ -299,6 +356,7 @@ impl Driven {
         let did = std::iter::from_fn(|| self.bench.did.try_recv().ok());
         let published = did.filter_map(|did| match did {
             Did::Published(n) => Some((i64::try_from(n).unwrap() - START) / 1_000),
+            Did::Repeated(ms) => Some(ms / 1_000),
             _ => None,
         });
         published.collect()

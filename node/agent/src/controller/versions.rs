@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use cairn_bundle::image;
+use cairn_control::timers::Timer;
 use cairn_merkle::Digest;
 use cairn_runtime::live::Live;
 use cairn_types::text::with_sources;
 
-use super::timers::Timer;
 use crate::agent::AgentHandle;
 
 /// A version, as far as it can be evaluated here.

@@ -10,8 +10,9 @@
 //! | `history/<channel>/<generation>-<digest>` | a signed directive | [`history`] |
 //! | `bundle/<digest>` | a signed head and its envelope | [`content`] |
 //! | `chunk/<digest>/<index>` | a piece of a fragment | [`content`] |
+//! | `timers/<channel>` | a signed checkpoint, which the leader overwrites | `timers::ledger` |
 //!
-//! Records are named by their digests, so concurrent writers never overwrite each other, and a foreign value
+//! The other records are named by their digests, so concurrent writers never overwrite each other, and a foreign value
 //! never occupies the key of one of ours. A record is deleted only after it has been verified and superseded.
 
 pub mod content;

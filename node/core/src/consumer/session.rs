@@ -2,42 +2,45 @@
 
 use std::collections::VecDeque;
 
-use cairn_gossip::{Cursor, Dot, Time, VersionVector};
+use cairn_gossip::{Cursor, Dot, Time};
 
+use super::NodeState;
+use super::position::{Position, Verdict};
 use crate::input::SessionId;
-use crate::log::{Filter, Log};
+use crate::log::{Filter, Item, Log};
 use crate::output::{Delivery, Gap, Output};
 
-/// How many events a session looks at in one go. Who wants few topics and has much to catch up with is
-/// looked after again at once, and others in between.
+/// Most events that a session examines in one call. A long backlog of other topics continues in the
+/// next call, so that other work is not delayed.
 pub(super) const WALK_MAX: usize = 8_192;
 
 #[derive(Debug)]
 pub(super) struct Session {
     pub(super) name: String,
     filter: Filter,
-    /// [`Output::Opened`] has yet to be sent, with `gap`.
-    is_unannounced: bool,
+    /// With a maximum age: at this time, events before this wall clock time were too old.
+    pub(super) cutoff: Option<(Time, u64)>,
+    /// The epoch in which the consumer last received a cursor; `None` until [`Output::Opened`].
+    pub(super) sent_in: Option<u32>,
+    /// For [`Output::Opened`].
     gap: Option<Gap>,
-    /// Up to where the consumer has been given everything that it is to be given.
-    pub(super) cursor: Cursor,
+    /// After everything that was delivered or skipped.
+    pub(super) position: Position,
     pub(super) phase: Phase,
     /// Since when it waits for this node to catch up, if it does.
     pub(super) waits: Option<Time>,
-    /// Events that the consumer has seen elsewhere and this node does not have.
-    pub(super) ahead: VersionVector,
-    /// The same as `cursor`, once streaming.
-    pub(super) seen: VersionVector,
-    /// What it has acked in this session, from where it resumed; once streaming.
-    pub(super) acked: VersionVector,
-    /// Next place in the local order.
-    position: usize,
-    /// There is more to look at: see [`WALK_MAX`].
+    /// The start of the session, joined with its acknowledgements.
+    pub(super) acked: Cursor,
+    /// It started from a stored cursor that is in danger of expiring.
+    pub(super) renews_stored: bool,
+    /// The next index in the local order.
+    next: usize,
+    /// There is more to examine: see [`WALK_MAX`].
     pub(super) walks: bool,
     pub(super) unacked: VecDeque<Dot>,
-    /// [`Log::losses`] up to which it is known that the consumer missed nothing more.
-    losses: u64,
-    /// See [`Defects::deliver_again`](crate::Defects::deliver_again): from where on it believes that.
+    /// The last value of [`Log::losses`] that was checked for a gap.
+    losses: Option<u64>,
+    /// See [`Defects::deliver_again`](crate::Defects::deliver_again): the index from which it applies.
     blind_from: Option<usize>,
 }
 
@@ -45,12 +48,13 @@ pub(super) struct Session {
 pub(super) enum Phase {
     /// A new consumer's first cursor is on its way to the disk.
     Opening,
-    /// The cursor names lives that have not begun here.
+    /// The cursor is not resolved yet.
     Behind,
     Streaming,
 }
 
-/// Events that a session had not given yet were dropped.
+/// There is a gap, which only [`Output::Opened`] can report. The session ends without passing on its
+/// position, so the next one finds the same gap.
 pub(super) struct Overtaken;
 
 impl Session {
@@ -64,147 +68,150 @@ impl Session {
         Session {
             name,
             filter,
-            is_unannounced: false,
+            cutoff: None,
+            sent_in: None,
             gap: None,
-            cursor,
+            acked: cursor.clone(),
+            position: Position::new(cursor, log),
             phase: Phase::Behind,
             waits: None,
-            ahead: VersionVector::new(),
-            seen: VersionVector::new(),
-            acked: VersionVector::new(),
-            position: log.start(),
+            renews_stored: false,
+            next: log.start(),
             walks: false,
             unacked: VecDeque::new(),
-            losses: 0,
+            losses: None,
             blind_from: delivers_again.then_some(usize::MAX),
         }
     }
 
-    /// The session stands. Its consumer hears of it once the events that it does not want are skipped: a poll that
-    /// ended before would get an empty page and the same cursor every time.
-    pub(super) fn open(&mut self, log: &Log) {
-        (self.is_unannounced, self.gap) = (true, self.resume(log).unwrap_or(None));
-    }
-
-    fn announce(&mut self, id: SessionId, out: &mut Vec<Output>) {
-        if std::mem::take(&mut self.is_unannounced) {
-            out.push(Output::Opened { session: id, cursor: self.cursor.clone(), gap: self.gap });
+    /// Sends [`Output::Opened`], once. That happens after unwanted events are skipped: a poll that
+    /// ended earlier would get an empty page and the same cursor every time.
+    fn announce(&mut self, id: SessionId, epoch: u32, out: &mut Vec<Output>) {
+        if self.sent_in.is_none() {
+            self.sent_in = Some(epoch);
+            let cursor = self.position.cursor.clone();
+            out.push(Output::Opened { session: id, cursor, gap: self.gap });
         }
     }
 
-    /// Streams from where the consumer is, once everything that its cursor names has begun here. Returns
-    /// what the consumer missed: from now on that counts as seen.
-    fn resume(&mut self, log: &Log) -> Result<Option<Gap>, usize> {
-        let mut seen = log.seen(&self.cursor)?;
-        let gap = log.missed(&self.cursor, &seen);
-        if gap.is_some() {
-            seen.join(log.gone());
-            seen.raise(log.delivered().floor());
+    fn report(&mut self, gap: Option<Gap>) -> Result<(), Overtaken> {
+        let Some(gap) = gap else { return Ok(()) };
+        if self.sent_in.is_some() {
+            return Err(Overtaken);
         }
-        self.cursor = log.lives.cursor(&seen);
-        self.ahead = seen.delta_from(log.delivered());
-        self.acked = seen.clone();
-        if self.blind_from.is_none() {
-            self.position = log.first_unseen(&seen);
-        }
-        self.seen = seen;
-        self.phase = Phase::Streaming;
-        self.losses = log.losses();
-        self.blind_from = self.blind_from.map(|_| log.end());
-        Ok(gap)
+        self.gap = Some(self.gap.map_or(gap, |earlier| earlier.and(gap)));
+        self.renews_stored = false;
+        Ok(())
     }
 
-    /// Whether this node still lacks something that the consumer has seen elsewhere.
-    fn is_ahead(&mut self, log: &Log) -> bool {
-        if log.delivered().dominates(&self.ahead) {
-            self.ahead = VersionVector::new();
-        }
-        !self.ahead.is_empty()
-    }
-
-    /// Delivers what it may.
+    /// Delivers as much as the window and the log allow.
     pub(super) fn pump(
         &mut self,
         id: SessionId,
         unacked_max: usize,
         log: &Log,
-        now: Time,
+        node: NodeState,
         out: &mut Vec<Output>,
     ) -> Result<(), Overtaken> {
-        let walked = self.walk(id, unacked_max, log, now, out);
-        if !self.walks || walked.is_err() {
-            self.announce(id, out);
+        if self.phase == Phase::Opening {
+            return Ok(());
         }
-        walked
+        self.position.refresh(log);
+        self.walks = false;
+        let is_waiting = self.position.is_blocked() || {
+            self.skip_unavailable(log)?;
+            self.walk(id, unacked_max, log, node, out)?
+        };
+        self.waits = is_waiting.then(|| self.waits.unwrap_or(node.now));
+        if !self.walks {
+            self.announce(id, node.epoch, out);
+        }
+        Ok(())
     }
 
+    /// Moves past the events that cannot be delivered, and starts streaming.
+    fn skip_unavailable(&mut self, log: &Log) -> Result<(), Overtaken> {
+        let is_starting = self.phase == Phase::Behind;
+        let has_expired =
+            is_starting && self.position.cursor.is_older_than(log.delivered().floor());
+        let repeats = self.position.skip_possible_repeats(log);
+        self.report(repeats)?;
+        if self.losses.replace(log.losses()) != Some(log.losses()) {
+            let evicted = self.position.skip_evicted(&self.filter, log);
+            self.report(evicted.or(has_expired.then_some(Gap::UNKNOWN)))?;
+        }
+        if is_starting {
+            self.position.compact(log);
+            (self.phase, self.acked) = (Phase::Streaming, self.position.cursor.clone());
+            match &mut self.blind_from {
+                Some(from) => *from = log.end(),
+                None => self.next = log.first_unseen(&self.position.seen),
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether the next event has to wait for this node to catch up.
     fn walk(
         &mut self,
         id: SessionId,
         unacked_max: usize,
         log: &Log,
-        now: Time,
+        node: NodeState,
         out: &mut Vec<Output>,
-    ) -> Result<(), Overtaken> {
-        let waits = self.waits.take().unwrap_or(now);
-        match self.phase {
-            Phase::Opening => return Ok(()),
-            Phase::Behind => match self.resume(log) {
-                Ok(None) => {}
-                // It was opened before anybody could say so.
-                Ok(Some(_)) => return Err(Overtaken),
-                Err(_) => {
-                    self.waits = Some(waits);
-                    return Ok(());
-                }
-            },
-            Phase::Streaming if self.losses != log.losses() => {
-                if !self.seen.dominates(log.gone()) {
-                    return Err(Overtaken);
-                }
-                self.losses = log.losses();
-            }
-            Phase::Streaming => {}
-        }
-        self.position = self.position.max(log.start());
-        let pause = self.position.saturating_add(WALK_MAX);
-        self.walks = false;
+    ) -> Result<bool, Overtaken> {
+        self.next = self.next.max(log.start());
+        let pause = self.next.saturating_add(WALK_MAX);
         while self.unacked.len() < unacked_max
-            && let Some(item) = log.item(self.position)
+            && let Some(item) = log.item(self.next)
         {
-            if self.position == pause {
+            if self.next == pause {
                 self.walks = true;
                 break;
             }
-            if item.may_have_copies() && !self.seen.contains(&item.dot) && self.is_ahead(log) {
-                self.waits = Some(waits);
-                break;
-            }
-            self.position += 1;
-            let is_blind = self.blind_from.is_some_and(|from| self.position > from);
-            if self.seen.contains(&item.dot) && !is_blind {
+            let is_blind = self.blind_from.is_some_and(|from| self.next >= from);
+            if self.position.seen.contains(&item.dot) && !is_blind {
+                self.next += 1;
                 continue;
             }
-            let concerned = log.concerns(&item, &self.filter, &self.seen);
-            if concerned {
-                self.announce(id, out);
+            let is_wanted = log.concerns(&item, &self.filter, &self.position.seen);
+            if is_wanted && item.has_key() && self.position.awaited().next().is_some() {
+                return Ok(true);
             }
-            self.seen.advance(item.dot.stream, item.dot.seq);
-            log.lives.pass(&mut self.cursor, &self.seen, &item.dot);
-            if !concerned {
-                continue;
+            let verdict =
+                if is_wanted { self.judge(&item, log, node.now) } else { Verdict::Ignore };
+            match verdict {
+                Verdict::Deliver => self.announce(id, node.epoch, out),
+                Verdict::Skip(gap) => self.report(Some(gap))?,
+                Verdict::Ignore => {}
             }
-            self.unacked.push_back(item.dot);
-            out.push(Output::Deliver {
-                session: id,
-                delivery: Delivery {
-                    local: item.local,
-                    index: item.index,
-                    dot: item.dot,
-                    cursor: self.cursor.clone(),
-                },
-            });
+            self.next += 1;
+            self.position.pass(&item, log);
+            if verdict == Verdict::Deliver {
+                let (Item { local, index, dot, .. }, cursor) = (item, self.position.cursor.clone());
+                (self.sent_in, self.renews_stored) = (Some(node.epoch), false);
+                self.unacked.push_back(dot);
+                out.push(Output::Deliver {
+                    session: id,
+                    delivery: Delivery { local, index, dot, cursor },
+                });
+            }
         }
-        Ok(())
+        if self.next >= log.end() && node.is_synchronized {
+            self.position.cursor.current_in = node.epoch;
+        }
+        Ok(false)
+    }
+
+    fn judge(&self, item: &Item, log: &Log, now: Time) -> Verdict {
+        let is_too_old = |(at, cutoff_ms): (Time, u64)| {
+            u128::from(item.occurred_ms()) < u128::from(cutoff_ms) + now.since(at).as_millis()
+        };
+        match self.position.judge(item, log) {
+            Verdict::Deliver if self.cutoff.is_some_and(is_too_old) => {
+                Verdict::Skip(Gap { events: Some(1) })
+            }
+            verdict => verdict,
+        }
     }
 }

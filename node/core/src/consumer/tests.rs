@@ -1,11 +1,14 @@
 //! Tests of the delivery guarantees, on a synthetic local order.
 
-use bytes::Bytes;
-use cairn_gossip::{Batch, Dot, Dropped, Event, EventKey, Life, Lives, NodeId, Stream};
+mod repeats;
+
+use cairn_gossip::{BatchHeader, Dot, Dropped, EventHeader, EventKey, Life, Lives, NodeId, Stream};
 
 use super::session::WALK_MAX;
 use super::*;
 use crate::output::{Gap, Write};
+
+const START_MS: u64 = 1_800_000_000_000;
 
 fn stream(origin: u8) -> Stream {
     Stream { origin: NodeId([origin; 16]), life: Life { epoch: 0, boot: 1 } }
@@ -19,6 +22,23 @@ fn cursor(entries: &[(u8, u64)]) -> Cursor {
     let vector: VersionVector =
         entries.iter().map(|(origin, seq)| (stream(*origin), *seq)).collect();
     Cursor::from(&vector)
+}
+
+fn header(dot: Dot, topic: &str, key: Option<EventKey>) -> BatchHeader {
+    let topic = topic.to_owned();
+    BatchHeader {
+        stream: dot.stream,
+        first_seq: dot.seq,
+        count: 1,
+        parent: None,
+        lamport: 1,
+        deps: VersionVector::new(),
+        digest: Default::default(),
+        bytes: 1,
+        events: vec![EventHeader { topic, channel: None, time_ms: START_MS, may_repeat: false }],
+        keys: key.into_iter().map(|key| (0, key)).collect(),
+        idempotency: Vec::new(),
+    }
 }
 
 /// A node with consumers over a log that the test fills.
@@ -43,7 +63,10 @@ impl Bench {
             log: Log::new(&cairn_gossip::Paging::default()),
             next_local: 0,
             first_copies: BTreeMap::new(),
-            consumers: Consumers::new(&config, stored.collect(), &BTreeMap::new()),
+            consumers: Consumers::new(
+                &config,
+                Cursors::new(&config, stored.collect(), &[].into(), &[].into()),
+            ),
             out: Vec::new(),
             now: Time::ZERO,
             is_synchronized: true,
@@ -52,25 +75,15 @@ impl Bench {
 
     /// One event arrives; a suppressed one is another copy of its key.
     fn event(&mut self, dot: Dot, topic: &str, key: Option<u64>, suppressed: bool) {
-        let batch = Batch {
-            stream: dot.stream,
-            first_seq: dot.seq,
-            continues: None,
-            lamport: 1,
-            deps: VersionVector::new(),
-            events: vec![Event {
-                topic: topic.to_owned(),
-                payload: Bytes::new(),
-                key: key.map(|n| EventKey { scope: "timer".to_owned(), n }),
-                idempotency: None,
-                time_ms: 0,
-                routing: Default::default(),
-            }],
-        };
-        key.into_iter().for_each(|key| _ = self.first_copies.entry(key).or_insert(dot));
-        self.log.push(self.next_local, &batch, &[suppressed], |key| {
-            self.first_copies.get(&key.n).copied()
-        });
+        let key = key.map(|n| EventKey { scope: "timer".to_owned(), n });
+        self.append(&header(dot, topic, key), suppressed);
+    }
+
+    fn append(&mut self, header: &BatchHeader, suppressed: bool) {
+        let dot = Dot { stream: header.stream, seq: header.first_seq };
+        header.keys.iter().for_each(|(_, key)| _ = self.first_copies.entry(key.n).or_insert(dot));
+        let first_copy = |key: &EventKey| self.first_copies.get(&key.n).copied();
+        self.log.push(self.next_local, header, &[suppressed], first_copy);
         self.next_local += 1;
         self.consumers.pump(&self.log, &mut self.out);
     }
@@ -93,20 +106,25 @@ impl Bench {
         topics: &[&str],
     ) {
         let topics = topics.iter().map(|topic| (*topic).to_owned()).collect();
-        let (log, out) = (&self.log, &mut self.out);
-        let newest = || Cursor::from(&log.lives.short(log.delivered()));
-        let open = Open {
-            session,
-            name: name.to_owned(),
-            cursor,
-            filter: Filter { topics, channels: Vec::new() },
-        };
-        self.consumers.at(self.now, self.log.delivered().floor(), self.is_synchronized);
-        self.consumers.open(open, newest, log, out);
+        let name = name.to_owned();
+        self.subscribe(session, Subscription { name, cursor, topics, ..Default::default() });
+    }
+
+    fn subscribe(&mut self, session: SessionId, subscription: Subscription) {
+        self.observe();
+        let (log, wall_ms) = (&self.log, START_MS + self.now.as_millis());
+        let open = Open { session, subscription, wall_ms };
+        self.consumers.open(open, || log.lives.cursor(log.delivered()), log, &mut self.out);
+    }
+
+    fn observe(&mut self) {
+        let node = &mut self.consumers.node;
+        (node.now, node.is_synchronized) = (self.now, self.is_synchronized);
+        node.epoch = node.epoch.max(self.log.delivered().floor());
     }
 
     fn ack(&mut self, request: u64, name: &str, cursor: Cursor) {
-        self.consumers.ack(request, name, &cursor, &self.log, &mut self.out);
+        self.consumers.ack(request, (name, None), cursor, &self.log, &mut self.out);
     }
 
     fn close(&mut self, session: SessionId) {
@@ -116,7 +134,7 @@ impl Bench {
     /// Time goes on until somebody has waited long enough.
     fn expire(&mut self) {
         self.now = self.consumers.wakes_at().unwrap();
-        self.consumers.at(self.now, self.log.delivered().floor(), self.is_synchronized);
+        self.observe();
         self.consumers.expire(&self.log, &mut self.out);
     }
 
@@ -128,7 +146,7 @@ impl Bench {
     /// What came out since the last look, a word or two each.
     fn told(&mut self) -> Vec<String> {
         let log = &self.log;
-        let seen = |cursor: &Cursor| log.seen(cursor).unwrap();
+        let seen = |cursor: &Cursor| log.seen(cursor);
         let tell = |output: Output| match output {
             Output::Opened { session, gap: None, .. } => format!("opened {session}"),
             Output::Opened { session, gap: Some(Gap { events }), .. } => {
@@ -250,10 +268,10 @@ fn other_topics_count_as_delivered() {
     bench.event(dot(1, 2), "spawn", None, false);
     bench.open_topics(7, "a", None, &["spawn"]);
     let given = bench.out.iter().find_map(|output| match output {
-        Output::Deliver { delivery, .. } => Some(delivery.cursor.clone()),
+        Output::Deliver { delivery, .. } => Some(bench.log.seen(&delivery.cursor)),
         _ => None,
     });
-    assert_eq!(given, Some(cursor(&[(1, 2)])));
+    assert_eq!(given.as_ref(), Some(bench.log.delivered()));
     assert_eq!(bench.told(), ["opened 7", "7 gets 1/2"]);
 }
 
@@ -315,7 +333,6 @@ fn nobody_waits_for_what_was_lost_with_its_node() {
     let mut there = Lives::default();
     there.began(stream(1), None);
     there.began(stream(2), None);
-    there.began_alone(stream(2), 1);
     let seen: VersionVector = [(stream(1), 1), (stream(2), 1)].into_iter().collect();
     let mut bench = Bench::new(&[("a", Cursor::new())]);
     bench.events(1, 1..=2);
@@ -368,6 +385,7 @@ fn a_life_that_was_lost_before_it_began_here_ends_no_consumer() {
     let later = Stream { life: Life { epoch: 9, boot: 1 }, ..stream(3) };
     let invented: VersionVector = [(later, 1)].into_iter().collect();
     let mut bench = Bench::new(&[("a", cursor(&[(2, 1)])), ("b", Cursor::from(&invented))]);
+    bench.log.running.insert(stream(1));
     bench.events(1, 1..=1);
     bench.open(7, "a", None);
     bench.open(8, "b", None);
@@ -501,6 +519,7 @@ fn short_polls_add_up_to_the_wait_for_lost_events() {
     // Of a stream that has begun here, and of one that never has.
     for lost in [cursor(&[(1, 2)]), cursor(&[(1, 1), (3, 1)])] {
         let mut bench = Bench::new(&[("a", Cursor::new())]);
+        bench.log.running.insert(stream(2));
         bench.events(1, 1..=1);
         bench.event(dot(2, 1), "timer", Some(9), false);
         let mut poll = |seconds: u64| {
@@ -544,7 +563,10 @@ fn unused_names_expire_and_their_idle_time_outlives_a_restart() {
     let (stored, idle) =
         (names.clone().map(|name| (name, Cursor::new())), names.map(|name| (name, hours(166))));
     let mut bench = Bench {
-        consumers: Consumers::new(&config, stored.into(), &idle.into()),
+        consumers: Consumers::new(
+            &config,
+            Cursors::new(&config, stored.into(), &idle.into(), &[].into()),
+        ),
         ..Bench::new(&[])
     };
     let idle = |name: &str, idle| Write::Idle { name: name.to_owned(), idle };

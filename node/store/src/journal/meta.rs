@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use cairn_gossip::NodeId;
+use cairn_gossip::{NodeId, VersionVector};
 use redb::{ReadableTable, Table, TableDefinition, TableHandle as _, WriteTransaction};
 use serde::de::DeserializeOwned;
 
@@ -41,6 +41,8 @@ pub(crate) struct Meta {
     pub(crate) log_ages: Vec<(u64, Duration)>,
     /// Before which place all own events are held by others.
     pub(crate) held: Option<u64>,
+    /// See [`cairn_gossip::Write::Forwarded`].
+    pub(crate) forwarded: VersionVector,
 }
 
 /// Checks format and owner and counts this start, as part of `tx`.
@@ -83,6 +85,7 @@ pub(crate) fn begin(tx: &WriteTransaction, dir: &Path, node: NodeId) -> Result<M
             .map(|(place, seconds)| (place, Duration::from_secs(seconds)))
             .collect(),
         held: row(&rows, "held")?,
+        forwarded: row(&rows, "forwarded")?.unwrap_or_default(),
     })
 }
 

@@ -1,5 +1,6 @@
 //! The database: tables, one transaction for many writes, and reads that never wait for a writer.
 
+mod evicted;
 pub(crate) mod meta;
 pub(crate) mod retained;
 pub(crate) mod versions;
@@ -10,7 +11,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::time::Duration;
 
-use cairn_core::ActivationRecord;
+use cairn_core::{ActivationRecord, Owner};
 use cairn_gossip::directive::HISTORY_MAX;
 use cairn_gossip::event::format1::{OldSignedBatch, OldVector};
 use cairn_gossip::{
@@ -35,6 +36,8 @@ pub(crate) const HEADS: TableDefinition<'_, &[u8; 32], &[u8]> = TableDefinition:
 const CURSORS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("cursors");
 /// For how many seconds consumers have been unused. Releases before 0.5 ignore the table.
 const IDLE: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("consumers_idle_s");
+/// Releases before 0.6 ignore the table.
+const OWNERS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("consumer_owners");
 const ACTIVATIONS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("activations");
 
 /// The directives of each channel that this node heard, by generation. Nothing is decided by them.
@@ -51,6 +54,7 @@ pub(crate) struct Recorded {
     pub(crate) heads: Vec<BundleHead>,
     pub(crate) cursors: BTreeMap<String, Cursor>,
     pub(crate) idle: BTreeMap<String, Duration>,
+    pub(crate) owners: BTreeMap<String, Owner>,
     pub(crate) activations: BTreeMap<String, Vec<ActivationRecord>>,
 }
 
@@ -106,6 +110,8 @@ impl Journal {
         tx.open_table(IDLE).map_err(StoreError::database("open idle times"))?;
         tx.open_table(ACTIVATIONS).map_err(StoreError::database("open activations"))?;
         tx.open_table(HISTORY).map_err(StoreError::database("open history"))?;
+        tx.open_table(OWNERS).map_err(StoreError::database("open owners"))?;
+        evicted::begin(&tx)?;
         versions::begin(&tx)?;
         retained::begin(&tx)?;
         tx.commit().map_err(StoreError::database("commit the start"))?;
@@ -171,6 +177,7 @@ impl Journal {
             heads,
             cursors,
             idle,
+            owners: all("consumer_owners", &texts("open owners", OWNERS)?)?,
             activations: all("activations", &texts("open activations", ACTIVATIONS)?)?,
         })
     }
@@ -266,6 +273,7 @@ impl Writing<'_> {
         let mut log = self.tx.open_table(LOG).map_err(StoreError::database("open log"))?;
         log.retain_in(..first, |_, _| false).map_err(StoreError::database("write log"))?;
         self.forget_dropped(floor)?;
+        self.forget_evicted(floor)?;
         meta::set_log_first(self.tx, first)
     }
 
@@ -364,8 +372,17 @@ impl Writing<'_> {
         }
     }
 
+    pub(crate) fn owner(&mut self, name: &str, owner: &Owner) -> Result<(), StoreError> {
+        self.text(OWNERS, "consumer_owners", name, owner)
+    }
+
+    pub(crate) fn forwarded(&mut self, events: &VersionVector) -> Result<(), StoreError> {
+        self.text(meta::META, "meta", "forwarded", events)
+    }
+
     pub(crate) fn remove_consumer(&mut self, name: &str) -> Result<(), StoreError> {
         self.remove(CURSORS, name)?;
+        self.remove(OWNERS, name)?;
         self.remove(IDLE, name)
     }
 

@@ -1,7 +1,9 @@
 //! The state that outlives events evicted from the log (each stream incarnation's position, and event
 //! keys), and dead-lettered events.
 
-use cairn_gossip::{BatchHeader, Dropped, DroppedKeys, NodeId, SignedBatch};
+use std::collections::BTreeMap;
+
+use cairn_gossip::{BatchHeader, Displaced, Dropped, DroppedKeys, NodeId, SignedBatch};
 use redb::{ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction};
 
 use crate::error::StoreError;
@@ -33,12 +35,7 @@ impl Journal {
     /// its order.
     pub(crate) fn dropped(&self) -> Result<(Vec<Dropped>, Vec<KeysAt>), StoreError> {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
-        let (mut lives, mut keys) = (Vec::<Dropped>::new(), Vec::new());
-        let table = tx.open_table(DROPPED).map_err(StoreError::database("open dropped"))?;
-        for row in table.iter().map_err(StoreError::database("read dropped"))? {
-            let (key, value) = row.map_err(StoreError::database("read dropped"))?;
-            lives.extend(sound(decoded::<Dropped>("dropped", key.value(), value.value()))?);
-        }
+        let (lives, mut keys) = (self.values("dropped", DROPPED)?, Vec::new());
         let table = tx.open_table(DROPPED_KEYS).map_err(StoreError::database("open keys"))?;
         for row in table.iter().map_err(StoreError::database("read dropped_keys"))? {
             let (place, value) = row.map_err(StoreError::database("read dropped_keys"))?;
@@ -84,31 +81,36 @@ impl Journal {
 }
 
 impl Writing<'_> {
-    /// Drops the log before place `first` and keeps its keys, but those from before place `keys_first`.
+    /// Drops the log before place `first` and keeps its keys, except displaced ones.
     pub(crate) fn drop_events(
         &mut self,
         first: u64,
         own: &[NodeId],
-        keys_first: u64,
+        displaced: &Displaced,
     ) -> Result<(), StoreError> {
         let mut log = self.tx.open_table(LOG).map_err(StoreError::database("open log"))?;
         let mut keys =
             self.tx.open_table(DROPPED_KEYS).map_err(StoreError::database("open dropped_keys"))?;
-        for row in
-            log.range(keys_first.min(first)..first).map_err(StoreError::database("read log"))?
-        {
-            let (place, value) = row.map_err(StoreError::database("read log"))?;
-            let place = place.value();
-            let header = sound(header(place, value.value()))?;
-            let Some(kept) = header.and_then(|header| DroppedKeys::of(&header, own)) else {
-                continue;
-            };
-            let kept = encoded("dropped_keys", &place.to_string(), &kept)?;
-            let written = keys.insert(place, kept.as_slice());
-            written.map_err(StoreError::database("write dropped_keys"))?;
+        let mut kept = BTreeMap::new();
+        for positions in displaced.0.iter().filter(|range| !range.is_empty()) {
+            let rows = keys.extract_from_if(positions.clone(), |_, _| true);
+            for row in rows.map_err(StoreError::database("write dropped_keys"))? {
+                let (place, value) = row.map_err(StoreError::database("write dropped_keys"))?;
+                let row = sound(decoded::<DroppedKeys>("dropped_keys", "", value.value()))?;
+                kept.extend(row.and_then(|row| row.without(place.value(), displaced)));
+            }
         }
-        let forgotten = keys.retain_in(..keys_first, |_, _| false);
-        forgotten.map_err(StoreError::database("write dropped_keys"))?;
+        for row in log.range(..first).map_err(StoreError::database("read log"))? {
+            let (place, value) = row.map_err(StoreError::database("read log"))?;
+            let header = sound(header(place.value(), value.value()))?;
+            let row = header.and_then(|header| DroppedKeys::of(&header, own));
+            kept.extend(row.and_then(|row| row.without(place.value(), displaced)));
+        }
+        for (place, row) in kept {
+            let value = encoded("dropped_keys", &place.to_string(), &row)?;
+            keys.insert(place, value.as_slice())
+                .map_err(StoreError::database("write dropped_keys"))?;
+        }
         log.retain_in(..first, |_, _| false).map_err(StoreError::database("write log"))?;
         Ok(())
     }

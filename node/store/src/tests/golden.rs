@@ -1,4 +1,4 @@
-//! The database rows of release 0.5.1, which a downgraded agent must still be able to read.
+//! Released database rows, which a downgraded agent must still be able to read.
 
 use std::time::Duration;
 
@@ -44,7 +44,13 @@ fn rows_are_still_written_and_recovered() {
     opened.write(
         vec![
             Write::SetAside { places: vec![1] },
-            Write::Drop { first: 2, lives: vec![dropped], lamport: 9, own: vec![], keys_first: 0 },
+            Write::Drop {
+                first: 2,
+                lives: vec![dropped],
+                lamport: 9,
+                own: vec![],
+                displaced: Default::default(),
+            },
             Write::LogAges(vec![(2, age * 2)]),
             Write::Held { before: 1 },
             Write::EpochAge(age),
@@ -83,4 +89,63 @@ fn rows_are_still_written_and_recovered() {
     assert_eq!((found.log_first, found.lamport, found.held, found.epoch_age), (2, 9, Some(1), age));
     assert_eq!((&found.log_ages, &found.dropped), (&vec![(2, age * 2)], &vec![dropped]));
     assert_eq!(again.store.aside().unwrap(), [((0, 0, 3), again.batch(3))]);
+}
+
+#[test]
+fn rows_added_in_0_6_are_written_recovered_and_expired() {
+    use cairn_gossip::evicted::Label;
+    use cairn_gossip::{Displaced, Evicted, FetchedKeys, KeyKind, NodeId};
+
+    let dir = tempfile::tempdir().unwrap();
+    let state = dir.path().join("state");
+    let stream = Stream { origin: NodeId([1; 16]), life: Life { epoch: 2, boot: 3 } };
+    let mut summary = Evicted::default();
+    summary.record(Label::new("boss", Some("hunt/prod")), 2, 4);
+    let keys = [KeyKind::Event, KeyKind::Forwarded].map(|kind| FetchedKeys {
+        kind,
+        position: 5,
+        stream,
+        keys: vec![(4, [7; 16])],
+    });
+    let forwarded = VersionVector::from_iter([(stream, 9)]);
+    let owner = cairn_core::Owner { current: Some(300), highest: Some(301) };
+    let mut writes =
+        vec![Write::Evicted(stream, summary.clone()), Write::Forwarded(forwarded.clone())];
+    writes.extend(keys.clone().map(Write::FetchedKeys));
+    open(&state)
+        .unwrap()
+        .write(writes, vec![cairn_core::Write::Owner { name: "game".into(), owner }]);
+    let written = {
+        let database = redb::Database::open(state.join("cairn.redb")).unwrap();
+        let tx = database.begin_read().unwrap();
+        [
+            rows::<&str>(&tx, "meta").into_iter().filter(|row| row.contains("forwarded")).collect(),
+            rows::<&str>(&tx, "consumer_owners"),
+            rows::<(u32, u64)>(&tx, "evicted"),
+            rows::<(u8, u64, u32, u64, u64)>(&tx, "fetched_keys"),
+        ]
+        .concat()
+    };
+    let golden = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/src/tests/rows-0.6.txt"));
+    assert_eq!(written.join("\n") + "\n", golden.unwrap());
+
+    let after = |write, core| {
+        open(&state).unwrap().write(vec![write], core);
+        open(&state).unwrap().recovered
+    };
+    let displaced = Displaced([0..5, 0..6, 0..0]);
+    let found =
+        after(Write::Drop { first: 0, lives: vec![], lamport: 0, own: vec![], displaced }, vec![]);
+    assert_eq!((found.owners["game"], &found.replica.forwarded), (owner, &forwarded));
+    assert_eq!(
+        (&found.replica.evicted[&stream], &found.replica.fetched_keys[..]),
+        (&summary, &keys[..1])
+    );
+    drop(found);
+    let remove = cairn_core::Write::RemoveConsumer { name: "game".into() };
+    let found = after(Write::Forget { first: 0, floor: 3 }, vec![remove]);
+    assert_eq!(
+        (found.owners.len(), found.replica.evicted.len(), found.replica.fetched_keys.len()),
+        (0, 0, 0)
+    );
 }

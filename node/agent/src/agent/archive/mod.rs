@@ -5,6 +5,7 @@
 
 mod content;
 mod records;
+mod timers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -56,7 +56,9 @@ impl EventLoop {
                 io.publishers.publish(events, trace, reply, fx)
             }
             Request::Consume { request, reply } => io.consumers.open(request, reply, core, fx),
-            Request::Ack { name, cursor, reply } => io.consumers.ack(name, cursor, reply, fx),
+            Request::Ack { name, cursor, instance, reply } => {
+                io.consumers.ack(name, cursor, instance, reply, fx)
+            }
             Request::Consumers { reply } => drop(reply.send(Consumers {
                 consumers: core.consumers(now),
                 limit: core.consumers_count().1,
@@ -72,8 +74,15 @@ impl EventLoop {
             }
             Request::StandIn { reply } => _ = reply.send(control.is_stand_in(core)),
             Request::KnownKeys { keys, reply } => {
-                drop(reply.send(keys.iter().map(|key| replica.knows_key(key)).collect()));
+                let known = keys.iter().filter(|key| replica.knows_key(key));
+                drop(reply.send(known.map(|key| (key.clone(), replica.first_copy(key))).collect()));
             }
+            Request::Replication { events, reply } => {
+                drop(
+                    reply.send(events.iter().map(|dot| (*dot, replica.replication(dot))).collect()),
+                );
+            }
+            Request::ControllerKey { reply } => drop(reply.send(io.keys.controller().cloned())),
             Request::AddBundle { upload, reply } => {
                 io.uploads.add(*upload, reply, replica, &mut io.disk, fx)
             }

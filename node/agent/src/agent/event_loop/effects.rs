@@ -100,7 +100,7 @@ impl EventLoop {
                 self.prepare_removals(&writes);
                 self.io.disk.persist(Persist::new(TicketId::Replica(ticket), writes, Vec::new()));
             }
-            Output::Delivered { local, batch, suppressed, trace } => {
+            Output::Delivered { local, batch, suppressed, trace, .. } => {
                 io.retention
                     .delivered(suppressed.iter().filter(|suppressed| !**suppressed).count() as u64);
                 self.trace_delivery(local, &batch, trace.as_deref());
@@ -164,7 +164,7 @@ impl EventLoop {
             Output::Forgotten { first } => {
                 tracing::debug!(first, "oldest events evicted from the event log")
             }
-            Output::Gap { lives } => {
+            Output::Gap { lives, .. } => {
                 tracing::warn!(
                     lives = lives.len(),
                     "gap in the event log: events of other agents expired before this node \

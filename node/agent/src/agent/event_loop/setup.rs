@@ -276,6 +276,7 @@ fn core_config(config: &AgentConfig, advertised: Address) -> cairn_core::Config 
     let seeds = config.seeds.iter().filter(|seed| **seed != advertised).cloned().collect();
     let mut gossip = cairn_gossip::Config::new(advertised);
     gossip.seeds = seeds;
+    gossip.started_ms = cairn_types::clock::wall_ms();
     // The registry of the coordinator tells them.
     gossip.seeds_follow = !config.routes.is_empty();
     gossip.fetch_only = config.coordinator.is_none().then(|| config.channels.clone());

@@ -18,7 +18,7 @@ use cairn_trust::identity::{seal_head, sign_directive};
 use cairn_types::versions::Stored;
 use futures::StreamExt;
 
-use crate::agent::{AgentConfig, AgentHandle, ConsumeRequest, Consumer, PublishEvent};
+use crate::agent::{AgentConfig, AgentHandle, Consumer, PublishEvent};
 
 pub(super) const CHANNEL: &str = "hunt/prod";
 
@@ -257,6 +257,8 @@ pub(super) fn event(topic: &str, payload: &str) -> PublishEvent {
         payload: Bytes::copy_from_slice(payload.as_bytes()),
         key: None,
         idempotency: None,
+        has_fleet_key: false,
+        may_repeat: false,
         context: None,
         level: Level::Local,
         timeout: PATIENCE,
@@ -264,12 +266,8 @@ pub(super) fn event(topic: &str, payload: &str) -> PublishEvent {
 }
 
 pub(super) async fn consumer(agent: &AgentHandle, name: &str) -> Consumer {
-    let request = ConsumeRequest {
-        channels: Vec::new(),
-        name: name.to_owned(),
-        cursor: None,
-        topics: Vec::new(),
-    };
+    let request =
+        cairn_core::Subscription { name: name.to_owned(), cursor: None, ..Default::default() };
     agent.consume(request).await.unwrap()
 }
 

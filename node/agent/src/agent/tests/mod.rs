@@ -17,7 +17,7 @@ use cairn_gossip::{ChannelRecord, Level};
 use cairn_runtime::live::{EvalRequest, Given, RollRequest};
 
 use super::event::Request;
-use super::{AddBundleError, AgentHandle, ConsumeRequest, ProposeError, StartError};
+use super::{AddBundleError, AgentHandle, ProposeError, StartError};
 use fleet::{Bundle, CHANNEL, Fleet, active, config, consumer, event, next};
 
 fn bonus(agent: &AgentHandle) -> String {
@@ -81,7 +81,7 @@ async fn a_stored_cursor_outlives_the_agent() {
     for _ in 0..4 {
         deliveries.push(next(&mut session).await);
     }
-    agent.ack("game", deliveries[1].cursor.clone()).await.unwrap();
+    agent.ack("game", deliveries[1].cursor.clone(), None).await.unwrap();
     agent.shutdown().await;
     assert!(session.recv().await.is_none());
 
@@ -90,11 +90,10 @@ async fn a_stored_cursor_outlives_the_agent() {
     assert_eq!(next(&mut session).await.event.payload, "2");
     assert_eq!(next(&mut session).await.event.payload, "3");
     // A cursor that the client presents wins over the stored one.
-    let request = ConsumeRequest {
-        channels: Vec::new(),
+    let request = cairn_core::Subscription {
         name: "game".to_owned(),
         cursor: Some(deliveries[2].cursor.clone()),
-        topics: Vec::new(),
+        ..Default::default()
     };
     let mut session = agent.consume(request).await.unwrap();
     assert_eq!(next(&mut session).await.event.payload, "3");

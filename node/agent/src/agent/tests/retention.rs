@@ -10,7 +10,7 @@ use cairn_trust::identity::sign_epoch;
 use cairn_types::status::LogStatus;
 
 use super::fleet::{Fleet, PATIENCE, config, consumer, event, next};
-use crate::agent::{AgentHandle, ConsumeRequest, Consumer};
+use crate::agent::{AgentHandle, Consumer};
 
 async fn starts(fleet: &Fleet, age_max: Duration) -> AgentHandle {
     let dir = fleet.dir.path().join("node");
@@ -46,7 +46,7 @@ async fn a_consumer_that_was_away_for_too_long_is_told_and_goes_on() {
     agent.publish_event(event("spawn", "3")).await.unwrap();
     let delivery = next(&mut session).await;
     assert_eq!(delivery.event.payload, "3");
-    agent.ack("game", delivery.cursor).await.unwrap();
+    agent.ack("game", delivery.cursor, None).await.unwrap();
     assert_eq!(consumer(&agent, "game").await.gap(), None, "it is told once");
     assert!(agent.metrics().encode().contains("cairn_consumer_gaps_total 1\n"));
     agent.shutdown().await;
@@ -73,7 +73,7 @@ async fn in_a_later_epoch(fleet: &Fleet, first: &AgentHandle) -> (AgentHandle, C
     let agent = crate::agent::start(config).await.unwrap();
     let (name, cursor) = ("all".to_owned(), Some(Cursor::new()));
     let all = agent
-        .consume(ConsumeRequest { channels: Vec::new(), name, cursor, topics: Vec::new() })
+        .consume(cairn_core::Subscription { name, cursor, ..Default::default() })
         .await
         .unwrap();
     (agent, all)

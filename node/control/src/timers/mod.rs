@@ -1,8 +1,8 @@
-//! Decides which timer instants are due. Pure: the time is an argument.
+//! Decides which timer instants are due.
 //!
 //! The leader keeps one scheduler for all channels of the cluster, until it loses leadership or its clock
-//! jumps. Failover is safe regardless of any node's state: an instant's events are a pure function of
-//! (digest, timer, instant) and carry keys, so duplicates are suppressed. This module guarantees that no
+//! jumps. An instant's [`events`] are a pure function of (digest, timer, instant) and carry keys, so duplicates
+//! are suppressed after a failover; the [`ledger`] covers the loss of those keys. This module guarantees that no
 //! instant is dropped silently:
 //! - Each timer has a *cursor*: every instant up to it was fired or reported as skipped. The cursor starts
 //!   at the channel's replicated checkpoint ([`View::handled_ms`]), and the keys of newer events advance it
@@ -21,6 +21,9 @@
 //! Two limits keep a fleet that was down for a long time from being flooded: [`Limits::late_per_timer_max`]
 //! and [`Limits::late_per_channel_max`]. The newest instants are kept, and older ones are reported as
 //! skipped.
+
+pub mod events;
+pub mod ledger;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -120,6 +123,14 @@ pub struct View {
     pub held_from_ms: Option<i64>,
     /// Up to which instant earlier leaders handled everything, if they said so.
     pub handled_ms: Option<i64>,
+}
+
+impl View {
+    /// Takes a second checkpoint into account. One in the future does not hide the other.
+    pub fn add_checkpoint(&mut self, other_ms: Option<i64>, now_ms: i64) {
+        let both = self.handled_ms.into_iter().chain(other_ms);
+        self.handled_ms = both.filter(|at_ms| *at_ms <= now_ms.saturating_add(AHEAD_MAX_MS)).max();
+    }
 }
 
 /// An instant of a timer of a channel.
@@ -437,5 +448,4 @@ impl Channel {
 }
 
 #[cfg(test)]
-#[path = "timers_tests.rs"]
 mod tests;

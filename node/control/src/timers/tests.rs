@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use cairn_bundle::ir::{Days, Except, Schedule};
 use proptest::prelude::*;
 
+use super::events::{Known, handled_up_to};
 use super::*;
-use crate::controller::timer_events::{Known, handled_up_to};
 
 const CHANNEL: &str = "hunt/prod";
 const START: i64 = 1_700_000_000_000;

@@ -4,7 +4,7 @@ use cairn_gossip::EventKey;
 use cairn_gossip::event::TIMER_SCOPE;
 use cairn_merkle::Digest;
 
-use super::timers::Instant;
+use super::Instant;
 
 /// Longest scope of an event's key; longer names are hashed.
 const SCOPE_BYTES_MAX: usize = 128;

@@ -1,0 +1,190 @@
+//! A timer with `missed = "fire"`, on the shipped scheduler and ledger. Each side of a partition has
+//! a leader, and only one of them reaches etcd.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_bundle::ir::{Except, Missed, Schedule, TimerDef};
+use cairn_control::timers::events::{self, Known};
+use cairn_control::timers::ledger::{Fired, Ledger, Progress};
+use cairn_control::timers::{Epoch, Instant, Limits, Timer, Timers, View};
+use cairn_gossip::{Dot, Event, EventKey, Input, Level, Publish, Replica, Routing, tombstone};
+use cairn_merkle::Digest;
+
+use super::bugs::Bug;
+use super::coordinator::CHANNEL;
+use super::machine::BEGAN_MS;
+use super::world::{Happening, World};
+use crate::history::Happened;
+
+const NAME: &str = "reward";
+const PERIOD_MS: i64 = 8_000;
+/// The period of a leader's loop.
+pub(super) const TICK: Duration = Duration::from_millis(500);
+
+/// The leaders, and the timer's record in etcd.
+#[derive(Debug, Default)]
+pub(super) struct FleetTimers {
+    /// During a partition, the side that reaches etcd.
+    pub(super) etcd_side: u8,
+    record: Option<Progress>,
+    /// By node and life.
+    leaders: BTreeMap<(usize, u32), Leader>,
+    /// The number of instants that have come due.
+    due_count: i64,
+}
+
+#[derive(Debug)]
+struct Leader {
+    timers: Timers,
+    ledger: Ledger,
+}
+
+fn key(at_ms: i64) -> EventKey {
+    let (channel, timer, digest) = (CHANNEL.to_owned(), NAME.to_owned(), Digest::default());
+    events::key(&Instant { at_ms, channel, timer, digest }, NAME, NAME, 0)
+}
+
+impl Leader {
+    fn new(record: Option<Progress>, replica: &Replica, limits: Limits, now_ms: i64) -> Leader {
+        let timer = TimerDef {
+            name: NAME.to_owned(),
+            schedule: Schedule::Every { period_ms: PERIOD_MS as u64 },
+            duration_ms: 0,
+            missed: Missed::Fire,
+            jitter_ms: 0,
+            except: Except::default(),
+        };
+        let (timers, since_ms) =
+            (Timer::new("simulated", &timer).into_iter().collect(), BEGAN_MS as i64 + 1);
+        let epochs = vec![Epoch { generation: 1, digest: Digest::default(), since_ms, timers }];
+        let mut leader =
+            Leader { timers: Timers::new(limits, now_ms), ledger: Ledger::new(record, now_ms) };
+        let handled_ms = leader.ledger.completed_ms();
+        leader.timers.live(View {
+            channel: CHANNEL.to_owned(),
+            epochs,
+            held_from_ms: None,
+            handled_ms,
+        });
+        let unhandled = leader.timers.unhandled(CHANNEL).concat().into_iter().map(
+            |Instant { at_ms, .. }| {
+                (at_ms, if leader.has_fired(at_ms, replica) { Known::All } else { Known::NotAll })
+            },
+        );
+        if let Some(at_ms) = events::handled_up_to(unhandled) {
+            leader.timers.handled(CHANNEL, NAME, at_ms);
+        }
+        leader
+    }
+
+    fn has_fired(&mut self, instant_ms: i64, replica: &Replica) -> bool {
+        if let Some(dot) = replica.first_copy(&key(instant_ms)) {
+            self.ledger.fired(Fired { instant_ms, dot });
+        }
+        replica.knows_key(&key(instant_ms))
+    }
+
+    /// Updates etcd, if it is in reach, and returns the event to publish next.
+    fn step(
+        &mut self,
+        replica: &Replica,
+        mut etcd: Option<&mut Option<Progress>>,
+        now_ms: i64,
+    ) -> Option<Event> {
+        let replication = |dot: &Dot| replica.replication(dot);
+        if let Some(lost) = self.ledger.lost(replication) {
+            let (channel, key) = tombstone::address(CHANNEL, lost.dot, lost.instant_ms as u64);
+            if !replica.knows_key(&key) {
+                return Some(event(tombstone::TOPIC, channel, key, false));
+            }
+            self.ledger.reported(replica.first_copy(&key).unwrap_or(lost.dot));
+        }
+        self.timers.tick(now_ms, &mut Vec::new());
+        while let Some(at_ms) = self.timers.next().map(|instant| instant.at_ms) {
+            if !self.has_fired(at_ms, replica) {
+                if let Some((claim, record)) = self.ledger.claim(at_ms).zip(etcd.take()) {
+                    *record = Some(claim);
+                }
+                return Some(event(
+                    NAME,
+                    CHANNEL.to_owned(),
+                    key(at_ms),
+                    self.ledger.may_repeat(at_ms),
+                ));
+            }
+            self.timers.done();
+        }
+        self.timers
+            .all_handled()
+            .for_each(|(_, until_ms)| self.ledger.handled(until_ms, replication));
+        if let Some((due, record)) = self.ledger.due(now_ms).zip(etcd) {
+            *record = Some(due);
+            self.ledger.stored(due, now_ms);
+        }
+        None
+    }
+}
+
+fn event(topic: &str, channel: String, key: EventKey, may_repeat: bool) -> Event {
+    let idempotency = Digest::of(format!("{key:?}").as_bytes()).0.first_chunk().copied();
+    let routing = Routing { channel: Some(channel), is_forwarded: false, may_repeat };
+    Event {
+        topic: topic.to_owned(),
+        payload: Bytes::new(),
+        key: Some(key),
+        idempotency,
+        time_ms: 0,
+        routing,
+    }
+}
+
+impl World {
+    /// One pass of every leader's loop. No instant comes due after the faults have ended.
+    pub(super) fn run_timers(&mut self) {
+        self.after(TICK, Happening::Timers);
+        let elapsed_ms = self.now.as_millis().min(self.config.duration.as_millis() as u64) as i64;
+        while self.timers.due_count < elapsed_ms / PERIOD_MS {
+            self.timers.due_count += 1;
+            let key = key(BEGAN_MS as i64 + self.timers.due_count * PERIOD_MS);
+            self.record(Happened::Due { key, topic: NAME.to_owned() });
+        }
+        let now_ms = BEGAN_MS as i64 + elapsed_ms;
+        let late_ms_max = self.faults.epoch_lasts.as_millis() as i64 * 3;
+        let mut earlier = std::mem::take(&mut self.timers.leaders);
+        for side in [0, 1] {
+            let is_candidate =
+                |index: &usize| self.network.side[*index] == side && self.nodes[*index].is_up();
+            let Some(index) =
+                (0..self.nodes.len().min(self.faults.ephemeral_from)).find(is_candidate)
+            else {
+                continue;
+            };
+            let has_etcd = (!self.network.is_split() || side == self.timers.etcd_side)
+                && !self.has(Bug::TimerCheckpointsOnDisk);
+            let (id, agent) = ((index, self.nodes[index].life), &self.nodes[index].agent);
+            let Some(replica) = agent.as_ref().map(|agent| agent.replica()) else { continue };
+            let mut leader = earlier.remove(&id).unwrap_or_else(|| {
+                let record = self.timers.record.filter(|_| has_etcd);
+                let record =
+                    record.or(self.has(Bug::TimerCheckpointsOnDisk).then(Progress::default));
+                Leader::new(record, replica, Limits { late_ms_max, ..Limits::default() }, now_ms)
+            });
+            let event = leader.step(replica, has_etcd.then_some(&mut self.timers.record), now_ms);
+            self.timers.leaders.insert(id, leader);
+            if let Some(event) = event {
+                let publish = Publish {
+                    request: self.request(),
+                    event: Event { time_ms: self.wall_ms(index), ..event },
+                    has_fleet_key: false,
+                    context: None,
+                    level: Level::Local,
+                    timeout: TICK,
+                    trace: None,
+                };
+                self.tell(index, Input::Publish(publish));
+            }
+        }
+    }
+}

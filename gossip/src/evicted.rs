@@ -1,0 +1,214 @@
+//! The topics and keys of evicted events, and their transfer to a node that never had the events.
+//!
+//! Without the keys, that node would deliver a used key again. Without the topics, it would report a
+//! gap to consumers that missed nothing. So it fetches both before it accepts a gap.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::element::Element;
+use crate::frame::Body;
+use crate::fx::Fx;
+use crate::id::{Dot, Peer, Stream};
+use crate::keys::{KeyDigest, KeyKind};
+use crate::output::Class;
+use crate::time::Time;
+use crate::vector::VersionVector;
+
+/// Most labels per stream. Beyond it, the oldest events count as having any topic.
+const LABELS_MAX: usize = 128;
+/// Most keys in one frame, or in one row on disk. A label or a stream counts as a few keys.
+pub(crate) const PAGE_KEYS_MAX: usize = 2_000;
+/// Most streams in one request.
+pub(crate) const ASKED_MAX: usize = 256;
+/// After this time without a response, the next peer that reports a gap is asked.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The hashes of an event's topic and channel. A collision can only cause a needless gap report.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Label {
+    topic: u32,
+    channel: Option<u32>,
+}
+
+impl Label {
+    /// The label of an event.
+    pub fn new(topic: &str, channel: Option<&str>) -> Label {
+        Label { topic: hash(topic), channel: channel.map(hash) }
+    }
+
+    /// Whether a consumer may want such an event. An empty list selects all.
+    pub fn matches(&self, topics: &[String], channels: &[String]) -> bool {
+        let has = |names: &[String], id| names.is_empty() || names.iter().any(|n| hash(n) == id);
+        self.topic == hash(crate::tombstone::TOPIC)
+            || has(topics, self.topic) && self.channel.is_none_or(|channel| has(channels, channel))
+    }
+}
+
+/// FNV-1a: stable, and cheap enough for every event.
+fn hash(name: &str) -> u32 {
+    name.bytes().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
+}
+
+/// A summary of one stream's evicted events.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Evicted {
+    /// The last event that it describes.
+    through: u64,
+    /// The events up to this one may have any label.
+    unlabelled: u64,
+    /// The last event with each label.
+    labels: BTreeMap<Label, u64>,
+    /// Some event keys are unknown: they were displaced, or no peer could supply them.
+    pub(crate) lacks_keys: bool,
+}
+
+impl Evicted {
+    /// Adds the events from `first` to `last`.
+    pub fn record(&mut self, label: Label, first: u64, last: u64) {
+        if first > self.through.saturating_add(1) {
+            self.unlabelled = first - 1;
+        }
+        self.through = self.through.max(last);
+        let known = self.labels.entry(label).or_default();
+        *known = last.max(*known);
+        if self.labels.len() > LABELS_MAX {
+            self.unlabelled = self.labels.values().copied().min().unwrap_or(0).max(self.unlabelled);
+            self.labels.retain(|_, last| *last > self.unlabelled);
+        }
+    }
+
+    /// Whether an event from `first` to `last` may have a wanted label.
+    pub fn may_have(&self, first: u64, last: u64, is_wanted: impl Fn(&Label) -> bool) -> bool {
+        last > self.through
+            || first <= self.unlabelled
+            || self.labels.iter().any(|(label, last)| *last >= first && is_wanted(label))
+    }
+
+    /// Its size in a frame, in units of a key.
+    pub(crate) fn weight(&self) -> usize {
+        self.labels.len() + 4
+    }
+}
+
+/// A part of the response to [`Body::EvictedAsk`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EvictedPage {
+    /// As requested.
+    pub after: Dot,
+    /// The last event that `keys` covers.
+    pub through: u64,
+    /// The event keys, each with its sequence number.
+    pub keys: Vec<(u64, KeyKind, KeyDigest)>,
+    /// The summary of the whole stream.
+    pub summary: Evicted,
+}
+
+impl Element for EvictedPage {
+    const IS_INDEPENDENT: bool = true;
+    const WHAT: &'static str = "page of evicted events";
+}
+
+/// Keys that a peer supplied, as they are stored.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FetchedKeys {
+    /// Their kind.
+    pub kind: KeyKind,
+    /// The end of the log when they arrived, which is their age among the other keys.
+    pub position: u64,
+    /// The stream of their events.
+    pub stream: Stream,
+    /// Each with its sequence number, in order.
+    pub keys: Vec<(u64, KeyDigest)>,
+}
+
+/// The pages received for gaps that are not accepted yet. One request is outstanding at a time.
+#[derive(Debug, Default)]
+pub(crate) struct Download {
+    received: BTreeMap<Stream, EvictedPage>,
+    asked: Option<(Peer, Time, Vec<Dot>)>,
+}
+
+impl Download {
+    /// The last event of a stream whose key is here, if the log has those up to `known`.
+    pub(crate) fn reaches(&self, stream: &Stream, known: u64) -> u64 {
+        self.received.get(stream).map_or(known, |page| page.through.max(known))
+    }
+
+    pub(crate) fn ask(&mut self, peer: Peer, mut after: Vec<Dot>, fx: &mut Fx<'_>) {
+        let is_idle = self.asked.as_ref().is_none_or(|(_, at, _)| fx.now.since(*at) >= TIMEOUT);
+        if is_idle && !after.is_empty() {
+            after.truncate(ASKED_MAX);
+            fx.send(peer, Body::EvictedAsk(after.clone()), Class::Event);
+            self.asked = Some((peer, fx.now, after));
+        }
+    }
+
+    /// Takes a response, also a late one from a peer that was asked for the same. Returns whether it
+    /// was progress.
+    pub(crate) fn receive(&mut self, pages: Vec<EvictedPage>, keys_max: usize) -> bool {
+        let Some((.., asked)) = &mut self.asked else { return false };
+        let held: usize = self.received.values().map(|page| page.keys.len()).sum();
+        let asked_count = asked.len();
+        for mut page in pages {
+            let is_valid = page.through > page.after.seq && page.summary.labels.len() <= LABELS_MAX;
+            if !is_valid || asked.extract_if(.., |after| *after == page.after).count() == 0 {
+                continue;
+            }
+            // No correct peer has so many.
+            if held > keys_max.saturating_mul(KeyKind::ALL.len()) {
+                (page.keys, page.summary.lacks_keys) = (Vec::new(), true);
+            }
+            if let Some(mut earlier) = self.received.remove(&page.after.stream) {
+                earlier.keys.append(&mut page.keys);
+                page.keys = earlier.keys;
+                page.summary.lacks_keys |= earlier.summary.lacks_keys;
+            }
+            self.received.insert(page.after.stream, page);
+        }
+        self.asked.take_if(|(.., asked)| asked.len() < asked_count).is_some()
+    }
+
+    /// Removes what was received of a stream. An outstanding request would not continue it.
+    pub(crate) fn take(&mut self, stream: &Stream) -> Option<EvictedPage> {
+        if let Some((.., asked)) = &mut self.asked {
+            asked.retain(|after| after.stream != *stream);
+        }
+        self.asked.take_if(|(.., asked)| asked.is_empty());
+        self.received.remove(stream)
+    }
+
+    pub(crate) fn disconnected(&mut self, peer: Peer) {
+        self.asked.take_if(|(asked, ..)| *asked == peer);
+    }
+
+    /// Drops the pages of events that have arrived after all, or have expired.
+    pub(crate) fn prune(&mut self, log: &VersionVector) {
+        self.received.retain(|stream, page| page.through > log.get(stream));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn has(evicted: &Evicted, topic: &str, first: u64, last: u64) -> bool {
+        evicted.may_have(first, last, |label| label.matches(&[topic.into()], &["a/prod".into()]))
+    }
+
+    #[test]
+    fn only_recorded_events_are_ruled_out() {
+        let mut evicted = Evicted::default();
+        evicted.record(Label::new("boss", None), 3, 4);
+        evicted.record(Label::new("boss", Some("a/test")), 5, 5);
+        evicted.record(Label::new("chat", None), 6, 9);
+        assert_eq!([4, 5].map(|first| has(&evicted, "boss", first, 9)), [true, false]);
+        assert_eq!([2, 3].map(|first| has(&evicted, "quiet", first, 9)), [true, false]);
+        assert!(has(&evicted, "quiet", 3, 10));
+        (10..200).for_each(|seq| evicted.record(Label::new(&seq.to_string(), None), seq, seq));
+        assert_eq!(evicted.labels.len(), LABELS_MAX);
+        assert!(has(&evicted, "chat", 9, 199) && !has(&evicted, "chat", 100, 199));
+    }
+}

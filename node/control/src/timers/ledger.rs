@@ -1,0 +1,197 @@
+//! The leader's record in etcd of how far a channel's timers have fired.
+//!
+//! The leader *claims* an instant before it fires it, and *completes* it once a peer has its events.
+//! A successor that lacks those events decides by the record:
+//!
+//! | the instant is | the successor |
+//! |---|---|
+//! | unclaimed | fires it |
+//! | claimed | fires it, marked as a possible repeat, which consumers check against their cursors |
+//! | complete | publishes a [tombstone](cairn_gossip::tombstone), because every copy is lost |
+//!
+//! Timers do not depend on etcd: if a claim cannot be written, the instant fires without one.
+
+use cairn_gossip::{Dot, Replication};
+use serde::{Deserialize, Serialize};
+
+/// A claim covers so much time beyond its instant, and completions are so far apart. That limits a
+/// frequent timer to two writes in this time.
+const WINDOW_MS: i64 = 5_000;
+/// The record is rewritten this often, in case etcd was emptied.
+const REFRESH_MS: i64 = 600_000;
+
+/// The key of a channel's record in the archive.
+pub fn key(channel: &str) -> String {
+    format!("timers/{channel}")
+}
+
+/// An event of a timer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fired {
+    /// Its instant.
+    pub instant_ms: i64,
+    /// Its position.
+    pub dot: Dot,
+}
+
+/// The stored record.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Progress {
+    /// Every instant up to this one is complete, or was reported as skipped.
+    pub completed_ms: Option<i64>,
+    /// The instants up to this one may have fired.
+    pub claimed_ms: Option<i64>,
+    /// The last event of a completed instant.
+    pub last: Option<Fired>,
+}
+
+/// One leader's state for one channel.
+#[derive(Debug)]
+pub struct Ledger {
+    /// The record of earlier leaders. `last` is cleared once it is found, or has a tombstone.
+    inherited: Progress,
+    progress: Progress,
+    newest: Option<Fired>,
+    /// Becomes complete once its event is replicated. It is not replaced meanwhile, or a frequent
+    /// timer would never complete.
+    pending: Option<(i64, Option<Fired>)>,
+    /// The last completion that etcd has, and when it was written.
+    stored: Option<(Progress, i64)>,
+}
+
+impl Ledger {
+    /// Takes over at `now_ms`. Without a record, any earlier instant may have fired.
+    pub fn new(record: Option<Progress>, now_ms: i64) -> Ledger {
+        let mut progress =
+            record.unwrap_or(Progress { claimed_ms: Some(now_ms), ..Progress::default() });
+        // The completions of a fast clock would hide all later ones. Its claims remain true.
+        let limit_ms = now_ms.saturating_add(super::AHEAD_MAX_MS);
+        progress.completed_ms.take_if(|at_ms| *at_ms > limit_ms);
+        progress.last.take_if(|last| last.instant_ms > limit_ms);
+        Ledger { inherited: progress, progress, newest: progress.last, pending: None, stored: None }
+    }
+
+    /// See [`Progress::completed_ms`].
+    pub fn completed_ms(&self) -> Option<i64> {
+        self.progress.completed_ms
+    }
+
+    /// Whether an earlier leader may have fired an instant.
+    pub fn may_repeat(&self, instant_ms: i64) -> bool {
+        Some(instant_ms) <= self.inherited.claimed_ms
+    }
+
+    /// The record to write before an instant fires, unless it is claimed already.
+    pub fn claim(&mut self, instant_ms: i64) -> Option<Progress> {
+        (Some(instant_ms) > self.progress.claimed_ms).then(|| {
+            self.progress.claimed_ms = Some(instant_ms.saturating_add(WINDOW_MS));
+            self.progress
+        })
+    }
+
+    /// An event is in the log, from this leader or an earlier one.
+    pub fn fired(&mut self, event: Fired) {
+        if self.newest.is_none_or(|newest| newest.instant_ms <= event.instant_ms) {
+            self.newest = Some(event);
+        }
+    }
+
+    /// The events whose replication [`Ledger::handled`] and [`Ledger::lost`] may ask for.
+    pub fn events(&self) -> impl Iterator<Item = Dot> {
+        let events = [self.inherited.last, self.newest, self.pending.and_then(|(_, last)| last)];
+        events.into_iter().flatten().map(|event| event.dot)
+    }
+
+    /// Every instant up to `until_ms` has fired here, or was skipped.
+    pub fn handled(&mut self, until_ms: i64, replication: impl Fn(&Dot) -> Replication) {
+        for (until_ms, last) in self.pending.take().into_iter().chain([(until_ms, self.newest)]) {
+            if last.is_some_and(|last| replication(&last.dot) == Replication::Local) {
+                self.pending = Some((until_ms, last));
+                return;
+            }
+            self.progress.completed_ms = self.progress.completed_ms.max(Some(until_ms));
+            // A successor must still be able to report the event that may be lost.
+            self.progress.last = self.inherited.last.or(last);
+        }
+    }
+
+    /// The event that needs a tombstone, until [`Ledger::reported`].
+    pub fn lost(&mut self, replication: impl Fn(&Dot) -> Replication) -> Option<Fired> {
+        self.inherited.last.take_if(|last| replication(&last.dot) == Replication::Done);
+        self.inherited.last.filter(|last| replication(&last.dot) == Replication::Missing)
+    }
+
+    /// The tombstone is in the log. It takes the lost event's place in the record, since it can be
+    /// lost as well.
+    pub fn reported(&mut self, tombstone: Dot) {
+        (self.inherited.last, self.pending) = (None, None);
+        self.newest.iter_mut().for_each(|newest| newest.dot = tombstone);
+    }
+
+    /// The record to write now, if any.
+    pub fn due(&self, now_ms: i64) -> Option<Progress> {
+        let is_due = self.stored.is_none_or(|(stored, at_ms)| {
+            let period = if stored.last == self.progress.last { REFRESH_MS } else { WINDOW_MS };
+            now_ms.saturating_sub(at_ms) >= period
+        });
+        is_due.then_some(self.progress)
+    }
+
+    /// etcd has a record that was [due](Ledger::due).
+    pub fn stored(&mut self, record: Progress, now_ms: i64) {
+        self.stored = Some((record, now_ms));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_gossip::{Life, NodeId, Stream};
+
+    use super::*;
+
+    fn event(second: i64) -> Fired {
+        let stream = Stream { origin: NodeId([1; 16]), life: Life::default() };
+        Fired { instant_ms: second * 1_000, dot: Dot { stream, seq: second as u64 } }
+    }
+
+    #[test]
+    fn a_frequent_timer_completes_behind_replication_with_few_writes() {
+        let (mut ledger, mut writes) = (Ledger::new(None, 0), Vec::new());
+        for second in 1..=60 {
+            let now_ms = second * 1_000;
+            writes.extend(ledger.claim(now_ms));
+            assert!(
+                writes.last().unwrap().claimed_ms >= Some(now_ms) && !ledger.may_repeat(now_ms)
+            );
+            ledger.fired(event(second));
+            let is_local = |dot: &Dot| dot.seq + 2 > second as u64;
+            ledger.handled(now_ms, |dot| {
+                if is_local(dot) { Replication::Local } else { Replication::Done }
+            });
+            assert!(ledger.completed_ms() <= Some(now_ms - 2_000));
+            writes.extend(ledger.due(now_ms).inspect(|record| ledger.stored(*record, now_ms)));
+        }
+        assert!(writes.len() <= 24 && ledger.completed_ms() >= Some(57_000), "{writes:?}");
+    }
+
+    #[test]
+    fn a_successor_marks_claimed_instants_and_reports_lost_ones() {
+        let record =
+            Progress { completed_ms: Some(2_000), claimed_ms: Some(6_000), last: Some(event(2)) };
+        let mut ledger = Ledger::new(Some(record), 60_000);
+        assert_eq!([6_000, 6_001].map(|at_ms| ledger.may_repeat(at_ms)), [true, false]);
+        assert_eq!(ledger.lost(|_| Replication::Unknown), None);
+        assert_eq!(ledger.lost(|_| Replication::Missing), record.last);
+        ledger.fired(event(60));
+        ledger.handled(60_000, |_| Replication::Done);
+        assert_eq!(ledger.due(60_000).unwrap().last, record.last);
+        ledger.reported(event(61).dot);
+        assert_eq!(ledger.lost(|_| Replication::Missing), None);
+        assert_eq!(
+            Ledger::new(Some(record), -60_000).completed_ms(),
+            None,
+            "a fast clock wrote it"
+        );
+        assert!(Ledger::new(None, 60_000).may_repeat(60_000));
+    }
+}

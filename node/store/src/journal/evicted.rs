@@ -1,0 +1,100 @@
+//! Summaries of evicted events, and the keys that peers supplied. Releases before 0.6 ignore both
+//! tables.
+
+use std::collections::BTreeMap;
+
+use cairn_gossip::{Displaced, Evicted, FetchedKeys, Stream};
+use redb::{Key, ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction};
+use serde::de::DeserializeOwned;
+
+use crate::error::StoreError;
+use crate::journal::{Journal, Writing, decoded, encoded, sound};
+
+/// By the stream's epoch and tag.
+const SUMMARIES: TableDefinition<'_, (u32, u64), &[u8]> = TableDefinition::new("evicted");
+const FETCHED: TableDefinition<'_, FetchedRow, &[u8]> = TableDefinition::new("fetched_keys");
+
+/// The kind and position of the keys, the stream's epoch and tag, and the first sequence number.
+type FetchedRow = (u8, u64, u32, u64, u64);
+
+/// Creates the tables, so that readers find them.
+pub(crate) fn begin(tx: &WriteTransaction) -> Result<(), StoreError> {
+    tx.open_table(SUMMARIES).map_err(StoreError::database("open evicted"))?;
+    tx.open_table(FETCHED).map_err(StoreError::database("open fetched_keys"))?;
+    Ok(())
+}
+
+impl Journal {
+    pub(crate) fn evicted(&self) -> Result<BTreeMap<Stream, Evicted>, StoreError> {
+        Ok(self.values("evicted", SUMMARIES)?.into_iter().collect())
+    }
+
+    pub(crate) fn fetched_keys(&self) -> Result<Vec<FetchedKeys>, StoreError> {
+        self.values("fetched_keys", FETCHED)
+    }
+
+    /// The undamaged values of a table.
+    pub(super) fn values<K: Key + 'static, T: DeserializeOwned>(
+        &self,
+        name: &'static str,
+        table: TableDefinition<'_, K, &'static [u8]>,
+    ) -> Result<Vec<T>, StoreError> {
+        let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
+        let table = tx.open_table(table).map_err(StoreError::database("open a table"))?;
+        let mut values = Vec::new();
+        for row in table.iter().map_err(StoreError::database("read a table"))? {
+            let (key, value) = row.map_err(StoreError::database("read a table"))?;
+            values.extend(sound(decoded::<T>(name, &format!("{:?}", key.value()), value.value()))?);
+        }
+        Ok(values)
+    }
+}
+
+impl Writing<'_> {
+    pub(crate) fn evicted(&mut self, stream: &Stream, summary: &Evicted) -> Result<(), StoreError> {
+        let value = encoded("evicted", &stream.to_string(), &(stream, summary))?;
+        let mut table =
+            self.tx.open_table(SUMMARIES).map_err(StoreError::database("open evicted"))?;
+        table
+            .insert(stream.slot(), value.as_slice())
+            .map_err(StoreError::database("write evicted"))?;
+        Ok(())
+    }
+
+    pub(crate) fn fetched_keys(&mut self, row: &FetchedKeys) -> Result<(), StoreError> {
+        let value = encoded("fetched_keys", &row.stream.to_string(), row)?;
+        let ((epoch, tag), first) =
+            (row.stream.slot(), row.keys.first().map_or(0, |(seq, _)| *seq));
+        let mut table =
+            self.tx.open_table(FETCHED).map_err(StoreError::database("open fetched_keys"))?;
+        let written =
+            table.insert((row.kind as u8, row.position, epoch, tag, first), value.as_slice());
+        written.map(drop).map_err(StoreError::database("write fetched_keys"))
+    }
+
+    pub(crate) fn displace_fetched(&mut self, displaced: &Displaced) -> Result<(), StoreError> {
+        let mut table =
+            self.tx.open_table(FETCHED).map_err(StoreError::database("open fetched_keys"))?;
+        for (kind, positions) in (0_u8..).zip(&displaced.0).filter(|(_, range)| !range.is_empty()) {
+            let rows = (kind, 0, 0, 0, 0)..(kind, positions.end, 0, 0, 0);
+            table
+                .retain_in(rows, |_, _| false)
+                .map_err(StoreError::database("write fetched_keys"))?;
+        }
+        Ok(())
+    }
+
+    /// Expires the epochs below `floor`.
+    pub(crate) fn forget_evicted(&mut self, floor: u32) -> Result<(), StoreError> {
+        let mut table =
+            self.tx.open_table(SUMMARIES).map_err(StoreError::database("open evicted"))?;
+        table
+            .retain_in(..(floor, 0), |_, _| false)
+            .map_err(StoreError::database("write evicted"))?;
+        let mut table =
+            self.tx.open_table(FETCHED).map_err(StoreError::database("open fetched_keys"))?;
+        table
+            .retain(|(_, _, epoch, ..), _| epoch >= floor)
+            .map_err(StoreError::database("write fetched_keys"))
+    }
+}
