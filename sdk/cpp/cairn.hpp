@@ -6,6 +6,7 @@
 
 #include "cairn.h"
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -574,6 +575,20 @@ public:
         handle_.reset();
         const cairn_status status = cairn_consumer_open(agent, name, topics.data(), topics.size(), channels.data(),
                                                         channels.size(), cursor, &opened);
+        handle_.reset(opened);
+        return status;
+    }
+    /// Like `open`, but skips events that are older than `max_age`: see `cairn_consumer_open_max_age`.
+    cairn_status open_max_age(const char* name, std::chrono::milliseconds max_age,
+                              const std::vector<const char*>& topics = {},
+                              const std::vector<const char*>& channels = {}, const char* cursor = nullptr,
+                              const char* agent = nullptr) {
+        cairn_consumer* opened;
+        handle_.reset();
+        // The library refuses 0.
+        const std::uint64_t ms = max_age.count() > 0 ? static_cast<std::uint64_t>(max_age.count()) : 0;
+        const cairn_status status = cairn_consumer_open_max_age(agent, name, topics.data(), topics.size(),
+                                                                channels.data(), channels.size(), cursor, ms, &opened);
         handle_.reset(opened);
         return status;
     }

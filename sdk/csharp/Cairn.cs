@@ -1033,7 +1033,7 @@ namespace Cairn
     {
         /// <summary>An event.</summary>
         Event = 1,
-        /// <summary>Events expired before they were delivered.</summary>
+        /// <summary>Events were skipped: they expired, exceeded the maximum age, or might be repeats.</summary>
         Gap = 2,
         /// <summary>The consumer has connected or reconnected.</summary>
         Subscribed = 3,
@@ -1078,7 +1078,7 @@ namespace Cairn
         public ulong KeyNumber { get; }
         /// <summary>Milliseconds since 1970, by the publishing agent's clock.</summary>
         public long TimeMs { get; }
-        /// <summary>For Gap: the number of expired events of all topics, or null if it is unknown.</summary>
+        /// <summary>For Gap: the number of skipped events, or null if it is unknown.</summary>
         public long? Missed { get; }
         /// <summary>For Subscribed: the agent had no cursor under this name.</summary>
         public bool NewConsumer { get; }
@@ -1177,17 +1177,28 @@ namespace Cairn
 
         /// <summary>Subscribes under a name that no other running consumer has at the agent. The defaults are
         /// all topics, the agent's channels, and the cursor that the agent stores. The agent is as for
-        /// EventPublisher.</summary>
-        public EventConsumer(string name, string[] topics = null, string[] channels = null, string cursor = null, string agent = null)
+        /// EventPublisher. Save the latest message's cursor with the game's state, and pass it here: otherwise a
+        /// crash loses the events that were acknowledged after the last save. Events that are older than a
+        /// positive maxAge are skipped and reported as a gap; agents up to 0.5.1 refuse that.</summary>
+        public EventConsumer(string name, string[] topics = null, string[] channels = null, string cursor = null, string agent = null, TimeSpan? maxAge = null)
         {
+            if (maxAge <= TimeSpan.Zero) throw new ArgumentOutOfRangeException(nameof(maxAge), "the maximum age must be positive");
             using (var texts = new NativeEvents.Texts())
             {
                 IntPtr[] rawTopics = texts.PinAll(topics), rawChannels = texts.PinAll(channels);
-                Rules.Check(NativeEvents.cairn_consumer_open(
-                    texts.Pin(agent), texts.Pin(name), rawTopics, (UIntPtr)rawTopics.Length,
-                    rawChannels, (UIntPtr)rawChannels.Length, texts.Pin(cursor), out handle));
+                UIntPtr topicCount = (UIntPtr)rawTopics.Length, channelCount = (UIntPtr)rawChannels.Length;
+                IntPtr rawAgent = texts.Pin(agent), rawName = texts.Pin(name), rawCursor = texts.Pin(cursor);
+                Rules.Check(maxAge == null
+                    ? NativeEvents.cairn_consumer_open(rawAgent, rawName, rawTopics, topicCount, rawChannels, channelCount, rawCursor, out handle)
+                    : NativeEvents.cairn_consumer_open_max_age(
+                        rawAgent, rawName, rawTopics, topicCount, rawChannels, channelCount, rawCursor,
+                        (ulong)Math.Ceiling(maxAge.Value.TotalMilliseconds), out handle));
             }
         }
+
+        /// <summary>Subscribes without a maximum age.</summary>
+        public EventConsumer(string name, string[] topics, string[] channels, string cursor, string agent)
+            : this(name, topics, channels, cursor, agent, null) { }
 
         /// <summary>Takes the next message, or returns null. By default it does not wait. Throws
         /// CairnException once the subscription has ended permanently.</summary>
@@ -1334,6 +1345,7 @@ namespace Cairn
         [DllImport(Library)] internal static extern int cairn_publisher_health(Publisher publisher, out Health health);
         [DllImport(Library)] internal static extern int cairn_publisher_close(IntPtr publisher, uint timeoutMs);
         [DllImport(Library)] internal static extern int cairn_consumer_open(IntPtr agent, IntPtr name, IntPtr[] topics, UIntPtr topicCount, IntPtr[] channels, UIntPtr channelCount, IntPtr cursor, out Consumer consumer);
+        [DllImport(Library)] internal static extern int cairn_consumer_open_max_age(IntPtr agent, IntPtr name, IntPtr[] topics, UIntPtr topicCount, IntPtr[] channels, UIntPtr channelCount, IntPtr cursor, ulong maxAgeMs, out Consumer consumer);
         [DllImport(Library)] internal static extern int cairn_consumer_next(Consumer consumer, uint waitMs, out Message message);
         [DllImport(Library)] internal static extern int cairn_consumer_ack(Consumer consumer, ulong sequence);
         [DllImport(Library)] internal static extern int cairn_consumer_flush(Consumer consumer, uint timeoutMs);

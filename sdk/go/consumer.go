@@ -7,7 +7,9 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
+	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -28,9 +30,27 @@ type ConsumerOptions struct {
 	Topics []string
 	// Channels defaults to those that the agent serves.
 	Channels []string
-	// Cursor overrides the agent's cursor. For exactly-once effects over a crash, store each Message.Cursor in
-	// the transaction of its effect, and pass the last one here.
+	// Cursor overrides the agent's cursor. Save the latest Message.Cursor with the game's state, and pass it here.
+	// Otherwise a crash loses the events that were acknowledged after the last save.
 	Cursor string
+	// MaxAge skips older events, and reports them as a MessageGap. Zero means no limit. Agents up to 0.5.1
+	// refuse any other value.
+	MaxAge time.Duration
+}
+
+var lastInstance int64
+
+// nextInstance returns the microseconds since 1970, strictly increasing within the process.
+func nextInstance() int64 {
+	for {
+		last, next := atomic.LoadInt64(&lastInstance), time.Now().UnixMicro()
+		if next <= last {
+			next = last + 1
+		}
+		if atomic.CompareAndSwapInt64(&lastInstance, last, next) {
+			return next
+		}
+	}
 }
 
 // position is a place in the sequence of messages that the game has taken.
@@ -46,6 +66,8 @@ type Consumer struct {
 	name    string
 	cancel  context.CancelFunc
 	stopped chan struct{}
+	// Tells this consumer from its replacement.
+	instance string
 
 	state monitor
 	queue []Message
@@ -59,6 +81,11 @@ type Consumer struct {
 	isSubscribed bool
 	// The agent did not know the name, and the game has not learned that yet.
 	isNew bool
+	// A session was open before, so the consumer must not take its name from another.
+	isResume bool
+	pauses   pauseDetector
+	// A replacement may have handled this session's messages, so they are withheld.
+	isStale bool
 	// The last attempt's error, and why the subscription is over.
 	problem, ended error
 }
@@ -80,13 +107,20 @@ func NewConsumer(options ConsumerOptions) (*Consumer, error) {
 			query.Set(parameter, strings.Join(names, ","))
 		}
 	}
+	if options.MaxAge < 0 {
+		return nil, fmt.Errorf("the maximum age is %s; it must not be negative", options.MaxAge)
+	}
+	if options.MaxAge > 0 {
+		query.Set("max_age", fmt.Sprintf("%dms", (options.MaxAge-1).Milliseconds()+1))
+	}
 	client, err := newClient(options.Agent)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	consumer := &Consumer{client: client, name: options.Name, cancel: cancel, stopped: make(chan struct{})}
-	consumer.taken.cursor = options.Cursor
+	consumer.taken.cursor, consumer.pauses.lastBeat = options.Cursor, time.Now()
+	consumer.instance = strconv.FormatInt(nextInstance(), 10)
 	go consumer.run(ctx, query)
 	return consumer, nil
 }
@@ -98,10 +132,14 @@ func (consumer *Consumer) Next(ctx context.Context) (*Message, error) {
 	}
 	consumer.state.Lock()
 	defer consumer.state.Unlock()
-	if err := consumer.state.await(ctx, func() bool { return len(consumer.queue) > 0 || consumer.ended != nil }); err != nil {
-		return nil, err
+	for {
+		if err := consumer.state.await(ctx, func() bool { return consumer.hasMessage() || consumer.ended != nil }); err != nil {
+			return nil, err
+		}
+		if message, err := consumer.take(); message != nil || err != nil {
+			return message, err
+		}
 	}
-	return consumer.take()
 }
 
 // Poll is Next for a tick loop: it returns nil instead of waiting.
@@ -111,16 +149,33 @@ func (consumer *Consumer) Poll() (*Message, error) {
 	return consumer.take()
 }
 
+func (consumer *Consumer) hasMessage() bool {
+	return consumer.ended == nil && !consumer.isStale && len(consumer.queue) > 0
+}
+
+// beat records that the process is running. After a pause, the session is stale.
+func (consumer *Consumer) beat() {
+	consumer.isStale = consumer.isStale || consumer.pauses.beat(time.Now())
+	if !consumer.isStale && consumer.isSubscribed && len(consumer.queue) == 0 {
+		consumer.pauses.progress()
+	}
+}
+
 func (consumer *Consumer) take() (*Message, error) {
-	if len(consumer.queue) == 0 {
+	consumer.beat()
+	if !consumer.hasMessage() {
 		return nil, consumer.ended
 	}
 	message := consumer.queue[0]
 	consumer.queue = consumer.queue[1:]
+	if len(consumer.queue) == 0 {
+		consumer.state.notify()
+	}
 	consumer.taken.cursor = message.Cursor
 	consumer.taken.messages++
 	if message.Kind == MessageEvent {
 		consumer.taken.events++
+		consumer.pauses.progress()
 	}
 	if message.Kind == MessageSubscribed {
 		message.NewConsumer, consumer.isNew = consumer.isNew, false
@@ -200,7 +255,16 @@ func (consumer *Consumer) run(ctx context.Context, query url.Values) {
 	}
 	consumer.state.Lock()
 	defer consumer.state.Unlock()
-	consumer.problem, consumer.ended = ended, ended
+	consumer.end(ended)
+}
+
+// end ends the subscription permanently. The caller holds the lock.
+func (consumer *Consumer) end(reason error) {
+	if consumer.ended == nil {
+		consumer.ended = reason
+	}
+	consumer.problem = consumer.ended
+	consumer.cancel()
 	consumer.state.notify()
 }
 
@@ -210,15 +274,26 @@ func (consumer *Consumer) session(ctx context.Context, query url.Values) (opened
 	consumer.state.Lock()
 	query.Set("cursor", consumer.taken.cursor)
 	consumer.barrier = consumer.lastEffect
+	consumer.isStale, consumer.pauses.lastBeat = false, time.Now()
+	header := consumer.header()
+	if consumer.isResume {
+		header.Set("Cairn-Resume", "true")
+	}
 	consumer.state.Unlock()
 
 	session, end := context.WithCancel(ctx)
-	done := make(chan struct{})
+	var workers sync.WaitGroup
+	workers.Add(2)
 	go func() {
-		defer close(done)
+		defer workers.Done()
+		consumer.awaitPause(session)
+		end()
+	}()
+	go func() {
+		defer workers.Done()
 		consumer.acknowledge(ctx, session)
 	}()
-	err = consumer.client.stream(ctx, "/v1/events?"+query.Encode(), func(message Message) error {
+	err = consumer.client.stream(session, "/v1/events?"+query.Encode(), header, func(message Message) error {
 		if message.Kind == MessageSubscribed {
 			opened = time.Now()
 		}
@@ -226,11 +301,42 @@ func (consumer *Consumer) session(ctx context.Context, query url.Values) (opened
 	})
 
 	consumer.state.Lock()
+	if query.Has("max_age") && errors.Is(err, errBroken) {
+		// The agent ends every stream at the same old event, until the game has taken the events before it.
+		draining, cancel := context.WithTimeout(session, pauseMin)
+		_ = consumer.state.await(draining, func() bool { return !consumer.hasMessage() })
+		cancel()
+	}
 	consumer.queue, consumer.isSubscribed, consumer.problem = nil, false, err
 	consumer.state.Unlock()
 	end()
-	<-done
+	workers.Wait()
 	return opened, err
+}
+
+func (consumer *Consumer) header() http.Header {
+	return http.Header{"Cairn-Instance": {consumer.instance}}
+}
+
+// awaitPause returns when the session ends, or one heartbeat after it is both stale and open. Until then the
+// reader can find a buffered replacement, which an agent of 0.5.1 would not report again.
+func (consumer *Consumer) awaitPause(session context.Context) {
+	timer := time.NewTimer(heartbeat)
+	defer timer.Stop()
+	for wasStale := false; ; timer.Reset(heartbeat) {
+		select {
+		case <-session.Done():
+			return
+		case <-timer.C:
+		}
+		if wasStale {
+			return
+		}
+		consumer.state.Lock()
+		consumer.beat()
+		wasStale = consumer.isStale && consumer.isSubscribed
+		consumer.state.Unlock()
+	}
 }
 
 func (consumer *Consumer) receive(message Message) error {
@@ -244,7 +350,7 @@ func (consumer *Consumer) receive(message Message) error {
 		// A gap is the first message of its session.
 		consumer.barrier = consumer.taken.messages + 1
 	case MessageSubscribed:
-		consumer.isSubscribed, consumer.problem = true, nil
+		consumer.isSubscribed, consumer.isResume, consumer.problem = true, true, nil
 		consumer.isNew = consumer.isNew || message.NewConsumer
 	}
 	consumer.queue = append(consumer.queue, message)
@@ -258,14 +364,20 @@ func (consumer *Consumer) acknowledge(ctx, session context.Context) {
 	path := "/v1/consumers/" + url.PathEscape(consumer.name) + "/ack"
 	isDue := func() bool {
 		acked := consumer.acked.messages
-		return consumer.isSubscribed && acked > consumer.stored.messages && acked >= consumer.barrier
+		return session.Err() == nil && consumer.isSubscribed && acked > consumer.stored.messages && acked >= consumer.barrier
 	}
 	consumer.state.Lock()
 	defer consumer.state.Unlock()
 	for retries := 0; consumer.state.await(session, isDue) == nil; {
 		acked := consumer.acked
 		consumer.state.Unlock()
-		err := consumer.client.post(ctx, path, http.Header{}, map[string]string{"cursor": acked.cursor}, &struct{}{})
+		err := consumer.client.post(ctx, path, consumer.header(), map[string]string{"cursor": acked.cursor}, &struct{}{})
+		var problem *Problem
+		if errors.As(err, &problem) && problem.Code == codeReplaced {
+			consumer.state.Lock()
+			consumer.end(err)
+			return
+		}
 		if err != nil {
 			backOff(session, retries)
 			retries++

@@ -293,7 +293,7 @@ func (publisher *Publisher) deliver(ctx context.Context, batch []queued, key str
 		var accepted struct{ IDs []string }
 		connected := false
 		trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected = true }}
-		header := http.Header{"Idempotency-Key": {key}}
+		header := http.Header{"Idempotency-Key": {key}, "Idempotency-Scope": {"fleet"}}
 		err := publisher.client.post(httptrace.WithClientTrace(ctx, trace), "/v1/events/batch", header, request, &accepted)
 		if err == nil && len(accepted.IDs) != len(batch) {
 			err = fmt.Errorf("the response has %d ids for %d events", len(accepted.IDs), len(batch))

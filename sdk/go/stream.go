@@ -13,13 +13,15 @@ import (
 // streamSilenceMax is three of the agent's heartbeats.
 const streamSilenceMax = 30 * time.Second
 
+const codeReplaced = "consumer-replaced"
+
 // MessageKind tells which fields of a Message are set.
 type MessageKind int
 
 const (
 	// MessageEvent delivers an event.
 	MessageEvent MessageKind = iota + 1
-	// MessageGap reports events that expired before the consumer received them.
+	// MessageGap reports skipped events: they expired, exceeded the maximum age, or might be repeats.
 	MessageGap
 	// MessageSubscribed follows every connection and reconnection.
 	MessageSubscribed
@@ -51,7 +53,7 @@ type Message struct {
 }
 
 // stream passes the messages of one session to receive, and returns why the session ended.
-func (client *client) stream(ctx context.Context, path string, receive func(Message) error) (err error) {
+func (client *client) stream(ctx context.Context, path string, header http.Header, receive func(Message) error) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	silence := time.AfterFunc(streamSilenceMax, cancel)
@@ -60,7 +62,8 @@ func (client *client) stream(ctx context.Context, path string, receive func(Mess
 			err = fmt.Errorf("the agent was silent for %s", streamSilenceMax)
 		}
 	}()
-	response, err := client.send(ctx, http.MethodGet, path, http.Header{"Accept": {"text/event-stream"}}, nil)
+	header.Set("Accept", "text/event-stream")
+	response, err := client.send(ctx, http.MethodGet, path, header, nil)
 	if err != nil {
 		return err
 	}
@@ -121,7 +124,7 @@ func (frame *serverEvent) dispatch(receive func(Message) error) error {
 	case frame.name == "end" && frame.id == "replaced":
 		return withCode(&Problem{
 			Status: http.StatusConflict,
-			Code:   "consumer-replaced",
+			Code:   codeReplaced,
 			Detail: "another session took over the consumer name",
 			Hint:   "give each instance its own name",
 		})

@@ -188,7 +188,7 @@ typedef enum cairn_message_kind {
      */
     CAIRN_MESSAGE_EVENT = 1,
     /**
-     * Events expired before they were delivered.
+     * Events were skipped: they expired, exceeded the maximum age, or might be repeats.
      */
     CAIRN_MESSAGE_GAP = 2,
     /**
@@ -644,7 +644,7 @@ typedef struct cairn_message {
      */
     uint64_t time_ms;
     /**
-     * For `CAIRN_MESSAGE_GAP`: the number of expired events of all topics, or -1 if it is unknown.
+     * For `CAIRN_MESSAGE_GAP`: the number of skipped events, or -1 if it is unknown.
      */
     int64_t missed;
 } cairn_message;
@@ -938,6 +938,9 @@ enum cairn_status cairn_publisher_close(struct cairn_publisher *publisher, uint3
  * agent needs its own `name`. Without `topics` it gets all, and without `channels` the agent's. It
  * resumes after `cursor` or, if that is null, after the name's last acknowledgement. On failure,
  * `consumer` is set to null.
+ *
+ * Save the latest message's cursor with the game's state, and pass it here. Otherwise a crash loses
+ * the events that were acknowledged after the last save.
  */
 enum cairn_status cairn_consumer_open(const char *agent,
                                       const char *name,
@@ -947,6 +950,20 @@ enum cairn_status cairn_consumer_open(const char *agent,
                                       size_t channel_count,
                                       const char *cursor,
                                       struct cairn_consumer **consumer);
+
+/**
+ * Like `cairn_consumer_open`, but skips events that are older than `max_age_ms`, and reports them as
+ * `CAIRN_MESSAGE_GAP`. The age must be positive. Agents up to 0.5.1 refuse the subscription.
+ */
+enum cairn_status cairn_consumer_open_max_age(const char *agent,
+                                              const char *name,
+                                              const char *const *topics,
+                                              size_t topic_count,
+                                              const char *const *channels,
+                                              size_t channel_count,
+                                              const char *cursor,
+                                              uint64_t max_age_ms,
+                                              struct cairn_consumer **consumer);
 
 /**
  * Takes the next message, waiting up to `wait_ms`; pass 0 in a frame. Its strings are valid until the

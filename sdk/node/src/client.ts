@@ -66,6 +66,11 @@ export class Failure extends Problem {
   }
 }
 
+/** The text of a response. */
+export interface Body extends AsyncIterable<string> {
+  destroy(reason: Error): void;
+}
+
 interface Call {
   readonly path: string;
   readonly headers?: Record<string, string>;
@@ -105,7 +110,7 @@ export class Client {
   }
 
   /** Returns the body of a successful response. Leaving the iteration closes its connection. */
-  async send(call: Call): Promise<AsyncIterable<string>> {
+  async send(call: Call): Promise<Body> {
     let failure = Failure.of(`${this.#address} lists no address; set CAIRN_ADDR`, "unsent");
     for (const address of await this.#addresses()) {
       const response = await this.#request(address, call);

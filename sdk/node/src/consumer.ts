@@ -1,5 +1,6 @@
 import {
   type AgentOptions,
+  type Body,
   checkName,
   Client,
   CLOSE_TIMEOUT_MS,
@@ -7,6 +8,7 @@ import {
   type Health,
   REQUEST_TIMEOUT_MS,
 } from "./client.js";
+import { PAUSE_MS_MIN, PauseDetector } from "./pause.js";
 import { type Message, messages } from "./stream.js";
 import { backoffMs, Condition } from "./wait.js";
 
@@ -19,6 +21,15 @@ const QUEUE_COUNT_MAX = 4_096;
  * of such a retry, a replacement is not attributed to another consumer.
  */
 const REORDER_WINDOW_MS = 2_000;
+const HEARTBEAT_MS = 250;
+
+let lastInstance = 0;
+
+/** Microseconds since 1970, strictly increasing. */
+function nextInstance(): number {
+  lastInstance = Math.max(lastInstance + 1, Date.now() * 1_000);
+  return lastInstance;
+}
 
 export interface ConsumerOptions extends AgentOptions {
   /** Identifies the cursor that the agent keeps. Each running instance needs its own. */
@@ -28,10 +39,12 @@ export interface ConsumerOptions extends AgentOptions {
   /** Defaults to those that the agent serves. */
   readonly channels?: readonly string[] | undefined;
   /**
-   * Overrides the agent's cursor. For exactly-once effects over a crash, store each message's `cursor` in the
-   * transaction of its effect, and pass the last one here.
+   * Overrides the agent's cursor. Save the latest message's `cursor` with the game's state, and pass it here.
+   * Otherwise a crash loses the events that were acknowledged after the last save.
    */
   readonly cursor?: string | undefined;
+  /** Skips older events, and reports them as a gap. It must be positive. Agents up to 0.5.1 refuse it. */
+  readonly maxAgeMs?: number | undefined;
 }
 
 /** A place in the sequence of messages that the game has taken. */
@@ -48,7 +61,14 @@ export class Consumer implements AsyncIterable<Message> {
   readonly #query: URLSearchParams;
   readonly #changed = new Condition();
   readonly #positions = new WeakMap<Message, Position>();
+  /** Tells this consumer from its replacement. */
+  readonly #instance = { "cairn-instance": String(nextInstance()) };
+  readonly #pauses = new PauseDetector(Date.now());
+  readonly #heartbeat: ReturnType<typeof setInterval>;
+  #stream: Body | undefined;
   #queue: Message[] = [];
+  /** A replacement may have handled this session's messages, so they are withheld. */
+  #isStale = false;
   /** Returned to the game, acknowledged by it, and on the agent's disk: stored ≤ acked ≤ taken. */
   #taken: Position;
   #acked: Position;
@@ -89,13 +109,22 @@ export class Consumer implements AsyncIterable<Message> {
         this.#query.set(parameter, names.join(","));
       }
     }
+    const { maxAgeMs } = options;
+    if (maxAgeMs !== undefined) {
+      if (!Number.isFinite(maxAgeMs) || maxAgeMs <= 0 || maxAgeMs > Number.MAX_SAFE_INTEGER) {
+        throw new RangeError(`maxAgeMs is ${String(maxAgeMs)}; use a positive number below 2^53`);
+      }
+      this.#query.set("max_age", `${String(Math.ceil(maxAgeMs))}ms`);
+    }
     this.#client = new Client(options);
     this.#taken = this.#acked = this.#stored = { cursor: options.cursor ?? "", messages: 0, events: 0 };
+    this.#heartbeat = this.#detectPauses();
     void this.#run();
   }
 
   get health(): Health {
-    return { pending: this.#taken.events - this.#acked.events, problem: this.#problem };
+    const problem = this.#ended instanceof Failure ? this.#ended : this.#problem;
+    return { pending: this.#taken.events - this.#acked.events, problem };
   }
 
   [Symbol.asyncIterator](): AsyncGenerator<Message, void> {
@@ -118,7 +147,7 @@ export class Consumer implements AsyncIterable<Message> {
         if (message) {
           yield message;
         } else {
-          await this.#changed.until(() => this.#queue.length > 0 || this.#ended !== undefined || isOver());
+          await this.#changed.until(() => this.#hasMessage() || this.#ended !== undefined || isOver());
         }
       }
     } finally {
@@ -131,7 +160,11 @@ export class Consumer implements AsyncIterable<Message> {
     if (this.#ended) {
       throw this.#ended;
     }
-    const message = this.#queue.shift();
+    // A timely poll is no heartbeat: a series of short handlers also keeps the event loop from reading.
+    if (this.#pauses.isOverdue(Date.now())) {
+      this.#beat();
+    }
+    const message = this.#isStale ? undefined : this.#queue.shift();
     if (message) {
       const events = this.#taken.events + Number(message.kind === "event");
       this.#taken = { cursor: message.cursor, messages: this.#taken.messages + 1, events };
@@ -140,6 +173,12 @@ export class Consumer implements AsyncIterable<Message> {
         this.#isNew = false;
       } else {
         this.#lastEffect = this.#taken.messages;
+      }
+      if (message.kind === "event") {
+        this.#pauses.progress();
+      }
+      if (this.#queue.length === 0) {
+        this.#changed.notify();
       }
     }
     return message;
@@ -191,7 +230,34 @@ export class Consumer implements AsyncIterable<Message> {
     }
   }
 
+  #hasMessage(): boolean {
+    return !this.#ended && !this.#isStale && this.#queue.length > 0;
+  }
+
+  /** Records that the event loop is running. After a pause, the session is stale. */
+  #beat(): void {
+    if (this.#pauses.beat(Date.now())) {
+      this.#isStale = true;
+    } else if (!this.#isStale && this.#isSubscribed && this.#queue.length === 0) {
+      this.#pauses.progress();
+    }
+  }
+
+  /**
+   * Interrupts a stream one heartbeat after it is both stale and open. Until then the reader can find a buffered
+   * replacement, which an agent of 0.5.1 would not report again.
+   */
+  #detectPauses(): ReturnType<typeof setInterval> {
+    let stale: Body | undefined;
+    return setInterval(() => {
+      stale?.destroy(new Error("the process was paused"));
+      this.#beat();
+      stale = this.#isStale && this.#isSubscribed ? this.#stream : undefined;
+    }, HEARTBEAT_MS).unref();
+  }
+
   #end(reason: Error): void {
+    clearInterval(this.#heartbeat);
     this.#ended ??= reason;
     this.#client.close();
     this.#changed.notify();
@@ -200,25 +266,30 @@ export class Consumer implements AsyncIterable<Message> {
   /** Runs one session after another. Each resumes after the last message that the game has taken. */
   async #run(): Promise<void> {
     let isUnanswered = false;
+    const headers: Record<string, string> = { accept: "text/event-stream", ...this.#instance };
     for (let retries = 0; !this.#ended; retries++) {
       this.#query.set("cursor", this.#taken.cursor);
       this.#barrier = this.#lastEffect;
-      const call = {
-        path: `/v1/events?${this.#query.toString()}`,
-        headers: { accept: "text/event-stream" },
-        timeoutMs: SILENCE_MS_MAX,
-      };
+      this.#beat();
+      this.#isStale = false;
+      const call = { path: `/v1/events?${this.#query.toString()}`, headers, timeoutMs: SILENCE_MS_MAX };
       let acknowledging: Promise<void> | undefined;
       let openedMs: number | undefined;
       let failure = Failure.of("the agent ended the stream");
       try {
-        for await (const message of messages(await this.#client.send(call))) {
+        this.#stream = await this.#client.send(call);
+        for await (const message of messages(this.#stream)) {
           this.#receive(message);
           if (message.kind === "subscribed") {
+            headers["cairn-resume"] = "true";
             acknowledging ??= this.#acknowledge();
             openedMs = performance.now();
             retries = 0;
           }
+        }
+        if (this.#query.has("max_age")) {
+          // The agent ends every stream at the same old event, until the game has taken the events before it.
+          await this.#changed.until(() => !this.#hasMessage(), PAUSE_MS_MIN);
         }
       } catch (error) {
         failure = Failure.of(error);
@@ -270,13 +341,17 @@ export class Consumer implements AsyncIterable<Message> {
       const acked = this.#acked;
       try {
         const body = JSON.stringify({ cursor: acked.cursor });
-        await this.#client.json({ path, body, timeoutMs: REQUEST_TIMEOUT_MS });
+        await this.#client.json({ path, headers: this.#instance, body, timeoutMs: REQUEST_TIMEOUT_MS });
         this.#stored = acked;
         this.#problem = undefined;
         retries = 0;
         this.#changed.notify();
       } catch (error) {
         this.#problem = Failure.of(error);
+        if (this.#problem.code === "consumer-replaced") {
+          this.#end(this.#problem);
+          return;
+        }
         await this.#changed.until(() => !this.#isSubscribed, backoffMs(retries++));
       }
     }

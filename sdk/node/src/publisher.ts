@@ -1,4 +1,4 @@
-import { randomUUID } from "node:crypto";
+import { randomBytes } from "node:crypto";
 
 import {
   type AgentOptions,
@@ -165,7 +165,8 @@ export class Publisher {
     const { after = null, deadline = 0 } = batch.at(-1) ?? {};
     const events = batch.map((event) => event.json).join(",");
     const body = `{"events":[${events}],"level":"${this.#level}","cursor":${JSON.stringify(after)}}`;
-    const call = { path: "/v1/events/batch", headers: { "idempotency-key": randomUUID() }, body };
+    const headers = { "idempotency-key": randomBytes(16).toString("hex"), "idempotency-scope": "fleet" };
+    const call = { path: "/v1/events/batch", headers, body };
     const leftMs = (): number => (this.#state === "closed" ? 0 : Math.ceil(deadline - performance.now()));
     let result = new PublishError({
       code: "expired",

@@ -20,7 +20,7 @@ export interface Delivery {
   readonly timeMs: number;
 }
 
-/** Events expired before the consumer received them. */
+/** Events were skipped: they expired, exceeded the maximum age, or might be repeats. */
 export interface Gap {
   readonly kind: "gap";
   readonly cursor: string;

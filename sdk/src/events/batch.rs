@@ -77,8 +77,8 @@ impl Batch {
         };
         // Plain data cannot fail to serialize.
         let json = serde_json::to_string(&request).unwrap_or_default();
-        let body =
-            client.post("/v1/events/batch", &format!("idempotency-key: {key}\r\n"), &json)?;
+        let headers = format!("idempotency-key: {key}\r\nidempotency-scope: fleet\r\n");
+        let body = client.post("/v1/events/batch", &headers, &json)?;
         let Accepted { ids } = serde_json::from_slice(&body).map_err(Failure::malformed)?;
         if ids.len() != self.len() {
             return Err(Failure::malformed(format!("{} ids for {} events", ids.len(), self.len())));

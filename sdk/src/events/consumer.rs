@@ -1,7 +1,7 @@
 //! The consumer, as the game sees it.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::address::Address;
 use super::error::{Error, Problem, check_length};
@@ -32,7 +32,7 @@ impl Consumer {
     /// # Errors
     /// `Invalid` for a malformed address or subscription; `Thread`.
     pub fn open(agent: &str, subscription: Subscription<'_>) -> Result<Consumer, Error> {
-        let Subscription { name, topics, channels, cursor } = subscription;
+        let Subscription { name, topics, channels, cursor, max_age } = subscription;
         check_length("the consumer name", name, NAME_BYTES_MAX)?;
         if !cursor.is_empty() {
             check_length("the cursor", cursor, CURSOR_BYTES_MAX)?;
@@ -40,19 +40,23 @@ impl Consumer {
         let name = escape(name);
         let topics = filter("topic", topics, NAME_BYTES_MAX)?;
         let channels = filter("channel", channels, CHANNEL_BYTES_MAX)?;
-        let stream = format!("/v1/events?consumer={name}&topics={topics}&channel={channels}");
+        let age = max_age.map(age_parameter).transpose()?.unwrap_or_default();
+        let stream = format!("/v1/events?consumer={name}&topics={topics}&channel={channels}{age}");
         let ack = format!("/v1/consumers/{name}/ack");
 
-        let session = Arc::new(Session::new(Address::select(agent)?, cursor.to_owned()));
-        let (receiver, acknowledger) = (Arc::clone(&session), Arc::clone(&session));
-        // If the second thread fails to start, dropping this stops the first.
+        let session =
+            Arc::new(Session::new(Address::select(agent)?, cursor.to_owned(), max_age.is_some()));
+        let [receiver, acknowledger, detector] = [&session; 3].map(Arc::clone);
+        // If a thread fails to start, dropping this stops the others.
         let consumer = Consumer { session, drop_timeout: CLOSE_TIMEOUT };
         worker::spawn("cairn-ack", move || acknowledger.acknowledge(&ack))?;
+        worker::spawn("cairn-heartbeat", move || detector.detect_pauses())?;
         worker::spawn("cairn-consume", move || receiver.receive(&stream))?;
         Ok(consumer)
     }
 
-    /// Takes the next message without blocking.
+    /// Takes the next message without blocking. After the process was frozen for over 2 s, there is
+    /// none until the consumer has reconnected, because it may have been replaced.
     ///
     /// # Errors
     /// `Ended`, on every call, once another consumer has taken the name or the agent has refused the
@@ -66,7 +70,19 @@ impl Consumer {
     /// # Errors
     /// As [`Consumer::poll`].
     pub fn wait(&self, timeout: Duration) -> Result<Option<Message>, Error> {
-        self.session.inbox.wait(timeout, Inbox::is_readable).take()
+        let (started, mut left) = (Instant::now(), timeout);
+        loop {
+            let mut inbox = self.session.inbox.wait(left, Inbox::is_readable);
+            let message = inbox.take(worker::now())?;
+            if message.is_some() && !inbox.has_message() {
+                // The reader may be waiting for an empty queue.
+                self.session.inbox.notify();
+            }
+            left = timeout.saturating_sub(started.elapsed());
+            if message.is_some() || left.is_zero() {
+                return Ok(message);
+            }
+        }
     }
 
     /// Acknowledges all messages up to a [`Message::sequence`], without blocking. Delivery pauses at
@@ -128,13 +144,14 @@ pub struct Subscription<'a> {
     topics: &'a [&'a str],
     channels: &'a [&'a str],
     cursor: &'a str,
+    max_age: Option<Duration>,
 }
 
 impl<'a> Subscription<'a> {
     /// All topics on the agent's channels, from the cursor that the agent stores under `name`. Each
     /// running consumer at an agent needs its own name, of up to 128 bytes.
     pub fn new(name: &'a str) -> Subscription<'a> {
-        Subscription { name, topics: &[], channels: &[], cursor: "" }
+        Subscription { name, topics: &[], channels: &[], cursor: "", max_age: None }
     }
 
     /// Selects up to 64 topics.
@@ -147,10 +164,25 @@ impl<'a> Subscription<'a> {
         Subscription { channels, ..self }
     }
 
-    /// Resumes after a [`Message::cursor`] that the game stored. An empty one selects the agent's.
+    /// Resumes after the [`Message::cursor`] that the game saved with its state. An empty one selects
+    /// the agent's, which skips acknowledged events even if a crash has lost their effects.
     pub fn cursor(self, cursor: &'a str) -> Subscription<'a> {
         Subscription { cursor, ..self }
     }
+
+    /// Skips events that are older than `max_age`, and reports them as a
+    /// [`Kind::Gap`](super::Kind::Gap). It must be positive. Agents up to 0.5.1 refuse it.
+    pub fn max_age(self, max_age: Duration) -> Subscription<'a> {
+        Subscription { max_age: Some(max_age), ..self }
+    }
+}
+
+fn age_parameter(max_age: Duration) -> Result<String, Error> {
+    if max_age.is_zero() {
+        return Err(Error::Invalid("the maximum age must be positive".to_owned()));
+    }
+    let ms = u64::try_from(max_age.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX);
+    Ok(format!("&max_age={ms}ms"))
 }
 
 /// Encodes names as a query value.
@@ -165,4 +197,16 @@ fn filter(what: &str, names: &[&str], bytes_max: usize) -> Result<String, Error>
         }
     }
     Ok(escape(&names.join(",")).to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_maximum_age_is_positive_and_rounded_up() {
+        assert!(age_parameter(Duration::ZERO).is_err());
+        assert_eq!(age_parameter(Duration::from_nanos(1)).unwrap(), "&max_age=1ms");
+        assert_eq!(age_parameter(Duration::from_secs(2)).unwrap(), "&max_age=2000ms");
+    }
 }

@@ -1,14 +1,14 @@
 //! The part of HTTP/1.1 that the agent uses, on blocking sockets that another thread can interrupt.
 
 use std::io::{self, BufRead, BufReader, ErrorKind, Read};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
 use serde::Deserialize;
 
 use super::address::Address;
 use super::error::Problem;
-use super::socket::SocketReader;
+use super::socket::{Socket, SocketReader};
 use super::worker::Cancellation;
 
 const HEAD_BYTES_MAX: usize = 16 << 10;
@@ -81,6 +81,11 @@ impl Connection {
         let socket = Arc::new(socket);
         cancellation.register(&socket);
         Ok(Connection { reader: BufReader::new(SocketReader(socket)), host })
+    }
+
+    /// Lets another thread interrupt this connection.
+    pub(super) fn socket(&self) -> Weak<Socket> {
+        Arc::downgrade(&self.reader.get_ref().0)
     }
 
     /// Sends a request, and returns the body of a successful response. Each header ends with CRLF.

@@ -5,10 +5,12 @@
 //! back until they reach that point: otherwise a crash would lose the events in between.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use super::Health;
 use super::error::{Error, Problem};
 use super::message::{Delivery, Kind, Message};
+use super::pause::PauseDetector;
 use super::sse::Opened;
 
 /// The agent pauses a session at this many unacknowledged events.
@@ -41,6 +43,9 @@ pub(super) struct Inbox {
     floor: Option<u64>,
     /// The game has yet to take a `new_consumer`, which the agent reports only once.
     is_new: bool,
+    pauses: PauseDetector,
+    /// A replacement may have handled this session's messages, so they are withheld.
+    pub(super) is_stale: bool,
     problem: Option<Problem>,
     pub(super) ended: Option<Problem>,
 }
@@ -52,7 +57,9 @@ impl Inbox {
     }
 
     /// Returns the cursor for a new session, which delivers the queued messages again.
-    pub(super) fn rewind(&mut self) -> String {
+    pub(super) fn rewind(&mut self, now: Duration) -> String {
+        self.beat(now);
+        self.is_stale = false;
         self.queue.clear();
         self.resume.clone()
     }
@@ -76,14 +83,35 @@ impl Inbox {
         (self.floor, self.problem) = (None, Some(problem));
     }
 
-    pub(super) fn is_readable(&self) -> bool {
-        self.ended.is_some() || !self.queue.is_empty()
+    /// Records that the process is running. After a pause, the session is stale.
+    pub(super) fn beat(&mut self, now: Duration) {
+        self.is_stale |= self.pauses.beat(now);
+        if !self.is_stale && self.floor.is_some() && self.queue.is_empty() {
+            self.pauses.progress();
+        }
     }
 
-    pub(super) fn take(&mut self) -> Result<Option<Message>, Error> {
+    /// A request is not abandoned before its `open`: the retry might take the name back.
+    pub(super) fn must_reconnect(&self) -> bool {
+        self.is_stale && self.floor.is_some()
+    }
+
+    pub(super) fn has_message(&self) -> bool {
+        self.ended.is_none() && !self.is_stale && !self.queue.is_empty()
+    }
+
+    pub(super) fn is_readable(&self) -> bool {
+        self.ended.is_some() || self.has_message()
+    }
+
+    pub(super) fn take(&mut self, now: Duration) -> Result<Option<Message>, Error> {
         // Queued events are withheld, because a successor under the same name receives them.
         if let Some(problem) = &self.ended {
             return Err(Error::Ended(problem.clone()));
+        }
+        self.beat(now);
+        if self.is_stale {
+            return Ok(None);
         }
         let Some((cursor, kind)) = self.queue.pop_front() else { return Ok(None) };
         self.taken += 1;
@@ -96,6 +124,9 @@ impl Inbox {
             self.unacked.pop_front();
         }
         let (sequence, is_event) = (self.taken, matches!(kind, Kind::Event(_)));
+        if is_event {
+            self.pauses.progress();
+        }
         self.unacked.push_back(Position { sequence, cursor: cursor.clone(), is_event });
         Ok(Some(Message { sequence, cursor, kind }))
     }
@@ -148,7 +179,7 @@ mod tests {
 
     fn reconnect(inbox: &mut Inbox, gap: Option<Gap>, new_consumer: bool) -> String {
         inbox.disconnect(Problem::new("unreachable", ""));
-        let cursor = inbox.rewind();
+        let cursor = inbox.rewind(Duration::ZERO);
         inbox.open(Opened { cursor: "start".to_owned(), gap, new_consumer });
         cursor
     }
@@ -160,7 +191,7 @@ mod tests {
         for cursor in ["a", "b", "c"] {
             inbox.push(cursor.to_owned(), Delivery::default());
         }
-        let [_, a, b] = [(); 3].map(|()| inbox.take().unwrap().unwrap().sequence);
+        let [_, a, b] = [(); 3].map(|()| inbox.take(Duration::ZERO).unwrap().unwrap().sequence);
         inbox.ack(a).unwrap();
         assert_eq!(inbox.due().unwrap().cursor, "a");
         assert_eq!(reconnect(&mut inbox, None, false), "b");
@@ -173,10 +204,57 @@ mod tests {
 
         reconnect(&mut inbox, Some(Gap { events: Some(7) }), false);
         assert!(inbox.due().is_none());
-        let gap = inbox.take().unwrap().unwrap();
+        let gap = inbox.take(Duration::ZERO).unwrap().unwrap();
         assert_eq!(gap.kind, Kind::Gap { missed: Some(7) });
         inbox.ack(gap.sequence).unwrap();
         assert_eq!(inbox.due().unwrap().cursor, "start");
+    }
+
+    fn deliver(inbox: &mut Inbox, cursors: &[&str]) {
+        inbox.open(Opened { cursor: inbox.resume.clone(), gap: None, new_consumer: false });
+        for cursor in cursors {
+            inbox.push((*cursor).to_owned(), Delivery::default());
+        }
+    }
+
+    fn take(inbox: &mut Inbox, second: u64) -> Option<String> {
+        inbox.take(Duration::from_secs(second)).unwrap().map(|message| message.cursor)
+    }
+
+    #[test]
+    fn a_pause_withholds_messages_until_a_later_request_delivers_them() {
+        let mut inbox = Inbox::new("own".to_owned());
+        deliver(&mut inbox, &["a", "b"]);
+        assert_eq!([0, 1].map(|at| take(&mut inbox, at).unwrap()), ["own", "a"]);
+        assert_eq!(take(&mut inbox, 4), None);
+        inbox.push("c".to_owned(), Delivery::default());
+        assert!(inbox.must_reconnect() && !inbox.is_readable());
+
+        // The next pause falls between a request and its response.
+        inbox.disconnect(Problem::new("unreachable", ""));
+        inbox.rewind(Duration::from_secs(4));
+        inbox.beat(Duration::from_secs(7));
+        assert!(!inbox.must_reconnect());
+        deliver(&mut inbox, &["b", "c"]);
+        assert_eq!(take(&mut inbox, 7), None);
+
+        assert_eq!(inbox.rewind(Duration::from_secs(7)), "a");
+        deliver(&mut inbox, &["b", "c"]);
+        assert_eq!([7; 3].map(|at| take(&mut inbox, at).unwrap()), ["a", "b", "c"]);
+    }
+
+    #[test]
+    fn a_game_that_is_paused_before_every_poll_makes_progress() {
+        let mut inbox = Inbox::new("own".to_owned());
+        deliver(&mut inbox, &["a"]);
+        assert!((0..30).step_by(3).any(|second| {
+            let taken = take(&mut inbox, second);
+            if inbox.must_reconnect() {
+                inbox.rewind(Duration::from_secs(second));
+                deliver(&mut inbox, &["a"]);
+            }
+            taken.as_deref() == Some("a")
+        }));
     }
 
     #[test]
@@ -185,7 +263,10 @@ mod tests {
         reconnect(&mut inbox, None, true);
         for new_consumer in [true, false] {
             reconnect(&mut inbox, None, false);
-            assert_eq!(inbox.take().unwrap().unwrap().kind, Kind::Subscribed { new_consumer });
+            assert_eq!(
+                inbox.take(Duration::ZERO).unwrap().unwrap().kind,
+                Kind::Subscribed { new_consumer }
+            );
             assert!(!inbox.is_readable());
         }
     }

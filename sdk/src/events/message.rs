@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 pub struct Message {
     /// Counts this consumer's messages from 1, for [`Consumer::ack`](super::Consumer::ack).
     pub sequence: u64,
-    /// The position after this message, valid at any agent.
+    /// The position after this message, valid at any agent. Save it with the game's state.
     pub cursor: String,
     /// The content.
     pub kind: Kind,
@@ -19,9 +19,10 @@ pub struct Message {
 pub enum Kind {
     /// An event.
     Event(Delivery),
-    /// Events expired before they were delivered.
+    /// Events were skipped: they expired, exceeded the maximum age, or might be repeats.
     Gap {
-        /// Their number, of all topics. `None` if it is unknown, and then it may be zero.
+        /// Their number, which includes expired events of other topics. `None` if it is unknown, and
+        /// then it may be zero.
         missed: Option<u64>,
     },
     /// The consumer has connected or reconnected.

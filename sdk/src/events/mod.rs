@@ -7,17 +7,29 @@
 //! ```no_run
 //! use cairn_sdk::events::{Consumer, Event, Kind, Publisher, Subscription};
 //! # fn main() -> Result<(), cairn_sdk::events::Error> {
+//! # struct World { cursor: String, dragons: u32 }
+//! # impl World { fn save(&self) {} }
+//! # let mut world = World { cursor: String::new(), dragons: 0 };
 //! let publisher = Publisher::open("/run/cairn/games")?;
-//! let consumer = Consumer::open("/run/cairn/games", Subscription::new("shard-7"))?;
+//! // `world` is loaded from the last save. A new one has an empty cursor.
+//! let subscription = Subscription::new("shard-7").topics(&["dragon.spawn"]).cursor(&world.cursor);
+//! let consumer = Consumer::open("/run/cairn/games", subscription)?;
 //! // When something happens:
 //! publisher.publish(Event::new("dragon.spawn", r#"{"hp": 500}"#))?;
 //! // Once a frame:
 //! while let Some(message) = consumer.poll()? {
-//!     if let Kind::Event(event) = &message.kind {
-//!         println!("{}: {}", event.topic, event.payload);
+//!     if let Kind::Event(_) = message.kind {
+//!         world.dragons += 1;
+//!     }
+//!     let is_first = world.cursor.is_empty();
+//!     world.cursor = message.cursor;
+//!     if is_first {
+//!         world.save();
 //!     }
 //!     consumer.ack(message.sequence)?;
 //! }
+//! // Every few seconds, write the state and its cursor atomically:
+//! world.save();
 //! # Ok(())
 //! # }
 //! ```
@@ -36,6 +48,7 @@ mod event;
 mod http;
 mod inbox;
 mod message;
+mod pause;
 mod publisher;
 mod session;
 mod socket;

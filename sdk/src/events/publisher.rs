@@ -188,6 +188,7 @@ impl Shared {
     }
 
     fn deliver(&self, client: &mut Client<'_>, batch: &Batch) -> Vec<Outcome> {
+        // Unique in the fleet: this thread has its own 128-bit seed from the system.
         let key = format!("{:016x}{:016x}", worker::random(), worker::random());
         let mut problem = Problem::new("expired", "the event timed out behind earlier ones");
         let (mut failures, mut is_ambiguous) = (0, false);

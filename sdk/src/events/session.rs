@@ -1,25 +1,35 @@
-//! A consumer's two threads: one reads the stream and reconnects, the other sends acknowledgements.
+//! A consumer's threads: one reads the stream and reconnects, one sends acknowledgements, and one
+//! detects pauses of the process.
 
 use std::io::{self, BufReader};
-use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, Weak};
 use std::time::{Duration, Instant};
 
 use super::address::Address;
 use super::error::Problem;
 use super::http::{Client, Connection, Failure, escape};
 use super::inbox::Inbox;
+use super::pause::PAUSE_MIN;
+use super::socket::Socket;
 use super::sse::{self, Frame};
-use super::worker::{Cancellation, Monitor};
+use super::worker::{self, Cancellation, Monitor};
 
 /// An abandoned request may reach the agent after its retry, and replace the retry's session. Within
 /// this time of such a retry, a replacement is not attributed to another consumer.
 const REORDER_WINDOW: Duration = Duration::from_secs(2);
+const HEARTBEAT: Duration = Duration::from_millis(250);
+const REPLACED: &str = "consumer-replaced";
 
 #[derive(Debug)]
 pub(super) struct Session {
     pub(super) inbox: Monitor<Inbox>,
     pub(super) cancellation: Cancellation,
     address: Address,
+    /// The header by which the agent tells this consumer from its replacement.
+    instance: String,
+    has_max_age: bool,
+    stream: Monitor<Weak<Socket>>,
     /// Held while an acknowledgement is in flight, so that it does not arrive in the next session.
     acknowledging: Mutex<()>,
 }
@@ -29,12 +39,16 @@ pub(super) struct Session {
 struct Attempts {
     failures: u32,
     is_unanswered: bool,
+    /// A stream was open before, so the consumer must not take its name from another.
+    is_resume: bool,
 }
 
 impl Session {
-    pub(super) fn new(address: Address, cursor: String) -> Session {
-        let (inbox, cancellation, acknowledging) = Default::default();
-        let session = Session { inbox, cancellation, address, acknowledging };
+    pub(super) fn new(address: Address, cursor: String, has_max_age: bool) -> Session {
+        let instance = format!("cairn-instance: {}\r\n", next_instance(worker::now()));
+        let (inbox, cancellation, stream, acknowledging) = Default::default();
+        let session =
+            Session { inbox, cancellation, address, instance, has_max_age, stream, acknowledging };
         *session.inbox.lock() = Inbox::new(cursor);
         session
     }
@@ -43,6 +57,23 @@ impl Session {
     pub(super) fn end(&self, problem: Problem) {
         self.inbox.update(|inbox| inbox.ended = Some(problem));
         self.cancellation.cancel();
+    }
+
+    /// Interrupts a stale stream one heartbeat after the pause. Until then the reader can find a
+    /// buffered `replaced`, which an agent of 0.5.1 would not repeat.
+    pub(super) fn detect_pauses(&self) {
+        let mut was_stale = false;
+        while self.cancellation.sleep(HEARTBEAT) {
+            let mut inbox = self.inbox.lock();
+            inbox.beat(worker::now());
+            if was_stale
+                && inbox.must_reconnect()
+                && let Some(socket) = self.stream.lock().upgrade()
+            {
+                socket.shutdown();
+            }
+            was_stale = inbox.must_reconnect();
+        }
     }
 
     pub(super) fn receive(&self, path: &str) {
@@ -66,9 +97,14 @@ impl Session {
         attempts: &mut Attempts,
     ) -> Result<std::convert::Infallible, Failure> {
         let mut connection = Connection::open(&self.address, &self.cancellation)?;
-        let cursor = self.inbox.lock().rewind();
-        let headers =
-            format!("accept: text/event-stream\r\nlast-event-id: {}\r\n", escape(&cursor));
+        *self.stream.lock() = connection.socket();
+        let cursor = self.inbox.lock().rewind(worker::now());
+        let resume = if attempts.is_resume { "cairn-resume: true\r\n" } else { "" };
+        let headers = format!(
+            "accept: text/event-stream\r\nlast-event-id: {}\r\n{}{resume}",
+            escape(&cursor),
+            self.instance
+        );
         let body = connection.request(("GET", path), &headers, "");
         let body = body.inspect_err(|failure| attempts.is_unanswered |= failure.is_ambiguous)?;
         let mut body = BufReader::new(body);
@@ -76,7 +112,8 @@ impl Session {
             return Err(Failure::malformed("the stream did not begin with `open`"));
         };
         self.inbox.update(|inbox| inbox.open(opened));
-        let retried = std::mem::take(attempts).is_unanswered.then(Instant::now);
+        let retried = attempts.is_unanswered.then(Instant::now);
+        *attempts = Attempts { is_resume: true, ..Attempts::default() };
         loop {
             match sse::read(&mut body)? {
                 Frame::Event { cursor, event } => {
@@ -85,20 +122,28 @@ impl Session {
                     }
                 }
                 Frame::End { is_replaced: true } => {
+                    self.inbox.lock().is_stale = true;
                     let detail = "another consumer took this name; give each instance its own";
                     return Err(Failure {
-                        problem: Problem::new("consumer-replaced", detail),
+                        problem: Problem::new(REPLACED, detail),
                         is_retryable: retried.is_some_and(|at| at.elapsed() < REORDER_WINDOW),
                         is_ambiguous: false,
                     });
                 }
-                Frame::End { .. } => return Err(io::Error::other("the stream ended").into()),
+                Frame::End { .. } => {
+                    // The agent ends every stream at the same old event, until the game has taken
+                    // the events before it.
+                    if self.has_max_age {
+                        drop(self.inbox.wait(PAUSE_MIN, |inbox| !inbox.has_message()));
+                    }
+                    return Err(io::Error::other("the stream ended").into());
+                }
                 Frame::Open(_) | Frame::Other => {}
             }
         }
     }
 
-    /// Retries every failure. If a refusal is permanent, the stream ends too.
+    /// Retries every failure but a replacement. If another refusal is permanent, the stream ends too.
     pub(super) fn acknowledge(&self, path: &str) {
         let mut client = Client::new(&self.address, &self.cancellation);
         let mut failures = 0;
@@ -107,7 +152,11 @@ impl Session {
             let in_flight = self.acknowledging.lock();
             let Some(ack) = self.inbox.lock().due().cloned() else { continue };
             let json = serde_json::json!({"cursor": ack.cursor}).to_string();
-            let problem = client.post(path, "", &json).err().map(|failure| failure.problem);
+            let problem =
+                client.post(path, &self.instance, &json).err().map(|failure| failure.problem);
+            if let Some(replaced) = problem.as_ref().filter(|problem| problem.code == REPLACED) {
+                return self.end(replaced.clone());
+            }
             let is_stored = problem.is_none();
             self.inbox.update(|inbox| inbox.confirm(ack.sequence, problem));
             drop(in_flight);
@@ -117,5 +166,23 @@ impl Session {
                 self.cancellation.back_off(&mut failures);
             }
         }
+    }
+}
+
+/// Microseconds since 1970, strictly increasing within the process.
+fn next_instance(now: Duration) -> u64 {
+    static NEXT: AtomicU64 = AtomicU64::new(0);
+    NEXT.fetch_max(now.as_micros() as u64, Ordering::Relaxed);
+    NEXT.fetch_add(1, Ordering::Relaxed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn instances_increase_when_the_clock_does_not() {
+        let [a, b, c] = [7, 7, 1].map(|second| next_instance(Duration::from_secs(second)));
+        assert!(7_000_000 <= a && a < b && b < c);
     }
 }

@@ -25,8 +25,12 @@ impl<T> Monitor<T> {
     /// Changes the state and wakes all waiters.
     pub(super) fn update<R>(&self, change: impl FnOnce(&mut T) -> R) -> R {
         let result = change(&mut self.lock());
-        self.changed.notify_all();
+        self.notify();
         result
+    }
+
+    pub(super) fn notify(&self) {
+        self.changed.notify_all();
     }
 
     /// Locks the state once `until` holds or the timeout has passed.
@@ -82,9 +86,18 @@ impl Cancellation {
     pub(super) fn back_off(&self, failures: &mut u32) -> bool {
         let ceiling = BACKOFF_MIN.saturating_mul(2_u32.saturating_pow(*failures)).min(BACKOFF_MAX);
         *failures = failures.saturating_add(1);
-        let pause = ceiling * (50 + (random() % 51) as u32) / 100;
-        self.sockets.wait(pause, Option::is_none).is_some()
+        self.sleep(ceiling * (50 + (random() % 51) as u32) / 100)
     }
+
+    /// Returns `false` if cancelled.
+    pub(super) fn sleep(&self, duration: Duration) -> bool {
+        self.sockets.wait(duration, Option::is_none).is_some()
+    }
+}
+
+/// The wall-clock time since 1970.
+pub(super) fn now() -> Duration {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()
 }
 
 /// 64 random bits. The system seeds the hasher; its input separates forks, which inherit the seed.

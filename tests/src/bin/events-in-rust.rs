@@ -10,7 +10,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().collect();
     match &arguments[..] {
-        [_, _, name, count, cursor @ ..] => consume(name, count.parse()?, &cursor.concat()),
+        [_, _, name, count, options @ ..] => consume(name, count.parse()?, options),
         _ => publish(),
     }
 }
@@ -28,8 +28,13 @@ fn publish() -> Result<()> {
     Ok(())
 }
 
-fn consume(name: &str, mut count: usize, cursor: &str) -> Result<()> {
-    let consumer = Consumer::open("", Subscription::new(name).topics(&["drop"]).cursor(cursor))?;
+fn consume(name: &str, mut count: usize, options: &[String]) -> Result<()> {
+    let cursor = options.first().map_or("", String::as_str);
+    let mut subscription = Subscription::new(name).topics(&["drop"]).cursor(cursor);
+    if let Some(ms) = options.get(1) {
+        subscription = subscription.max_age(Duration::from_millis(ms.parse()?));
+    }
+    let consumer = Consumer::open("", subscription)?;
     while count > 0 {
         let message =
             consumer.wait(TIMEOUT)?.with_context(|| format!("{:?}", consumer.health()))?;

@@ -81,7 +81,7 @@ pub enum cairn_message_kind {
     CAIRN_MESSAGE_NONE = 0,
     /// An event.
     CAIRN_MESSAGE_EVENT = 1,
-    /// Events expired before they were delivered.
+    /// Events were skipped: they expired, exceeded the maximum age, or might be repeats.
     CAIRN_MESSAGE_GAP = 2,
     /// The consumer has connected or reconnected.
     CAIRN_MESSAGE_SUBSCRIBED = 3,
@@ -113,7 +113,7 @@ pub struct cairn_message {
     pub key_n: u64,
     /// Milliseconds since 1970, by the publishing agent's clock.
     pub time_ms: u64,
-    /// For `CAIRN_MESSAGE_GAP`: the number of expired events of all topics, or -1 if it is unknown.
+    /// For `CAIRN_MESSAGE_GAP`: the number of skipped events, or -1 if it is unknown.
     pub missed: i64,
 }
 

@@ -2,6 +2,7 @@
 
 use std::ffi::c_char;
 use std::sync::Mutex;
+use std::time::Duration;
 
 use cairn_sdk::events::{Consumer, Message, Subscription};
 
@@ -23,6 +24,9 @@ pub struct cairn_consumer {
 /// agent needs its own `name`. Without `topics` it gets all, and without `channels` the agent's. It
 /// resumes after `cursor` or, if that is null, after the name's last acknowledgement. On failure,
 /// `consumer` is set to null.
+///
+/// Save the latest message's cursor with the game's state, and pass it here. Otherwise a crash loses
+/// the events that were acknowledged after the last save.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_consumer_open(
     agent: *const c_char,
@@ -32,6 +36,42 @@ pub unsafe extern "C" fn cairn_consumer_open(
     channels: *const *const c_char,
     channel_count: usize,
     cursor: *const c_char,
+    consumer: *mut *mut cairn_consumer,
+) -> cairn_status {
+    let (topics, channels) = ((topics, topic_count), (channels, channel_count));
+    // SAFETY: The game passes valid pointers or null.
+    unsafe { open(agent, name, topics, channels, cursor, None, consumer) }
+}
+
+/// Like `cairn_consumer_open`, but skips events that are older than `max_age_ms`, and reports them as
+/// `CAIRN_MESSAGE_GAP`. The age must be positive. Agents up to 0.5.1 refuse the subscription.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn cairn_consumer_open_max_age(
+    agent: *const c_char,
+    name: *const c_char,
+    topics: *const *const c_char,
+    topic_count: usize,
+    channels: *const *const c_char,
+    channel_count: usize,
+    cursor: *const c_char,
+    max_age_ms: u64,
+    consumer: *mut *mut cairn_consumer,
+) -> cairn_status {
+    let (topics, channels) = ((topics, topic_count), (channels, channel_count));
+    let max_age = Some(Duration::from_millis(max_age_ms));
+    // SAFETY: The game passes valid pointers or null.
+    unsafe { open(agent, name, topics, channels, cursor, max_age, consumer) }
+}
+
+/// # Safety
+/// The pointers are as for [`cairn_consumer_open`].
+unsafe fn open(
+    agent: *const c_char,
+    name: *const c_char,
+    (topics, topic_count): (*const *const c_char, usize),
+    (channels, channel_count): (*const *const c_char, usize),
+    cursor: *const c_char,
+    max_age: Option<Duration>,
     consumer: *mut *mut cairn_consumer,
 ) -> cairn_status {
     #[cfg(windows)]
@@ -49,6 +89,7 @@ pub unsafe extern "C" fn cairn_consumer_open(
             .topics(&topics)
             .channels(&channels)
             .cursor(text(cursor, "cursor")?);
+        let subscription = max_age.map_or(subscription, |age| subscription.max_age(age));
         let inner = Consumer::open(text(agent, "agent")?, subscription)?;
         Ok(cairn_consumer { inner, last: Mutex::default() })
     };

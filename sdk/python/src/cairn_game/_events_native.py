@@ -53,6 +53,13 @@ def millis(seconds: float) -> int:
     return unsigned("the timeout in ms", math.ceil(min(seconds * 1000, 0xFFFF_FFFF)), 32)
 
 
+def age_millis(seconds: float) -> int:
+    """Convert a maximum age."""
+    if not seconds > 0:
+        raise EventsError(Status.REFUSED, f"the maximum age is {seconds}; it must be positive")
+    return math.ceil(min(seconds * 1000, (1 << 64) - 1))
+
+
 class Event(Structure):
     """An event to publish."""
 
@@ -96,13 +103,13 @@ class Health(Structure):
 class SharedHandle:
     """A publisher or a consumer. After ``close``, the last call in progress frees it."""
 
-    def __init__(self, kind: str, *arguments: object) -> None:
-        """Call ``cairn_KIND_open``."""
+    def __init__(self, kind: str, opener: str, *arguments: object) -> None:
+        """Call ``cairn_KIND_OPENER``."""
         self._kind, self._process = kind, os.getpid()
         # Reentrant, because a signal handler may close the handle.
         self._lock = threading.RLock()
         self._raw, self._users, self._closed = Handle(), 0, False
-        check(self.function("open")(*arguments, byref(self._raw)))
+        check(self.function(opener)(*arguments, byref(self._raw)))
 
     def function(self, name: str) -> Callable[..., int]:
         """Return ``cairn_KIND_NAME``."""
@@ -144,7 +151,9 @@ def _declare() -> None:
     texts, handle = (POINTER(c_char_p), c_size_t), POINTER(Handle)
     library.cairn_publisher_open.argtypes = (c_char_p, c_uint32, c_uint32, handle)
     library.cairn_publish.argtypes = (Handle, POINTER(Event), POINTER(c_uint64))
-    library.cairn_consumer_open.argtypes = (c_char_p, c_char_p, *texts, *texts, c_char_p, handle)
+    subscription = (c_char_p, c_char_p, *texts, *texts, c_char_p)
+    library.cairn_consumer_open.argtypes = (*subscription, handle)
+    library.cairn_consumer_open_max_age.argtypes = (*subscription, c_uint64, handle)
     library.cairn_consumer_ack.argtypes = (Handle, c_uint64)
     for kind, result in (("publisher", Receipt), ("consumer", Message)):
         getattr(library, f"cairn_{kind}_next").argtypes = (Handle, c_uint32, POINTER(result))

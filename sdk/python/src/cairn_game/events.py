@@ -86,10 +86,10 @@ class Event(Message):
 
 @dataclass(frozen=True)
 class Gap(Message):
-    """Events expired before they were delivered."""
+    """Events were skipped: they expired, exceeded the maximum age, or might be repeats."""
 
     missed: int | None
-    """Their number, of all topics, if it is known."""
+    """Their number, if it is known. It includes expired events of other topics."""
 
 
 @dataclass(frozen=True)
@@ -110,8 +110,10 @@ class Health:
 
 
 class _Client(abc.ABC, Generic[_Item]):
-    def __init__(self, kind: str, agent: str | os.PathLike[str] | None, *arguments: object) -> None:
-        self._handle = native.SharedHandle(kind, encode(os.fspath(agent or "")), *arguments)
+    def __init__(
+        self, kind: str, opener: str, agent: str | os.PathLike[str] | None, *arguments: object
+    ) -> None:
+        self._handle = native.SharedHandle(kind, opener, encode(os.fspath(agent or "")), *arguments)
         # Held until a result is copied, because the next poll frees it.
         self._polling = threading.Lock()
         self._finalizer = weakref.finalize(self, self._handle.close, millis(_CLOSE_TIMEOUT))
@@ -177,7 +179,8 @@ class Publisher(_Client[Receipt]):
         ``agent`` is the games directory, ``unix:PATH`` or ``http://HOST:PORT``. It defaults to
         ``CAIRN_ADDR``, then ``CAIRN_GAMES``, then ``http://127.0.0.1:7600``.
         """
-        super().__init__("publisher", agent, unsigned("replicas", replicas, 8), millis(timeout))
+        settings = unsigned("replicas", replicas, 8), millis(timeout)
+        super().__init__("publisher", "open", agent, *settings)
 
     def publish(
         self,
@@ -231,15 +234,26 @@ class Consumer(_Client[Message]):
         topics: Sequence[str] = (),
         channels: Sequence[str] = (),
         cursor: str | None = None,
+        max_age: float | None = None,
     ) -> None:
         """Subscribe under a name that no other running consumer has at the agent.
 
         The defaults are all topics, the agent's channels, and the cursor that the agent stores.
         ``agent`` is as for :class:`Publisher`.
+
+        Save the latest message's cursor with the game's state, and pass it as ``cursor``. Otherwise
+        a crash loses the events that were acknowledged after the last save.
+
+        Events that are older than ``max_age`` seconds are skipped, and reported as a :class:`Gap`.
+        Agents up to 0.5.1 refuse that.
         """
         self._id = os.urandom(8).hex()
-        filters = (*_array(topics), *_array(channels))
-        super().__init__("consumer", agent, encode(name), *filters, encode(cursor))
+        subscription = (encode(name), *_array(topics), *_array(channels), encode(cursor))
+        if max_age is None:
+            super().__init__("consumer", "open", agent, *subscription)
+        else:
+            max_age_ms = native.age_millis(max_age)
+            super().__init__("consumer", "open_max_age", agent, *subscription, max_age_ms)
 
     def ack(self, message: Message) -> None:
         """Acknowledge a message and all earlier ones, without blocking.

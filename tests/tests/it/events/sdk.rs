@@ -126,6 +126,39 @@ async fn a_successor_gets_the_events_that_were_taken_but_not_acknowledged() -> R
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_game_that_saves_its_cursor_periodically_loses_and_repeats_nothing() -> Result<()> {
+    let (_cluster, agent) = start(&[]).await?;
+    let publisher = Publisher::open(&agent)?;
+    let payloads: Vec<String> = (0..20).map(|n| n.to_string()).collect();
+    let mut saved = (Vec::new(), String::new());
+    // It saves after every fifth event, so the first crash precedes the first periodic save.
+    for crash_at in [3, 7, 14, 20] {
+        let (mut effects, cursor) = saved.clone();
+        let consumer = Consumer::open(&agent, Subscription::new("game").cursor(&cursor))?;
+        if cursor.is_empty() {
+            saved.1 = next(&consumer)?.cursor;
+            for payload in &payloads {
+                publisher.publish(Event::new("t", payload))?;
+            }
+        }
+        while effects.len() < crash_at {
+            let message = next(&consumer)?;
+            consumer.ack(message.sequence)?;
+            if let Kind::Event(event) = message.kind {
+                effects.push(event.payload);
+                if effects.len() % 5 == 0 {
+                    saved = (effects.clone(), message.cursor);
+                }
+            }
+        }
+        // The worst crash: the agent has stored every acknowledgement, and unsaved effects are lost.
+        consumer.close(TIMEOUT)?;
+    }
+    assert_eq!(saved.0, payloads);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_directory_at_another_path_leads_to_the_socket_unless_others_can_write_it() -> Result<()>
 {
     use std::fs;

@@ -9,8 +9,10 @@ public static class EventsDriver
 
     public static void Main(string[] args)
     {
+        TimeSpan? maxAge = null;
+        if (args.Length > 4) maxAge = TimeSpan.FromMilliseconds(double.Parse(args[4], CultureInfo.InvariantCulture));
         if (args[0] == "publish") Publish();
-        if (args[0] == "consume") Consume(args[1], int.Parse(args[2], CultureInfo.InvariantCulture), args.Length > 3 ? args[3] : "");
+        if (args[0] == "consume") Consume(args[1], int.Parse(args[2], CultureInfo.InvariantCulture), args.Length > 3 ? args[3] : "", maxAge);
         if (args[0] == "fields") Fields(args[1], args[2]);
     }
 
@@ -24,9 +26,9 @@ public static class EventsDriver
         }
     }
 
-    private static void Consume(string name, int count, string cursor)
+    private static void Consume(string name, int count, string cursor, TimeSpan? maxAge)
     {
-        using (var consumer = new EventConsumer(name, new[] { "drop" }, cursor: cursor))
+        using (var consumer = new EventConsumer(name, new[] { "drop" }, cursor: cursor, maxAge: maxAge))
         {
             while (count > 0)
             {

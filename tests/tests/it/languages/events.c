@@ -29,11 +29,12 @@ static void publish(void) {
     require(cairn_publisher_close(publisher, 0));
 }
 
-static void consume(const char *name, int count, const char *cursor) {
+static void consume(const char *name, int count, const char *cursor, uint64_t max_age_ms) {
     const char *topic = "drop";
     cairn_consumer *consumer;
     cairn_message message;
-    require(cairn_consumer_open(NULL, name, &topic, 1, NULL, 0, cursor, &consumer));
+    if (max_age_ms) require(cairn_consumer_open_max_age(NULL, name, &topic, 1, NULL, 0, cursor, max_age_ms, &consumer));
+    else require(cairn_consumer_open(NULL, name, &topic, 1, NULL, 0, cursor, &consumer));
     while (count > 0) {
         require(cairn_consumer_next(consumer, TIMEOUT_MS, &message));
         switch (message.kind) {
@@ -56,7 +57,7 @@ static void consume(const char *name, int count, const char *cursor) {
 }
 
 int main(int argc, char **argv) {
-    if (argc > 3) consume(argv[2], atoi(argv[3]), argv[4]);
+    if (argc > 3) consume(argv[2], atoi(argv[3]), argv[4], argc > 5 ? strtoull(argv[5], NULL, 10) : 0);
     else publish();
     return 0;
 }

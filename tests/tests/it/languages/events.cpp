@@ -28,9 +28,10 @@ void publish() {
     while (const auto receipt = publisher.poll()) std::cout << "stored " << receipt->id << '\n';
 }
 
-void consume(const char* name, int count, const char* cursor) {
+void consume(const char* name, int count, const char* cursor, int max_age_ms) {
     cairn::EventConsumer consumer;
-    require(consumer.open(name, {"drop"}, {}, cursor));
+    if (max_age_ms) require(consumer.open_max_age(name, std::chrono::milliseconds(max_age_ms), {"drop"}, {}, cursor));
+    else require(consumer.open(name, {"drop"}, {}, cursor));
     while (count > 0) {
         const auto message = next(consumer);
         if (message.kind == CAIRN_MESSAGE_SUBSCRIBED) {
@@ -77,9 +78,9 @@ void fields(const char* state, const char* channel) {
 
 }  // namespace
 
-int main(int, char** argv) {
+int main(int argc, char** argv) {
     const std::string mode = argv[1];
     if (mode == "publish") publish();
-    if (mode == "consume") consume(argv[2], std::atoi(argv[3]), argv[4]);
+    if (mode == "consume") consume(argv[2], std::atoi(argv[3]), argv[4], argc > 5 ? std::atoi(argv[5]) : 0);
     if (mode == "fields") fields(argv[2], argv[3]);
 }

@@ -26,6 +26,9 @@ func main() {
 	if len(os.Args) > 4 {
 		options.Cursor = os.Args[4]
 	}
+	if len(os.Args) > 5 {
+		options.MaxAge = must(time.ParseDuration(os.Args[5] + "ms"))
+	}
 	consume(ctx, options, must(strconv.Atoi(os.Args[3])))
 }
 

@@ -19,8 +19,9 @@ def _publish() -> None:
             print(receipt.outcome, receipt.id)
 
 
-def _consume(name: str, count: int, cursor: str | None = None) -> None:
-    with Consumer(name, topics=["drop"], cursor=cursor) as consumer:
+def _consume(name: str, count: int, cursor: str | None = None, max_age_ms: str = "") -> None:
+    max_age = int(max_age_ms) / 1000 if max_age_ms else None
+    with Consumer(name, topics=["drop"], cursor=cursor, max_age=max_age) as consumer:
         while count and (message := consumer.poll(TIMEOUT)):
             match message:
                 case Subscribed():

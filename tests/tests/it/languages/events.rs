@@ -3,12 +3,14 @@
 //! A driver finds its agent through the environment, and has these subcommands:
 //!
 //! - `publish` publishes each input line on the topic `drop`, flushes, and prints each `stored ID`.
-//! - `consume NAME COUNT [CURSOR]` prints and acknowledges `subscribed NEW`, `gap N` and
+//! - `consume NAME COUNT [CURSOR [MAX_AGE_MS]]` prints and acknowledges `subscribed NEW`, `gap N` and
 //!   `event ID CURSOR PAYLOAD`, until it has seen `COUNT` events of that topic.
 //! - `fields`, in wrappers of the C library: see [`check_wrapper`].
 
+mod frozen;
 mod proxy;
 mod reorder;
+mod sidecar;
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -139,13 +141,17 @@ pub(super) fn check(driver: Driver<'_>) -> Result<()> {
         consumer.finish().await?;
         proxy.check_cuts()?;
 
+        let mut recent = start(&["consume", "recent", "1", &received[990].cursor, "1"])?;
+        assert_eq!(recent.line().await?, "gap 9");
+        drop(recent);
+
         // A late duplicate or a lost acknowledgement would come before this marker.
         for topic in ["other", "drop"] {
             let body = json!({"topic": topic, "payload": topic}).to_string();
             http::send(cluster.api(0)?, "POST", "/v1/events", &[], body).await?.ok()?;
         }
         let mut by_name = start(&["consume", "game", "1"])?;
-        let mut by_cursor = start(&["consume", "restored", "9", &received[990].cursor])?;
+        let mut by_cursor = start(&["consume", "restored", "9", &received[990].cursor, "600000"])?;
         let mut invalid = start(&["consume", "invalid", "1", "AAAA"])?;
         assert_eq!(by_name.line().await?, "subscribed false");
         assert_eq!(by_name.event().await?.payload, "drop");
@@ -161,6 +167,7 @@ pub(super) fn check(driver: Driver<'_>) -> Result<()> {
 }
 
 /// A game that knows only the games directory starts before its agent, and follows it to a new port.
+/// [`frozen`] and [`sidecar`] follow. Wrappers of the C library share all this with the Rust SDK.
 pub(super) fn check_discovery(driver: Driver<'_>) -> Result<()> {
     block_on(async {
         let mut cluster = Cluster::embedded().await?;
@@ -174,7 +181,9 @@ pub(super) fn check_discovery(driver: Driver<'_>) -> Result<()> {
         publisher.send(0..1).await?;
         publisher.finish().await?;
         assert_eq!(consumer.event().await?.payload, payload(0));
-        consumer.finish().await
+        consumer.finish().await?;
+        frozen::check(driver, &mut cluster, &games).await?;
+        sidecar::check(driver, &mut cluster, &games).await
     })
 }
 

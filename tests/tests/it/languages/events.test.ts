@@ -127,6 +127,33 @@ await test("a reconnection does not acknowledge unprocessed events", async ({ na
   await successor.close();
 });
 
+await test("a game that blocks all the time receives each event once", async (context) => {
+  const topic = context.name;
+  const [consumer, publisher] = [await subscribe(topic), new Publisher()];
+  const ids = await Promise.all([1, 2, 3].map(() => publisher.publish({ topic })));
+  let nowMs = Date.now();
+  context.mock.method(Date, "now", () => nowMs);
+  const received: string[] = [];
+  while (received.length < ids.length) {
+    // Each tick appears to block for 3 s.
+    await new Promise((resolve) => setTimeout(resolve, 10));
+    nowMs += 3_000;
+    const message = consumer.poll();
+    if (message?.kind === "event") {
+      received.push(message.id);
+      consumer.ack(message);
+    }
+  }
+  assert.deepEqual(received, ids);
+  await consumer.close();
+});
+
+await test("a maximum age must be positive", () => {
+  for (const maxAgeMs of [0, -1, NaN, Infinity]) {
+    assert.throws(() => new Consumer({ name: "aged", maxAgeMs }), RangeError);
+  }
+});
+
 // The stream is canned, because an agent needs days to produce a gap of unknown size.
 await test("gaps are reported", async () => {
   for (const missed of [120, undefined]) {

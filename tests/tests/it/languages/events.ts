@@ -3,7 +3,7 @@ import { createInterface } from "node:readline";
 
 import { Consumer, Publisher } from "cairn";
 
-const [mode, name = "", count, cursor] = process.argv.slice(2);
+const [mode, name = "", count, cursor, maxAge] = process.argv.slice(2);
 if (mode === "publish") {
   const publisher = new Publisher();
   const ids: Promise<string>[] = [];
@@ -15,7 +15,8 @@ if (mode === "publish") {
     console.log(`stored ${id}`);
   }
 } else {
-  const consumer = new Consumer({ name, topics: ["drop"], cursor });
+  const maxAgeMs = maxAge === undefined ? undefined : Number(maxAge);
+  const consumer = new Consumer({ name, topics: ["drop"], cursor, maxAgeMs });
   let left = Number(count);
   for await (const message of consumer) {
     if (message.kind === "subscribed") {

@@ -149,6 +149,11 @@ func TestAReconnectionDoesNotAcknowledgeUnprocessedEvents(t *testing.T) {
 	equal(t, as[*cairn.Problem](t, err).Code, "consumer-replaced")
 }
 
+func TestANegativeMaximumAgeIsRefused(t *testing.T) {
+	_, err := cairn.NewConsumer(cairn.ConsumerOptions{Name: "aged", MaxAge: -1})
+	equal(t, err != nil, true)
+}
+
 // The stream is canned, because an agent needs days to produce a gap of unknown size.
 func TestGapsAreReported(t *testing.T) {
 	for events, missed := range map[string]int64{"120": 120, "null": -1} {

@@ -25,8 +25,8 @@ final class Events {
         }
     }
 
-    private static void consume(String name, int count, String cursor) throws InterruptedException {
-        try (var consumer = EventConsumer.open(name, new EventConsumer.Options().topics("drop").cursor(cursor))) {
+    private static void consume(String name, int count, EventConsumer.Options options) throws InterruptedException {
+        try (var consumer = EventConsumer.open(name, options.topics("drop"))) {
             for (int received = 0; received < count; ) {
                 Message message = Objects.requireNonNull(consumer.poll(TIMEOUT), () -> consumer.health().toString());
                 System.out.println(switch (message) {
@@ -47,7 +47,11 @@ final class Events {
         if (arguments[0].equals("publish")) {
             publish();
         } else {
-            consume(arguments[1], Integer.parseInt(arguments[2]), arguments.length > 3 ? arguments[3] : null);
+            var options = new EventConsumer.Options().cursor(arguments.length > 3 ? arguments[3] : null);
+            if (arguments.length > 4) {
+                options.maxAge(Duration.ofMillis(Long.parseLong(arguments[4])));
+            }
+            consume(arguments[1], Integer.parseInt(arguments[2]), options);
         }
     }
 }

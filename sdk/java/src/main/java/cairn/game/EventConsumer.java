@@ -8,11 +8,13 @@ import static java.lang.foreign.ValueLayout.JAVA_LONG;
 import java.lang.foreign.Arena;
 import java.lang.foreign.MemorySegment;
 import java.lang.invoke.MethodHandle;
+import java.lang.invoke.MethodHandles;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.List;
 import java.util.Optional;
 import java.util.OptionalLong;
+import java.util.concurrent.TimeUnit;
 
 /**
  * Receives events into a queue that the game drains in its tick, and reconnects by itself until it is closed.
@@ -26,6 +28,10 @@ public final class EventConsumer implements AutoCloseable {
             new Endpoint<>("cairn_consumer", MESSAGE_BYTES, EventConsumer::read);
     private static final MethodHandle OPEN = Native.function(
             "cairn_consumer_open", ADDRESS, ADDRESS, ADDRESS, JAVA_LONG, ADDRESS, JAVA_LONG, ADDRESS, ADDRESS);
+    private static final MethodHandle OPEN_MAX_AGE = Native.function(
+            "cairn_consumer_open_max_age",
+            ADDRESS, ADDRESS, ADDRESS, JAVA_LONG, ADDRESS, JAVA_LONG, ADDRESS, JAVA_LONG, ADDRESS);
+    private static final int MAX_AGE_ARGUMENT = 7;
     private static final MethodHandle ACK = Native.function("cairn_consumer_ack", ADDRESS, JAVA_LONG);
 
     /** The optional settings of {@link EventConsumer#open(String, Options)}. */
@@ -34,6 +40,7 @@ public final class EventConsumer implements AutoCloseable {
         private List<String> topics = List.of();
         private List<String> channels = List.of();
         private String cursor;
+        private long maxAgeMs;
 
         /** Starts with the defaults. */
         public Options() {}
@@ -56,9 +63,25 @@ public final class EventConsumer implements AutoCloseable {
             return this;
         }
 
-        /** Resumes after a {@link Message#cursor} that the game stored. With null, the agent's cursor applies. */
+        /**
+         * Resumes after the {@link Message#cursor} that the game saved with its state. With null, the agent's cursor
+         * applies, which skips acknowledged events even if a crash has lost their effects.
+         */
         public Options cursor(String cursor) {
             this.cursor = cursor;
+            return this;
+        }
+
+        /**
+         * Skips older events, and reports them as a {@link Message.Gap}. Agents up to 0.5.1 refuse it.
+         *
+         * @throws IllegalArgumentException unless the age is positive
+         */
+        public Options maxAge(Duration maxAge) {
+            if (!maxAge.isPositive()) {
+                throw new IllegalArgumentException("the maximum age is " + maxAge + "; it must be positive");
+            }
+            this.maxAgeMs = Math.max(TimeUnit.MILLISECONDS.convert(maxAge), 1);
             return this;
         }
     }
@@ -78,7 +101,10 @@ public final class EventConsumer implements AutoCloseable {
     public static EventConsumer open(String name, Options options) {
         List<String> topics = options.topics;
         List<String> channels = options.channels;
-        return new EventConsumer(ENDPOINT.open("EventConsumer", (out, arena) -> (int) OPEN.invokeExact(
+        MethodHandle open = options.maxAgeMs == 0
+                ? OPEN
+                : MethodHandles.insertArguments(OPEN_MAX_AGE, MAX_AGE_ARGUMENT, options.maxAgeMs);
+        return new EventConsumer(ENDPOINT.open("EventConsumer", (out, arena) -> (int) open.invokeExact(
                 Native.string(arena, options.agent),
                 Native.string(arena, name),
                 strings(arena, topics),

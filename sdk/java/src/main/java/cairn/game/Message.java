@@ -9,7 +9,7 @@ public sealed interface Message {
     /** Returns the message's number within its {@link EventConsumer} object. */
     long sequence();
 
-    /** Returns the position after this message. A game may store it for {@link EventConsumer.Options#cursor}. */
+    /** Returns the position after this message. Save it with the game, for {@link EventConsumer.Options#cursor}. */
     String cursor();
 
     /**
@@ -29,7 +29,7 @@ public sealed interface Message {
             Optional<Event.Key> key, Instant time) implements Message {}
 
     /**
-     * Events expired before this consumer read them.
+     * Events were skipped: they expired, exceeded the maximum age, or might be repeats.
      *
      * @param sequence see {@link Message#sequence}
      * @param cursor see {@link Message#cursor}
