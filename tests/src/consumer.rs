@@ -175,7 +175,13 @@ impl Life {
             let mut connection = Connection::new(address.clone());
             let mut session = None;
             while *api.borrow() == endpoint {
-                if self.take(&mut connection, &mut session).await.is_err() {
+                let taken = tokio::select! {
+                    biased;
+                    // A consumer that moves abandons its long poll.
+                    Ok(()) = api.changed() => break,
+                    taken = self.take(&mut connection, &mut session) => taken,
+                };
+                if taken.is_err() {
                     // Down, or going down: the address may change when it is back.
                     tokio::time::sleep(TRY_AGAIN).await;
                     break;

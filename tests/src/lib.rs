@@ -26,3 +26,4 @@ pub mod rules;
 pub mod sample;
 pub mod seed;
 pub mod shutdown;
+pub mod subscriber;

@@ -97,15 +97,24 @@ impl Recorder {
         Ok(())
     }
 
+    /// A copy of everything so far.
+    #[must_use]
+    pub fn history(&self) -> History {
+        self.written.lock().unwrap_or_else(PoisonError::into_inner).history.clone()
+    }
+
     /// Everything, less what was delivered beyond `settled`: a timer goes on firing while the
     /// last states are read, and what it fired then is not judged.
     #[must_use]
     pub fn history_until(&self, settled: &VersionVector) -> History {
         let written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
         let mut history = History::new();
+        let destroyed = written.history.destroyed();
         for entry in written.history.entries() {
             let beyond = match &entry.happened {
-                Happened::Delivered { dot, .. } => !settled.contains(dot),
+                Happened::Delivered { dot, .. } => {
+                    !settled.contains(dot) && !destroyed.contains(dot)
+                }
                 _ => false,
             };
             if !beyond {

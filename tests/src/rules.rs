@@ -10,6 +10,20 @@ use crate::fleet::example;
 const TABLE: (&str, &str) = ("bosses.rules.hcl", "{ weight = 400 }");
 /// The only timer that fires every second.
 const TIMER: (&str, &str) = ("zones/reef.rules.hcl", r#""1s""#);
+/// The smallest rule set that has a weight to change.
+const MINIMAL: &str = r#"
+ruleset "treasure_hunt" {
+  dialect = 1
+  context = "treasure_hunt@1"
+}
+
+trigger "kill" { fields = {} }
+
+rule "reward" {
+  on = kill
+  emit "loot" { weight = 400 }
+}
+"#;
 
 /// A folder of rules.
 #[derive(Clone, Debug)]
@@ -32,6 +46,13 @@ impl Rules {
         let rules = Rules::example(folder)?;
         rules.replace(TIMER, r#""1h""#)?;
         Ok(rules)
+    }
+
+    /// Writes a minimal rule set to `folder`, which publishes no event at any time of day.
+    pub fn without_timers(folder: PathBuf) -> Result<Rules> {
+        std::fs::create_dir(&folder)?;
+        std::fs::write(folder.join(TABLE.0), MINIMAL)?;
+        Ok(Rules { folder })
     }
 
     /// Removes the data table and the plain files, which releases before 0.5 cannot compile.

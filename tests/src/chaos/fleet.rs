@@ -251,7 +251,7 @@ impl Fleet {
         self.network.cut(number + 1)
     }
 
-    fn agent(&self, number: u8) -> &Agent {
+    pub(super) fn agent(&self, number: u8) -> &Agent {
         &self.inner.agents[usize::from(number)]
     }
 }

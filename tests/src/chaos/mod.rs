@@ -4,8 +4,10 @@
 
 mod commands;
 pub mod fleet;
+mod loss;
 pub mod outcome;
 pub mod report;
+mod roaming;
 mod roles;
 pub mod rollout;
 pub mod run;

@@ -15,12 +15,14 @@ use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use serde_json::Value;
 use tokio::sync::Mutex;
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinError, JoinSet};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use super::commands::{FIRST, Reported};
 use super::fleet::{ASK_AGAIN, Fleet};
+use super::loss::{self, Loss};
 use super::outcome::{Finding, Mark, Outcome, REQUESTS, ROLLOUTS, judge, show, spread};
+use super::roaming::Roaming;
 use super::roles;
 use super::rollout::{Ending, Observed, Rollout};
 use super::scenario::{Action, Scenario, Staged, Step};
@@ -29,6 +31,7 @@ use crate::fleet::CHANNEL;
 use crate::publisher::{Plan, publish};
 use crate::reader::{Served, read_versions};
 use crate::recorder::{Recorder, vector};
+use crate::rules::Rules;
 
 /// All hosts compile the first version, on the processors of one machine.
 const FIRST_WITHIN: &str = "4m";
@@ -86,6 +89,12 @@ struct Run<'a> {
     /// For each host, which node it is: a replaced one is another.
     nodes: Vec<Arc<AtomicU32>>,
     recorder: Recorder,
+    /// The publishers of the first hosts.
+    publishing: Vec<AbortHandle>,
+    /// Exists from the first `roam` step.
+    roaming: Option<Roaming>,
+    /// The `lose` steps so far, by number.
+    losses: Vec<(usize, Loss)>,
 }
 
 /// Runs a scenario to its end. `tell` gets a line for everything that happens.
@@ -101,7 +110,11 @@ pub async fn run(scenario: &Scenario, settings: &Settings, tell: &dyn Fn(&str)) 
     let small_disks = fills.flat_map(|(_, hosts)| hosts.iter().flatten().copied()).collect();
 
     tell(&format!("starting {} hosts", scenario.hosts));
-    let fleet = Fleet::start(&settings.binary, scenario.hosts, &small_disks).await?;
+    let mut fleet = Fleet::start(&settings.binary, scenario.hosts, &small_disks).await?;
+    if scenario.steps.iter().any(|step| matches!(step.action, Action::Lose { .. })) {
+        // A timer's event has a key, so consumers of lost events would wait minutes before it.
+        fleet.rules = Rules::without_timers(fleet.rules.folder().with_file_name("minimal"))?;
+    }
     let run = Run {
         scenario,
         tell,
@@ -115,6 +128,9 @@ pub async fn run(scenario: &Scenario, settings: &Settings, tell: &dyn Fn(&str)) 
         versions: 0,
         nodes: (0..u32::from(fleet.count())).map(|node| Arc::new(AtomicU32::new(node))).collect(),
         recorder: Recorder::default(),
+        publishing: Vec::new(),
+        roaming: None,
+        losses: Vec::new(),
         fleet,
     };
     run.first_version().await?;
@@ -170,14 +186,15 @@ impl Run<'_> {
         let since = self.recorder.now();
         let done = Arc::new(AtomicUsize::new(0));
         let mut publishers = self.publishers(&consumers, &done)?;
-        self.act(&done).await?;
+        let mut findings = self.act(&done).await?;
 
         let end = Instant::now() + PATIENCE;
-        let mut findings = games(&mut publishers, end).await;
+        findings.extend(games(&mut publishers, end).await);
         findings.extend(self.commands(end).await);
         self.recorder.record(Happened::FaultsEnded);
         (self.tell)("all is over: waiting until the hosts agree");
         let settled = self.settle(&mut consumers).await?;
+        self.record_losses(&settled);
         if self.scenario.has_staged_rollout() {
             findings.extend(self.rollouts().await);
         }
@@ -228,7 +245,7 @@ impl Run<'_> {
     }
 
     fn publishers(
-        &self,
+        &mut self,
         consumers: &[Consumer],
         done: &Arc<AtomicUsize>,
     ) -> Result<JoinSet<Result<()>>> {
@@ -245,13 +262,14 @@ impl Run<'_> {
                 seen: consumer.effects.clone(),
                 recorder: self.recorder.clone(),
             };
-            publishers.spawn(publish(plan, self.fleet.api_watch(host), Arc::clone(done)));
+            let publisher = publish(plan, self.fleet.api_watch(host), Arc::clone(done));
+            self.publishing.push(publishers.spawn(publisher));
         }
         Ok(publishers)
     }
 
-    /// Does everything when its time has come.
-    async fn act(&mut self, done: &AtomicUsize) -> Result<()> {
+    /// Does everything when its time has come. Returns the failures of `roam` steps.
+    async fn act(&mut self, done: &AtomicUsize) -> Result<Vec<Finding>> {
         let scenario = self.scenario;
         let mut times = Vec::new();
         for (number, step) in scenario.steps.iter().enumerate() {
@@ -280,8 +298,8 @@ impl Run<'_> {
         let looks = (1..).map(|count| TELL_EVERY * count).take_while(|at| *at < scenario.end());
         times.extend(looks.chain([scenario.end()]).map(|at| (at, usize::MAX, Moment::Ends)));
         times.sort();
-        // Time spent waiting for roles or detection postpones all later steps, so that faults keep their length.
-        let mut postponed = Duration::ZERO;
+        // Time spent waiting in a step postpones all later steps, so that faults keep their length.
+        let (mut postponed, mut findings) = (Duration::ZERO, Vec::new());
         for (at, number, moment) in times {
             let at = at + postponed;
             sleep_until(self.began + at).await;
@@ -299,6 +317,11 @@ impl Run<'_> {
                     (self.tell)(&format!("{:5.1} s: {step}", now.as_secs_f64()));
                     self.marks[number].from = now;
                     self.begin(number, step).await?;
+                    if let Action::Roam { host } = step.action {
+                        let failure = self.roam(host).await.err();
+                        findings.extend(failure.map(|error| in_vain(format!("{step}: {error:#}"))));
+                        postponed += self.began.elapsed().saturating_sub(now);
+                    }
                 }
                 // On a slow machine not all at once afterwards.
                 Moment::Again if now > at + LATE => {}
@@ -315,7 +338,36 @@ impl Run<'_> {
                 self.marks[number].to = self.began.elapsed();
             }
         }
+        Ok(findings)
+    }
+
+    async fn roam(&mut self, host: u8) -> Result<()> {
+        let start = || Roaming::new(self.fleet.count().into(), self.recorder.clone());
+        self.roaming.get_or_insert_with(start).move_to(&self.fleet, host).await
+    }
+
+    /// Kills the agents and the publishers of a `lose` step.
+    async fn destroy(&mut self, number: usize) -> Result<()> {
+        let hosts = self.hosts(number);
+        for &host in &hosts {
+            if let Some(publisher) = self.publishing.get(usize::from(host)) {
+                publisher.abort();
+            }
+            self.fleet.kill_agent(host).await?;
+        }
+        let loss = Loss::observe(&self.fleet, &hosts, &self.recorder.history()).await?;
+        self.losses.push((number, loss));
         Ok(())
+    }
+
+    fn record_losses(&mut self, settled: &VersionVector) {
+        let last = self.roaming.as_ref().and_then(|roaming| roaming.consumer.effects.last());
+        for (number, loss) in self.losses.drain(..) {
+            let events = loss.destroyed(&self.recorder.history(), settled);
+            self.marks[number].came =
+                loss::describe(&events, last.as_ref().map(|seen| &seen.known));
+            self.recorder.record(Happened::Destroyed { events });
+        }
     }
 
     fn hosts(&self, step: usize) -> BTreeSet<u8> {
@@ -347,6 +399,7 @@ impl Run<'_> {
             Action::Cut { .. } => self.cut(number)?,
             Action::Release { host, .. } => self.release(number, host, step.action.staged())?,
             Action::Back { host } => self.go_back(number, host),
+            Action::Lose { .. } => self.destroy(number).await?,
             _ => {
                 for host in self.hosts(number) {
                     match step.action {
@@ -372,7 +425,7 @@ impl Run<'_> {
                     match step.action {
                         Action::Pause { .. } => self.fleet.freeze(host, false).await?,
                         Action::Fill { .. } => self.fleet.fill(host, false)?,
-                        Action::Replace { .. } => {
+                        Action::Replace { .. } | Action::Lose { .. } => {
                             self.fleet.wipe(host).await?;
                             let count = u32::from(self.fleet.count());
                             self.nodes[usize::from(host)].fetch_add(count, Ordering::Relaxed);
@@ -509,7 +562,8 @@ impl Run<'_> {
             self.recorder.record(Happened::Broke { node: host.into(), how });
         }
         let given = async {
-            for consumer in consumers {
+            let roaming = self.roaming.as_mut().map(|roaming| &mut roaming.consumer);
+            for consumer in consumers.iter_mut().chain(roaming) {
                 consumer.covers(&all).await?;
             }
             Ok::<_, anyhow::Error>(())
@@ -526,6 +580,10 @@ impl Run<'_> {
 async fn games(publishers: &mut JoinSet<Result<()>>, end: Instant) -> Vec<Finding> {
     let mut findings = Vec::new();
     while let Ok(Some(finished)) = timeout_at(end, publishers.join_next()).await {
+        // Its host was lost.
+        if finished.as_ref().is_err_and(JoinError::is_cancelled) {
+            continue;
+        }
         let published = finished.context("a game").flatten();
         findings.extend(published.err().map(|failure| in_vain(format!("{failure:#}"))));
     }

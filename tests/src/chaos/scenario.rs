@@ -128,6 +128,16 @@ pub enum Action {
         /// Which.
         hosts: Hosts,
     },
+    /// Like `Replace`, but also for publishers. They stop, and events that no other host has are destroyed.
+    Lose {
+        /// The lost hosts.
+        hosts: Hosts,
+    },
+    /// Moves the roaming consumer, and waits until it receives an event that is published there.
+    Roam {
+        /// The destination.
+        host: u8,
+    },
     /// Their disks are full.
     Fill {
         /// Whose.
@@ -302,7 +312,9 @@ impl Scenario {
         for step in &mut self.steps {
             step.at /= SMALL_TIMES;
             step.length /= SMALL_TIMES;
-            if let Action::Release { host, .. } | Action::Back { host } = &mut step.action {
+            if let Action::Release { host, .. } | Action::Back { host } | Action::Roam { host } =
+                &mut step.action
+            {
                 *host = (*host).min(self.hosts - 1);
             }
             if let Action::Release { bake, expect, .. } = &mut step.action {
@@ -319,7 +331,9 @@ impl Scenario {
 impl Step {
     fn check(&self, scenario: &Scenario) -> Result<()> {
         let hosts = scenario.hosts;
-        if let Action::Release { host, .. } | Action::Back { host } = self.action {
+        if let Action::Release { host, .. } | Action::Back { host } | Action::Roam { host } =
+            self.action
+        {
             ensure!(host < hosts, "host = {host}: the last one is {}", hosts - 1);
         }
         if matches!(self.action, Action::Back { .. }) {
@@ -430,6 +444,8 @@ impl fmt::Display for Step {
             Action::Pause { .. } => "pause",
             Action::Kill { .. } => "kill",
             Action::Replace { .. } => "replace",
+            Action::Lose { .. } => "lose",
+            Action::Roam { host } => return write!(f, "roam to host {host}"),
             Action::Fill { .. } => "full disk",
             Action::Release { host, steps: Some(steps), .. } => {
                 return write!(f, "staged rollout ({steps}) at host {host}");
@@ -459,8 +475,9 @@ impl Action {
             | Action::Pause { hosts }
             | Action::Kill { hosts, .. }
             | Action::Replace { hosts }
+            | Action::Lose { hosts }
             | Action::Fill { hosts } => std::slice::from_ref(hosts),
-            Action::Release { .. } | Action::Back { .. } => &[],
+            Action::Release { .. } | Action::Back { .. } | Action::Roam { .. } => &[],
         }
     }
 }

@@ -147,6 +147,20 @@ async fn canary_scenario_holds(options: &str, down: &str, ending: &str) -> Resul
 }
 
 #[tokio::test]
+#[ignore = "needs root, etcd and ip"]
+async fn a_roaming_consumer_survives_a_lost_zone_and_replaced_hosts() -> Result<()> {
+    let _serial = deadline::lock();
+    let dir = TempDir::with_prefix("cairn-chaos-")?;
+    let scenario = include_str!("../../../scenarios/lost-zone.toml");
+    let (output, report) = run(dir.path(), scenario, None).await?;
+    ensure!(output.status.code() == Some(0), "{}", said(&output));
+    let (_, count) =
+        report.split_once("lost incarnations seen while roaming: ").context("no loss")?;
+    ensure!(!count.starts_with('0'), "the consumer saw no lost incarnation: {report}");
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_wrong_scenario_starts_nothing() -> Result<()> {
     let dir = TempDir::with_prefix("cairn-chaos-")?;
     let file = dir.path().join("wrong.toml");

@@ -4,6 +4,7 @@ mod consumers;
 mod ephemeral;
 mod overload;
 mod publishing;
+mod replay;
 mod sdk;
 mod timers;
 

@@ -23,7 +23,7 @@ async fn release_timer(cluster: &Cluster, channel: &str, more: &str) -> Result<(
     cluster.release(channel, "1.0.0").await
 }
 
-fn instant_ms(event: &Value) -> u64 {
+pub(super) fn instant_ms(event: &Value) -> u64 {
     event["payload"]["instant_ms"].as_u64().expect("a broadcast has its instant")
 }
 

@@ -1,12 +1,14 @@
-//! Event channels in a fleet of two releases.
+//! Event channels and cursors in a fleet of two releases.
 
 use anyhow::Result;
 use cairn_harness::{deadline, http};
-use cairn_tests::fleet::CHANNEL;
+use cairn_tests::fleet::{CHANNEL, Fleet, Node, Role};
+use cairn_tests::subscriber::Subscriber;
 use serde_json::json;
 
 use super::cluster::{Cluster, Release};
-use super::release::OLDEST;
+use super::release::{OLDEST, PREVIOUS};
+use crate::BINARY;
 use crate::control::fixture::{assert_contains, eventually};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -23,4 +25,41 @@ async fn an_event_with_a_channel_is_refused_while_older_agents_would_ignore_it()
     })
     .await?;
     http::send(api, "POST", "/v1/events", &[], r#"{"topic": "t"}"#).await?.ok().map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the previous release"]
+async fn a_cursor_moves_between_releases_while_publishers_restart() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut fleet = Fleet::builder(PREVIOUS.binary().await?).build().await?;
+    let old = fleet.prepare(Node::new(Role::AllKeys, &[CHANNEL])).await?;
+    let new = fleet.prepare(Node::new(Role::SeedsOnly, &[CHANNEL])).await?;
+    fleet.agents[new].set_binary(BINARY.into());
+    fleet.start_all().await?;
+    let mut games = Vec::new();
+    for agent in &fleet.agents {
+        games.push(Subscriber::new(agent, agent.name()).await?);
+    }
+
+    let mut published = Vec::new();
+    for (round, restarts) in [None, Some(old), Some(new), None].into_iter().enumerate() {
+        if let Some(agent) = restarts {
+            fleet.stop(agent).await?;
+            fleet.start(agent).await?;
+        }
+        for publisher in &fleet.agents {
+            let payload = format!("{round} at {}", publisher.name());
+            publisher.post("/v1/events", json!({"topic": "t", "payload": payload})).await?;
+            // The games start at different releases, and swap agents in each round.
+            for (first, game) in games.iter_mut().enumerate() {
+                game.read_through(&fleet.agents[(first + round) % 2], &payload).await?;
+            }
+            published.push(payload);
+        }
+    }
+    for game in games {
+        assert_eq!(game.payloads(), published);
+        assert!(game.gaps.is_empty(), "{game:?}");
+    }
+    Ok(())
 }

@@ -1,0 +1,61 @@
+//! The events that a `lose` step destroys. Only these are exempt from I2.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Context, Result};
+use cairn_chaos::history::{Happened, History};
+use cairn_gossip::{DotRange, NodeId, VersionVector};
+
+use super::fleet::Fleet;
+use crate::recorder::vector;
+
+pub(super) struct Loss {
+    /// The lost agents that had published.
+    origins: BTreeSet<NodeId>,
+    /// The events of all other agents at the time of the loss.
+    survived: VersionVector,
+}
+
+impl Loss {
+    /// Reads the state of the other agents, after those of `hosts` were killed.
+    pub(super) async fn observe(
+        fleet: &Fleet,
+        hosts: &BTreeSet<u8>,
+        history: &History,
+    ) -> Result<Loss> {
+        let mut survived = VersionVector::new();
+        for host in (0..fleet.count()).filter(|host| !hosts.contains(host)) {
+            let status = fleet.status(host).await.context("lose needs all other agents running")?;
+            survived.join(&vector(&status)?);
+        }
+        let is_lost = |node: u32| u8::try_from(node).is_ok_and(|host| hosts.contains(&host));
+        let origins = history.entries().iter().filter_map(|entry| match entry.happened {
+            Happened::Published { node, dot, .. } if is_lost(node) => Some(dot.stream.origin),
+            _ => None,
+        });
+        Ok(Loss { origins: origins.collect(), survived })
+    }
+
+    /// The lost agents' events that no other agent had, then or in the `settled` fleet.
+    pub(super) fn destroyed(mut self, history: &History, settled: &VersionVector) -> Vec<DotRange> {
+        let mut published = VersionVector::new();
+        for entry in history.entries() {
+            if let Happened::Published { dot, .. } | Happened::Delivered { dot, .. } =
+                entry.happened
+                && self.origins.contains(&dot.stream.origin)
+            {
+                published.advance(dot.stream, dot.seq);
+            }
+        }
+        self.survived.join(settled);
+        published.missing_from(&self.survived)
+    }
+}
+
+/// The report's text for `destroyed` events. The roaming consumer has received those in `roamed`.
+pub(super) fn describe(destroyed: &[DotRange], roamed: Option<&VersionVector>) -> String {
+    let count: u64 = destroyed.iter().map(|range| range.last - range.first + 1).sum();
+    let Some(roamed) = roamed else { return format!("events destroyed: {count}") };
+    let seen = destroyed.iter().filter(|range| range.first == 1 && roamed.get(&range.stream) > 0);
+    format!("events destroyed: {count}; lost incarnations seen while roaming: {}", seen.count())
+}
