@@ -105,7 +105,7 @@ pub const BUGS: [Planted; 35] = [
         "seen_before_fsync",
         "events count as seen when their write begins",
         &["I1", "I2", "I4", "I10"],
-        9,
+        4,
     ),
     planted(
         Bug::AcceptLowerGeneration,
@@ -148,14 +148,14 @@ pub const BUGS: [Planted; 35] = [
         "snapshot_reuses_ids",
         "real: a node restored from a snapshot gives out ids that it had given out before",
         &["I2", "I4", "I10"],
-        283,
+        157,
     ),
     planted(
         Bug::DamagedCountsAsHeld,
         "damaged_counts_as_held",
         "real: a fragment that the disk damaged counts as held and is never fetched again",
         &["I10"],
-        641,
+        381,
     ),
     planted(
         Bug::TornImageIsServed,
@@ -249,7 +249,7 @@ pub const BUGS: [Planted; 35] = [
         "causes_are_left_out",
         "the cursor that a publisher presents is not looked at",
         &["I3"],
-        2,
+        3,
     ),
     planted(
         Bug::ForwardWithoutKey,
@@ -263,7 +263,7 @@ pub const BUGS: [Planted; 35] = [
         "polls_wait_forever",
         "real: each poll restarts the wait for an event that was lost with its host",
         &["I19"],
-        5,
+        8,
     ),
     planted(Bug::LiePanics, "lie_panics", "a forged frame ends the process", &["I16"], 4),
     Planted {
@@ -297,7 +297,7 @@ pub const BUGS: [Planted; 35] = [
         "forget_instants",
         "real: an instant that was lost with its leader is delivered again",
         &["I1"],
-        0,
+        1,
     )
     .in_disasters(),
     planted(
@@ -305,7 +305,7 @@ pub const BUGS: [Planted; 35] = [
         "gap_without_keys",
         "real: a new node never learns the keys of evicted events",
         &["I1"],
-        0,
+        20,
     )
     .in_disasters(),
     planted(
@@ -313,7 +313,7 @@ pub const BUGS: [Planted; 35] = [
         "retry_keys_per_node",
         "real: a retry through a replaced sidecar is a new event",
         &["I1"],
-        0,
+        2,
     )
     .in_disasters(),
     planted(Bug::NoFencing, "no_fencing", "real: a hung consumer takes its name back", &["I1"], 0)
@@ -323,7 +323,7 @@ pub const BUGS: [Planted; 35] = [
         "no_eras",
         "real: isolated new nodes later deliver the fleet's history",
         &["I1"],
-        0,
+        1,
     )
     .in_disasters(),
     planted(
@@ -331,7 +331,7 @@ pub const BUGS: [Planted; 35] = [
         "forward_unordered",
         "real: a restarted sidecar's events overtake its earlier ones",
         &["I3"],
-        0,
+        13,
     )
     .in_disasters(),
 ];
