@@ -44,7 +44,7 @@ pub fn check(history: &History, found: &mut Vec<Violation>) {
     let mut replaced: BTreeSet<NodeId> = BTreeSet::new();
     let mut due: BTreeMap<&EventKey, (usize, &str)> = BTreeMap::new();
     let mut written: BTreeMap<Dot, (&str, Option<&EventKey>)> = BTreeMap::new();
-    let (destroyed, mut successors) = (history.destroyed(), BTreeSet::new());
+    let destroyed = history.destroyed();
     for (line, entry) in history.entries().iter().enumerate() {
         match &entry.happened {
             Happened::Due { key, topic } => {
@@ -57,21 +57,16 @@ pub fn check(history: &History, found: &mut Vec<Violation>) {
                 events.insert(*dot, (topic, key.as_ref(), ACCEPTED));
             }
             Happened::SessionOpened { consumer, from, topics, .. } => {
-                let owed = consumers.entry(*consumer).or_insert_with(|| Owed {
+                consumers.entry(*consumer).or_insert_with(|| Owed {
                     since: line,
                     from: from.as_ref(),
                     topics,
-                    dots: BTreeSet::new(),
-                    keys: BTreeSet::new(),
+                    // Its node may not have known of the events before its subscription.
+                    dots: written.keys().copied().collect(),
+                    keys: written.values().filter_map(|(_, key)| *key).collect(),
                     last_gap: 0,
                 });
-                // Its node may not have known of the events before its subscription.
-                if successors.remove(consumer) {
-                    owed.dots.extend(written.keys());
-                    owed.keys.extend(written.values().filter_map(|(_, key)| *key));
-                }
             }
-            Happened::Succeeds { consumer } => _ = successors.insert(*consumer),
             Happened::Written { dot, topic, key } => {
                 _ = written.insert(*dot, (topic, key.as_ref()))
             }

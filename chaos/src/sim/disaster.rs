@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cairn_gossip::{Input, VersionVector};
+use cairn_gossip::{Input, Time, VersionVector};
 
 use super::chance::Chance;
 use super::disk::Disk;
@@ -67,7 +67,10 @@ impl World {
         if self.chance.percent(50) {
             // The replacements reach only each other.
             self.destroy(&nodes);
-            self.add_successor(zone);
+            // If the faults end first, it would subscribe while recent events are still in transit.
+            if self.now.plus(OUTAGE / 2) < Time::ZERO.plus(self.config.duration) {
+                self.add_successor(zone);
+            }
         } else {
             self.timers.etcd_side = 0;
             for node in nodes {
@@ -101,6 +104,9 @@ impl World {
     }
 
     pub(super) fn fail_sidecar(&mut self, node: usize, loses_disk: bool) {
+        if self.calm {
+            return;
+        }
         if loses_disk {
             self.destroy(&[node])
         } else {

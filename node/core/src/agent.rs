@@ -343,6 +343,11 @@ impl Agent {
         self.activation.status()
     }
 
+    /// The consumers whose sessions wait for events that this node does not have.
+    pub fn waiting_consumers(&self) -> impl Iterator<Item = &str> {
+        self.consumers.waiting()
+    }
+
     /// The number of consumer names, and its limit.
     #[must_use]
     pub fn consumers_count(&self) -> (usize, usize) {

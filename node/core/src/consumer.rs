@@ -88,6 +88,11 @@ impl Consumers {
         }
     }
 
+    /// The consumers whose sessions wait for events that this node does not have.
+    pub(crate) fn waiting(&self) -> impl Iterator<Item = &str> {
+        self.sessions.values().filter(|one| one.waits.is_some()).map(|one| one.name.as_str())
+    }
+
     /// Whether a session depends on [`Log::running`].
     pub(crate) fn has_unresolved(&self) -> bool {
         self.sessions.values().any(|session| !session.position.is_resolved())

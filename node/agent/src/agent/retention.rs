@@ -74,8 +74,19 @@ impl Trouble {
     }
 }
 
+/// The warnings of `cairn status` about events.
+pub(super) fn warnings(core: &Agent, now: Time) -> Vec<String> {
+    let waiting = core.waiting_consumers().take(5).map(|name| {
+        format!(
+            "consumer `{name}` waits for events that its cursor covers and this agent lacks; if \
+             they were lost with their hosts, delivery resumes within three minutes"
+        )
+    });
+    key_warning(core.replica(), now).into_iter().chain(waiting).collect()
+}
+
 /// Describes a key retention that is shorter than the documented four days.
-pub(super) fn key_warning(replica: &cairn_gossip::Replica, now: Time) -> Option<String> {
+fn key_warning(replica: &cairn_gossip::Replica, now: Time) -> Option<String> {
     let (kind, kept) = replica.missing_keys(now)?;
     let (minutes, keys_max) = (kept.as_secs() / 60, replica.config().keys_max);
     Some(match kind {

@@ -462,6 +462,7 @@ fn waiting_for_an_unknown_cursor_ends() {
     bench.told();
     bench.consumers.expire(&bench.log, &mut bench.out);
     assert_eq!(bench.told(), [""; 0]);
+    assert!(bench.consumers.waiting().eq(["a"]));
     bench.expire();
     assert_eq!(bench.told(), ["closed 7: CursorAhead"]);
     assert_eq!(bench.consumers.wakes_at(), bench.consumers.cursors.next_sweep());

@@ -29,7 +29,7 @@ impl EventLoop {
             log_bytes: log.bytes,
             log_bytes_max: log.bytes_max,
             log,
-            warnings: crate::agent::retention::key_warning(replica, now).into_iter().collect(),
+            warnings: crate::agent::retention::warnings(&self.core, now),
             ephemeral: replica.config().is_ephemeral,
             uptime_ms: now.as_millis(),
             ..Status::default()
