@@ -4,18 +4,12 @@
 //! gap to consumers that missed nothing. So it fetches both before it accepts a gap.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use crate::element::Element;
-use crate::frame::Body;
-use crate::fx::Fx;
-use crate::id::{Dot, Peer, Stream};
+use crate::id::{Dot, Stream};
 use crate::keys::{KeyDigest, KeyKind};
-use crate::output::Class;
-use crate::time::Time;
-use crate::vector::VersionVector;
 
 /// Most labels per stream. Beyond it, the oldest events count as having any topic.
 const LABELS_MAX: usize = 128;
@@ -23,8 +17,6 @@ const LABELS_MAX: usize = 128;
 pub(crate) const PAGE_KEYS_MAX: usize = 2_000;
 /// Most streams in one request.
 pub(crate) const ASKED_MAX: usize = 256;
-/// After this time without a response, the next peer that reports a gap is asked.
-const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The hashes of an event's topic and channel. A collision can only cause a needless gap report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -87,13 +79,18 @@ impl Evicted {
             || self.labels.iter().any(|(label, last)| *last >= first && is_wanted(label))
     }
 
+    /// Whether it keeps to the limit on labels.
+    pub(crate) fn is_valid(&self) -> bool {
+        self.labels.len() <= LABELS_MAX
+    }
+
     /// Its size in a frame, in units of a key.
     pub(crate) fn weight(&self) -> usize {
         self.labels.len() + 4
     }
 }
 
-/// A part of the response to [`Body::EvictedAsk`].
+/// A part of the response to `Body::EvictedAsk`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EvictedPage {
     /// As requested.
@@ -122,72 +119,6 @@ pub struct FetchedKeys {
     pub stream: Stream,
     /// Each with its sequence number, in order.
     pub keys: Vec<(u64, KeyDigest)>,
-}
-
-/// The pages received for gaps that are not accepted yet. One request is outstanding at a time.
-#[derive(Debug, Default)]
-pub(crate) struct Download {
-    received: BTreeMap<Stream, EvictedPage>,
-    asked: Option<(Peer, Time, Vec<Dot>)>,
-}
-
-impl Download {
-    /// The last event of a stream whose key is here, if the log has those up to `known`.
-    pub(crate) fn reaches(&self, stream: &Stream, known: u64) -> u64 {
-        self.received.get(stream).map_or(known, |page| page.through.max(known))
-    }
-
-    pub(crate) fn ask(&mut self, peer: Peer, mut after: Vec<Dot>, fx: &mut Fx<'_>) {
-        let is_idle = self.asked.as_ref().is_none_or(|(_, at, _)| fx.now.since(*at) >= TIMEOUT);
-        if is_idle && !after.is_empty() {
-            after.truncate(ASKED_MAX);
-            fx.send(peer, Body::EvictedAsk(after.clone()), Class::Event);
-            self.asked = Some((peer, fx.now, after));
-        }
-    }
-
-    /// Takes a response, also a late one from a peer that was asked for the same. Returns whether it
-    /// was progress.
-    pub(crate) fn receive(&mut self, pages: Vec<EvictedPage>, keys_max: usize) -> bool {
-        let Some((.., asked)) = &mut self.asked else { return false };
-        let held: usize = self.received.values().map(|page| page.keys.len()).sum();
-        let asked_count = asked.len();
-        for mut page in pages {
-            let is_valid = page.through > page.after.seq && page.summary.labels.len() <= LABELS_MAX;
-            if !is_valid || asked.extract_if(.., |after| *after == page.after).count() == 0 {
-                continue;
-            }
-            // No correct peer has so many.
-            if held > keys_max.saturating_mul(KeyKind::ALL.len()) {
-                (page.keys, page.summary.lacks_keys) = (Vec::new(), true);
-            }
-            if let Some(mut earlier) = self.received.remove(&page.after.stream) {
-                earlier.keys.append(&mut page.keys);
-                page.keys = earlier.keys;
-                page.summary.lacks_keys |= earlier.summary.lacks_keys;
-            }
-            self.received.insert(page.after.stream, page);
-        }
-        self.asked.take_if(|(.., asked)| asked.len() < asked_count).is_some()
-    }
-
-    /// Removes what was received of a stream. An outstanding request would not continue it.
-    pub(crate) fn take(&mut self, stream: &Stream) -> Option<EvictedPage> {
-        if let Some((.., asked)) = &mut self.asked {
-            asked.retain(|after| after.stream != *stream);
-        }
-        self.asked.take_if(|(.., asked)| asked.is_empty());
-        self.received.remove(stream)
-    }
-
-    pub(crate) fn disconnected(&mut self, peer: Peer) {
-        self.asked.take_if(|(asked, ..)| *asked == peer);
-    }
-
-    /// Drops the pages of events that have arrived after all, or have expired.
-    pub(crate) fn prune(&mut self, log: &VersionVector) {
-        self.received.retain(|stream, page| page.through > log.get(stream));
-    }
 }
 
 #[cfg(test)]

@@ -70,6 +70,7 @@ pub mod id;
 mod identity;
 pub mod input;
 mod journal;
+mod key_download;
 mod keys;
 pub mod lives;
 mod log;
