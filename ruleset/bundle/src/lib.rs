@@ -8,6 +8,7 @@
 //! | [`key`], [`trust`] | signatures and trusted keys |
 //! | [`whitelist`], [`layout`] | the permitted code, and the layout of its inputs and outputs |
 //! | [`image`], [`page`], [`scope`] | what games map, with the parameters of their zone and shard |
+//! | [`guard`], [`typed_name`] | the types that generated code expects of a version |
 //! | [`content`] | plain files, data tables, and text and list parameters |
 //! | [`loot`], [`pity`], [`rng`], [`schedule`] | rolls, draws and timers |
 
@@ -17,6 +18,7 @@ pub mod content;
 pub mod context;
 pub mod envelope;
 mod fragment;
+pub mod guard;
 pub mod image;
 pub mod inclusion;
 pub mod ir;
@@ -36,6 +38,7 @@ pub mod schedule;
 pub mod schema_hash;
 pub mod scope;
 pub mod trust;
+pub mod typed_name;
 pub mod upload;
 pub mod value;
 pub mod whitelist;

@@ -10,6 +10,7 @@ use cairn_merkle::Digest;
 
 use crate::ir::{Audience, Slot, Type};
 use crate::meta::FragmentMeta;
+use crate::typed_name::type_word;
 
 const DOMAIN: &str = "cairn 2026 generated schema v1";
 
@@ -22,16 +23,7 @@ const SHAPE_DOMAIN: &str = "cairn 2026 trigger shape v1";
 pub fn shape<'a>(trigger: &str, fields: impl IntoIterator<Item = (&'a str, Type, &'a str)>) -> u32 {
     let mut parts = vec![trigger.as_bytes()];
     for (name, ty, of) in fields {
-        let ty = match ty {
-            Type::Bool => "bool",
-            Type::Int => "int",
-            Type::Decimal => "decimal",
-            Type::Duration => "duration",
-            Type::Instant => "instant",
-            Type::Symbol => "symbol",
-            Type::Enum(_) => "enum",
-        };
-        parts.extend([name.as_bytes(), ty.as_bytes(), of.as_bytes()]);
+        parts.extend([name.as_bytes(), type_word(ty).as_bytes(), of.as_bytes()]);
     }
     let digest = Digest::derive(SHAPE_DOMAIN, &parts);
     digest.0.first_chunk().map_or(1, |first| u32::from_le_bytes(*first).max(1))

@@ -15,6 +15,7 @@ mod item;
 mod outcome;
 mod param;
 mod pity;
+mod readers;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -24,7 +25,7 @@ use serde::Serialize;
 use crate::content::Content;
 use crate::contents::Contents;
 use crate::image::{Image, ImageError};
-use crate::ir::{TriggerDef, Type};
+use crate::ir::TriggerDef;
 use crate::kind::{AnyKind, Kind};
 
 /// One thing that breaks somebody.
@@ -58,12 +59,7 @@ impl Finding<AnyKind> {
     pub fn triggers(&self, old: &Contents) -> Vec<String> {
         let schema = &old.schema;
         let has_enum = |def: &&TriggerDef| {
-            def.fields.iter().any(|field| match field.slot.ty {
-                Type::Enum(of) => {
-                    schema.enums.get(usize::from(of)).is_some_and(|of| of.name == self.name)
-                }
-                _ => false,
-            })
+            def.fields.iter().any(|field| self.is_about_enum(old, field.slot.ty))
         };
         match self.kind {
             AnyKind::Rules(Kind::Trigger) => vec![self.name.clone()],

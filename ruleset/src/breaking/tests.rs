@@ -1,6 +1,6 @@
 //! Every rule, in the direction in which it breaks and in the one in which it does not.
 
-use super::{RULES, compare};
+use super::{RULES, compare, compare_all};
 use crate::contents::Contents;
 use crate::plan;
 
@@ -262,4 +262,29 @@ fn a_trigger_beside_the_old_one_breaks_nothing_and_the_version_excuses_nothing()
 #[test]
 fn nothing_breaks_between_equal_versions() {
     assert_eq!(compare(&contents(HEAD), &contents(HEAD)), []);
+}
+
+#[test]
+fn a_finding_names_the_games_that_would_misread_a_value() {
+    let source = format!(
+        "{HEAD}param \"temper\" {{\n  type = mood\n  default = \"sad\"\n}}\n\
+         rule \"dusk\" {{\n  on = timer.night\n  broadcast \"dusk\" {{ feel = param.temper }}\n}}\n"
+    );
+    let cases: &[(&str, &str, &[&str], bool)] = &[
+        ("hp = 5 ", "hp = 5.5 ", &["claim"], false),
+        ("hp = 5 ", "health = 5 ", &["claim"], false),
+        ("    bonus = 2.5\n", "", &["claim", "kill"], false),
+        ("\"meadow\", ", "\"meadow\", \"moor\", ", &["kill"], false),
+        ("\"glad\", ", "\"glad\", \"mad\", ", &["timer.night"], true),
+        ("type    = int", "type    = decimal", &[], true),
+        ("broadcast \"spawn\"", "broadcast \"spawned\"", &[], false),
+        ("param \"cap\"", "param \"lid\"", &[], false),
+    ];
+    let old = contents(&source);
+    for (from, to, triggers, reinterprets) in cases {
+        let found = compare_all(&old, &contents(&source.replace(from, to))).unwrap();
+        let [found] = &found[..] else { panic!("{to}: {found:#?}") };
+        assert_eq!(found.outcome_triggers(&old), *triggers, "{to}");
+        assert_eq!(found.reinterprets_param(&old), *reinterprets, "{to}");
+    }
 }

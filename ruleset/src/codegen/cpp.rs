@@ -30,7 +30,7 @@ pub(super) const SPELLING: Spelling = Spelling {
     setter: snake_setter,
     member: snake,
     // Names of our own, and the template parameters that would hide a type.
-    not_types: &[KEYWORDS, "Params Read ValuesByName param_names"],
+    not_types: &[KEYWORDS, "Params Read ValuesByName param_names typed_params"],
     // Parameters and locals of our own would shadow a method.
     not_params: &[KEYWORDS, "read read_ raw"],
     not_values: &[KEYWORDS, "label"],
@@ -87,6 +87,7 @@ fn enumeration(Enum { name, ident, values }: &Enum, types: &mut Scope) -> (Strin
 
 fn context(def: &Context, _: &mut Scope) -> String {
     let Context { name, quoted, ident, index, bytes, made_for, all_set, .. } = def;
+    let guard = each(&def.guard, |(at, word)| format!("put({at}, UINT64_C({word:#x}));"));
     let setters =
         [each(&def.fields, field), each(&def.counters, counter), each(&def.timers, timer)];
     let setters = setters.concat();
@@ -100,7 +101,7 @@ fn context(def: &Context, _: &mut Scope) -> String {
             /// Nothing set; the seed, the player, the time and counters are 0, timers follow their schedule.
             {ident}() {{
                 put(0, UINT64_C({ABI}) | std::uint64_t{{trigger}} << 32);
-                put({MADE_FOR_AT}, UINT64_C({made_for:#x}));
+                put({MADE_FOR_AT}, UINT64_C({made_for:#x}));{guard}
             }}
             /// What chance is drawn from.
             void seed(std::uint64_t value) {{ put({SEED_AT}, value); }}
@@ -178,6 +179,7 @@ fn decoded(Value { kind, ty, .. }: &Value, raw: &str) -> String {
 }
 
 fn params(params: &[Value]) -> String {
+    let typed = each(params, |param| format!("{},", param.typed));
     let (count, names) = (params.len(), each(params, |param| format!("{},", param.quoted)));
     let methods = each(params, |param| {
         let (Value { name, ident, index, ty, doc, .. }, decoded) = (param, decoded(param, "*raw"));
@@ -193,6 +195,9 @@ fn params(params: &[Value]) -> String {
     format!(
         "/// Names of the parameters, by index.
         inline constexpr std::array<std::string_view, {count}> param_names = {{{names}
+        }};
+        /// The same with their types: the SDK then rejects a value that this code would misread.
+        inline constexpr std::array<std::string_view, {count}> typed_params = {{{typed}
         }};
 
         /// Parameters by index, through whatever reads them raw: `std::optional<std::int64_t>(std::uint16_t)`.

@@ -29,7 +29,7 @@ pub(super) const SPELLING: Spelling = Spelling {
     setter: pascal_setter,
     member: pascal,
     not_types: &[TYPES],
-    not_params: &[INHERITED, "Params Names"],
+    not_params: &[INHERITED, "Params Names TypedNames"],
     not_values: &[INHERITED, "Label TryDecode"],
     members_hide_type: true,
     head,
@@ -88,6 +88,7 @@ fn enumeration(Enum { name, ident, values }: &Enum, types: &mut Scope) -> (Strin
 
 fn context(def: &Context, _: &mut Scope) -> String {
     let Context { name, quoted, ident, index, bytes, made_for, .. } = def;
+    let guard = each(&def.guard, |(at, word)| format!("Put({at}, {word:#x}UL);"));
     let set = only(!def.fields.is_empty(), "private ulong set;");
     let setters =
         [each(&def.fields, field), each(&def.counters, counter), each(&def.timers, timer)];
@@ -110,7 +111,7 @@ fn context(def: &Context, _: &mut Scope) -> String {
             {{
                 BinaryPrimitives.WriteUInt32LittleEndian(bytes.AsSpan(0), {ABI});
                 BinaryPrimitives.WriteUInt32LittleEndian(bytes.AsSpan(4), Trigger);
-                Put({MADE_FOR_AT}, {made_for}UL);
+                Put({MADE_FOR_AT}, {made_for}UL);{guard}
             }}
             /// <summary>What chance is drawn from.</summary>
             public void Seed(ulong value) {{ Put({SEED_AT}, value); }}
@@ -180,6 +181,7 @@ fn decoded(Value { kind, ty, .. }: &Value) -> String {
 }
 
 fn params(params: &[Value]) -> String {
+    let typed = each(params, |param| format!("{},", param.typed));
     let names = each(params, |param| format!("{},", param.quoted));
     let methods = each(params, |param| {
         let (Value { name, ident, index, ty, doc, .. }, decoded) = (param, decoded(param));
@@ -200,6 +202,10 @@ fn params(params: &[Value]) -> String {
             /// <summary>Their names, by index.</summary>
             public static readonly IReadOnlyList<string> Names = new string[]
             {{{names}
+            }};
+            /// <summary>The same with their types: the SDK then rejects a value that this code would misread.</summary>
+            public static readonly IReadOnlyList<string> TypedNames = new string[]
+            {{{typed}
             }};
             private readonly ReadParam read;
             /// <summary>Through whatever reads them raw.</summary>

@@ -24,7 +24,7 @@ pub(super) const SPELLING: Spelling = Spelling {
     literal: |value| value.to_string(),
     setter: pascal_setter,
     member: pascal,
-    not_types: &["Schema ContextSchema Params ParamNames"],
+    not_types: &["Schema ContextSchema Params ParamNames TypedParams"],
     not_params: &[PRESCRIBED, "Read"],
     not_values: &[],
     members_hide_type: false,
@@ -105,6 +105,7 @@ fn enumeration(Enum { name, ident, values }: &Enum, types: &mut Scope) -> (Strin
 
 fn context(def: &Context, types: &mut Scope) -> String {
     let Context { name, ident, index, bytes, made_for, all_set, .. } = def;
+    let guard = each(&def.guard, |(at, word)| format!("put(context.bytes[:], {at}, {word:#x})"));
     let (new, trigger) = (types.take(format!("New{ident}")), types.take(format!("{ident}Trigger")));
     let func = format!("func (context *{ident})");
     let fields = each(&def.fields, |one| field(one, &func));
@@ -124,7 +125,7 @@ fn context(def: &Context, types: &mut Scope) -> String {
             context := &{ident}{{}}
             binary.LittleEndian.PutUint32(context.bytes[0:4], {ABI})
             binary.LittleEndian.PutUint32(context.bytes[4:8], {trigger})
-            put(context.bytes[:], {MADE_FOR_AT}, {made_for:#x})
+            put(context.bytes[:], {MADE_FOR_AT}, {made_for:#x}){guard}
             return context
         }}
 
@@ -207,6 +208,7 @@ fn decoded(Value { kind, ty, .. }: &Value) -> String {
 }
 
 fn params(params: &[Value]) -> String {
+    let typed = each(params, |param| format!("{},", param.typed));
     let names = each(params, |param| format!("{},", param.quoted));
     let methods = each(params, |param| {
         let (Value { name, ident, index, ty, doc, .. }, decoded) = (param, decoded(param));
@@ -222,6 +224,10 @@ fn params(params: &[Value]) -> String {
     format!(
         "// ParamNames are the names of the parameters, by index.
         var ParamNames = [...]string{{{names}
+        }}
+
+        // TypedParams are the same with their types: the SDK then rejects a value that this code would misread.
+        var TypedParams = [...]string{{{typed}
         }}
 
         // Params reads parameters by index, through whatever reads them raw.

@@ -143,6 +143,7 @@ fn enumeration(Enum { name, ident, values }: &Enum, types: &mut Scope) -> (Strin
 
 fn context(def: &Context, _: &mut Scope) -> String {
     let Context { name, quoted, ident, index, bytes, made_for, .. } = def;
+    let guard = each(&def.guard, |(at, word)| format!("put({at}, {word:#x}L);"));
     let fields: String =
         def.fields.iter().flat_map(|field| [", ", field.value.quoted.as_str()]).collect();
     let header = u64::from(ABI) | (*index as u64) << 32;
@@ -184,7 +185,7 @@ fn context(def: &Context, _: &mut Scope) -> String {
             public {ident}() {{
                 super({bytes}{fields});
                 put(0, {header:#x}L);
-                put({MADE_FOR_AT}, {made_for:#x}L);
+                put({MADE_FOR_AT}, {made_for:#x}L);{guard}
             }}{setters}
         }}"
     )
@@ -248,24 +249,27 @@ fn decoded(Value { kind, ty, .. }: &Value, is_optional: bool) -> (String, String
 }
 
 fn accessor(value: &Value, is_optional: bool, read: &str) -> String {
-    let Value { name, quoted, ident, doc, .. } = value;
+    let Value { name, ident, doc, .. } = value;
     let ((ty, value), doc) = (decoded(value, is_optional), javadoc(doc));
     format!(
         "
         /** {name}: {doc}. */
         public {ty} {ident}() {{
-            OptionalLong raw = {read}({quoted});
+            OptionalLong raw = {read};
             return {value};
         }}"
     )
 }
 
 fn params(params: &[Value]) -> String {
-    let methods = each(params, |param| accessor(param, true, "read.apply"));
+    let methods = each(params, |param| {
+        accessor(param, true, &format!("read.apply(isTyped ? {} : {})", param.typed, param.quoted))
+    });
     format!(
         "/** The parameters. One is empty if the version lacks it, or if its enum value is newer than this code. */
         public static final class Params {{
             private final java.util.function.Function<String, OptionalLong> read;
+            private final boolean isTyped;
 
             /** Reads from whichever version is in effect. */
             public Params(cairn.game.Rules rules) {{
@@ -274,7 +278,17 @@ fn params(params: &[Value]) -> String {
 
             /** Reads raw values by name from another source, for example in a test. */
             public Params(java.util.function.Function<String, OptionalLong> read) {{
+                this(read, false);
+            }}
+
+            private Params(java.util.function.Function<String, OptionalLong> read, boolean isTyped) {{
                 this.read = read;
+                this.isTyped = isTyped;
+            }}
+
+            /** Reads from whichever version is in effect. The SDK rejects a value that this code would misread. */
+            public static Params typed(cairn.game.Rules rules) {{
+                return new Params(rules::rawParam, true);
             }}{methods}
         }}"
     )
@@ -289,7 +303,9 @@ fn outcome(Outcome { name, quoted, ident, values }: &Outcome, _: &mut Scope) -> 
             _ => format!("&& outcome.raw({quoted}).isPresent()"),
         }
     });
-    let methods = each(values, |value| accessor(value, value.optional, "outcome.raw"));
+    let methods = each(values, |value| {
+        accessor(value, value.optional, &format!("outcome.raw({})", value.quoted))
+    });
     format!(
         "/** The values of {name}. */
         public static final class {ident} {{

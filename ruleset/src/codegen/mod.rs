@@ -6,6 +6,9 @@
 //! as a constant; a game compares it with that of the version it loads (see
 //! [`crate::schema_hash`]), and regenerates when they differ. Equal schemas give equal bytes.
 //!
+//! A context ends with a [`cairn_bundle::guard`], so it fails on a version whose outcomes or enums it would
+//! misread. A [`cairn_bundle::typed_name`] does the same for a parameter.
+//!
 //! Data tables and text and list parameters are not part of that hash. Their generated types call the
 //! language's SDK, and check names and types against each version that they read.
 

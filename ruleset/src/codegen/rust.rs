@@ -96,9 +96,10 @@ fn enumeration(Enum { name, ident, values }: &Enum, _: &mut Scope) -> (String, S
 
 fn context(def: &Context, _: &mut Scope) -> String {
     let Context { name, quoted, ident, index, bytes, made_for, all_set, .. } = def;
+    let guard = each(&def.guard, |(at, word)| format!("({at}, {word:#x}),"));
     let setters =
         [each(&def.fields, field), each(&def.counters, counter), each(&def.timers, timer)];
-    let (setters, high_at) = (setters.concat(), MADE_FOR_AT + 4);
+    let (setters, header) = (setters.concat(), u64::from(ABI) | (*index as u64) << 32);
     format!(
         r#"/// What a game supplies for `{name}`: the bytes that fragments read.
         #[derive(Clone, Debug, PartialEq, Eq)]
@@ -116,20 +117,23 @@ fn context(def: &Context, _: &mut Scope) -> String {
             pub const NAME: &'static str = {quoted};
             /// Its index.
             pub const TRIGGER: u32 = {index};
-            /// Nothing set; the seed, the player, the time and counters are 0, timers follow their schedule.
-            pub const fn new() -> Self {{
+            const EMPTY: Self = {{
                 let mut bytes = [0; {bytes}];
-                let (abi, trigger) = ({ABI}u32.to_le_bytes(), Self::TRIGGER.to_le_bytes());
-                let made_for = {made_for:#x}u64.to_le_bytes();
+                let words: &[(usize, u64)] = &[
+                    (0, {header:#x}),
+                    ({MADE_FOR_AT}, {made_for:#x}),{guard}
+                ];
                 let mut at = 0;
-                while at < 4 {{
-                    bytes[at] = abi[at];
-                    bytes[4 + at] = trigger[at];
-                    bytes[{MADE_FOR_AT} + at] = made_for[at];
-                    bytes[{high_at} + at] = made_for[4 + at];
+                while at < 8 * words.len() {{
+                    let (offset, word) = words[at / 8];
+                    bytes[offset + at % 8] = word.to_le_bytes()[at % 8];
                     at += 1;
                 }}
                 Self {{ bytes, set: 0 }}
+            }};
+            /// Nothing set; the seed, the player, the time and counters are 0, timers follow their schedule.
+            pub const fn new() -> Self {{
+                Self::EMPTY
             }}
             fn put(&mut self, at: usize, value: u64) {{
                 self.bytes[at..at + 8].copy_from_slice(&value.to_le_bytes());
@@ -204,6 +208,7 @@ fn timer(Timer { name, ident, offset, set }: &Timer) -> String {
 }
 
 fn params(params: &[Value]) -> String {
+    let typed = each(params, |param| format!("{},", param.typed));
     let (count, names) = (params.len(), each(params, |param| format!("{},", param.quoted)));
     let mut constants = Scope::new("");
     let methods = each(params, |Value { name, ident, index, kind, ty, doc, .. }| {
@@ -226,8 +231,11 @@ fn params(params: &[Value]) -> String {
         "/// Names of the parameters, by index.
         pub const PARAMS: [&str; {count}] = [{names}
         ];
+        /// The same with their types: the SDK then rejects a value that this code would misread.
+        pub const TYPED_PARAMS: [&str; {count}] = [{typed}
+        ];
 
-        /// Parameters by index, through whatever reads them raw, for example the SDK's `param_raw`.
+        /// Parameters by index, through whatever reads them raw: `Params(version.param_reader(&TYPED_PARAMS))`.
         #[derive(Clone, Copy, Debug)]
         pub struct Params<R>(pub R);
 

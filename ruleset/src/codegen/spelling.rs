@@ -81,6 +81,8 @@ pub(super) struct Context {
     pub(super) bytes: usize,
     /// What the bytes say of the code that writes them, at [`crate::layout::MADE_FOR_AT`].
     pub(super) made_for: u64,
+    /// The offset and value of each word of the layout guard.
+    pub(super) guard: Vec<(usize, u64)>,
     /// One bit per field.
     pub(super) all_set: u64,
 }
@@ -121,6 +123,8 @@ pub(super) struct Value {
     pub(super) ty: String,
     /// What its number means: `int(1, 100)`, `decimal(0, 1), in millionths`.
     pub(super) doc: String,
+    /// The typed name, as a string literal.
+    pub(super) typed: String,
     /// Some outcomes of the label lack it.
     pub(super) optional: bool,
 }

@@ -67,6 +67,8 @@ fn enumeration(Enum { name, ident, values }: &Enum, _: &mut Scope) -> (String, S
 
 fn context(def: &Context, _: &mut Scope) -> String {
     let Context { name, quoted, ident, index, bytes, made_for, all_set, .. } = def;
+    let guard =
+        each(&def.guard, |(at, word)| format!("this.view.setBigUint64({at}, {word:#x}n, true);"));
     let common = [
         ("What chance is drawn from: 64 bits, unsigned.", "seed", SEED_AT, u64::MAX),
         ("Whose evaluation it is: 64 bits, unsigned.", "player", PLAYER_AT, u64::MAX),
@@ -97,7 +99,7 @@ fn context(def: &Context, _: &mut Scope) -> String {
           constructor() {{
             this.view.setUint32(0, {ABI}, true);
             this.view.setUint32(4, {index}, true);
-            this.view.setBigUint64({MADE_FOR_AT}, {made_for}n, true);
+            this.view.setBigUint64({MADE_FOR_AT}, {made_for}n, true);{guard}
           }}{common}{setters}
           /** The bytes, once every field is set. */
           bytes(): Uint8Array | undefined {{
@@ -161,6 +163,7 @@ fn decoded(Value { kind, ty, .. }: &Value) -> String {
 }
 
 fn params(params: &[Value]) -> String {
+    let typed = each(params, |param| format!("{},", param.typed));
     let names = each(params, |param| format!("{},", param.quoted));
     let methods = each(params, |param| {
         let (Value { name, ident, index, ty, doc, .. }, decoded) = (param, decoded(param));
@@ -175,6 +178,9 @@ fn params(params: &[Value]) -> String {
     format!(
         "/** Names of the parameters, by index. */
         export const PARAMS = [{names}
+        ] as const;
+        /** The same with their types: the SDK then rejects a value that this code would misread. */
+        export const TYPED_PARAMS = [{typed}
         ] as const;
 
         /** Parameters by index, through whatever reads them raw. */

@@ -1,6 +1,8 @@
 //! The traversal of a rule set shared by all languages: what is generated, in which order, and
 //! under which names.
 
+use cairn_bundle::guard;
+use cairn_bundle::typed_name::TypedName;
 use cairn_merkle::Digest;
 
 use super::content::{self, EnumIdents};
@@ -35,15 +37,18 @@ pub(super) fn file_in(
     let mut parts = vec![(spelling.head)(&head(contents, has_content, package, class))];
     let enums = enums(schema, spelling, &mut types, &mut parts);
     let walk = Walk { contents, spelling, enums };
+    let fragments: Vec<_> = contents.fragments.iter().map(|code| &code.meta).collect();
     for (index, trigger) in schema.triggers.iter().enumerate() {
         let ident = types.take(format!("{}Context", pascal(&trigger.name)));
-        parts.push((spelling.context)(&walk.context(index, trigger, ident), &mut types));
+        let guard = image.as_ref().map(|image| guard::words(image, &fragments, index as u16));
+        let context = walk.context(index, trigger, ident, &guard.unwrap_or_default());
+        parts.push((spelling.context)(&context, &mut types));
     }
     // Strict compilers reject an empty `Params`, and rule sets with content often have no other parameters.
     if !(has_content && schema.params.is_empty()) {
         parts.push((spelling.params)(&walk.params()));
     }
-    for label in labels(contents.fragments.iter().map(|code| &code.meta)) {
+    for label in labels(fragments) {
         let kind = if label.cluster { "Event" } else { "Outcome" };
         let ident = types.take(format!("{}{kind}", pascal(label.name)));
         parts.push((spelling.outcome)(&walk.outcome(&label, ident), &mut types));
@@ -110,7 +115,7 @@ struct Walk<'a> {
 }
 
 impl Walk<'_> {
-    fn context(&self, index: usize, trigger: &TriggerDef, ident: String) -> Context {
+    fn context(&self, index: usize, trigger: &TriggerDef, ident: String, guard: &[u64]) -> Context {
         let Contents { schema, timers, .. } = self.contents;
         let mut methods = self.members(&ident, &[]);
         let mut setter = |verb, name: &str| methods.take((self.spelling.setter)(verb, name));
@@ -138,14 +143,18 @@ impl Walk<'_> {
         let timers: Vec<Timer> = timers.collect();
         let known = |count: usize| u16::try_from(count).unwrap_or(u16::MAX);
         let shape = shape(&trigger.name, shape_fields(schema, trigger));
-        let made_for =
-            MadeFor { counters: known(counters.len()), timers: known(timers.len()), shape };
+        let made_for = MadeFor {
+            counters: known(counters.len()),
+            timers: known(timers.len() + guard.len()),
+            shape,
+        };
         Context {
             name: comment(&trigger.name),
             quoted: quoted(&trigger.name),
             ident,
             index,
-            bytes: context_bytes(before + timers.len()),
+            bytes: context_bytes(before + timers.len() + guard.len()),
+            guard: (before + timers.len()..).map(slot_at).zip(guard.iter().copied()).collect(),
             made_for: made_for.word(),
             all_set: if fields.is_empty() { 0 } else { u64::MAX >> (64 - fields.len().min(64)) },
             fields,
@@ -186,20 +195,25 @@ impl Walk<'_> {
     }
 
     fn value(&self, index: usize, name: &str, ident: String, ty: Type, doc: &str) -> Value {
+        let of = match ty {
+            Type::Enum(at) => self.contents.schema.enums.get(usize::from(at)),
+            _ => None,
+        };
+        let values = of.map_or(&[][..], |def| def.values.as_slice());
+        let typed = quoted(&TypedName::spell(name, ty, values));
         let (kind, ty) = match ty {
             Type::Bool => (Kind::Flag, self.spelling.flag.to_owned()),
             Type::Enum(at) => {
                 let at = usize::from(at);
-                let count = self.contents.schema.enums.get(at).map_or(0, |def| def.values.len());
                 (
-                    Kind::Enum(count),
+                    Kind::Enum(values.len()),
                     self.enums.get(at).map(|def| def.ident.clone()).unwrap_or_default(),
                 )
             }
             _ => (Kind::Number, self.spelling.number.to_owned()),
         };
         let (name, quoted, doc) = (comment(name), quoted(name), comment(doc));
-        Value { name, quoted, ident, index, kind, ty, doc, optional: false }
+        Value { name, quoted, ident, index, kind, ty, doc, typed, optional: false }
     }
 
     fn doc(&self, slot: &Slot) -> String {

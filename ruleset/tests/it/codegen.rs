@@ -11,10 +11,12 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::process::Command;
 
+use cairn_bundle::guard;
 use cairn_ruleset::codegen::{Language, generate, java, schema_hash};
 use cairn_ruleset::contents::Contents;
 use cairn_ruleset::context::MadeFor;
 use cairn_ruleset::emit;
+use cairn_ruleset::image::Image;
 use cairn_ruleset::ir::{FieldDef, INSTANT_MAX, Type};
 use cairn_ruleset::lang::{self, Source};
 use cairn_ruleset::layout;
@@ -76,6 +78,8 @@ fn exchanges(contents: &Contents) -> Vec<Exchange> {
     let mut push = |ask: String, answer: String| all.push(Exchange { ask, answer });
     let first = format!("{} hunt@1 drop_bonus,where,on meadow,crypt,type", schema_hash(contents));
     push(String::new(), first);
+    let image = Image::open(&contents.image[..]).unwrap();
+    let fragments: Vec<_> = contents.fragments.iter().map(|code| &code.meta).collect();
     let mut ask = |trigger: usize, now: i64, round: usize, fields: &[i64]| {
         let (seed, player) = (SEEDS[round % 4], SEEDS[(round / 4) % 4]);
         let (rate, active) = ([0, 4, 1_000_000, 1_000_001, u64::MAX][round % 5], round % 2);
@@ -86,12 +90,15 @@ fn exchanges(contents: &Contents) -> Vec<Exchange> {
         let max = u64::try_from(schema.counters[0].max).unwrap();
         slots.push(i64::try_from(rate.min(max)).unwrap());
         slots.push(active as i64);
+        let guard = guard::words(&image, &fragments, trigger as u16);
+        slots.extend(guard.iter().map(|word| *word as i64));
         let mut bytes = Vec::new();
         cairn_ruleset::context::write(&mut bytes, trigger as u32, now, seed, player, &slots);
         // What the code says of itself: its timer was set, and what it was made for.
         bytes[layout::SET_AT as usize] = 1;
         let shape = shape(&def.name, def.fields.iter().map(|field| named(schema, field)));
-        let made_for = MadeFor { counters: 1, timers: 1, shape }.word().to_le_bytes();
+        let made_for =
+            MadeFor { counters: 1, timers: 1 + guard.len() as u16, shape }.word().to_le_bytes();
         bytes[layout::MADE_FOR_AT as usize..][..8].copy_from_slice(&made_for);
         let name = ["boss", "empty"][trigger];
         let mut line = format!("{name} {now} {seed} {player} {rate} {active}");

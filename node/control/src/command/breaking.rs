@@ -14,8 +14,10 @@ use crate::report::names;
 pub struct Break {
     /// What changed, with the kind and name of its subject.
     pub what: String,
-    /// The triggers that games could not evaluate as before.
+    /// The triggers that games could not evaluate as before, or whose outcomes they would misread.
     pub triggers: Vec<String>,
+    /// Whether a parameter's raw value changes its meaning. Any game with an SDK may read it.
+    pub reinterprets_param: bool,
 }
 
 /// The version to compare `target` with: the one that the whole channel has. `None` if there is none, or if
@@ -32,10 +34,13 @@ pub fn baseline(now: &Channel, target: &BundleRef, is_staged: bool) -> Option<Bu
 pub fn is_guarded(now: &Channel, target: &BundleRef, status: &Status) -> bool {
     let was_live = now.standing().iter().any(|known| known.digest == target.digest)
         && now.quarantined.iter().all(|known| known.digest != target.digest);
-    !was_live && users(status, &now.channel).any(|(_, usage)| !usage.triggers.is_empty())
+    !was_live
+        && users(status, &now.channel)
+            .any(|(_, usage)| !usage.triggers.is_empty() || !usage.games.is_empty())
 }
 
-/// Why `target` is refused, if it breaks triggers that games have recently evaluated.
+/// Why `target` is refused, if it breaks triggers that games have recently evaluated, or if running games
+/// would misread a parameter.
 pub fn refusal(
     now: &Channel,
     target: &BundleRef,
@@ -43,7 +48,10 @@ pub fn refusal(
     status: &Status,
 ) -> Option<String> {
     let harmful = breaks.iter().filter_map(|one| {
-        let is_hit = |usage: &Usage| one.triggers.iter().any(|trigger| usage.has_used(trigger));
+        let is_hit = |usage: &Usage| {
+            (one.reinterprets_param && !usage.games.is_empty())
+                || one.triggers.iter().any(|trigger| usage.has_used(trigger))
+        };
         let hit = users(status, &now.channel).filter(|(_, usage)| is_hit(usage));
         let mut nodes: Vec<String> = hit.map(|(name, _)| name).collect();
         // Each agent lists itself first, but all bridges must give the same message.
@@ -76,6 +84,7 @@ mod tests {
     use cairn_merkle::Digest;
     use cairn_types::channels::Quarantined;
     use cairn_types::status::MemberStatus;
+    use cairn_types::traffic::Games;
 
     use super::*;
 
@@ -99,8 +108,16 @@ mod tests {
         let member =
             MemberStatus { name: Some("n1".into()), usage: vec![usage], ..Default::default() };
         let breaks = [
-            Break { what: "a parameter is gone".into(), triggers: Vec::new() },
-            Break { what: "a field is new".into(), triggers: vec!["kill".into()] },
+            Break {
+                what: "a parameter is gone".into(),
+                triggers: Vec::new(),
+                reinterprets_param: false,
+            },
+            Break {
+                what: "a field is new".into(),
+                triggers: vec!["kill".into()],
+                reinterprets_param: false,
+            },
         ];
         refusal(
             now,
@@ -118,6 +135,21 @@ mod tests {
         assert_eq!(refused(&channel(), 3, "hunt/prod", "*").as_deref(), Some(expected));
         assert_eq!(refused(&channel(), 3, "hunt/prod", "dig"), None);
         assert_eq!(refused(&channel(), 3, "hunt/staging", "kill"), None);
+    }
+
+    #[test]
+    fn a_reinterpreted_parameter_is_refused_while_a_game_with_an_sdk_runs() {
+        let is_refused = |games, triggers, reinterprets_param| {
+            let usage = vec![Usage { channel: "hunt/prod".into(), triggers, games }];
+            let breaks =
+                [Break { what: "retyped".into(), triggers: Vec::new(), reinterprets_param }];
+            refusal(&channel(), &version(3), &breaks, &Status { usage, ..Status::default() })
+                .is_some()
+        };
+        let game = Games { program: "game".into(), sdk: "go".into(), stuck_on: None, count: 1 };
+        assert!(is_refused(vec![game.clone()], Vec::new(), true));
+        assert!(!is_refused(vec![game], Vec::new(), false));
+        assert!(!is_refused(Vec::new(), vec!["kill".into()], true));
     }
 
     #[test]

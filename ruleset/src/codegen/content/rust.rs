@@ -52,7 +52,7 @@ fn table(def: &Table, _: &mut Scope) -> String {
     let Table { name, quoted, ident, row, key, doc, columns, .. } = def;
     let (count, key_ty) = (columns.len(), if def.has_int_key { "i64" } else { "&str" });
     let resolve = each(columns, |Member { quoted, ty, is_optional, .. }| {
-        format!("table.expect_column({quoted}, {ty}, {is_optional})?,")
+        format!("version.expect_column(table, {quoted}, {ty}, {is_optional})?,")
     });
     let methods = each(columns, |column| {
         let (Member { ident, index, doc, .. }, (ty, value)) = (column, read(column));
@@ -75,7 +75,7 @@ fn table(def: &Table, _: &mut Scope) -> String {
         impl {ident} {{
             /// Resolves the columns, once per version. Fails if one was removed or has another type.
             pub fn new(version: &{VERSION}) -> Result<Self, {ERROR}> {{
-                let table = version.content().expect_table({quoted}, {key})?;
+                let table = version.expect_table({quoted}, {key})?;
                 let columns = [{resolve}
                 ];
                 Ok(Self {{ version: ::std::sync::Arc::clone(version), index: table.index(), columns }})
@@ -110,7 +110,7 @@ fn params(ident: &str, params: &[Member]) -> String {
         format!(
             "/// {doc}
             pub fn {ident}(self) -> Result<{returned}, {ERROR}> {{
-                let (cell, _) = self.0.content().expect_param({quoted}, {ty})?.at(self.0.scope());
+                let (cell, _) = self.0.expect_param({quoted}, {ty})?.at(self.0.scope());
                 Ok({value})
             }}"
         )

@@ -1,0 +1,103 @@
+//! Generated code rejects a version that it would misread, and no other.
+
+use std::sync::Arc;
+
+use cairn_bundle::context::{self, MadeFor};
+use cairn_bundle::guard;
+use cairn_bundle::layout::MADE_FOR_AT;
+use cairn_bundle::schema_hash::shape;
+use cairn_ruleset::lang::{self, Source};
+use cairn_sdk::{Context, Error, Type, Version};
+
+use crate::support::{build, image_of};
+
+const RULES: &str = r#"ruleset "hunt" {
+  dialect = 1
+  context = "hunt@1"
+}
+enum "mood" { values = ["glad", "sad"] }
+enum "zone" { values = ["meadow", "crypt"] }
+enum "rarity" { values = ["common", "rare", "legendary"] }
+trigger "kill" { fields = { level = int(1, 100), zone = zone } }
+trigger "dig" { fields = {} }
+param "tier" {
+  type    = rarity
+  default = "rare"
+}
+rule "pay" {
+  on = kill
+  emit "credit" {
+    coins = trigger.level * 2
+    tier  = param.tier
+  }
+}
+rule "find" {
+  on = dig
+  emit "found" { depth = 7 }
+}
+"#;
+
+fn version(text: &str) -> Arc<Version> {
+    let checked = lang::check(&[Source { name: "hunt.rules.hcl".into(), text: text.into() }]);
+    let program = checked.program.unwrap_or_else(|| panic!("{:#?}", checked.diagnostics));
+    Arc::new(Version::open(1, image_of(&build(&program))).unwrap())
+}
+
+/// The bytes that the code generated from a version writes for `kill`.
+fn generated(version: &Version) -> Vec<u8> {
+    let mut slots = vec![10, 0];
+    slots.resize(2 + version.image().timer_count(), 0);
+    let fragments: Vec<_> = version.fragments().iter().collect();
+    slots.extend(guard::words(version.image(), &fragments, 0).iter().map(|word| *word as i64));
+    let mut bytes = Vec::new();
+    context::write(&mut bytes, 0, 0, 0, 0, &slots);
+    let shape = shape("kill", [("level", Type::Int, ""), ("zone", Type::Enum(0), "zone")]);
+    let made_for = MadeFor { counters: 0, timers: slots.len() as u16 - 2, shape };
+    bytes[MADE_FOR_AT as usize..][..8].copy_from_slice(&made_for.word().to_le_bytes());
+    bytes
+}
+
+fn conflict(built_for: &Version, live: &Arc<Version>) -> Option<String> {
+    let mut context = Context::for_trigger(live, "kill").unwrap();
+    // Accepting one guard must not admit another.
+    let expected = context.load(&generated(live)).unwrap().bytes().unwrap().to_vec();
+    match context.load(&generated(built_for)) {
+        Err(Error::Layout { what, .. }) => Some(what),
+        loaded => {
+            assert_eq!(loaded.unwrap().bytes().unwrap(), expected);
+            None
+        }
+    }
+}
+
+#[test]
+fn a_context_is_rejected_exactly_if_a_raw_value_changes_its_meaning() {
+    let old = version(RULES);
+    for (from, to, expected) in [
+        ("level * 2", "level * 1.5", Some("the type of `coins` in `credit`")),
+        ("param.tier", "trigger.zone", Some("the type of `tier` in `credit`")),
+        (r#""common", "#, r#""common", "uncommon", "#, Some("the enum `rarity`")),
+        (r#""legendary""#, r#""cursed""#, Some("the enum `rarity`")),
+        (r#""meadow", "crypt""#, r#""crypt", "meadow""#, Some("the enum `zone`")),
+        ("level * 2", "level * 3", None),
+        ("level * 2", "level * 2\n    gems = 1.5", None),
+        (r#""legendary""#, r#""legendary", "mythic""#, None),
+        (r#"enum "mood" { values = ["glad", "sad"] }"#, "", None),
+        (r#""glad", "sad""#, r#""sad", "glad""#, None),
+        ("depth = 7", "depth = 7.5", None),
+        ("rule \"pay\"", "timer \"day\" { every = \"1d\" }\nrule \"pay\"", None),
+    ] {
+        assert_eq!(RULES.matches(from).count(), 1, "{from}");
+        let new = version(&RULES.replace(from, to));
+        assert_eq!(conflict(&old, &new).as_deref(), expected, "{to}");
+        assert_eq!(conflict(&new, &old).as_deref(), expected, "a rollback from {to}");
+    }
+}
+
+#[test]
+fn a_parameter_is_read_only_with_its_generated_type() {
+    let names = ["tier:enum:common,rare,legendary", "tier:int", "gone:int"];
+    let read = |text: &str| [0, 1, 2, 3].map(version(text).param_reader(&names));
+    assert_eq!(read(RULES), [Some(1), None, None, None]);
+    assert_eq!(read(&RULES.replace(r#""common", "#, r#""common", "uncommon", "#)), [None; 4]);
+}
