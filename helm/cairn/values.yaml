@@ -38,7 +38,8 @@ image:
   pullSecrets: []
 
 # Environment variables of the agent and bridge containers, in the form of a container's `env`: any agent setting,
-# or OTEL_* for tracing. A variable replaces the chart's own of the same name.
+# or OTEL_* for tracing. A variable replaces the chart's own of the same name. Controllers have no games, so they do
+# not get CAIRN_FILES, CAIRN_CHECK_FILES, CAIRN_ON_ACTIVATE, CAIRN_NO_GAMES or CAIRN_HEALTH_*.
 env: []
 # For every pod.
 podAnnotations: {}
@@ -79,6 +80,18 @@ agents:
   hostDirectory: ""
   # Start the game before its sidecar has a version of every channel. For games that ship with fallback rules.
   startWithoutRules: false
+  # A health probe for a server without an SDK. A canary passes only while it succeeds. Set `url` or `command`.
+  health:
+    # Such as http://127.0.0.1:8080/health or tcp://127.0.0.1:25565.
+    url: ""
+    # Runs in the agent's container, so it needs an image that has the program.
+    command: ""
+    # From 100ms to 5s.
+    interval: 1s
+    # Time that a starting server has for its first success. With a sidecar, it includes the pull of the game's image.
+    grace: 1m
+    # Consecutive failures that fail a canary.
+    failures: 10
   # Seeds to join through, each as HOST:PORT, such as cairn-controllers.cairn.svc:7601. The controllers and
   # DaemonSet agents of this release are always included.
   seeds: []

@@ -21,5 +21,7 @@ maxRefused: ""
 maxP99: ""
 # Hold a step until its canaries have seen this many successful evaluations. Off by default.
 minEvaluations: ""
+# Ignore crashed games, hung games and health probes; the other gates still apply.
+noGameGates: false
 # Report a step as stalled after this time, excluding bake time. Default: 10m.
 progressDeadline: ""

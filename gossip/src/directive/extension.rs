@@ -18,6 +18,7 @@ const FAILING_SHARE: u16 = 3;
 const WIDENED: u16 = 5;
 const DELETED: u16 = 7;
 const EVALUATIONS_MIN: u16 = 9;
+const IGNORES_GAMES: u16 = 11;
 
 /// The encoded fields, in ascending order of their tags.
 pub(super) type Fields = Vec<(u16, Bytes)>;
@@ -40,6 +41,7 @@ impl Extensions {
             field(WIDENED, (self.widened > 0).then_some(self.widened)),
             field(DELETED, self.deleted.then_some(())),
             field(EVALUATIONS_MIN, self.limits.evaluations_min),
+            field(IGNORES_GAMES, self.limits.ignores_games.then_some(())),
         ]
         .into_iter()
         .flatten()
@@ -59,6 +61,7 @@ impl Extensions {
                 WIDENED => found.widened = share(what, bytes)?,
                 DELETED => found.deleted = true,
                 EVALUATIONS_MIN => found.limits.evaluations_min = Some(value(what, bytes)?),
+                IGNORES_GAMES => found.limits.ignores_games = true,
                 optional if optional.is_multiple_of(2) => {}
                 required => {
                     let reason = format!("it has field {required} of a later release; upgrade");

@@ -116,6 +116,8 @@ pub struct Limits {
     pub progress_deadline_ms: Option<u32>,
     /// The successful evaluations that a step's canaries must see together before it passes.
     pub evaluations_min: Option<u32>,
+    /// Whether crashed games, hung games and health probes neither hold nor fail a step.
+    pub ignores_games: bool,
 }
 
 /// How a change reaches the nodes: a directive without one moves the whole channel.

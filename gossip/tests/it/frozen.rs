@@ -234,6 +234,7 @@ fn extension_fields(mut policy: Policy, mandated: Directive) {
         failing_share: Some(500),
         progress_deadline_ms: Some(90_000),
         evaluations_min: None,
+        ignores_games: false,
     };
     let Pace { steps, bake_ms, gates, paused, .. } = policy.pace.take().unwrap();
     (policy.format, policy.pace) =
@@ -253,6 +254,12 @@ fn extension_fields(mut policy: Policy, mandated: Directive) {
     let encoded = gated.encode().unwrap();
     assert!(hex(&encoded).ends_with("0502fa010902ac02"), "{}", hex(&encoded));
     assert_eq!(Directive::decode(&encoded), Ok(gated));
+    // Release 0.6 appends field 11.
+    let mut ungated = staged.clone();
+    ungated.rollout.as_mut().unwrap().limits.ignores_games = true;
+    let sample = bytes(include_str!("frozen/directive-4-no-game-gates.hex"));
+    assert_eq!(hex(&ungated.encode().unwrap()), hex(&sample));
+    assert_eq!(Directive::decode(&sample), Ok(ungated));
     let tombstone = Directive { format: 4, mandate: None, deleted: true, ..mandated };
     let written = [&staged, &tombstone].map(|directive| hex(&directive.encode().unwrap()));
     let samples: Vec<&str> = include_str!("frozen/directive-4.hex").lines().collect();

@@ -90,6 +90,9 @@ spec:
                       x-kubernetes-int-or-string: true
                       minimum: 1
                       pattern: '^[1-9][0-9]{0,8}$'
+                    noGameGates:
+                      description: Ignore crashed games, hung games and health probes; the other gates still apply.
+                      type: boolean
                     progressDeadline:
                       description: Report a step as stalled after this time, excluding bake time. The default is 10m.
                       type: string

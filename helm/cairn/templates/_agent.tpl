@@ -44,6 +44,12 @@ The agent's container and volumes. Each template takes the chart's context and t
 {{- else if or (not $isOnHost) $root.Values.agents.sharedDirectory }}
 - {name: CAIRN_GAMES, value: /run/cairn/games}
 {{- end }}
+{{- $health := $root.Values.agents.health | default dict }}
+{{- if and (ne $place "controller") (or $health.url $health.command) }}
+{{- range $name, $value := $health }}{{ if $value }}
+- {name: CAIRN_HEALTH_{{ upper $name }}, value: {{ $value | quote }}}
+{{- end }}{{ end }}
+{{- end }}
 {{- if include "cairn.metrics" $root }}
 - {name: CAIRN_METRICS, value: "{{ ternary "$(AGENT_POD_IP)" "0.0.0.0" $isOnHost }}:{{ $root.Values.metrics.port }}"}
 {{- end }}
@@ -106,7 +112,7 @@ one. No probe depends on etcd or the API server.
 name: cairn-agent
 {{ include "cairn.image" $root }}
 args: [agent]
-{{ include "cairn.env" (list $root (include "cairn.agent.env" .)) }}
+{{ include "cairn.env" (list $root (include "cairn.agent.env" .) $place) }}
 ports:
   - {name: gossip, containerPort: 7601, protocol: TCP}
   - {name: api, containerPort: 7600, protocol: TCP}

@@ -46,6 +46,9 @@ The hint lists files, never a directory: the key directory also holds root.key.
 {{- if and .Values.agents.sharedDirectory (ne .Values.agents.mode "daemonset") }}
 {{- fail (printf "agents.sharedDirectory requires agents.mode daemonset, found %s" .Values.agents.mode) }}
 {{- end }}
+{{- with .Values.agents.health }}{{ if and .url .command }}
+{{- fail "agents.health has both url and command: remove one of them" }}
+{{- end }}{{ end }}
 {{- $hasController := or $controllers .Values.bridge.enabled (include "cairn.agents.useEtcd" .) }}
 {{- $keys := list "root.pub" "keys.list" }}
 {{- if not .Values.certificates.issuer.name }}{{ $keys = append $keys "cluster.key" }}{{ end }}

@@ -83,11 +83,17 @@ seccompProfile: {type: RuntimeDefault}
 {{- end }}
 
 {{/*
-A container's `env`. Takes the chart's context and the chart's own variables as YAML. A variable in the value `env`
-replaces the chart's, because server-side apply rejects a name that occurs twice.
+A container's `env`. Takes the chart's context, the chart's own variables as YAML, and the agent's place. A variable in
+the value `env` replaces the chart's, because server-side apply rejects a name that occurs twice. A controller's pod has
+no game, so it gets none of the variables that would make it a canary or probe one.
 */}}
 {{- define "cairn.env" -}}
-{{- $extra := (index . 0).Values.env }}{{ $replaced := dict }}
+{{- $extra := list }}{{ $replaced := dict }}{{ $hasGames := ne (last .) "controller" }}
+{{- range (index . 0).Values.env }}
+{{- if or $hasGames (not (regexMatch "^CAIRN_(FILES|CHECK_FILES|ON_ACTIVATE|NO_GAMES|HEALTH_.*)$" .name)) }}
+{{- $extra = append $extra . }}
+{{- end }}
+{{- end }}
 {{- range $extra }}{{ $_ := set $replaced .name true }}{{ end -}}
 env:
 {{- range index . 1 | fromYamlArray }}{{ if not (hasKey $replaced .name) }}

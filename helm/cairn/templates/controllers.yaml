@@ -46,7 +46,7 @@ spec:
         - name: bridge
           {{- include "cairn.image" . | nindent 10 }}
           args: [bridge]
-          {{- include "cairn.env" (list . (include "cairn.bridge.env" .)) | nindent 10 }}
+          {{- include "cairn.env" (list . (include "cairn.bridge.env" .) "controller") | nindent 10 }}
           resources: {{ toJson .Values.bridge.resources }}
           securityContext: {{- include "cairn.container.security" . | nindent 12 }}
           volumeMounts:

@@ -77,6 +77,7 @@ fn in_steps(rollout: &Rollout, progress: Option<&Progress>, placed: &[Placed]) -
         format!("p99 evaluation latency limit: {max}.")
     });
     let traffic = rollout.evaluations_min.map(|min| format!("Each step needs {min} evaluations."));
+    let games = rollout.ignores_games.then(|| "The game gates are off.".to_owned());
     Release {
         from: rollout.from.version.clone(),
         steps: rollout.steps.clone(),
@@ -86,7 +87,7 @@ fn in_steps(rollout: &Rollout, progress: Option<&Progress>, placed: &[Placed]) -
         paused: rollout.paused,
         fails: progress.is_some_and(|progress| progress.state == "fails"),
         detail: progress.map(|progress| progress.detail.clone()).unwrap_or_default(),
-        gates: [may_fail, refused].into_iter().chain(p99).chain(traffic).collect(),
+        gates: [may_fail, refused].into_iter().chain(p99).chain(traffic).chain(games).collect(),
         ..Release::default()
     }
 }

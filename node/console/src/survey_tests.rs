@@ -89,6 +89,7 @@ fn releasing(answers: &mut Answers, state: &str, detail: &str) {
     answers.channel.rollout = Some(Rollout {
         failing_share: None,
         evaluations_min: None,
+        ignores_games: false,
         progress_deadline_ms: None,
         widened: 0,
         from,

@@ -34,6 +34,8 @@ pub struct Known {
     pub before_0_5: Vec<String>,
     /// Those of them that serve the channel, or may.
     pub without_content: Vec<String>,
+    /// The live nodes that run a release before 0.6: their report's level is below `LEVEL_GAMES`.
+    pub before_0_6: Vec<String>,
     /// The versions that this node holds, or that a live node serves on the channel.
     pub supplied: BTreeSet<Digest>,
     /// The versions that this node is fetching, or has only just begun to search for.
@@ -231,9 +233,13 @@ impl Known {
         }
         // Every node must be able to read the record, whichever channels it serves. A node that joins later must
         // not stop the leader.
-        let is_gated =
-            directive.rollout.as_ref().is_some_and(|one| one.limits.evaluations_min.is_some());
-        if is_gated && directive.plan.is_none() && !self.before_0_5.is_empty() {
+        let planned = directive.rollout.as_ref().filter(|_| directive.plan.is_none());
+        let limits = planned.map(|rollout| rollout.limits).unwrap_or_default();
+        if limits.ignores_games && !self.before_0_6.is_empty() {
+            let (feature, nodes) = ("turning the game gates off", self.before_0_6.clone());
+            return Err(Refusal::Outdated { feature, release: "0.6", nodes });
+        }
+        if limits.evaluations_min.is_some() && !self.before_0_5.is_empty() {
             let (feature, nodes) = ("a minimum of evaluations", self.before_0_5.clone());
             return Err(Refusal::Outdated { feature, release: "0.5", nodes });
         }
@@ -294,7 +300,7 @@ fn predecessor<'a>(
 
 #[cfg(test)]
 mod tests {
-    use cairn_gossip::{BundleRef, Signature};
+    use cairn_gossip::{BundleRef, Gates, Limits, Rollout, Signature};
 
     use super::*;
     use crate::command::{Author, Change, ROLLOUT};
@@ -313,6 +319,32 @@ mod tests {
         let body = directive.encode().unwrap();
         let signed = SignedDirective { body, key: [0; 32], signature: Signature::default() };
         (directive, ChannelRecord::following(record, signed))
+    }
+
+    #[test]
+    fn older_nodes_block_a_rollout_without_game_gates_but_not_its_later_steps() {
+        let (first, record) = change(None, 1, ROLLOUT);
+        let staged = |ignores_games| Directive {
+            rollout: Some(Rollout {
+                from: first.target.clone(),
+                steps: vec!["100%".parse().unwrap()],
+                step: 0,
+                salt: 0,
+                bake_ms: 1,
+                gates: Gates { failing_max: 0, refused_max: 0, p99_us_max: None },
+                paused: false,
+                limits: Limits { ignores_games, ..Limits::default() },
+                widened: 0,
+            }),
+            ..change(Some(&record), 2, ROLLOUT).0
+        };
+        let known = Known { before_0_6: vec!["old-1".to_owned()], ..Known::default() };
+        let refusal = known.check_fleet(&staged(true), false).unwrap_err().to_string();
+        assert!(refusal.ends_with("0.6 on every agent; not upgraded yet: old-1"), "{refusal}");
+        assert_eq!(known.check_fleet(&staged(false), false), Ok(()));
+        assert_eq!(Known::default().check_fleet(&staged(true), false), Ok(()));
+        let step = Directive { plan: record.newest().cloned().map(Box::new), ..staged(true) };
+        assert_eq!(known.check_fleet(&step, false), Ok(()));
     }
 
     #[test]

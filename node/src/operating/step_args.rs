@@ -37,6 +37,9 @@ pub struct StepArgs {
     /// Hold a step until its canaries have seen this many successful evaluations
     #[arg(long, value_name = "COUNT", value_parser = evaluations)]
     min_evaluations: Option<u32>,
+    /// Ignore crashed games, hung games and health probes; the other gates still apply
+    #[arg(long)]
+    no_game_gates: bool,
     /// Report a step as stalled after this time, excluding bake time [default: 10m]
     #[arg(long, value_name = "DURATION", value_parser = deadline_ms)]
     progress_deadline: Option<u32>,
@@ -79,6 +82,7 @@ impl StepArgs {
             max_refused: self.max_refused,
             max_p99: self.max_p99,
             min_evaluations: self.min_evaluations,
+            no_game_gates: self.no_game_gates.then_some(true),
             progress_deadline_ms: self.progress_deadline,
         }
     }
@@ -91,6 +95,7 @@ impl StepArgs {
             (self.max_refused.is_some(), "--max-refused"),
             (self.max_p99.is_some(), "--max-p99"),
             (self.min_evaluations.is_some(), "--min-evaluations"),
+            (self.no_game_gates, "--no-game-gates"),
             (self.progress_deadline.is_some(), "--progress-deadline"),
         ];
         flags.into_iter().find_map(|(is_given, flag)| is_given.then_some(flag))

@@ -5,7 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_agent::agent::{self, AgentConfig, AgentHandle, Defects, FilesConfig, Limits};
+use cairn_agent::agent::{
+    self, AgentConfig, AgentHandle, Defects, FilesConfig, Limits, ProbeConfig,
+};
 use cairn_agent::descriptors;
 use cairn_agent::telemetry::{self, LogFormat, TelemetryError};
 use cairn_api::{ApiConfig, ApiError};
@@ -26,7 +28,7 @@ use cairn_types::failure::Failure;
 use cairn_types::{duration, size};
 use tokio::signal::unix::Signal;
 
-use super::{config, coordinator, files};
+use super::{config, coordinator, files, probe};
 use crate::authoring::place;
 use crate::output::{self, Format};
 use crate::serving::node::{self, Node, NodeError};
@@ -105,6 +107,8 @@ pub struct Args {
     games: Option<PathBuf>,
     #[command(flatten)]
     pub(super) files: files::Args,
+    #[command(flatten)]
+    probe: probe::Args,
     /// Declare that no game reads from this agent, which excludes it from canaries; ignored with --files
     #[arg(long, env = "CAIRN_NO_GAMES", value_parser = clap::builder::BoolishValueParser::new())]
     no_games: bool,
@@ -390,6 +394,7 @@ pub struct Checked {
     channels: Vec<String>,
     coordinator: coordinator::Choice,
     files: Option<FilesConfig>,
+    probe: Option<ProbeConfig>,
 }
 
 /// Looks at everything before anything is opened for writing and before any socket is bound.
@@ -416,6 +421,10 @@ pub fn check(args: &Args, settings: &Settings) -> Result<Checked, Failure> {
     let files = args.files.config()?;
     if let Some(files) = &files {
         files.validate(&channels).map_err(|error| refused(&NodeError::Agent(error)))?;
+    }
+    let probe = args.probe.config()?;
+    if let Some(probe) = &probe {
+        probe.validate().map_err(|error| refused(&NodeError::Agent(error)))?;
     }
     let secret = args.cluster_key.clone().unwrap_or_else(|| trust_dir.join("cluster.key"));
     if !args.api.ip().is_loopback() && args.api_cert.is_none() && !secret.exists() {
@@ -462,6 +471,7 @@ pub fn check(args: &Args, settings: &Settings) -> Result<Checked, Failure> {
         channels,
         coordinator,
         files,
+        probe,
     })
 }
 
@@ -481,6 +491,7 @@ fn agent_config(args: Args, settings: &Settings, defects: Defects) -> Result<Age
         channels,
         coordinator,
         files,
+        probe,
     } = check(&args, settings)?;
     cairn_store::make_room(&state_dir);
     let coordinator = coordinator.open(&state_dir)?;
@@ -505,6 +516,7 @@ fn agent_config(args: Args, settings: &Settings, defects: Defects) -> Result<Age
         is_ephemeral: args.ephemeral,
         games: args.games,
         files,
+        probe,
         code_cache: None,
         compile: Compile::default(),
         limits: Limits {

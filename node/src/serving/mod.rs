@@ -10,6 +10,7 @@ pub mod doctor;
 mod files;
 pub mod host_directory;
 pub mod node;
+mod probe;
 pub mod service;
 pub mod settings;
 pub mod wait;

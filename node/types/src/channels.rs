@@ -166,6 +166,9 @@ pub struct Rollout {
     pub progress_deadline_ms: Option<u32>,
     /// The successful evaluations that a step's canaries must see before it passes.
     pub evaluations_min: Option<u32>,
+    /// Whether the game gates are off.
+    #[serde(default)]
+    pub ignores_games: bool,
     /// The share of nodes, of 10,000, that the leader included to replace canaries.
     #[serde(default)]
     pub widened: u16,
@@ -187,6 +190,7 @@ impl From<&cairn_gossip::Rollout> for Rollout {
             failing_share: rollout.limits.failing_share,
             progress_deadline_ms: rollout.limits.progress_deadline_ms,
             evaluations_min: rollout.limits.evaluations_min,
+            ignores_games: rollout.limits.ignores_games,
             widened: rollout.widened,
         }
     }
@@ -211,6 +215,7 @@ impl Rollout {
                 failing_share: self.failing_share,
                 progress_deadline_ms: self.progress_deadline_ms,
                 evaluations_min: self.evaluations_min,
+                ignores_games: self.ignores_games,
             },
             widened: self.widened,
         })

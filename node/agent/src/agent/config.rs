@@ -14,6 +14,7 @@ use cairn_runtime::stage::Compile;
 use cairn_trust::tls::CredentialFiles;
 
 use super::files::FilesConfig;
+use super::probes::ProbeConfig;
 use crate::telemetry::Metrics;
 
 /// Everything an agent needs to start; the local API and the command line build on the handle.
@@ -67,6 +68,8 @@ pub struct AgentConfig {
     pub games: Option<PathBuf>,
     /// Where the versions' plain files are written. `None` writes none.
     pub files: Option<FilesConfig>,
+    /// The health probe of a server without an SDK.
+    pub probe: Option<ProbeConfig>,
     /// Machine code shared by agents of one machine. Default: `STATE/code`.
     ///
     /// It must be as private as the state directory: machine code is executed as it is found.
@@ -117,6 +120,7 @@ impl AgentConfig {
             channels,
             games: None,
             files: None,
+            probe: None,
             code_cache: None,
             compile: Compile::default(),
             limits: Limits::default(),

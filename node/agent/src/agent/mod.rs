@@ -14,6 +14,7 @@
 //! | `uploads`, `proposals` | bundles and directives whose callers wait |
 //! | `activation`, `prestaging`, `retry` | staged versions, and retries after local faults |
 //! | `files`, `compare` | plain files on disk, and the commands that check and reload them |
+//! | `probes`, `command` | health probes of servers without an SDK, and child processes |
 //! | `kill_switch` | the kill switches that local games read |
 //! | `reports`, `surveys`, `survey_requests` | local games' reports, and questions between nodes about them |
 //! | `keys` | the key list and `controller.key` |
@@ -31,6 +32,7 @@ mod aside;
 mod bundle_intake;
 mod cache;
 mod clock_skew;
+mod command;
 mod compare;
 mod completion;
 mod config;
@@ -55,6 +57,7 @@ mod kill_switch;
 mod last_peers;
 mod peers;
 mod prestaging;
+mod probes;
 mod proposals;
 mod publishers;
 mod recovery;
@@ -90,6 +93,7 @@ pub use error::{
 pub use files::FilesConfig;
 pub use handle::AgentHandle;
 pub use intake::Intake;
+pub use probes::{ProbeConfig, ProbeTarget, ProbeUrl};
 pub use request::{
     Consumer, Delivery, EventChannel, IDEMPOTENCY_BYTES_MAX, PublishEvent, Published,
 };
@@ -117,6 +121,7 @@ pub async fn start(config: AgentConfig) -> Result<AgentHandle, StartError> {
 
 fn check(config: &AgentConfig) -> Result<(), StartError> {
     check_channels(&config.channels)?;
+    config.probe.as_ref().map(ProbeConfig::validate).transpose()?;
     if config.limits.deliveries_count_max == 0 || config.limits.requests_count_max == 0 {
         return refuse("limits", "0", "a queue's capacity must be at least 1");
     }

@@ -21,6 +21,8 @@ pub struct GateOptions {
     pub max_p99: Option<Duration>,
     /// The successful evaluations that a step's canaries must see.
     pub min_evaluations: Option<u32>,
+    /// Whether crashed games, hung games and health probes are ignored.
+    pub no_game_gates: Option<bool>,
     /// The time after which a step is stalled, in milliseconds.
     pub progress_deadline_ms: Option<u32>,
 }
@@ -43,6 +45,7 @@ impl GateOptions {
             gates.p99_us_max = Some(u32::try_from(max.as_micros()).unwrap_or(u32::MAX));
         }
         limits.evaluations_min = self.min_evaluations.or(limits.evaluations_min);
+        limits.ignores_games = self.no_game_gates.unwrap_or(limits.ignores_games);
         limits.progress_deadline_ms = self.progress_deadline_ms.or(limits.progress_deadline_ms);
         pace
     }

@@ -54,6 +54,9 @@ fn set(options: &mut GateOptions, name: &str, value: &Value) -> Result<(), Strin
         "maxRefused" => options.max_refused = Some(text.parse()?),
         "maxP99" => options.max_p99 = Some(duration::parse(&text)?),
         "minEvaluations" => options.min_evaluations = Some(evaluations(&text)?),
+        "noGameGates" => {
+            options.no_game_gates = Some(value.as_bool().ok_or("write true or false")?)
+        }
         "progressDeadline" => options.progress_deadline_ms = Some(deadline_ms(&text)?),
         _ => return Err("this version of the bridge does not support it".to_owned()),
     }
@@ -82,6 +85,7 @@ mod tests {
         for (gates, rendered, name) in [
             (r#","maxFailing":70000"#, "", "maxFailing"),
             (r#","progressDeadline":"0s""#, "", "progressDeadline"),
+            (r#","noGameGates":"yes""#, "", "noGameGates"),
             (r#","maxMemory":"1G""#, "", "maxMemory"),
             (r#","manual":true"#, "manual,maxP99", "maxP99"),
         ] {

@@ -80,6 +80,7 @@ fn files(ruleset: &str, of: &Version, values: &Values<'_>) -> Vec<(String, Strin
         Some("minEvaluations") if let Some(min) = gates.min_evaluations => {
             format!("minEvaluations: {min}")
         }
+        Some("noGameGates") if let Some(off) = gates.no_game_gates => format!("noGameGates: {off}"),
         Some("allowBreaking") => format!("allowBreaking: {allow_breaking}"),
         Some("progressDeadline") if let Some(deadline) = deadline => {
             format!("progressDeadline: {}", duration::exact(deadline))

@@ -2,6 +2,7 @@
 
 mod commands;
 mod nginx;
+mod probes;
 mod recovery;
 
 use std::fs;

@@ -89,6 +89,7 @@ fn every_variable_of_a_container_is_a_setting() {
         "etcd.clientCertificate=true",
         "certificates.issuer.name=ca",
         "agents.zone=eu",
+        "agents.health.url=tcp://127.0.0.1:7654",
         "agents.shard=s1",
         "agents.labels={test}",
         "agents.seeds={game-1:7601}",
@@ -122,7 +123,7 @@ fn a_rule_set_is_one_object_whose_version_is_that_of_the_chart() {
 #[test]
 #[ignore = "needs helm"]
 fn values_that_are_wrong_or_missing_are_refused_by_name() {
-    let cairn: [(&str, &str); 15] = [
+    let cairn: [(&str, &str); 18] = [
         ("channels=null", "channels"),
         ("channels={treasure_hunt}", "/channels/0"),
         ("trust.secret=", "/trust/secret"),
@@ -132,6 +133,9 @@ fn values_that_are_wrong_or_missing_are_refused_by_name() {
         ("bridge.replicas=none", "/bridge/replicas"),
         ("agents.mode=deployment", "/agents/mode"),
         ("agents.resources.cpu=1", "/agents/resources"),
+        ("agents.health.url=game:80", "/agents/health/url"),
+        ("agents.health.interval=10s", "/agents/health/interval"),
+        ("agents.health.url=tcp://game:80,agents.health.command=ping", "both url and command"),
         ("environment=prod", "environment"),
         ("controllers.replicas=6", "/controllers/replicas"),
         ("image.digest=latest", "/image/digest"),

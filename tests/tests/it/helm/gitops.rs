@@ -97,7 +97,7 @@ async fn argo_cd_follows_a_gated_release_through_a_freeze_and_a_rollback() -> Re
     scene.reaches(OBJECT, "Live").await?;
 
     let gates = "--steps 50% --bake 1h --manual --max-failing 10% --max-refused 0.5% \
-                 --max-p99 2s --min-evaluations 500 --progress-deadline 20m";
+                 --max-p99 2s --min-evaluations 500 --no-game-gates --progress-deadline 20m";
     ensure!(package(&scene, gates).await?.get("helm_timeout") == Some(&Value::Null));
     scene.fleet.cli(0)?.ok("rollout freeze --reason weekend").await?;
     scene.release(new).await?;
@@ -108,7 +108,7 @@ async fn argo_cd_follows_a_gated_release_through_a_freeze_and_a_rollback() -> Re
     scene.reaches(OBJECT, "InSteps").await?;
     let expected = json!({"steps": ["50%", "100%"], "bake_ms": 3_600_000, "paused": true,
         "failing_share": 1_000, "refused_max": 50, "p99_us_max": 2_000_000,
-        "evaluations_min": 500, "progress_deadline_ms": 1_200_000});
+        "evaluations_min": 500, "ignores_games": true, "progress_deadline_ms": 1_200_000});
     check_rollout(&scene, expected).await?;
 
     scene.fleet.cli(0)?.ok("rollout resume --reason healthy").await?;

@@ -5,6 +5,7 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use cairn_harness::deadline;
+use serde_json::json;
 
 use super::nodes::Nodes;
 
@@ -19,6 +20,13 @@ const FLEET_CRD: &str = "{apiVersion: apiextensions.k8s.io/v1, kind: CustomResou
     metadata: {name: fleets.agones.dev}, spec: {group: agones.dev, scope: Namespaced,
     names: {kind: Fleet, plural: fleets}, versions: [{name: v1, served: true, storage: true,
     schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]}}";
+
+/// A server that knows nothing about Cairn. It exits when its port changes, and cannot start with an invalid one.
+const WEB_SERVER: &str = r#"config=/run/cairn/files/web/prod/current/config
+    port=`cat $config/port`
+    httpd -p "$port" -h $config
+    echo listening
+    while grep -qx "$port" $config/port; do sleep 1; done"#;
 
 /// An operator who follows the page.
 struct Reader<'a> {
@@ -179,6 +187,60 @@ fn move_to_etcd_and_upgrade(reader: &mut Reader<'_>) -> Result<()> {
     reader.both_read("1.0.0", "crypt_drop")
 }
 
+/// Starts [`WEB_SERVER`] in the stock BusyBox image, beside a sidecar that has the label `name`.
+fn install_web_server(nodes: &Nodes, name: &str) -> Result<()> {
+    let values = json!({"image": "localhost/busybox:1", "replicas": 0, "cairn": {
+        "channels": ["web/prod"],
+        "env": [{"name": "CAIRN_FILES", "value": "/run/cairn/files"}],
+        "agents": {"labels": [name], "health": {"url": "http://127.0.0.1:8080/port", "failures": 20}},
+    }});
+    let container = json!({"name": "game", "command": ["sh", "-ec", WEB_SERVER]});
+    let patch = json!({"spec": {"replicas": 1, "template": {"spec": {"containers": [container]}}}});
+    let install = format!(
+        "echo '{values}' > {name}.json
+        helm install {name} helm/game --namespace games --values game.yaml --values {name}.json --skip-crds
+        kubectl patch deployment/{name} --namespace games --patch '{patch}'"
+    );
+    nodes.run(&install).map(drop)
+}
+
+/// A version that puts an unmodified container into `CrashLoopBackOff` stops at the canary and is rolled back.
+fn crash_loop(nodes: &Nodes) -> Result<()> {
+    let servers = ["web-canary", "web-baseline"];
+    servers.iter().try_for_each(|name| install_web_server(nodes, name))?;
+    nodes.run(
+        "mkdir config
+        echo 8080 > config/port
+        cairn init web --files config
+        cairn publish web --version 1.0.0
+        echo eighty > config/port
+        cairn publish web --version 2.0.0",
+    )?;
+    // The first rollout is refused until a sidecar has joined.
+    let rollout = "cairn rollout --channel web/prod --reason test";
+    nodes.until(&format!("{rollout} 1.0.0 >&2 && echo live"), "live")?;
+    let listens = |name: &str| {
+        let log = format!("kubectl logs deployment/{name} --namespace games --container game");
+        nodes.until(&log, "listening")
+    };
+    servers.into_iter().try_for_each(listens)?;
+
+    // The bake time ends before the probe reaches its threshold, so the step must also be held.
+    let staged = "--steps label=web-canary,100% --bake 10s --watch";
+    let output = nodes.run(&format!("{rollout} 2.0.0 {staged} 2>&1 || echo exit $?"))?;
+    ensure!(output.contains("gate.probe") && output.ends_with("exit 4"), "{output}");
+    let events =
+        nodes.run("kubectl get events --namespace games --field-selector reason=BackOff")?;
+    ensure!(events.contains("restarting failed container game in pod web-canary"), "{events}");
+    listens("web-canary")?;
+    let restarts = nodes.run(
+        "kubectl get pods --namespace games --selector app=web-baseline \
+            --output 'jsonpath={..containerStatuses[*].restartCount}'",
+    )?;
+    ensure!(restarts == "0", "the baseline restarted {restarts} times");
+    Ok(())
+}
+
 fn follow_the_page(nodes: &Nodes) -> Result<()> {
     let blocks = PAGE.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
     let blocks = blocks.collect::<Vec<_>>().into_iter();
@@ -190,11 +252,11 @@ fn follow_the_page(nodes: &Nodes) -> Result<()> {
     agones_examples(&reader)?;
     release_and_roll_back(&mut reader)?;
 
-    let forward = Forward::start(nodes, forward)?;
+    let forwarding = Forward::start(nodes, forward)?;
     failing_canary(&mut reader)?;
     nodes.run("cairn kill crypt_drop --reason 'drops twice'")?;
     reader.both_read("1.0.0", "crypt_drop")?;
-    drop(forward);
+    drop(forwarding);
     move_to_etcd_and_upgrade(&mut reader)?;
     ensure!(reader.blocks.len() == 0, "these blocks did not run: {:?}", reader.blocks);
 
@@ -204,7 +266,9 @@ fn follow_the_page(nodes: &Nodes) -> Result<()> {
     )?;
     ensure!(restarts.split(' ').all(|count| count == "0"), "containers restarted: {restarts}");
     ensure!(first_games.lines().count() == 2 && nodes.run(games)? == first_games, "{first_games}");
-    Ok(())
+
+    let _forwarding = Forward::start(nodes, forward)?;
+    crash_loop(nodes)
 }
 
 #[test]

@@ -64,6 +64,26 @@ fn only_controllers_get_the_controller_key_and_etcd() {
 
 #[test]
 #[ignore = "needs helm"]
+fn files_and_health_probes_reach_only_the_agents_of_games() {
+    let env = "env[0].name=CAIRN_FILES,env[0].value=/run/cairn/files,\
+               env[1].name=CAIRN_ON_ACTIVATE,env[1].value=reload,env[2].name=TZ,env[2].value=UTC";
+    for with in HELMS {
+        let all = rendered(with, "cairn", &[REQUIRED, env, "agents.health.command=check"]);
+        let (controllers, agents) = (object(&all, "StatefulSet"), object(&all, "DaemonSet"));
+        for name in ["CAIRN_FILES", "CAIRN_ON_ACTIVATE", "CAIRN_HEALTH_COMMAND"] {
+            assert!(agents.contains(name) && !controllers.contains(name), "{name}");
+        }
+        assert!(controllers.contains("CAIRN_NO_GAMES") && controllers.contains("UTC"));
+
+        let pod = game_with(with, &format!("{SEEDS},cairn.agents.health.url=tcp://game:1"));
+        for part in [r#"HEALTH_URL","value":"tcp://game:1""#, r#"HEALTH_FAILURES","value":"10""#] {
+            assert!(pod.contains(part), "{pod}");
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs helm"]
 fn without_etcd_there_is_one_embedded_controller_on_a_volume() {
     for with in HELMS {
         let all = rendered(with, "cairn", &[REQUIRED]);

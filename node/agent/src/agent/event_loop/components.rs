@@ -8,6 +8,8 @@ use cairn_core::{ActivationRecord, StageFault};
 use cairn_gossip::{Notice, Rollout};
 use cairn_runtime::live::LiveTable;
 use cairn_types::clock::wall_ms;
+use cairn_types::error_rate::ErrorCounts;
+use cairn_types::liveness::Liveness;
 use cairn_types::status::Rejection;
 use cairn_types::traffic::Usage;
 
@@ -19,6 +21,7 @@ use crate::agent::disk::Disk;
 use crate::agent::keys::Keys;
 use crate::agent::kill_switch::KillSwitches;
 use crate::agent::peers::Peers;
+use crate::agent::probes::Probes;
 use crate::agent::proposals::Proposals;
 use crate::agent::publishers::Publishers;
 use crate::agent::retention::Retention;
@@ -37,6 +40,7 @@ pub(super) struct Components {
     pub(super) uploads: Uploads,
     pub(super) proposals: Proposals,
     pub(super) activator: Activator,
+    pub(super) probes: Probes,
     pub(super) kill_switches: KillSwitches,
     pub(super) keys: Keys,
     pub(super) surveys: Surveys,
@@ -71,6 +75,18 @@ impl Host for Components {
 
     fn evaluations(&self, channel: &str) -> u64 {
         self.live.load(channel).map_or(0, |live| live.figures().succeeded())
+    }
+
+    fn liveness(&self, channel: &str) -> Liveness {
+        let mut games = self.live.liveness(channel);
+        if let Some((probe, live)) = self.probes.of(channel).zip(self.live.load(channel)) {
+            probe.add_to(&mut games, live.digest(), self.clock.now());
+        }
+        games
+    }
+
+    fn error_rates(&self, channel: &str) -> ErrorCounts {
+        self.live.error_rates(channel)
     }
 
     fn usage(&self, channel: &str) -> Option<Usage> {

@@ -68,6 +68,7 @@ impl EventLoop {
                 self.timers.next(),
                 self.io.activator.next_retry(),
                 self.barrier.deadline(),
+                self.io.probes.next_poll(),
                 self.io.surveys.next_poll(self.fx.now()),
                 self.drain.map(|drain| drain.deadline()),
             ];
@@ -77,6 +78,7 @@ impl EventLoop {
             tokio::select! {
                 Some(completion) = completions.recv() => self.completed(completion),
                 () = sleep => self.poll(),
+                Some(outcome) = self.io.probes.next() => self.io.probes.record(outcome, &self.io.live),
                 Some(event) = links.recv(), if accepts => {
                     self.linked(event);
                     for _ in 0..BURST_MAX {
@@ -105,6 +107,11 @@ impl EventLoop {
         let Some(drain) = self.drain.filter(|_| self.fx.ended().is_none()) else { return };
         let all_others_leave = || self.control.all_others_leave(&self.core);
         if let Some(reason) = drain.finish(self.core.replica(), all_others_leave, self.fx.now()) {
+            // The exits of a node that is leaving do not count, so this needs a report of its own.
+            if self.io.probes.stop() {
+                self.fx.report();
+                self.drive();
+            }
             self.io.is_leaving = true;
             self.fx.report();
             self.drive();
@@ -116,6 +123,7 @@ impl EventLoop {
     async fn stop(mut self) -> Ended {
         self.io.peers.finish().await;
         self.fx.tasks().shutdown().await;
+        self.io.probes.finish().await;
         self.io.activator.finish().await;
         self.io.disk.finish(self.io.is_leaving).await;
         self.fx.ended().cloned().unwrap_or_default()
@@ -136,6 +144,7 @@ impl EventLoop {
         io.kill_switches.poll(self.control.kills(), fx);
         io.peers.poll(self.core.replica(), fx);
         io.keys.poll(fx);
+        io.probes.poll(&io.live, &io.activator.files, now);
         io.surveys.poll(self.core.replica(), &mut io.peers, fx);
         io.coordination.remember_peers(self.core.replica());
         io.disk.check_space(fx);

@@ -39,6 +39,7 @@ use crate::agent::handle::{AgentHandle, Shared};
 use crate::agent::keys::Keys;
 use crate::agent::kill_switch::KillSwitches;
 use crate::agent::peers::Peers;
+use crate::agent::probes::Probes;
 use crate::agent::proposals::Proposals;
 use crate::agent::publishers::Publishers;
 use crate::agent::recovery::{self, Opened};
@@ -159,6 +160,7 @@ pub(in crate::agent) fn launch(
             metrics.clone(),
             files,
         ),
+        probes: Probes::new(config.probe.as_ref(), config.files.as_ref(), &config.channels),
         kill_switches: KillSwitches::new(
             live.clone(),
             store.clone(),

@@ -3,9 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::command::lacks_shell;
 use crate::agent::error::StartError;
-use crate::agent::refuse;
+use crate::agent::{command, refuse};
 
 /// The directory for plain files, and the commands that run on them. No bundle can set any of this.
 #[derive(Clone, Debug)]
@@ -38,9 +37,8 @@ impl FilesConfig {
             return refuse("channel", channel, "with --files, a name cannot be `.` or `..`");
         }
         for (setting, line) in [("check_files", &self.check), ("on_activate", &self.on_activate)] {
-            if let Some(line) = line.as_deref().filter(|line| lacks_shell(line)) {
-                let reason = "there is no /bin/sh here, so it must be a program and plain words";
-                return refuse(setting, line, reason);
+            if let Some(line) = line {
+                command::validate(setting, line)?;
             }
         }
         Ok(())

@@ -4,7 +4,6 @@
 //! [`Reloader`] decides when to swap `current` and when to run the reload command; this module performs those
 //! steps outside the event loop. [`directory`] describes the layout on disk.
 
-mod command;
 mod config;
 mod directory;
 mod disk;
@@ -25,12 +24,12 @@ use cairn_types::clock::wall_ms;
 use cairn_types::status::{RELOAD_FAILED_CODE, RELOAD_TIMEOUT_CODE};
 use tokio::sync::oneshot;
 
-use self::command::{CommandError, Subject};
 pub use self::config::FilesConfig;
 use self::directory::Directory;
 use self::disk::{Disk, tree};
 use self::staging::Check;
 pub(super) use self::staging::FileStaging;
+use super::command::{self, CommandError, Subject};
 use super::completion::{Completion, FilesDone};
 use super::error::StartError;
 use super::fx::Fx;

@@ -10,9 +10,9 @@ use cairn_runtime::stage::{StageError, Staged};
 use cairn_types::clock::wall_ms;
 use tokio::sync::oneshot;
 
-use super::command::{self, CommandError, Subject};
 use super::config::FilesConfig;
 use super::disk::{Disk, tree};
+use crate::agent::command::{self, CommandError, Subject};
 
 /// The staging of one candidate's files.
 pub(in crate::agent) struct FileStaging {

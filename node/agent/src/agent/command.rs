@@ -1,4 +1,4 @@
-//! Runs `--check-files` and `--on-activate`.
+//! Runs `--check-files`, `--on-activate` and `--health-command`.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -10,6 +10,9 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::unix::pipe::Receiver;
 use tokio::process::{Child, Command};
+
+use super::error::StartError;
+use super::refuse;
 
 const SHELL: &str = "/bin/sh";
 /// Characters that a shell interprets.
@@ -31,6 +34,14 @@ pub(super) struct Subject {
     pub(super) version: String,
 }
 
+/// The variables of a command. It runs in `folder`, if there is one.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Environment<'a> {
+    pub(super) folder: Option<&'a Path>,
+    pub(super) channel: &'a str,
+    pub(super) version: &'a str,
+}
+
 /// A command did not succeed. The texts continue a sentence that begins with its flag.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CommandError {
@@ -42,20 +53,37 @@ pub(super) enum CommandError {
     Timeout { timeout: Duration, output: String },
 }
 
-/// Whether a command line uses shell syntax on a host without a shell.
-pub(super) fn lacks_shell(line: &str) -> bool {
-    line.contains(|c| SHELL_SYNTAX.contains(c)) && !Path::new(SHELL).exists()
+/// Refuses a command line that uses shell syntax on a host without a shell.
+pub(super) fn validate(setting: &'static str, line: &str) -> Result<(), StartError> {
+    if line.contains(|c| SHELL_SYNTAX.contains(c)) && !Path::new(SHELL).exists() {
+        let reason = "there is no /bin/sh here, so it must be a program and plain words";
+        return refuse(setting, line, reason);
+    }
+    Ok(())
 }
 
-/// Runs a command line in the subject's folder. The timeout, and dropping the future, kill its process group.
-/// Processes that it leaves behind when it exits are neither killed nor awaited.
+/// Runs a command line in the subject's folder, and logs its output if it fails.
 pub(super) async fn run(
     line: &str,
     subject: &Subject,
     timeout: Duration,
 ) -> Result<(), CommandError> {
+    let Subject { folder, channel, version } = subject;
+    let log =
+        |output: &str| tracing::warn!(channel, version, ?output, "output of a failed command");
+    execute(line, Environment { folder: Some(folder), channel, version }, timeout, log).await
+}
+
+/// Runs a command line. The timeout, and dropping the future, kill its process group.
+/// Processes that it leaves behind when it exits are neither killed nor awaited.
+pub(super) async fn execute(
+    line: &str,
+    environment: Environment<'_>,
+    timeout: Duration,
+    on_failure: impl FnOnce(&str),
+) -> Result<(), CommandError> {
     let words = words(line, Path::new(SHELL).exists());
-    let (mut group, mut pipe) = spawn(&words, subject).map_err(CommandError::Start)?;
+    let (mut group, mut pipe) = spawn(&words, environment).map_err(CommandError::Start)?;
     let (mut output, mut buffer) = (Vec::new(), vec![0; PIPE_BYTES]);
     let exited = tokio::time::timeout(timeout, async {
         loop {
@@ -74,9 +102,9 @@ pub(super) async fn run(
     if status.is_some_and(|status| status.success()) {
         return Ok(());
     }
-    let (Subject { folder, channel, version }, text) = (subject, String::from_utf8_lossy(&output));
-    tracing::warn!(channel, version, output = ?text, "output of a failed command");
-    let output = ending(&text, folder);
+    let text = String::from_utf8_lossy(&output);
+    on_failure(&text);
+    let output = ending(&text, environment.folder);
     Err(match status {
         Some(status) => CommandError::Failed { status, output },
         None => CommandError::Timeout { timeout, output },
@@ -88,18 +116,18 @@ fn words(line: &str, has_shell: bool) -> Vec<&str> {
     if has_shell { vec![SHELL, "-c", line] } else { line.split_whitespace().collect() }
 }
 
-fn spawn(words: &[&str], subject: &Subject) -> io::Result<(Group, Receiver)> {
+fn spawn(words: &[&str], environment: Environment<'_>) -> io::Result<(Group, Receiver)> {
     let (program, arguments) = words.split_first().ok_or(io::ErrorKind::InvalidInput)?;
     let (reader, writer) = io::pipe()?;
     let pipe = Receiver::from_owned_fd(reader.into())?;
     let child = Command::new(program)
         .args(arguments)
-        .current_dir(&subject.folder)
+        .current_dir(environment.folder.unwrap_or(Path::new("/")))
         .env_clear()
         .envs(INHERITED.iter().filter_map(|name| Some((name, std::env::var_os(name)?))))
-        .env("CAIRN_FOLDER", &subject.folder)
-        .env("CAIRN_CHANNEL", &subject.channel)
-        .env("CAIRN_VERSION", &subject.version)
+        .envs(environment.folder.map(|folder| ("CAIRN_FOLDER", folder)))
+        .env("CAIRN_CHANNEL", environment.channel)
+        .env("CAIRN_VERSION", environment.version)
         .stdin(Stdio::null())
         .stdout(writer.try_clone()?)
         .stderr(writer)
@@ -128,8 +156,9 @@ fn append(output: &mut Vec<u8>, bytes: &[u8]) {
 }
 
 /// The end of the output as one line after a colon, with paths relative to the folder.
-fn ending(output: &str, folder: &Path) -> String {
-    let output = output.replace(&format!("{}/", folder.display()), "");
+fn ending(output: &str, folder: Option<&Path>) -> String {
+    let prefix = folder.map(|folder| format!("{}/", folder.display()));
+    let output = output.replace(&prefix.unwrap_or_default(), "");
     let lines = output.split(['\n', '\r']).map(str::trim).filter(|line| !line.is_empty());
     let line = lines.collect::<Vec<_>>().join("; ").replace(char::is_control, " ");
     match line.ceil_char_boundary(line.len().saturating_sub(REASON_BYTES_MAX)) {

@@ -1,0 +1,124 @@
+//! The HTTP and TCP probes of `--health-url`.
+
+use std::str::FromStr;
+use std::time::Duration;
+
+use cairn_types::duration;
+use hyper::header::{CONNECTION, HOST, USER_AGENT};
+use hyper::{Request, Uri};
+use hyper_util::rt::TokioIo;
+use tokio::net::TcpStream;
+
+/// `http://HOST[:PORT][/PATH]` or `tcp://HOST:PORT`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ProbeUrl {
+    /// `HOST:PORT`.
+    address: String,
+    /// The path and query; `None` for TCP.
+    path: Option<String>,
+}
+
+impl FromStr for ProbeUrl {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<ProbeUrl, &'static str> {
+        const EXPECTED: &str = "write http://HOST:PORT/PATH or tcp://HOST:PORT";
+        let uri: Uri = text.parse().map_err(|_| EXPECTED)?;
+        let authority = uri.authority().filter(|one| !one.host().is_empty()).ok_or(EXPECTED)?;
+        if authority.as_str().contains('@') {
+            return Err("a user name or password is not supported");
+        }
+        let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+        let (host, path) = (authority.host(), format!("{}{query}", uri.path()));
+        let (port, path) = match (uri.scheme_str(), uri.port_u16()) {
+            (Some("http"), Some(port @ 1..)) => (port, Some(path)),
+            (Some("http"), None) if authority.as_str() == host => (80, Some(path)),
+            (Some("tcp"), Some(port @ 1..)) if path == "/" => (port, None),
+            _ => return Err(EXPECTED),
+        };
+        Ok(ProbeUrl { address: format!("{host}:{port}"), path })
+    }
+}
+
+impl ProbeUrl {
+    /// Probes once. The error is gossiped, so it omits the URL, whose query may hold a secret.
+    pub(super) async fn probe(&self, timeout: Duration) -> Result<(), String> {
+        match tokio::time::timeout(timeout, self.request()).await {
+            Ok(result) => result.map_err(|error| format!("failed: {error}")),
+            Err(_) => Err(format!("timed out after {}", duration::exact(timeout))),
+        }
+    }
+
+    /// Like a kubelet, accepts the statuses 200 to 399. It reads no body and follows no redirect.
+    async fn request(&self) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+        let stream = TcpStream::connect(self.address.as_str()).await?;
+        let Some(path) = &self.path else { return Ok(()) };
+        let request = Request::get(path.as_str())
+            .header(HOST, self.address.as_str())
+            .header(USER_AGENT, "cairn-probe")
+            .header(CONNECTION, "close")
+            .body(String::new())?;
+        let (mut sender, connection) =
+            hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
+        // The task ends when the sender is dropped, and its errors reach the sender.
+        tokio::spawn(connection);
+        match sender.send_request(request).await?.status() {
+            status if status.is_success() || status.is_redirection() => Ok(()),
+            status => Err(format!("status {status}").into()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    const PATIENCE: Duration = Duration::from_secs(60);
+
+    fn url(scheme: &str, listener: &TcpListener, path: &str) -> ProbeUrl {
+        format!("{scheme}://{}{path}", listener.local_addr().unwrap()).parse().unwrap()
+    }
+
+    async fn probe(response: &str) -> Result<(), String> {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = url("http", &listener, "/health?full=1");
+        let serve = async {
+            let mut lines = BufReader::new(listener.accept().await.unwrap().0).lines();
+            assert_eq!(lines.next_line().await.unwrap().unwrap(), "GET /health?full=1 HTTP/1.1");
+            while !lines.next_line().await.unwrap().unwrap().is_empty() {}
+            lines.get_mut().write_all(response.as_bytes()).await.unwrap();
+        };
+        tokio::join!(url.probe(PATIENCE), serve).0
+    }
+
+    #[tokio::test]
+    async fn the_status_decides() {
+        assert_eq!(probe("HTTP/1.0 200 OK\r\n\r\nfine").await, Ok(()));
+        assert_eq!(probe("HTTP/1.1 302 Found\r\nlocation: /login\r\n\r\n").await, Ok(()));
+        let error = probe("HTTP/1.1 503 Busy\r\n\r\n").await.unwrap_err();
+        assert_eq!(error, "failed: status 503 Service Unavailable");
+        assert!(probe("").await.is_err() && probe("not HTTP\r\n").await.is_err());
+    }
+
+    #[tokio::test]
+    async fn a_hung_server_passes_over_tcp_but_not_over_http() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        assert_eq!(url("tcp", &listener, "").probe(PATIENCE).await, Ok(()));
+        let result = url("http", &listener, "").probe(Duration::from_millis(20)).await;
+        assert_eq!(result.unwrap_err(), "timed out after 20ms");
+    }
+
+    #[test]
+    fn only_complete_http_and_tcp_urls_are_accepted() {
+        let expected = ProbeUrl { address: "[::1]:80".to_owned(), path: Some("/?a".to_owned()) };
+        assert_eq!("http://[::1]?a".parse(), Ok(expected));
+        let invalid = "game:80 /health https://game tcp://game tcp://game:1/health http://:80 \
+                       http://game:0 http://game:65536 http://user:secret@game:80";
+        for text in invalid.split(' ') {
+            assert!(text.parse::<ProbeUrl>().is_err(), "{text}");
+        }
+    }
+}

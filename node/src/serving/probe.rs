@@ -1,0 +1,64 @@
+//! The agent's settings for health probes.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use cairn_agent::agent::{ProbeConfig, ProbeTarget};
+use cairn_control::probe::Tolerance;
+use cairn_types::duration;
+use cairn_types::failure::Failure;
+
+/// With a longer interval, a healthy server could count as silent between two probes.
+const INTERVALS: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(5);
+
+/// The health probe of a server without an SDK. An empty command or URL is the same as none.
+#[derive(Clone, Debug, clap::Args)]
+#[group(skip)]
+pub(super) struct Args {
+    /// Shell command that probes a server without an SDK; it must exit with 0 for a canary to pass
+    #[arg(long, env = "CAIRN_HEALTH_COMMAND", value_name = "COMMAND")]
+    health_command: Option<String>,
+    /// URL that probes a server without an SDK, as http://HOST:PORT/PATH or tcp://HOST:PORT
+    #[arg(long, env = "CAIRN_HEALTH_URL", value_name = "URL")]
+    health_url: Option<String>,
+    /// Time between health probes, from 100ms to 5s
+    #[arg(long, env = "CAIRN_HEALTH_INTERVAL", value_name = "DURATION", default_value = "1s",
+          value_parser = interval)]
+    health_interval: Duration,
+    /// Time that a starting server has for its first successful health probe
+    #[arg(long, env = "CAIRN_HEALTH_GRACE", value_name = "DURATION", default_value = "1m",
+          value_parser = duration::parse)]
+    health_grace: Duration,
+    /// Consecutive failed health probes that fail a canary
+    #[arg(long, env = "CAIRN_HEALTH_FAILURES", value_name = "COUNT", default_value = "10",
+          value_parser = clap::value_parser!(u32).range(1..))]
+    health_failures: u32,
+}
+
+impl Args {
+    /// The agent's configuration; `None` without a command or a URL.
+    ///
+    /// # Errors
+    /// Exit code 2 for an invalid URL, or for both a command and a URL.
+    pub(super) fn config(&self) -> Result<Option<ProbeConfig>, Failure> {
+        let given = |text: &Option<String>| text.clone().filter(|text| !text.trim().is_empty());
+        let target = match (given(&self.health_command), given(&self.health_url)) {
+            (None, None) => return Ok(None),
+            (Some(line), None) => ProbeTarget::Command(line),
+            (None, Some(url)) => ProbeTarget::Url(url.parse().map_err(|hint: &str| {
+                Failure::usage("the setting --health-url (CAIRN_HEALTH_URL) is invalid").hint(hint)
+            })?),
+            (Some(_), Some(_)) => {
+                return Err(Failure::usage("both --health-command and --health-url are set")
+                    .hint("an agent has one health probe: remove one of them"));
+            }
+        };
+        let tolerance = Tolerance { grace: self.health_grace, threshold: self.health_failures };
+        Ok(Some(ProbeConfig { target, interval: self.health_interval, tolerance }))
+    }
+}
+
+fn interval(text: &str) -> Result<Duration, String> {
+    let interval = Some(duration::parse(text)?).filter(|interval| INTERVALS.contains(interval));
+    interval.ok_or_else(|| "it must be between 100ms and 5s".to_owned())
+}

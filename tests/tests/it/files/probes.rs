@@ -1,0 +1,67 @@
+//! Health probes as a gate of rollouts.
+
+use std::fs;
+
+use anyhow::{Result, ensure};
+use cairn_harness::deadline;
+
+use crate::control::fixture::{Cluster, PROD, assert_contains, eventually, exit};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failing_probe_stops_a_canary_unless_the_game_gates_are_off() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = Cluster::of(1).await?;
+    let files = format!("CAIRN_FILES={}", cluster.host_path(1, "files").display());
+    let probe = "CAIRN_HEALTH_COMMAND=! grep broken config/motd";
+    let settings = [&files, probe, "CAIRN_HEALTH_INTERVAL=100ms", "CAIRN_HEALTH_GRACE=1s"];
+    cluster.add_agent(&[PROD], &settings).await?;
+    cluster.publish_motds(&["one", "two", "broken", "broken again"]).await?;
+    cluster.release(PROD, "1.0.0").await?;
+    let cli = cluster.cli(0)?;
+    let staged = "--steps label=node-1,100% --bake 100ms --watch --reason test";
+    cli.ok(&format!("rollout 2.0.0 {staged}")).await?;
+
+    // The bake time ends long before the probe reaches its threshold.
+    let error = cli.stderr(exit::ROLLED_BACK, &format!("rollout 3.0.0 {staged}")).await?;
+    let reason = "--health-command failed (exit status: 1): broken";
+    assert_contains(&error, &["3.0.0 was rolled back to 2.0.0", "gate.probe", reason])?;
+    cluster.release(PROD, "2.0.0").await?;
+    ensure!(cluster.motd(1)? == "two");
+
+    cli.ok(&format!("rollout 4.0.0 {staged} --no-game-gates")).await?;
+    eventually(async || {
+        let status = cli.exits(exit::FINDINGS, "status --check").await?;
+        assert_contains(&status, &["node-1", "broken again"])
+    })
+    .await
+}
+
+/// As with Agones: no server is restarted, and each pod is deleted before its probe reaches the threshold.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn pods_that_are_deleted_after_a_crash_fail_the_canary() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = Cluster::of(1).await?;
+    for pod in 1..=3 {
+        let log = cluster.host_path(pod, "probes").display().to_string();
+        let probe = format!("CAIRN_HEALTH_COMMAND=echo $CAIRN_VERSION | tee -a '{log}' | grep ^1");
+        let settings = [
+            &probe,
+            "CAIRN_HEALTH_INTERVAL=100ms",
+            "CAIRN_HEALTH_FAILURES=9999",
+            "CAIRN_ZONE=pods",
+        ];
+        cluster.add_agent(&[PROD], &settings).await?;
+    }
+    cluster.publish_motds(&["one", "two"]).await?;
+    cluster.release(PROD, "1.0.0").await?;
+    let staged = "rollout 2.0.0 --steps zone=pods,100% --bake 10m --watch --reason test";
+    let mut rollout = cluster.cli(0)?.spawn(staged)?;
+    for pod in 1..=3 {
+        // A second probe starts only after the first has been recorded.
+        let log = cluster.host_path(pod, "probes");
+        eventually(async || assert_contains(&fs::read_to_string(&log)?, &["2.0.0\n2.0.0"])).await?;
+        cluster.stop(pod).await?;
+    }
+    let error = rollout.wait().await?.try_exits(exit::ROLLED_BACK)?.stderr;
+    assert_contains(&error, &["2.0.0 was rolled back to 1.0.0", "gate.crashed"])
+}
