@@ -130,7 +130,7 @@ fn reporting(what: &str, program: Program, trigger: &str, calls: u32) {
         assert!(allocations == 0.0, "reporting allocates {allocations} times a call");
         on = on.min(nanoseconds);
     }
-    drop(reader);
+    reader.close();
     let sent = sink.join().expect("the sink").expect("reports");
     assert!(sent > 10_000, "only {sent} bytes were reported");
     println!(

@@ -9,6 +9,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <exception>
 #include <memory>
 #include <optional>
 #include <string>
@@ -385,7 +386,15 @@ public:
     }
     Rules(const Rules&) = delete;
     Rules& operator=(const Rules&) = delete;
-    ~Rules() { cairn_close(rules_); }
+    /// Reports an orderly exit, unless an exception is unwinding the stack or the process is already exiting.
+    ~Rules() { close(std::uncaught_exceptions() > 0); }
+
+    /// Closes the rules now. With `failed`, health gates count a crash; otherwise an orderly exit.
+    void close(bool failed = false) {
+        if (failed) cairn_release(rules_, true);
+        else cairn_close(rules_);
+        rules_ = nullptr;
+    }
 
     /// What the last call on this thread that failed has to say.
     static const char* error() { return cairn_error(); }
@@ -407,6 +416,8 @@ public:
         if (status) *status = ended;
         return ended == CAIRN_OK && changed;
     }
+    /// Declares that the game stops ticking on purpose. Until the next `tick`, it does not count as hung.
+    bool idle() { return cairn_idle(rules_) == CAIRN_OK; }
     /// Reports the game's own verdict on the version in effect; a failure fails this host's canary.
     bool signal(bool ok, const char* reason = nullptr) { return cairn_signal(rules_, ok, reason) == CAIRN_OK; }
     /// The version in effect.
@@ -434,7 +445,7 @@ public:
         cairn_value value;
         return cairn_param(rules_, name, &value) == CAIRN_OK ? std::optional<Value>(Value(value)) : std::nullopt;
     }
-    /// For generated code: `hunt::Params(rules.params(hunt::param_names))`.
+    /// For generated code: `hunt::Params(rules.params(hunt::typed_params))`.
     template <typename Names>
     auto params(const Names& names) const {
         return [this, &names](std::uint16_t index) -> std::optional<std::int64_t> {

@@ -187,8 +187,21 @@ namespace Cairn
             Check(Native.cairn_open(Bytes(state), Bytes(channel), Bytes(zone), Bytes(shard), Bytes(bundle), out handle));
         }
 
-        /// <summary>Closes the handle.</summary>
+        /// <summary>Closes the handle. It also runs after an exception, so health gates count a crash if the
+        /// process ends within two seconds: see Finish.</summary>
         public void Dispose() { handle.Dispose(); }
+
+        /// <summary>Closes the handle and reports an orderly exit. Call it where the game ends normally, not in
+        /// a finally block or an exit handler.</summary>
+        public void Finish()
+        {
+            handle.IsFinished = true;
+            handle.Dispose();
+        }
+
+        /// <summary>Declares that the game stops ticking on purpose. Until the next Tick, it does not count as
+        /// hung.</summary>
+        public void Idle() { Check(Native.cairn_idle(handle)); }
 
         /// <summary>Polls for a new version; call it about once a frame. Returns true if the version or the
         /// kill switches changed.</summary>
@@ -258,7 +271,7 @@ namespace Cairn
             return new Value(name, (Kind)value.Kind, value.Raw, Known(value.Text));
         }
 
-        /// <summary>For generated code: new Params(rules.Params(Params.Names).Read).</summary>
+        /// <summary>For generated code: new Params(rules.Params(Params.TypedNames).Read).</summary>
         public ParamReader Params(IReadOnlyList<string> names) { return new ParamReader(this, names); }
 
         /// <summary>Parameters by their index in generated code.</summary>
@@ -496,9 +509,11 @@ namespace Cairn
         {
             private Handle() : base(IntPtr.Zero, true) { }
             public override bool IsInvalid { get { return handle == IntPtr.Zero; } }
+            internal bool IsFinished { get; set; }
             protected override bool ReleaseHandle()
             {
-                Native.cairn_close(handle);
+                if (IsFinished) Native.cairn_close(handle);
+                else Native.cairn_release(handle, false);
                 return true;
             }
         }
@@ -555,6 +570,8 @@ namespace Cairn
             [DllImport(Library)] internal static extern IntPtr cairn_error();
             [DllImport(Library)] internal static extern int cairn_open(byte[] state, byte[] channel, byte[] zone, byte[] shard, byte[] bundle, out Handle rules);
             [DllImport(Library)] internal static extern void cairn_close(IntPtr rules);
+            [DllImport(Library)] internal static extern void cairn_release(IntPtr rules, [MarshalAs(UnmanagedType.I1)] bool failed);
+            [DllImport(Library)] internal static extern int cairn_idle(Handle rules);
             [DllImport(Library)] internal static extern int cairn_tick(Handle rules, [MarshalAs(UnmanagedType.I1)] out bool changed);
             [DllImport(Library)] internal static extern int cairn_signal(Handle rules, [MarshalAs(UnmanagedType.I1)] bool ok, byte[] reason);
             [DllImport(Library)] internal static extern int cairn_live(Handle rules, out NativeVersion version);

@@ -11,21 +11,21 @@ import (
 // Text returns the value of a text parameter in the game's zone and shard.
 func (version *Version) Text(name string) (string, bool) {
 	text, ok := version.texts[name]
-	return text, ok
+	return text, version.reads.count(readParam, name, ok)
 }
 
 // List returns the items of a list parameter in the game's zone and shard. Callers share the slice and must
 // not modify it.
 func (version *Version) List(name string) ([]Value, bool) {
 	items, ok := version.lists[name]
-	return items, ok
+	return items, version.reads.count(readParam, name, ok)
 }
 
 // Table returns a data table. It reports false if this version has none of that name, or Options.Content
 // excludes it.
 func (version *Version) Table(name string) (*Table, bool) {
 	table, ok := version.tables[name]
-	return table, ok
+	return table, version.reads.count(readTable, name, ok)
 }
 
 // Tables returns the names of the data tables, in ascending order.
@@ -41,7 +41,7 @@ func (version *Version) Tables() []string {
 // false if this version has no file at that path, or Options.Content excludes it.
 func (version *Version) File(path string) (string, bool) {
 	file, ok := version.files[path]
-	return file, ok
+	return file, version.reads.count(readFile, path, ok)
 }
 
 // Files returns the paths of the files, in ascending order.

@@ -14,6 +14,7 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"time"
 )
 
 // What frames are, see docs/socket.md.
@@ -22,6 +23,7 @@ const (
 	kindEvaluate = 1
 	kindRoll     = 2
 	kindFailed   = 3
+	kindProgress = 4
 	kindVersion  = 16
 	kindAnswers  = 17
 	kindRolled   = 18
@@ -29,6 +31,8 @@ const (
 	kindPiece    = 20
 	// Longest frame that is read.
 	frameBytesMax = 256 << 20
+	// The time that a write gets even if its deadline is closer.
+	writeTimeMin = 50 * time.Millisecond
 )
 
 var errBroken = errors.New("the connection to the agent broke")
@@ -244,6 +248,11 @@ func (link *link) read(tell func(*Version)) {
 func (link *link) ask(ctx context.Context, kind uint32, body []byte) (reply, error) {
 	answer := make(chan reply, 1)
 	link.writing.Lock()
+	// A write after its deadline would end the connection, which the agent takes for a crash.
+	if err := ctx.Err(); err != nil {
+		link.writing.Unlock()
+		return reply{}, err
+	}
 	link.mutex.Lock()
 	ended := link.ended
 	if !ended {
@@ -267,7 +276,10 @@ func (link *link) ask(ctx context.Context, kind uint32, body []byte) (reply, err
 // write sends a frame. The caller holds link.writing.
 func (link *link) write(ctx context.Context, kind uint32, body []byte) {
 	frame := append(appendUint32(appendUint32(make([]byte, 0, 8+len(body)), uint32(len(body))), kind), body...)
-	deadline, _ := ctx.Deadline()
+	deadline, isLimited := ctx.Deadline()
+	if earliest := time.Now().Add(writeTimeMin); isLimited && deadline.Before(earliest) {
+		deadline = earliest
+	}
 	_ = link.conn.SetWriteDeadline(deadline)
 	// Half a frame is the end of the connection.
 	if _, err := link.conn.Write(frame); err != nil {

@@ -16,6 +16,9 @@ import (
 // sdk is this package's name in `cairn status`.
 const sdk = "go 0.5.1"
 
+// processID groups the connections of this process. Without randomness, Open fails before it is used.
+var processID, _ = newGameID()
+
 // signal is the body of POST /v1/signals.
 type signal struct {
 	OK      bool   `json:"ok"`
@@ -27,6 +30,7 @@ type signal struct {
 // identify names the program and the SDK in the request that opens a connection.
 func identify(header http.Header) {
 	header.Set("Cairn-SDK", sdk)
+	header.Set("Cairn-Process", processID)
 	if len(os.Args) > 0 {
 		header.Set("Cairn-Program", url.PathEscape(filepath.Base(os.Args[0])))
 	}
@@ -44,7 +48,7 @@ func newGameID() (string, error) {
 func (rules *Rules) Signal(ctx context.Context, ok bool, reason string) error {
 	rules.signalling.Lock()
 	defer rules.signalling.Unlock()
-	version := rules.Version()
+	_, version := rules.current()
 	if reason == "" {
 		reason = "no reason given"
 	}
@@ -91,7 +95,8 @@ func (rules *Rules) post(ctx context.Context, verdict signal) error {
 		<-ctx.Done()
 		_ = conn.Close()
 	}()
-	target := "http://" + host + "/v1/signals?channel=" + url.QueryEscape(rules.Version().Channel)
+	_, version := rules.current()
+	target := "http://" + host + "/v1/signals?channel=" + url.QueryEscape(version.Channel)
 	request, err := http.NewRequest(http.MethodPost, target, bytes.NewReader(body))
 	if err != nil {
 		return err

@@ -56,6 +56,8 @@ type Rules struct {
 	game string
 	// Held while a signal is sent, so that signals arrive in order.
 	signalling sync.Mutex
+	// The activity since the last report; accessed atomically.
+	activity uint32
 
 	mutex sync.Mutex
 	// What is live; never nil.
@@ -88,28 +90,40 @@ func Open(ctx context.Context, options Options) (*Rules, error) {
 		return nil, err
 	}
 	rules.version, rules.link = first.version, first
+	first.report(first.version, activityActive, false)
 	go rules.follow(first)
+	go rules.reportProgress()
 	return rules, nil
 }
 
-// Close closes the connection. Requests in flight fail.
+// Close closes the connection. Requests in flight fail. It reports an orderly exit, unless a panic runs it as a
+// deferred call.
 func (rules *Rules) Close() error {
 	rules.once.Do(func() {
+		activity := activityClosed
+		if isPanicking() {
+			activity = activityQuiet
+		}
 		close(rules.closing)
-		rules.mutex.Lock()
-		defer rules.mutex.Unlock()
-		if rules.link != nil {
-			_ = rules.link.conn.Close()
+		if link, version := rules.current(); link != nil {
+			link.report(version, activity, true)
 		}
 	})
 	return nil
 }
 
-// Version returns an immutable snapshot of the live version. Call it once a frame.
+// Version returns an immutable snapshot of the live version. Call it once a frame: like Eval and Roll, it counts
+// as progress, and a game without progress holds a staged rollout.
 func (rules *Rules) Version() *Version {
+	rules.progressed()
+	_, version := rules.current()
+	return version
+}
+
+func (rules *Rules) current() (*link, *Version) {
 	rules.mutex.Lock()
 	defer rules.mutex.Unlock()
-	return rules.version
+	return rules.link, rules.version
 }
 
 // Changed returns a channel that is closed when the live version or a kill switch changes.
@@ -186,6 +200,7 @@ func (rules *Rules) Roll(ctx context.Context, roll Roll) (Rolled, error) {
 // ask sends one frame and waits for its answer. A connection that breaks is no answer: what is asked changes
 // nothing, so it is asked again on the next one.
 func (rules *Rules) ask(ctx context.Context, frame func(*Version) (uint32, []byte, error)) (reply, error) {
+	rules.progressed()
 	for {
 		rules.mutex.Lock()
 		link, version, linked := rules.link, rules.version, rules.linked
@@ -251,7 +266,8 @@ func (rules *Rules) set(link *link, version *Version) {
 	defer rules.mutex.Unlock()
 	select {
 	case <-rules.closing:
-		if link != nil {
+		// Close ends the link that it knows, after its last report.
+		if link != nil && link != rules.link {
 			_ = link.conn.Close()
 		}
 	default:

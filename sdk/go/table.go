@@ -17,6 +17,7 @@ type Table struct {
 	// Key is the index of the key column.
 	Key int
 
+	reads  *reads
 	fields []field
 	bytes  string
 	// The offset of each row in bytes.
@@ -41,10 +42,10 @@ type Column struct {
 func (table *Table) Column(name string) (int, bool) {
 	for at := range table.Columns {
 		if table.Columns[at].Name == name {
-			return at, true
+			return at, table.reads.count(readTable, name, true)
 		}
 	}
-	return -1, false
+	return -1, table.reads.count(readTable, name, false)
 }
 
 // Len returns the number of rows.

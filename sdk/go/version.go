@@ -93,6 +93,7 @@ type Version struct {
 
 	about  about
 	params map[string]int
+	reads  *reads
 	content
 }
 
@@ -115,6 +116,7 @@ type about struct {
 	Fragments  []fragment  `json:"fragments"`
 	Content    catalog     `json:"content"`
 	Reports    bool        `json:"reports"`
+	Progress   bool        `json:"progress"`
 }
 
 type slot struct {
@@ -166,6 +168,10 @@ func decodeVersion(body []byte, parts parts) (*Version, error) {
 	if err != nil {
 		return nil, err
 	}
+	counts := &reads{}
+	for _, table := range content.tables {
+		table.reads = counts
+	}
 	return &Version{
 		Channel:    about.Channel,
 		Ruleset:    about.Ruleset,
@@ -176,6 +182,7 @@ func decodeVersion(body []byte, parts parts) (*Version, error) {
 		Off:        about.Off,
 		about:      about,
 		params:     params,
+		reads:      counts,
 		content:    content,
 	}, nil
 }
@@ -189,22 +196,47 @@ func (version *Version) isSame(other *Version) bool {
 // Param returns a parameter's value in the game's zone and shard. For text and lists, see Text and List.
 func (version *Version) Param(name string) (Value, bool) {
 	at, ok := version.params[name]
-	if !ok {
+	if !version.reads.count(readParam, name, ok) {
 		return Value{}, false
 	}
 	param := version.about.Params[at]
 	return version.value(param.slot, param.Raw), true
 }
 
-// Reader reads parameters for generated code: hunt.Params{Read: version.Reader(hunt.ParamNames[:])}.
+// Reader reads parameters for generated code: hunt.Params{Read: version.Reader(hunt.TypedParams[:])}.
+// A value that the code would misread is a failed read.
 func (version *Version) Reader(names []string) func(index uint16) (int64, bool) {
 	return func(index uint16) (int64, bool) {
 		if int(index) >= len(names) {
 			return 0, false
 		}
-		value, ok := version.Param(names[index])
-		return value.Raw, ok
+		name, expected, isTyped := strings.Cut(names[index], ":")
+		var value Value
+		at, ok := version.params[name]
+		if ok {
+			param := version.about.Params[at]
+			value = version.value(param.slot, param.Raw)
+		}
+		if !version.reads.count(readParam, names[index], ok && (!isTyped || value.hasType(expected))) {
+			return 0, false
+		}
+		return value.Raw, true
 	}
+}
+
+// typedValuesMax is the most enum values that a typed name lists.
+const typedValuesMax = 200
+
+// hasType compares a value with the type in a typed name: "int", or "enum:common,rare".
+func (value Value) hasType(expected string) bool {
+	kind, rest, isEnum := strings.Cut(expected, ":")
+	text := value.Text
+	if isEnum && value.Raw < typedValuesMax {
+		for at := int64(0); at <= value.Raw; at++ {
+			text, rest, _ = strings.Cut(rest, ",")
+		}
+	}
+	return Kind(kind) == value.Kind && text == value.Text
 }
 
 func (version *Version) value(slot slot, raw int64) Value {

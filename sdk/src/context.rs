@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use cairn_bundle::context::ContextView;
+use cairn_bundle::guard::Guard;
 use cairn_bundle::ir::{INSTANT_MAX, On, Slot, Type};
 use cairn_bundle::layout::{
     ABI, ABI_AT, CTX_SLOTS_MAX, NOW_AT, PLAYER_AT, SEED_AT, TRIGGER_AT, context_bytes, slot_at,
@@ -40,6 +41,8 @@ pub struct Context {
     windows: Option<Windows>,
     /// See [`Context::shape`]; 0 until it is asked for.
     shape: u32,
+    /// The id of the last layout guard that the version accepted, or 0.
+    accepted_guard: u64,
 }
 
 impl Context {
@@ -89,6 +92,7 @@ impl Context {
             now_ms: None,
             windows: None,
             shape: 0,
+            accepted_guard: 0,
         };
         context.put(ABI_AT as usize, ABI.to_le_bytes());
         context.put(TRIGGER_AT as usize, u32::from(index).to_le_bytes());
@@ -289,11 +293,12 @@ impl Context {
 
     /// Loads the bytes of a generated context type, including one generated for a version with fewer or
     /// more counters and timers. The bytes may be untrusted: every value is checked against its slot's
-    /// range, on which the compiler's proofs depend. Does not allocate.
+    /// range, on which the compiler's proofs depend. Only the first call allocates.
     ///
     /// # Errors
     /// `RawContext` for a wrong length or layout, `Unknown` for a different trigger, `Shape` if the
-    /// trigger's fields differ, or `OutOfRange`. After an error, fill the context again.
+    /// trigger's fields differ, `Layout` if an outcome value or an enum does, or `OutOfRange`.
+    /// After an error, fill the context again.
     pub fn load(&mut self, bytes: &[u8]) -> Result<&mut Context> {
         if let Err(error) = self.take_over(bytes) {
             self.clear();
@@ -330,6 +335,12 @@ impl Context {
         let needed_bytes = context_bytes(fields + counters + timers);
         if bytes.len() != needed_bytes {
             return Err(self.raw(bytes, needed_bytes));
+        }
+        if let Some(guard) = bytes.get(slot_at(fields + counters)..).and_then(Guard::find)
+            && guard.id() != self.accepted_guard
+        {
+            self.version.check_guard(guard).map_err(|error| self.refuse(error))?;
+            self.accepted_guard = guard.id();
         }
         self.seed(view.seed()).player(view.player());
         self.take_numbers(view, counters)?;

@@ -260,4 +260,14 @@ pub enum Error {
         /// The reason.
         reason: &'static str,
     },
+    /// Generated code would misread a value of this version.
+    #[error("{what} of {ruleset} {version} differs from the generated code; run `cairn codegen` again")]
+    Layout {
+        /// The outcome value, enum or parameter.
+        what: String,
+        /// The rule set.
+        ruleset: String,
+        /// The version.
+        version: String,
+    },
 }

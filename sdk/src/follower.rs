@@ -26,6 +26,8 @@ const PAUSE: Duration = Duration::from_secs(2);
 const AWAITING: Duration = Duration::from_millis(200);
 /// The first of the growing pauses after a failure.
 const RETRY: Duration = Duration::from_millis(50);
+/// A process that outlives a dropped reader by this long did not drop it on its way out after an error.
+const SURVIVAL: Duration = Duration::from_secs(2);
 
 /// What a game swaps in.
 pub(crate) struct Ready {
@@ -129,7 +131,7 @@ impl Follower {
         let mut failures = 0;
         // What a game is done with, but for what it still holds: its frames free nothing.
         let mut before: Vec<Arc<Version>> = Vec::new();
-        let (mut looked_at, mut report_at) = (Instant::now(), Instant::now());
+        let (mut looked_at, mut report_at) = (Instant::now(), Instant::now() + reporter::PERIOD);
         loop {
             if Instant::now() >= report_at {
                 lock(&self.reporter).report();
@@ -153,7 +155,7 @@ impl Follower {
                 }
                 Err(RecvTimeoutError::Timeout) if Instant::now() < look_at => continue,
                 Ok(Ask::Look) | Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => return lock(&self.reporter).report(),
+                Err(RecvTimeoutError::Disconnected) => break,
             }
             self.listen();
             let looked = self.look();
@@ -162,6 +164,12 @@ impl Follower {
             if let Some(made) = looked.transpose() {
                 self.meeting.put(made);
             }
+        }
+        let reporter = Arc::clone(&self.reporter);
+        drop((self, before));
+        if lock(&reporter).is_awaited() {
+            std::thread::sleep(SURVIVAL);
+            lock(&reporter).end(true);
         }
     }
 

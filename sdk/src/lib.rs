@@ -102,6 +102,7 @@ mod error;
 mod evaluator;
 pub mod events;
 mod follower;
+mod generated;
 mod interpreter;
 pub mod kills;
 pub mod live;
@@ -114,7 +115,9 @@ mod pity;
 #[cfg_attr(windows, path = "platform/windows.rs")]
 mod platform;
 mod private;
+mod progress;
 mod reader;
+mod reads;
 #[doc(hidden)]
 pub mod report;
 mod reporter;

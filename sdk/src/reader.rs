@@ -12,6 +12,8 @@ use cairn_bundle::scope::Scope;
 use crate::agent::Agent;
 use crate::follower::{Ask, Follower, Meeting, Ready, lock};
 use crate::map::GenerationWord;
+use crate::progress::Progress;
+use crate::report::Activity;
 use crate::reporter::Reporter;
 use crate::workshop::Workshop;
 use crate::{Error, Evaluator, Result, Version};
@@ -19,11 +21,14 @@ use crate::{Error, Evaluator, Result, Version};
 /// Between two looks for an agent that is awaited.
 const LOOK: Duration = Duration::from_millis(50);
 
-/// A reader of one channel: two atomic loads per [`Reader::tick`] while nothing changes.
+/// A reader of one channel: two atomic loads and a store per [`Reader::tick`] while nothing changes.
 ///
 /// A background thread loads, maps and warms each new version and frees the previous one; [`Reader::tick`]
 /// swaps it in. A game therefore lags its agent by a few milliseconds, and a new version never lengthens a
 /// frame. A process that forks must open its reader after the fork, because threads are not inherited.
+///
+/// End with [`Reader::close`]. A drop cannot tell a normal return from `?`, so it counts as a crash if the thread
+/// is panicking or the process ends within two seconds.
 #[derive(Debug)]
 pub struct Reader {
     channel: String,
@@ -40,6 +45,20 @@ pub struct Reader {
     /// Whether this reader has signalled a failure of `live`.
     is_alarmed: bool,
     thread: Sender<Ask>,
+    progress: Arc<Progress>,
+    /// The process that opened it. A forked child shares the connection, and must not report on it.
+    process: u32,
+}
+
+impl Drop for Reader {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.end(false);
+        } else if self.process == std::process::id() {
+            self.idle();
+            lock(&self.reporter).report();
+        }
+    }
 }
 
 impl Reader {
@@ -125,6 +144,9 @@ impl Reader {
         follower.listen();
         let reporter = Arc::clone(&follower.reporter);
         lock(&reporter).runs(&live);
+        // Before the game gets the version, which may crash it at once.
+        lock(&reporter).report();
+        let progress = Arc::clone(&lock(&reporter).progress);
         let (thread, asks) = mpsc::channel();
         let (workshop, meeting) = (Arc::clone(&follower.workshop), Arc::clone(&follower.meeting));
         let (channel, scope) = (follower.channel.clone(), follower.scope.clone());
@@ -147,17 +169,21 @@ impl Reader {
             reporter,
             is_alarmed: false,
             thread,
+            progress,
+            process: std::process::id(),
         })
     }
 
     /// Polls for a new version; call it about once a frame. Returns `true` if [`Reader::pin`] now
     /// returns a different one: a new generation, different kill switches, or a rebuilt bundle file.
+    /// Each call also counts as progress: a game that stops ticking holds a staged rollout.
     ///
     /// # Errors
     /// As [`Reader::open`], once per failed attempt to load a new version. The pinned version stays in
     /// effect, and the background thread retries.
     #[inline]
     pub fn tick(&mut self) -> Result<bool> {
+        self.progress.set(Activity::Active);
         let word = self.word.as_ref().map_or(0, |word| word.load());
         if word == self.asked && !self.meeting.is_waiting() {
             return Ok(false);
@@ -216,6 +242,28 @@ impl Reader {
     pub fn signal(&mut self, ok: bool, reason: &str) {
         if std::mem::replace(&mut self.is_alarmed, !ok) == ok {
             lock(&self.reporter).signal((!ok).then_some((self.live.digest, reason)));
+        }
+    }
+
+    /// Declares that the game stops ticking on purpose, as an empty server that hibernates does. Until the next
+    /// [`Reader::tick`], it counts as neither hung nor stuck.
+    pub fn idle(&mut self) {
+        self.progress.set(Activity::Idle);
+    }
+
+    /// Closes the reader and reports an orderly exit, without waiting for the agent.
+    pub fn close(self) {
+        self.end(!std::thread::panicking());
+    }
+
+    /// Closes the reader after a fatal error. Health gates count that as a crash.
+    pub fn abort(self) {
+        self.end(false);
+    }
+
+    fn end(&self, is_orderly: bool) {
+        if self.process == std::process::id() {
+            lock(&self.reporter).end(is_orderly);
         }
     }
 

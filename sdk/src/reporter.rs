@@ -11,7 +11,8 @@ use cairn_merkle::Digest;
 use crate::Version;
 use crate::meter::Meter;
 use crate::platform::{LocalStream, connect};
-use crate::report::{Batch, Game, Report, TEXT_CHARS_MAX, with_address};
+use crate::progress::Progress;
+use crate::report::{Activity, Batch, Count, Game, Report, TEXT_CHARS_MAX, with_address};
 
 /// The time between two reports.
 pub(crate) const PERIOD: Duration = Duration::from_millis(500);
@@ -27,7 +28,10 @@ pub fn name_sdk(name: &'static str) {
 #[derive(Debug)]
 pub(crate) struct Reporter {
     dir: PathBuf,
-    /// Whether it counts, and whether it samples too. Signals are always sent.
+    pub(crate) progress: Arc<Progress>,
+    /// Whether the last report has been sent.
+    is_ended: bool,
+    /// Whether it reports counts and progress, and whether it samples too. Signals are always sent.
     is_counting: bool,
     is_sampling: bool,
     /// The game and its alarm, without a batch.
@@ -55,6 +59,8 @@ impl Reporter {
         };
         Reporter {
             dir: dir.to_owned(),
+            progress: Arc::default(),
+            is_ended: false,
             is_counting: setting != "off",
             // A mistyped value was meant to switch something off, and inputs are the sensitive part.
             is_sampling: matches!(&*setting, "" | "all"),
@@ -93,15 +99,41 @@ impl Reporter {
 
     /// Sends what was counted. Without an agent it is discarded, because it would be stale when one starts.
     pub(crate) fn report(&mut self) {
-        if !self.is_ready() && self.link.is_some() {
+        if !self.is_ended && (self.is_ready() || self.link.is_none()) {
+            self.collect();
+        }
+    }
+
+    /// Sends the last report. Unless that announces an orderly exit, the agent counts a crash.
+    pub(crate) fn end(&mut self, is_orderly: bool) {
+        if std::mem::replace(&mut self.is_ended, true) {
             return;
         }
-        let mut batches = Vec::new();
+        if is_orderly {
+            self.progress.set(Activity::Closed);
+        }
+        self.is_ready();
+        self.collect();
+    }
+
+    /// Whether an agent still waits to hear how this reader ends.
+    pub(crate) fn is_awaited(&self) -> bool {
+        self.is_counting && self.link.is_some() && !self.is_ended
+    }
+
+    fn collect(&mut self) {
+        let mut batches: Vec<Batch> = Vec::new();
         self.meters.retain(|meter| {
             let is_used = Arc::strong_count(meter) > 1;
             batches.extend(meter.collect());
             is_used
         });
+        if self.is_counting {
+            let count = self.progress.take();
+            let mut last = batches.pop().unwrap_or_default();
+            last.counts.push(Count { kind: Count::ACTIVITY, name: String::new(), count });
+            batches.push(last);
+        }
         self.send(batches);
     }
 

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, OnceLock, TryLockError};
 
 use cairn_bundle::content::{Cell, Content, Table};
+use cairn_bundle::guard::Claims;
 use cairn_bundle::image::{self, Image, ImageError};
 use cairn_bundle::ir::On;
 use cairn_bundle::meta::FragmentMeta;
@@ -20,6 +21,7 @@ use cairn_merkle::Digest;
 
 use crate::bundle_file::BundleFile;
 use crate::meter::Meter;
+use crate::report::Read as Lookup;
 use crate::tables::Loot;
 use crate::{Error, ImageBytes, Kills, Result};
 
@@ -44,6 +46,8 @@ pub struct Version {
     tables: Vec<TableDraw>,
     loot: Arc<OnceLock<Option<Loot>>>,
     schema: OnceLock<Digest>,
+    /// Computed for the first generated context.
+    pub(crate) claims: Arc<OnceLock<Claims>>,
     schedules: Arc<OnceLock<Schedules>>,
     pub(crate) kills: Kills,
     /// Present if a reader reports on this version.
@@ -123,6 +127,7 @@ impl Version {
             tables,
             loot: Arc::default(),
             schema,
+            claims: Arc::default(),
             schedules: Arc::default(),
             kills: Kills::default(),
             meter: None,
@@ -175,6 +180,7 @@ impl Version {
             tables: self.tables.clone(),
             loot: Arc::clone(&self.loot),
             schema: self.schema.clone(),
+            claims: Arc::clone(&self.claims),
             schedules: Arc::clone(&self.schedules),
             kills,
             meter: self.meter.clone(),
@@ -239,14 +245,14 @@ impl Version {
     /// A parameter's value by name; `None` when there is no such parameter.
     #[must_use]
     pub fn param(&self, name: &str) -> Option<Value> {
-        let param = self.image.param(self.image.param_index(name)?)?;
+        let param = self.image.param(self.param_index(name)?)?;
         Some(Value::from_raw(param.slot.ty, self.param_raw(param.index)?, self.image()))
     }
 
     /// Index of a parameter, to be looked up once per version.
     #[must_use]
     pub fn param_index(&self, name: &str) -> Option<u16> {
-        self.image.param_index(name)
+        self.counted_param(name, self.image.param_index(name))
     }
 
     /// A parameter's raw value (a decimal times 10⁶, milliseconds, an index). Costs a bounds check
@@ -260,7 +266,7 @@ impl Version {
     /// The value of a text or list parameter in this version's scope; `None` if there is no such parameter.
     #[must_use]
     pub fn param_cell(&self, name: &str) -> Option<Cell<'_>> {
-        self.content().param(name).map(|param| param.at(&self.scope).0)
+        self.counted_param(name, self.content().param(name)).map(|param| param.at(&self.scope).0)
     }
 
     /// A data table by name. Its rows are read in place, without allocating.
@@ -269,7 +275,8 @@ impl Version {
     /// `Unknown`.
     #[inline]
     pub fn data_table(&self, name: &str) -> Result<Table<'_>> {
-        self.content().table(name).ok_or_else(|| self.unknown("data table", name))
+        let table = self.content().table(name).ok_or_else(|| self.unknown("data table", name));
+        self.counted(Lookup::Table, table)
     }
 
     /// The bytes of a plain file, by a path such as `config/server.yaml`.
@@ -277,7 +284,8 @@ impl Version {
     /// # Errors
     /// `Unknown`.
     pub fn file(&self, path: &str) -> Result<&[u8]> {
-        self.content().file(path).map(|file| file.bytes).ok_or_else(|| self.unknown("file", path))
+        let file = self.content().file(path).ok_or_else(|| self.unknown("file", path));
+        self.counted(Lookup::File, file).map(|file| file.bytes)
     }
 
     /// All files, data tables, and text and list parameters.

@@ -11,6 +11,7 @@ use axum::http::{HeaderMap, HeaderValue};
 use axum::response::{IntoResponse as _, Response};
 use cairn_merkle::Digest;
 use cairn_runtime::live::{Live, Part};
+use cairn_sdk::report;
 use cairn_types::problem::Problem;
 use cairn_types::query::{Path, Query};
 use cairn_types::served::Served;
@@ -91,7 +92,7 @@ pub async fn read(
 }
 
 fn find(live: &Arc<Live>, path: &str) -> Result<Part, Problem> {
-    if let Some(file) = live.content().file(path) {
+    if let Some(file) = live.count_read(report::Read::File, path, live.content().file(path)) {
         return Ok(live.file_part(file));
     }
     let paths: Vec<&str> = live.content().files().map(|file| file.path).collect();

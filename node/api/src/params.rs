@@ -8,6 +8,7 @@ use axum::http::HeaderMap;
 use axum::response::{IntoResponse as _, Response};
 use cairn_runtime::live::json::refused;
 use cairn_runtime::live::{Live, ParamInfo, Place};
+use cairn_sdk::report;
 use cairn_types::problem::Problem;
 use cairn_types::query::{Path, Query};
 use cairn_types::served::Served;
@@ -120,7 +121,7 @@ pub async fn read(
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let show = |live: &Live, at: &cairn_sdk::Scope| {
-        let Some(info) = live.param(&name, at) else {
+        let Some(info) = live.count_read(report::Read::Param, &name, live.param(&name, at)) else {
             return Err(Problem::missing(
                 "unknown-param",
                 "unknown parameter",

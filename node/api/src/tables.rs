@@ -11,6 +11,7 @@ use axum::response::{IntoResponse as _, Response};
 use cairn_bundle::content::{self as data, Key, Kind, Reference, Row, Table};
 use cairn_merkle::Digest;
 use cairn_runtime::live::Live;
+use cairn_sdk::report;
 use cairn_types::problem::Problem;
 use cairn_types::query::{Path, Query};
 use cairn_types::served::Served;
@@ -237,7 +238,7 @@ async fn blocking(
 }
 
 fn find<'a>(live: &'a Live, name: &str) -> Result<Table<'a>, Problem> {
-    live.content().table(name).ok_or_else(|| {
+    live.count_read(report::Read::Table, name, live.content().table(name)).ok_or_else(|| {
         let known = live.content().tables().map(|table| table.def().name.as_str());
         content::unknown(live, "table", name).hint(suggest::hint(name, known))
     })

@@ -53,7 +53,7 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         output::note(&format!("waiting for {channel}: {}", with_sources(&error)));
         Reader::open_within(games, channel, Scope::default(), *timeout)
     });
-    let live = reader.map(|reader| reader.pin()).map_err(|error| match error {
+    let reader = reader.map_err(|error| match error {
         Error::Mode { .. } => Failure::usage(with_sources(&error)),
         _ => {
             let (waited, cause) = (duration::exact(*timeout), with_sources(&error));
@@ -63,6 +63,8 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             )
         }
     })?;
+    let live = reader.pin();
+    reader.close();
     let report = Report { channel, version: &live.version, generation: live.generation };
     match format {
         Format::Json => output::json(&report)?,

@@ -675,9 +675,23 @@ enum cairn_status cairn_open(const char *state,
                              struct cairn_rules **rules);
 
 /**
- * Closes a handle and frees all memory that its results point to. Accepts null.
+ * Closes a handle and frees all memory that its results point to. Accepts null. It reports an orderly
+ * exit, so do not call it after a fatal error or from an exit handler: see `cairn_release`.
  */
 void cairn_close(struct cairn_rules *rules);
+
+/**
+ * Frees a handle like `cairn_close`, for error paths, finalizers and exit handlers. Health gates count a
+ * crash if `failed` is set, or if the process ends within two seconds.
+ */
+void cairn_release(struct cairn_rules *rules,
+                   bool failed);
+
+/**
+ * Declares that the game stops ticking on purpose, as an empty server that hibernates does. Until the next
+ * `cairn_tick`, it counts as neither hung nor stuck.
+ */
+enum cairn_status cairn_idle(struct cairn_rules *rules);
 
 /**
  * Polls for a new version; call it about once a frame. Costs a memory load when nothing changed. `changed`

@@ -2,14 +2,16 @@
 
 use std::ffi::c_char;
 use std::ptr::null_mut;
-use std::sync::{Mutex, MutexGuard, TryLockError};
+use std::sync::{Mutex, MutexGuard, PoisonError, TryLockError};
+
+use cairn_sdk::Reader;
 
 use crate::abi::{
     cairn_answer, cairn_backend, cairn_misses, cairn_status, cairn_value, cairn_version,
 };
 use crate::failure::{self, Failure, Result, call};
 use crate::rules::Rules;
-use crate::{cairn_rules, given};
+use crate::{cairn_rules, exit, given};
 
 /// What a handle leads to, for the length of a call.
 ///
@@ -94,6 +96,7 @@ pub unsafe extern "C" fn cairn_open(
                 given::optional(bundle, "bundle")?,
             )
         };
+        exit::watch();
         let opened = Rules::open((state, channel), (zone, shard), bundle)?;
         let opened = Box::new(cairn_rules(Mutex::new(opened)));
         // SAFETY: As above.
@@ -102,16 +105,46 @@ pub unsafe extern "C" fn cairn_open(
     })
 }
 
-/// Closes a handle and frees all memory that its results point to. Accepts null.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn cairn_close(rules: *mut cairn_rules) {
+/// Frees a handle, and passes its reader to `end`.
+///
+/// # Safety
+/// `rules` is null, or a handle from `cairn_open` that is not used again.
+unsafe fn free(rules: *mut cairn_rules, end: fn(Reader)) {
     call(|| {
         if !rules.is_null() {
             // SAFETY: `cairn_open` made it so, and the game gives it back once.
-            drop(unsafe { Box::from_raw(rules) });
+            let rules = unsafe { Box::from_raw(rules) };
+            end(rules.0.into_inner().unwrap_or_else(PoisonError::into_inner).reader);
         }
         Ok(())
     });
+}
+
+/// Closes a handle and frees all memory that its results point to. Accepts null. It reports an orderly
+/// exit, so do not call it after a fatal error or from an exit handler: see `cairn_release`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn cairn_close(rules: *mut cairn_rules) {
+    // SAFETY: The game gives a handle of its own, once.
+    unsafe { free(rules, if exit::has_begun() { drop } else { Reader::close }) }
+}
+
+/// Frees a handle like `cairn_close`, for error paths, finalizers and exit handlers. Health gates count a
+/// crash if `failed` is set, or if the process ends within two seconds.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn cairn_release(rules: *mut cairn_rules, failed: bool) {
+    // SAFETY: The game gives a handle of its own, once.
+    unsafe { free(rules, if failed { Reader::abort } else { drop }) }
+}
+
+/// Declares that the game stops ticking on purpose, as an empty server that hibernates does. Until the next
+/// `cairn_tick`, it counts as neither hung nor stuck.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn cairn_idle(rules: *mut cairn_rules) -> cairn_status {
+    call(|| {
+        // SAFETY: The game gives a handle of its own.
+        unsafe { handle(rules) }?.reader.idle();
+        Ok(())
+    })
 }
 
 /// Polls for a new version; call it about once a frame. Costs a memory load when nothing changed. `changed`

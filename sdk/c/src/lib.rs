@@ -13,6 +13,7 @@ mod answer;
 mod calls;
 mod content;
 mod events;
+mod exit;
 mod failure;
 mod given;
 #[cfg(windows)]

@@ -20,7 +20,7 @@ pub struct cairn_rules(pub(crate) Mutex<Rules>);
 
 /// What a handle leads to.
 pub(crate) struct Rules {
-    reader: Reader,
+    pub(crate) reader: Reader,
     version: Arc<Version>,
     /// By trigger: what takes over the bytes of generated code, made on first use.
     contexts: Vec<Option<Context>>,
@@ -129,7 +129,7 @@ impl Rules {
 
     pub(crate) fn param(&self, name: &str) -> Result<cairn_value> {
         let image = self.version.image();
-        let param = self.version.param_index(name).and_then(|index| image.param(index));
+        let param = self.version.typed_param_index(name)?.and_then(|index| image.param(index));
         let known = param.and_then(|param| Some((param, self.version.param_raw(param.index)?)));
         let (param, raw) = known.ok_or_else(|| match self.version.content().param(name) {
             Some(param) => Failure::refused(format!(

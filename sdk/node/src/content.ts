@@ -1,3 +1,4 @@
+import { Reads } from "./progress.js";
 import { type Cell, cell, type CellKind, Table, type TableEntry } from "./table.js";
 
 /** A piece starts with its part's digest, the part's length and the piece's offset. */
@@ -18,6 +19,7 @@ export interface Catalog {
 
 /** A version's text and list parameters, data tables and files. @internal */
 export interface Content {
+  readonly reads: Reads;
   readonly texts: Map<string, string>;
   readonly lists: Map<string, readonly Cell[]>;
   readonly tables: Map<string, Table>;
@@ -42,7 +44,8 @@ export class Parts {
 
   /** Builds a version's content, and drops the parts that it does not use. */
   open(catalog: Catalog = { params: [], tables: [], files: [] }): Content {
-    const content: Content = { texts: new Map(), lists: new Map(), tables: new Map(), files: new Map() };
+    const reads = new Reads();
+    const content: Content = { reads, texts: new Map(), lists: new Map(), tables: new Map(), files: new Map() };
     for (const { name, type, list, items } of catalog.params) {
       if (list) {
         const cells = items.map(({ raw, text }) => cell(name, type, BigInt(raw), text));
@@ -55,6 +58,7 @@ export class Parts {
     for (const entry of catalog.tables) {
       const description = JSON.stringify(entry);
       const table = this.#tables.get(description) ?? new Table(entry, this.#part(entry.part));
+      table.countIn(reads);
       tables.set(description, table);
       content.tables.set(entry.name, table);
     }

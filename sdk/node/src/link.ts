@@ -1,3 +1,4 @@
+import { randomBytes } from "node:crypto";
 import * as http from "node:http";
 import * as https from "node:https";
 import { basename } from "node:path";
@@ -10,6 +11,8 @@ import { type About, Version } from "./version.js";
 const PROTOCOL = "cairn/1";
 /** This package's name in `cairn status`. */
 const SDK = "node 0.5.1";
+/** Groups the connections of this process. */
+const PROCESS = randomBytes(8).toString("hex");
 const VERSION = 16;
 const REFUSED = 19;
 const PIECE = 20;
@@ -177,6 +180,7 @@ function upgrade(options: Options, timeoutMs: number): Promise<{ socket: Duplex;
     upgrade: PROTOCOL,
     "cairn-content": options.content?.join(",") ?? "*",
     "cairn-sdk": SDK,
+    "cairn-process": PROCESS,
     "cairn-program": encodeURIComponent(basename(process.argv[1] ?? "node")),
   };
   return new Promise((resolve, reject) => {

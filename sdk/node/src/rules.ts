@@ -2,12 +2,15 @@ import { randomUUID } from "node:crypto";
 
 import { type Answer, answers, type Rolled, rolled } from "./answer.js";
 import { Broken, Link, post, type Reply } from "./link.js";
+import { Activity, whenSettled } from "./progress.js";
 import { type Asked, type Misses, missesOf, named, pack, packSeed } from "./question.js";
 import type { Version } from "./version.js";
 
 const EVALUATE = 1;
 const ROLL = 2;
 const FAILED = 3;
+const PROGRESS = 4;
+const PROGRESS_PERIOD_MS = 500;
 const TIMEOUT_MS = 5_000;
 /** Pause before the agent is tried again; it doubles up to the second. */
 const RETRY_MS = 50;
@@ -66,6 +69,8 @@ export class Rules {
   #version: Version | undefined;
   #link: Link | undefined;
   #closed = false;
+  #activity: number = Activity.active;
+  #reporting: NodeJS.Timeout | undefined;
   #retry: NodeJS.Timeout | undefined;
   /** Who waits for a link. */
   readonly #waiting: (() => void)[] = [];
@@ -83,8 +88,16 @@ export class Rules {
     this.#timeoutMs = options.timeoutMs ?? TIMEOUT_MS;
   }
 
-  /** An immutable snapshot of the live version. Read it once a frame. */
+  /**
+   * An immutable snapshot of the live version. Read it once a frame: like `eval` and `roll`, that counts as
+   * progress, and a game without progress holds a staged rollout.
+   */
   get version(): Version {
+    this.#activity = Activity.active;
+    return this.#current();
+  }
+
+  #current(): Version {
     if (this.#version === undefined) {
       throw new Error("the rules are not open");
     }
@@ -102,11 +115,36 @@ export class Rules {
     return () => this.#listeners.delete(listener);
   }
 
-  /** Closes the connection, so that it no longer keeps the process alive. */
+  /** Declares that the game pauses on purpose. Until its next progress, it does not count as hung. */
+  idle(): void {
+    this.#activity = Activity.idle;
+  }
+
+  #report(): void {
+    const version = this.#current();
+    if (version.about.progress === true) {
+      this.#link?.send(PROGRESS, version.reads.take(this.#activity, version.version));
+    }
+    if (this.#activity === Activity.active) {
+      this.#activity = Activity.quiet;
+    }
+  }
+
+  /**
+   * Closes the connection, so that it no longer keeps the process alive. It reports an orderly exit, unless the
+   * process is ending with an error or an exit handler calls it.
+   */
   close(): void {
     this.#closed = true;
     clearTimeout(this.#retry);
-    this.#link?.socket.destroy();
+    clearInterval(this.#reporting);
+    whenSettled((isOrderly) => {
+      if (this.#link?.socket.destroyed === false) {
+        this.#activity = isOrderly ? Activity.closed : Activity.quiet;
+        this.#report();
+        this.#link.socket.destroy();
+      }
+    });
     this.#wake();
   }
 
@@ -147,7 +185,7 @@ export class Rules {
    * restarts. On another machine, the token needs the publisher role.
    */
   signal(ok: boolean, reason = ""): Promise<void> {
-    const { channel, version, reports } = this.version.about;
+    const { channel, version, reports } = this.#current().about;
     const body = { ok, reason: reason.trim() || "no reason given", version, ...(reports && { game: this.#game }) };
     this.#alarm = ok ? undefined : reason;
     const path = `/v1/signals?channel=${encodeURIComponent(channel)}`;
@@ -182,7 +220,7 @@ export class Rules {
       if (before?.about.digest !== version.about.digest) {
         this.#alarm = undefined;
       }
-      if (before?.isSame(version) === false) {
+      if (!this.#closed && before?.isSame(version) === false) {
         this.#listeners.forEach((listener) => {
           listener(version);
         });
@@ -202,6 +240,10 @@ export class Rules {
       throw new Broken("the connection to the agent ended");
     } else {
       this.#link = link;
+      this.#report();
+      this.#reporting ??= setInterval(() => {
+        this.#report();
+      }, PROGRESS_PERIOD_MS).unref();
       this.#wake();
       if (this.#alarm !== undefined) {
         // If the agent is gone again, the next connection repeats it.
@@ -228,6 +270,7 @@ export class Rules {
 
   /** A connection that breaks is no answer: what is asked changes nothing, so it is asked again on the next one. */
   async #ask(kind: number, lay: () => Uint8Array[]): Promise<Reply> {
+    this.#activity = Activity.active;
     const deadline = Date.now() + this.#timeoutMs;
     for (;;) {
       if (this.#closed) {

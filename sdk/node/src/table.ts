@@ -1,3 +1,4 @@
+import { Read, Reads } from "./progress.js";
 import type { Kind } from "./version.js";
 
 /** The size of an end offset, and of the length before each text in a list. */
@@ -84,7 +85,12 @@ export class Table implements Iterable<Row> {
 
   /** The index of a column, which is valid for this version only. */
   column(name: string): number | undefined {
-    return this.#rows.indexes.get(name);
+    return this.#rows.index(name);
+  }
+
+  /** Counts lookups of columns towards the latest version that has this table. @internal */
+  countIn(reads: Reads): void {
+    this.#rows.reads = reads;
   }
 
   /**
@@ -164,6 +170,8 @@ export class Row {
 class Rows {
   readonly fields: Field[] = [];
   readonly indexes = new Map<string, number>();
+  /** @internal */
+  reads = new Reads();
   /** The length of a row's presence bits and fields. */
   readonly #fixed: number;
   /** The position of a row's last end offset. */
@@ -187,6 +195,10 @@ class Rows {
     this.#fixed = at;
   }
 
+  index(name: string): number | undefined {
+    return this.reads.count(Read.table, name, this.indexes.get(name));
+  }
+
   /** The offset of the row after this one. */
   next(start: number): number {
     return this.end(start, this.#last);
@@ -199,7 +211,7 @@ class Rows {
 
   /** A column's field, if the row has a value in it. */
   present(start: number, column: string | number): Field | undefined {
-    const field = this.fields[typeof column === "string" ? (this.indexes.get(column) ?? -1) : column];
+    const field = this.fields[typeof column === "string" ? (this.index(column) ?? -1) : column];
     if (field?.optional !== true) {
       return field;
     }

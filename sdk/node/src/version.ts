@@ -1,4 +1,5 @@
 import type { Catalog, Content } from "./content.js";
+import { Read, type Reads } from "./progress.js";
 import type { Cell, Table } from "./table.js";
 
 /** A type of the rule language. */
@@ -35,6 +36,8 @@ export interface About {
   readonly content?: Catalog;
   /** Whether the agent takes reports of failures, and signals per game. @internal */
   readonly reports?: boolean;
+  /** Whether the agent takes progress frames. @internal */
+  readonly progress?: boolean;
   readonly params: readonly (Slot & { readonly raw: string })[];
   readonly enums: readonly { readonly values: readonly string[] }[];
   readonly symbols: readonly string[];
@@ -72,6 +75,11 @@ export class Version {
     this.#params = new Map(about.params.map((param) => [param.name, this.meaning(param, BigInt(param.raw))]));
   }
 
+  /** @internal */
+  get reads(): Reads {
+    return this.#content.reads;
+  }
+
   /** `RULESET/NAME`. */
   get channel(): string {
     return this.about.channel;
@@ -99,22 +107,22 @@ export class Version {
 
   /** A parameter's value in the game's zone and shard. For text and lists, see `text` and `list`. */
   param(name: string): Value | undefined {
-    return this.#params.get(name);
+    return this.reads.count(Read.param, name, this.#params.get(name));
   }
 
   /** The value of a text parameter in the game's zone and shard. */
   text(name: string): string | undefined {
-    return this.#content.texts.get(name);
+    return this.reads.count(Read.param, name, this.#content.texts.get(name));
   }
 
   /** The items of a list parameter in the game's zone and shard. */
   list(name: string): readonly Cell[] | undefined {
-    return this.#content.lists.get(name);
+    return this.reads.count(Read.param, name, this.#content.lists.get(name));
   }
 
   /** A data table; `undefined` if this version has none of that name, or the `content` option excludes it. */
   table(name: string): Table | undefined {
-    return this.#content.tables.get(name);
+    return this.reads.count(Read.table, name, this.#content.tables.get(name));
   }
 
   /** The names of the data tables, in ascending order. */
@@ -127,7 +135,7 @@ export class Version {
    * path, or the `content` option excludes it. Versions share the bytes, so do not modify them.
    */
   file(path: string): Uint8Array | undefined {
-    return this.#content.files.get(path);
+    return this.reads.count(Read.file, path, this.#content.files.get(path));
   }
 
   /** The paths of the files, in ascending order. */
@@ -142,9 +150,18 @@ export class Version {
     return about.digest === digest && about.generation === generation && about.off.join() === off.join();
   }
 
-  /** Reads parameters for generated code: `new Params(version.reader(PARAMS))`. */
+  /**
+   * Reads parameters for generated code: `new Params(version.reader(TYPED_PARAMS))`. A value that the code would
+   * misread is a failed read.
+   */
   reader(names: readonly string[]): (index: number) => bigint | undefined {
-    return (index) => this.#params.get(names[index] ?? "")?.raw;
+    return (index) => {
+      const typed = names[index] ?? "";
+      const [name = "", kind, values] = typed.split(":");
+      const value = this.#params.get(name);
+      const fits = value !== undefined && (kind === undefined || hasType(value, kind, values));
+      return this.reads.count(Read.param, typed, fits ? value.raw : undefined);
+    };
   }
 
   /** @internal */
@@ -164,4 +181,14 @@ export class Version {
         return { name, kind, raw, value: Number(raw) };
     }
   }
+}
+
+/** The most enum values that a typed name lists. */
+const TYPED_VALUES_MAX = 200;
+
+/** Compares a value with the parts of a typed name: `coins:int`, or `tier:enum:common,rare`. */
+function hasType(value: Value, kind: string, values: string | undefined): boolean {
+  const at = Number(value.raw);
+  const isSame = values === undefined || at >= TYPED_VALUES_MAX || values.split(",")[at] === value.value;
+  return value.kind === kind && isSame;
 }

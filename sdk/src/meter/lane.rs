@@ -1,11 +1,12 @@
 //! The counters and sampled inputs of one evaluator.
 //!
 //! A lane has one writer, so counting is a plain load and store, and inputs pass through a ring buffer without
-//! a lock. An input that finds the ring full is not sampled.
+//! a lock. An input that finds the ring full is not sampled. Each trigger has its own sampling rate, so a
+//! frequent one does not crowd out a rare one.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
-use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicU64, AtomicUsize};
 
 use cairn_bundle::ir::On;
 use cairn_bundle::layout::{SET_AT, SET_TIMERS_MAX};
@@ -14,9 +15,11 @@ use cairn_bundle::scope::Scope;
 
 /// Words in the ring: 32 KiB, or a few hundred inputs of a typical trigger.
 const RING_WORDS: usize = 4_096;
+/// Once the ring holds this many words, each trigger gets one more input until the next collection.
+const CROWDED_WORDS: usize = RING_WORDS / 4 * 3;
 /// The inputs to sample between two collections, once there is more traffic than twice that.
 const SAMPLED: u64 = 64;
-/// 2³² divided by the golden ratio. Its multiples fall evenly on any cycle of triggers.
+/// 2³² divided by the golden ratio. Its multiples fall evenly on any cycle of inputs.
 const PHASE_STEP: u32 = 0x9e37_79b9;
 /// A zone, a zero byte and a shard, in whole words.
 const PLACE_BYTES_MAX: usize = 2 * SCOPE_NAME_BYTES_MAX + 8;
@@ -43,9 +46,8 @@ impl Layout {
 pub(super) struct Lane {
     layout: Layout,
     pub(super) counts: Box<[AtomicU64]>,
-    phase: AtomicU32,
-    /// An input is sampled if the phase is below this.
-    threshold: AtomicU64,
+    /// By trigger and timer. An input is sampled if the phase of its count is below this.
+    thresholds: Box<[AtomicU64]>,
     /// Empty if sampling is off. An entry is a word of lengths, the context and the place.
     ring: Box<[AtomicU64]>,
     written: AtomicUsize,
@@ -66,32 +68,34 @@ pub(super) fn counters(count: usize) -> Box<[AtomicU64]> {
 }
 
 impl Lane {
-    pub(super) fn new(layout: Layout, is_sampling: bool) -> Lane {
+    pub(super) fn new(layout: Layout, triggers_count: usize, is_sampling: bool) -> Lane {
         Lane {
             counts: counters(layout.counters_count),
             layout,
-            phase: AtomicU32::new(0),
-            threshold: AtomicU64::new(u64::from(is_sampling) << 32),
+            thresholds: (0..triggers_count)
+                .map(|_| AtomicU64::new(u64::from(is_sampling) << 32))
+                .collect(),
             ring: counters(if is_sampling { RING_WORDS } else { 0 }),
             written: AtomicUsize::new(0),
             read: AtomicUsize::new(0),
         }
     }
 
+    /// Increments a counter, and returns its new value.
     #[inline(always)]
-    fn count(&self, slot: usize) {
-        if let Some(count) = self.counts.get(slot) {
-            count.store(count.load(Relaxed).wrapping_add(1), Relaxed);
-        }
+    fn count(&self, slot: usize) -> u64 {
+        let Some(counter) = self.counts.get(slot) else { return 0 };
+        let count = counter.load(Relaxed).wrapping_add(1);
+        counter.store(count, Relaxed);
+        count
     }
 
-    /// Empties the ring, and adapts the sampling rate to the `evaluations` since the last call. Only one
-    /// thread at a time may call it.
-    pub(super) fn drain(&self, evaluations: u64) -> Vec<Sampled> {
+    /// Empties the ring, and adapts the sampling rates to each trigger's `evaluations` since the last call. Only
+    /// one thread at a time may call it.
+    pub(super) fn drain(&self, evaluations: &[u64]) -> Vec<Sampled> {
         if self.ring.is_empty() {
             return Vec::new();
         }
-        self.threshold.store((1 << 32) / (evaluations / SAMPLED).max(1), Relaxed);
         let (mut at, end) = (self.read.load(Relaxed), self.written.load(Acquire));
         let word = |at: &mut usize| {
             let index = std::mem::replace(at, at.wrapping_add(1)) % RING_WORDS;
@@ -109,6 +113,12 @@ impl Lane {
             all.push(Sampled { slot: slot & 0xffff, context, place });
         }
         self.read.store(end, Release);
+        let total: u64 = evaluations.iter().sum();
+        let used = evaluations.iter().filter(|count| **count > 0).count() as u64;
+        for (threshold, count) in self.thresholds.iter().zip(evaluations) {
+            let one_in = (count * used.min(SAMPLED)).min(total) / SAMPLED;
+            threshold.store((1 << 32) / one_in.max(1), Relaxed);
+        }
         all
     }
 }
@@ -145,15 +155,13 @@ impl Recorder {
     ) {
         let lane = &*self.lane;
         let slot = lane.layout.slot(on);
-        lane.count(slot);
+        let phase = (lane.count(slot) as u32).wrapping_mul(PHASE_STEP);
         for (fragment, rule) in fired {
             if let Some(first) = lane.layout.first_rule.get(usize::from(fragment)) {
                 lane.count(first + usize::from(rule));
             }
         }
-        let phase = lane.phase.load(Relaxed).wrapping_add(PHASE_STEP);
-        lane.phase.store(phase, Relaxed);
-        if u64::from(phase) < lane.threshold.load(Relaxed) {
+        if lane.thresholds.get(slot).is_some_and(|below| u64::from(phase) < below.load(Relaxed)) {
             self.sample(slot, bytes, set_timers);
         }
     }
@@ -164,7 +172,11 @@ impl Recorder {
         let (words, _) = bytes.as_chunks::<8>();
         let place = &self.place.as_chunks::<8>().0[..self.place_bytes.div_ceil(8)];
         let (start, length) = (lane.written.load(Relaxed), 1 + words.len() + place.len());
-        if start.wrapping_sub(lane.read.load(Acquire)) + length > lane.ring.len() {
+        let filled = start.wrapping_sub(lane.read.load(Acquire)) + length;
+        if filled > CROWDED_WORDS {
+            lane.thresholds[slot].store(0, Relaxed);
+        }
+        if filled > lane.ring.len() {
             return;
         }
         let put =
@@ -178,5 +190,26 @@ impl Recorder {
             put(1 + SET_AT as usize / 8 + at, bits);
         }
         lane.written.store(start.wrapping_add(length), Release);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rare_trigger_is_sampled_beside_a_frequent_one() {
+        let layout = Layout { first_timer: 2, first_rule: Box::default(), counters_count: 2 };
+        let lane = Arc::new(Lane::new(layout, 2, true));
+        let mut recorder = Recorder::new(Arc::clone(&lane), &Scope::default());
+        // The first round is a burst; the others have adapted rates.
+        for sampled_max in [RING_WORDS, 70, 70] {
+            for trigger in std::iter::repeat_n(0, 50_000).chain([1]) {
+                recorder.evaluated(On::Trigger(trigger), &[0; 72], &[], std::iter::empty());
+            }
+            let sampled = lane.drain(&[50_000, 1]);
+            assert_eq!(sampled.iter().filter(|one| one.slot == 1).count(), 1);
+            assert!((60..sampled_max).contains(&sampled.len()), "{}", sampled.len());
+        }
     }
 }

@@ -19,7 +19,9 @@ use cairn_bundle::value::Value;
 pub use self::lane::Recorder;
 use self::lane::{Lane, Layout, Sampled, counters};
 use crate::ImageBytes;
-use crate::report::{BODY_BYTES_MAX, Batch, Count, Field, INPUT_BYTES_MAX, Input, TEXT_CHARS_MAX};
+use crate::report::{
+    BODY_BYTES_MAX, Batch, Count, Field, INPUT_BYTES_MAX, Input, Read, TEXT_CHARS_MAX,
+};
 
 /// The counts and inputs in one batch. The rest of a frame is for the game's names and two messages.
 const BATCH_BYTES_MAX: usize = BODY_BYTES_MAX - (4 << 10);
@@ -40,6 +42,9 @@ pub struct Meter {
     /// By table, where its entries begin in `drops`.
     first_entry: Box<[usize]>,
     drops: Box<[AtomicU64]>,
+    /// Both by [`Read`].
+    reads: [AtomicU64; Read::ALL.len()],
+    read_errors: [AtomicU64; Read::ALL.len()],
 }
 
 impl std::fmt::Debug for Meter {
@@ -87,6 +92,8 @@ impl Meter {
             error: Mutex::default(),
             first_entry,
             drops: counters(entries_count),
+            reads: Default::default(),
+            read_errors: Default::default(),
             image,
         }
     }
@@ -99,7 +106,7 @@ impl Meter {
         // The previous writer's stores precede the release of its reference.
         fence(Acquire);
         let index = free.unwrap_or_else(|| {
-            let lane = Lane::new(self.layout.clone(), self.is_sampling);
+            let lane = Lane::new(self.layout.clone(), self.first_rule, self.is_sampling);
             lanes.push((Arc::new(lane), vec![0; self.layout.counters_count]));
             lanes.len() - 1
         });
@@ -121,10 +128,27 @@ impl Meter {
     pub fn failed(&self, on: Option<On>, error: &dyn std::fmt::Display) {
         let is_known = |on: &On| self.on(self.layout.slot(*on)) == Some(*on);
         let slot = on.filter(is_known).map_or(self.first_rule, |on| self.layout.slot(on));
+        self.keep_message(error);
+        self.errors[slot].fetch_add(1, Relaxed);
+    }
+
+    /// Counts a successful read.
+    #[inline]
+    pub fn read(&self, kind: Read) {
+        self.reads[kind as usize].fetch_add(1, Relaxed);
+    }
+
+    /// Counts a failed read, at the cost of [`Meter::failed`].
+    #[cold]
+    pub fn read_failed(&self, kind: Read, error: &dyn std::fmt::Display) {
+        self.keep_message(error);
+        self.read_errors[kind as usize].fetch_add(1, Relaxed);
+    }
+
+    fn keep_message(&self, error: &dyn std::fmt::Display) {
         if let Ok(mut first) = self.error.try_lock() {
             first.get_or_insert_with(|| error.to_string().chars().take(TEXT_CHARS_MAX).collect());
         }
-        self.errors[slot].fetch_add(1, Relaxed);
     }
 
     /// Takes what was counted and sampled since the last call, in batches that each fit a frame.
@@ -132,14 +156,14 @@ impl Meter {
     pub fn collect(&self) -> Vec<Batch> {
         let (mut risen, mut sampled) = (vec![0; self.layout.counters_count], Vec::new());
         for (lane, before) in &mut *self.lanes.lock().unwrap_or_else(PoisonError::into_inner) {
-            let mut evaluations = 0;
+            let mut evaluations = Vec::with_capacity(self.first_rule);
             for (slot, (count, before)) in lane.counts.iter().zip(before).enumerate() {
                 let count = count.load(Relaxed);
                 let more = count.wrapping_sub(std::mem::replace(before, count));
                 risen[slot] += more;
-                evaluations += if slot < self.first_rule { more } else { 0 };
+                evaluations.extend((slot < self.first_rule).then_some(more));
             }
-            sampled.extend(lane.drain(evaluations));
+            sampled.extend(lane.drain(&evaluations));
         }
         let risen = risen.into_iter().enumerate().filter(|(_, count)| *count > 0);
         let evaluated = risen.map(|(slot, count)| match slot.checked_sub(self.first_rule) {
@@ -149,8 +173,12 @@ impl Meter {
         let errors =
             taken(&self.errors).map(|(slot, count)| (Count::ERRORS, self.trigger(slot), count));
         let drops = taken(&self.drops).map(|(at, count)| (Count::DROPS, self.item(at), count));
+        let reads = [(Count::READS, &self.reads), (Count::READ_ERRORS, &self.read_errors)];
+        let reads = reads.into_iter().flat_map(|(kind, counters)| {
+            taken(counters).map(move |(at, count)| (kind, Read::ALL[at].name().to_owned(), count))
+        });
         let mut batches = Batches { digest: self.image.bundle(), all: Vec::new(), room_bytes: 0 };
-        for (kind, name, count) in errors.chain(evaluated).chain(drops) {
+        for (kind, name, count) in errors.chain(reads).chain(evaluated).chain(drops) {
             let count = u32::try_from(count).unwrap_or(u32::MAX);
             batches.with_room(name.len()).counts.push(Count { kind, name, count });
         }

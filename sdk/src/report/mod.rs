@@ -86,6 +86,60 @@ impl Count {
     pub const FIRES: u8 = 2;
     /// Drops of `TABLE/ITEM`, whatever their quantity.
     pub const DROPS: u8 = 3;
+    /// Successful reads, by [`Read::name`].
+    pub const READS: u8 = 4;
+    /// Failed reads, by [`Read::name`].
+    pub const READ_ERRORS: u8 = 5;
+    /// The reader's [`Activity`], in place of a count. SDKs before 0.6 send none.
+    pub const ACTIVITY: u8 = 6;
+}
+
+/// The state of a reader's game. The socket protocol uses the same numbers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Activity {
+    /// It has made no progress since the previous report.
+    Quiet = 0,
+    /// It has made progress.
+    Active = 1,
+    /// It has declared that no progress is to be expected.
+    Idle = 2,
+    /// It has closed the reader in an orderly way.
+    Closed = 3,
+}
+
+impl Activity {
+    /// `None` for a number of a later release.
+    #[must_use]
+    pub fn from_code(code: u32) -> Option<Activity> {
+        let all = [Activity::Quiet, Activity::Active, Activity::Idle, Activity::Closed];
+        all.into_iter().find(|activity| *activity as u32 == code)
+    }
+}
+
+/// A kind of lookup by name. Each has its own error rate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Read {
+    /// A parameter of any type.
+    Param,
+    /// A data table or one of its columns.
+    Table,
+    /// A plain file.
+    File,
+}
+
+impl Read {
+    /// Every kind, in the order of the socket protocol.
+    pub const ALL: [Read; 3] = [Read::Param, Read::Table, Read::File];
+
+    /// Its name in a [`Count`], which no trigger can have.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Read::Param => "parameter reads",
+            Read::Table => "table reads",
+            Read::File => "file reads",
+        }
+    }
 }
 
 /// The input of one evaluation, in a form that any version can be asked.
@@ -123,6 +177,13 @@ pub enum Field {
 }
 
 impl Report {
+    /// The reader's activity, if this frame states it.
+    #[must_use]
+    pub fn activity(&self) -> Option<Activity> {
+        let stated = self.batch.counts.iter().rfind(|one| one.kind == Count::ACTIVITY)?;
+        Activity::from_code(stated.count)
+    }
+
     /// Appends the whole frame.
     pub fn write(&self, out: &mut Vec<u8>) {
         // Plain data in a growing vector cannot fail to serialise.
@@ -143,6 +204,12 @@ impl Report {
 }
 
 impl Input {
+    /// The trigger of an encoded input, without decoding the rest.
+    #[must_use]
+    pub fn trigger_of(bytes: &[u8]) -> Option<&str> {
+        postcard::take_from_bytes(bytes).ok().map(|(trigger, _rest)| trigger)
+    }
+
     /// The bytes for [`Batch::inputs`].
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
@@ -202,6 +269,16 @@ mod tests {
             counters: vec![("kills".into(), 2)],
             timers: vec![("night".into(), true)],
         }
+    }
+
+    #[test]
+    fn the_numbers_and_names_of_activities_and_reads_are_frozen() {
+        use Activity::{Active, Closed, Idle, Quiet};
+        assert_eq!([Count::READS, Count::READ_ERRORS, Count::ACTIVITY], [4, 5, 6]);
+        let known = [Some(Quiet), Some(Active), Some(Idle), Some(Closed), None];
+        assert_eq!([0, 1, 2, 3, 4].map(Activity::from_code), known);
+        assert_eq!(Read::ALL.map(Read::name), ["parameter reads", "table reads", "file reads"]);
+        assert_eq!(Report::decode(&GOLDEN[4..]).unwrap().unwrap().activity(), None);
     }
 
     #[test]

@@ -5,11 +5,13 @@ mod agreement;
 mod context;
 mod decision;
 mod evaluate;
+mod generated;
 mod golden;
 mod loot;
 mod programs;
 mod reader;
 mod released;
+mod reports;
 mod schema;
 #[path = "../support/mod.rs"]
 mod support;

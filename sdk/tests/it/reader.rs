@@ -20,10 +20,10 @@ use cairn_sdk::{
 
 use crate::support::{build, generate, image_of, private_dir, write_private};
 
-const CHANNEL: &str = "random/prod";
+pub(crate) const CHANNEL: &str = "random/prod";
 
 /// Activates a program as the agent does: image, record by rename, generation word.
-fn activate(state: &Path, generation: u64, program: &Program) -> LiveRecord {
+pub(crate) fn activate(state: &Path, generation: u64, program: &Program) -> LiveRecord {
     for name in ["images", "live"] {
         std::fs::create_dir_all(state.join(name)).expect("a directory");
     }
@@ -67,7 +67,7 @@ fn switch(state: &Path, names: &[&str], generation: u64, changes: u64) -> Kills 
     kills
 }
 
-fn program(seed: u64) -> Program {
+pub(crate) fn program(seed: u64) -> Program {
     generate::program(seed, 3, 2)
 }
 

@@ -20,5 +20,6 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             println!("{}: {name} = {value}", answer.name);
         }
     }
+    rules.close();
     Ok(())
 }

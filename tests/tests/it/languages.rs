@@ -5,6 +5,7 @@
 mod cross;
 mod dotnet;
 mod events;
+mod exits;
 mod java;
 mod project;
 mod reports;

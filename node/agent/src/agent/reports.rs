@@ -84,7 +84,12 @@ impl Socket {
             let (live, worked) = (live.clone(), worked.clone());
             match accepted {
                 Ok((stream, _)) => drop(connections.spawn(async move {
-                    if let Err(error) = read(stream, &live, &worked).await {
+                    let mut presence = None;
+                    if let Err(error) = read(stream, &live, &worked, &mut presence).await {
+                        let kind = error.kind();
+                        if !matches!(kind, ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset) {
+                            presence.iter().for_each(Presence::dismiss);
+                        }
                         tracing::debug!(%error, "a game's report connection ended");
                     }
                 })),
@@ -101,8 +106,8 @@ async fn read(
     mut stream: UnixStream,
     live: &LiveTable,
     worked: &Mutex<Duration>,
+    presence: &mut Option<Presence>,
 ) -> io::Result<()> {
-    let mut presence = None;
     loop {
         let length = stream.read_u32_le().await? as usize;
         if length > BODY_BYTES_MAX {
@@ -113,8 +118,7 @@ async fn read(
         let mut body = vec![0; length];
         tokio::time::timeout(FRAME_TIMEOUT, stream.read_exact(&mut body)).await??;
         throttled(worked, || {
-            Report::decode(&body)
-                .map(|report| report.map(|report| take(report, live, &mut presence)))
+            Report::decode(&body).map(|report| report.map(|report| take(report, live, presence)))
         })
         .await?;
     }
@@ -133,6 +137,9 @@ fn take(report: Report, table: &LiveTable, presence: &mut Option<Presence>) {
             sdk: game.sdk.clone(),
             version: Some((game.digest, game.version.clone())),
         });
+        if let Some(activity) = report.activity() {
+            presence.report(activity);
+        }
     }
     live.take_report(report);
 }

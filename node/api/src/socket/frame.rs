@@ -5,6 +5,7 @@ use cairn_bundle::ir::On;
 use cairn_bundle::layout::context_bytes;
 use cairn_bundle::loot::Drop;
 use cairn_runtime::live::{Answers, EvalError, Packed};
+use cairn_sdk::report::{Activity, Read};
 use cairn_sdk::{Decision, Emission};
 use cairn_types::body::BODY_BYTES_MAX;
 use cairn_types::evaluate::REQUESTS_COUNT_MAX;
@@ -26,6 +27,8 @@ const EVALUATE: u32 = 1;
 const ROLL: u32 = 2;
 /// Reports evaluations that the client could not encode. It has no response.
 const FAILED: u32 = 3;
+/// Reports the game's activity and its reads. It has no response.
+const PROGRESS: u32 = 4;
 /// Tells the version that everything after it is of.
 pub const VERSION: u32 = 16;
 /// Answers `EVALUATE`.
@@ -51,6 +54,17 @@ pub enum Asked<'a> {
     Roll(&'a str, u32, Packed<'a>),
     /// A trigger, how many of its evaluations failed in the client, and why.
     Failed(&'a str, u32, String),
+    /// The game's activity, and its reads since the last such frame.
+    Progress {
+        /// `None` for an activity of a later release.
+        activity: Option<Activity>,
+        /// The successful and the failed reads, by [`Read`].
+        reads: [[u32; 2]; Read::ALL.len()],
+        /// The semantic version that was read.
+        version: &'a str,
+        /// The message of one failed read, or empty.
+        message: String,
+    },
 }
 
 /// Takes the first frame out of what arrived: its kind and its body; `None` when it is not whole yet.
@@ -111,6 +125,16 @@ pub fn read(kind: u32, body: &[u8]) -> Result<Asked<'_>, Problem> {
             // A refusal would be taken for the response to the next request.
             let trigger = std::str::from_utf8(trigger).unwrap_or_default();
             Ok(Asked::Failed(trigger, count, String::from_utf8_lossy(message).into_owned()))
+        }
+        PROGRESS => {
+            let activity = Activity::from_code(body.u32()?);
+            let mut reads = [[0; 2]; Read::ALL.len()];
+            for count in reads.as_flattened_mut() {
+                *count = body.u32()?;
+            }
+            let version = body.text()?;
+            let message = String::from_utf8_lossy(body.name()?).into_owned();
+            Ok(Asked::Progress { activity, reads, version, message })
         }
         _ => Err(Problem::bad("unknown-kind", "unknown frame kind", kind.to_string())
             .hint("docs/socket.md lists the frame kinds")),

@@ -11,6 +11,7 @@ pub mod version;
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::{Request, State};
 use axum::http::header::{CONNECTION, UPGRADE};
@@ -18,13 +19,14 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::Response;
 use bytes::BytesMut;
 use cairn_runtime::live::json::refused;
-use cairn_runtime::live::{Caller, ChannelUsage, EvalError, Game, Live, Place};
+use cairn_runtime::live::{Caller, ChannelUsage, EvalError, Game, Live, Place, Presence};
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
 use futures::future::OptionFuture;
 use hyper_util::rt::TokioIo;
 use serde::Deserialize;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::time::timeout;
 
 use crate::Api;
 use crate::idle::{Busy, USAGE, Usage};
@@ -39,6 +41,8 @@ const INBOX_BYTES: usize = 16 << 10;
 const OUTBOX_BYTES: usize = 64 << 10;
 /// What a silent client keeps of that: the answers to a batch of 64 are some 16 KB.
 const OUTBOX_KEPT_BYTES: usize = 32 << 10;
+/// The longest wait for more bytes from a client that no longer reads.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Query of the request.
 #[derive(Debug, Deserialize)]
@@ -75,12 +79,13 @@ pub async fn open(
     let feed = Feed::requested(request.headers());
     let (presence, game) =
         (live.channel_usage().map(ChannelUsage::connect), game(request.headers()));
-    let conversation = Conversation { api, place, live, caller: None, feed, outbox: Vec::new() };
+    let conversation =
+        Conversation { api, place, live, caller: None, feed, presence, outbox: Vec::new() };
     let speaks = usage.clone();
     let upgraded = hyper::upgrade::on(request);
     usage.goes_on_with(async move {
         let Ok(io) = upgraded.await else { return };
-        if let Some(presence) = &presence {
+        if let Some(presence) = &conversation.presence {
             presence.describe(game);
         }
         // How a client's connection ends is the client's business.
@@ -102,7 +107,8 @@ fn game(headers: &HeaderMap) -> Game {
         let value = headers.get(name).map_or(&b"unknown"[..], HeaderValue::as_bytes);
         percent_encoding::percent_decode(value).decode_utf8_lossy().into_owned()
     };
-    Game { program: header("cairn-program"), sdk: header("cairn-sdk"), ..Game::default() }
+    let process = u64::from_str_radix(&header("cairn-process"), 16).ok();
+    Game { process, program: header("cairn-program"), sdk: header("cairn-sdk"), version: None }
 }
 
 /// A header may name several protocols.
@@ -130,6 +136,7 @@ struct Conversation {
     /// Evaluates on the last version that was announced; `None` before the first.
     caller: Option<Caller>,
     feed: Option<Feed>,
+    presence: Option<Presence>,
     outbox: Vec<u8>,
 }
 
@@ -154,14 +161,17 @@ impl Conversation {
             let next = self.answer(&mut inbox, usage);
             if !self.outbox.is_empty() {
                 let _busy = Busy::new(usage.clone());
-                io.write_all(&self.outbox).await?;
+                if let Err(error) = io.write_all(&self.outbox).await {
+                    self.drain(io, inbox).await;
+                    return Err(error);
+                }
                 self.outbox.clear();
                 self.outbox.shrink_to(OUTBOX_KEPT_BYTES);
             }
             match next {
                 Next::Answer => continue,
                 Next::Read => {}
-                Next::Close => return io.shutdown().await,
+                Next::Close => break,
             }
             // Without room nothing can be read, which looks like the end. Between two frames this takes
             // back the room of those before, so that most are one read.
@@ -173,8 +183,26 @@ impl Conversation {
                 }
                 Some(ready) = OptionFuture::from(self.feed.as_mut().map(Feed::ready)) => ready?,
                 // The sender is gone only when the agent is.
-                changed = changes.changed() => if changed.is_err() { return Ok(()) },
-                () = &mut ends => return io.shutdown().await,
+                changed = changes.changed() => if changed.is_err() { break },
+                () = &mut ends => break,
+            }
+        }
+        self.presence.iter().for_each(Presence::dismiss);
+        io.shutdown().await
+    }
+
+    /// Reads the rest from a client that has left with responses outstanding: it may have exited in order.
+    async fn drain(&mut self, mut io: impl AsyncRead + Unpin, mut inbox: BytesMut) {
+        while let Ok(next) = frame::cut(&mut inbox) {
+            if let Some((kind, body)) = next {
+                if let Ok(Asked::Progress { activity: Some(activity), .. }) =
+                    frame::read(kind, &body)
+                {
+                    self.presence.iter().for_each(|presence| presence.report(activity));
+                }
+            } else if !matches!(timeout(DRAIN_TIMEOUT, io.read_buf(&mut inbox)).await, Ok(Ok(1..)))
+            {
+                return;
             }
         }
     }
@@ -204,7 +232,9 @@ impl Conversation {
                 Ok(None) => return Next::Read,
                 Ok(Some((kind, body))) => {
                     let _busy = Busy::new(usage.clone());
-                    if let Err(problem) = one(caller, &mut self.outbox, kind, &body) {
+                    if let Err(problem) =
+                        one(caller, self.presence.as_ref(), &mut self.outbox, kind, &body)
+                    {
                         refuse(&mut self.outbox, &problem);
                     }
                 }
@@ -219,7 +249,13 @@ impl Conversation {
 }
 
 /// Answers one frame.
-fn one(caller: &mut Caller, outbox: &mut Vec<u8>, kind: u32, body: &[u8]) -> Result<(), Problem> {
+fn one(
+    caller: &mut Caller,
+    presence: Option<&Presence>,
+    outbox: &mut Vec<u8>,
+    kind: u32,
+    body: &[u8],
+) -> Result<(), Problem> {
     let staleness_ms = caller.live().staleness_ms();
     match frame::read(kind, body)? {
         Asked::Evaluate(all) => {
@@ -230,6 +266,14 @@ fn one(caller: &mut Caller, outbox: &mut Vec<u8>, kind: u32, body: &[u8]) -> Res
         }
         Asked::Failed(trigger, count, message) => {
             caller.live().take_errors(trigger, count, &message)
+        }
+        Asked::Progress { activity, reads, version, message } => {
+            if version == caller.live().version() {
+                caller.live().take_reads(reads, &message);
+            }
+            if let Some((presence, activity)) = presence.zip(activity) {
+                presence.report(activity);
+            }
         }
         Asked::Roll(table, count, one) => {
             let rolled = caller.roll(table, count, &one, |drops, misses| {

@@ -33,6 +33,8 @@ pub struct Described<'a> {
     fragments: Vec<Fragment<'a>>,
     /// Always true: this agent takes `FAILED` frames, and signals that name their game.
     reports: bool,
+    /// Always true: this agent takes `PROGRESS` frames.
+    progress: bool,
     /// Only for a client that asks for content.
     #[serde(skip_serializing_if = "Option::is_none")]
     content: Option<Catalog<'a>>,
@@ -158,6 +160,7 @@ impl<'a> Described<'a> {
         let counters = index(image.counter_count()).filter_map(|at| image.counter_limit(at));
         Described {
             reports: true,
+            progress: true,
             served: live.served(),
             scope: Scope::of(scope),
             schema: live.schema_hash().to_string(),

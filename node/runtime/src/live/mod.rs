@@ -7,12 +7,12 @@
 #[cfg(unix)]
 mod activation;
 mod error;
-mod error_rate;
 mod evaluate;
 mod gate_metrics;
 pub mod given;
 pub mod json;
 mod kill_switch;
+mod liveness;
 mod local;
 mod packed;
 mod params;
@@ -22,6 +22,7 @@ mod place;
 #[cfg(unix)]
 mod preview;
 mod roll;
+mod sample;
 mod traffic;
 mod usage;
 

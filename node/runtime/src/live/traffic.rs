@@ -8,7 +8,7 @@ use cairn_bundle::ir::On;
 use cairn_bundle::loot::{Draws, Drop, Gives, Tables as _};
 use cairn_bundle::value::is_id;
 use cairn_sdk::meter::Meter;
-use cairn_sdk::report::{Batch, Count, Report, TEXT_CHARS_MAX};
+use cairn_sdk::report::{Batch, Count, Read, Report, TEXT_CHARS_MAX};
 use cairn_sdk::{Evaluator, Scope};
 use cairn_types::traffic::{Counts, OTHER, Tally, Usage, VersionTraffic, add};
 
@@ -48,6 +48,22 @@ fn counts_of(batch: &Batch) -> Counts {
     counts
 }
 
+/// The reads of a batch, with each kind of read in the place of a trigger.
+fn reads_of(batch: &Batch) -> Counts {
+    let mut reads = Counts::default();
+    for Count { kind, name, count } in batch.counts.iter().filter(|one| one.count > 0) {
+        let tally = match *kind {
+            Count::READS => &mut reads.evaluations,
+            Count::READ_ERRORS => &mut reads.errors,
+            _ => continue,
+        };
+        if Read::ALL.iter().any(|read| read.name() == name) {
+            add(tally, name, u64::from(*count));
+        }
+    }
+    reads
+}
+
 /// A name from a game, if a version could have it.
 fn label(name: &str) -> &str {
     if is_id(name.strip_prefix("timer.").unwrap_or(name)) { name } else { OTHER }
@@ -83,6 +99,26 @@ impl Live {
         self.meter().inspect(|meter| meter.failed(on, error));
     }
 
+    /// Counts a client's lookup of `name` through the API, and returns its result.
+    pub fn count_read<T>(&self, kind: Read, name: &str, found: Option<T>) -> Option<T> {
+        self.meter().inspect(|meter| match &found {
+            Some(_) => meter.read(kind),
+            None => meter.read_failed(kind, &format_args!("this version has no `{name}`")),
+        });
+        found
+    }
+
+    /// Takes the successful and failed reads of a client that keeps this version's content, by [`Read`].
+    pub fn take_reads(&self, reads: [[u32; 2]; Read::ALL.len()], message: &str) {
+        let counts =
+            Read::ALL.into_iter().zip(reads).flat_map(|(read, [succeeded, failed])| {
+                [(Count::READS, succeeded), (Count::READ_ERRORS, failed)]
+                    .map(|(kind, count)| Count { kind, name: read.name().to_owned(), count })
+            });
+        let (counts, error) = (counts.collect(), (!message.is_empty()).then(|| message.to_owned()));
+        self.take_batch(Batch { digest: self.digest(), counts, error, inputs: Vec::new() });
+    }
+
     /// Takes the report of a game that evaluates in its own process.
     pub fn take_report(&self, Report { game, alarm, batch }: Report) {
         let alarm = alarm.filter(|(digest, _)| *digest == self.digest()).map(|(_, reason)| {
@@ -106,7 +142,9 @@ impl Live {
             (counts_of(&batch), Instant::now(), batch.digest == self.digest());
         if is_live {
             traffic.counts.lock().unwrap_or_else(PoisonError::into_inner).merge(&counts);
-            self.figures.add(&counts, batch.error.map(|error| tidy(&error, TEXT_CHARS_MAX)));
+            let message = batch.error.as_deref().map(|error| tidy(error, TEXT_CHARS_MAX));
+            self.figures.add_reads(&reads_of(&batch), message.clone());
+            self.figures.add(&counts, message);
         }
         let mut state = traffic.usage.state();
         state.totals.merge(&counts);
@@ -114,7 +152,7 @@ impl Live {
             counts.evaluations.keys().for_each(|trigger| state.mark_used(trigger, now));
         }
         if traffic.usage.is_sampling {
-            batch.inputs.into_iter().for_each(|input| state.add_input(input, now));
+            state.sample.add(batch.inputs, now);
         }
     }
 

@@ -1,14 +1,17 @@
 //! One channel's games on this node, across versions: who is connected, which triggers they use, their totals,
 //! and the sample of their inputs. Games are not trusted, so everything here has a limit.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use cairn_merkle::Digest;
-use cairn_sdk::report::INPUT_BYTES_MAX;
+use cairn_sdk::report::Activity;
 use cairn_types::text::words;
 use cairn_types::traffic::{ANY_TRIGGER, Counts, Games, NAMES_MAX, OTHER, Usage};
+
+use super::liveness::Observed;
+use super::sample::Sample;
 
 /// How long a trigger counts as used after its last successful evaluation.
 const USED_FOR: Duration = Duration::from_secs(3_600);
@@ -20,10 +23,6 @@ const STUCK_AFTER: Duration = Duration::from_secs(10);
 const GROUPS_MAX: usize = 8;
 /// Most characters of a program's, an SDK's or a version's name.
 const NAME_CHARS_MAX: usize = 64;
-/// The limits of the sample. The oldest inputs go first.
-const SAMPLE_COUNT_MAX: usize = 1_024;
-const SAMPLE_BYTES_MAX: usize = 512 << 10;
-const SAMPLE_AGE_MAX: Duration = Duration::from_secs(15 * 60);
 
 /// See the module.
 pub struct ChannelUsage {
@@ -39,8 +38,8 @@ pub(super) struct State {
     pub(super) used: BTreeMap<String, Instant>,
     /// Since the agent started.
     pub(super) totals: Counts,
-    sample: VecDeque<(Instant, Arc<[u8]>)>,
-    sample_bytes: usize,
+    pub(super) sample: Sample,
+    pub(super) observed: Observed,
 }
 
 /// A game, as it describes itself.
@@ -76,11 +75,25 @@ impl Presence {
         let game = Game { program: name(&game.program), sdk: name(&game.sdk), version, ..game };
         self.usage.state().games.entry(self.connection).or_default().0 = game;
     }
+
+    /// Records the game's activity. After any but `Closed`, dropping this counts as a crash.
+    pub fn report(&self, activity: Activity) {
+        let mut state = self.usage.state();
+        let process = state.games.get(&self.connection).and_then(|(game, _)| game.process);
+        state.observed.report(self.connection, process, activity, Instant::now());
+    }
+
+    /// Records that the agent ends the connection, which says nothing about the game's health.
+    pub fn dismiss(&self) {
+        self.report(Activity::Closed);
+    }
 }
 
 impl Drop for Presence {
     fn drop(&mut self) {
-        self.usage.state().games.remove(&self.connection);
+        let mut state = self.usage.state();
+        state.games.remove(&self.connection);
+        state.observed.disconnect(self.connection);
     }
 }
 
@@ -112,28 +125,9 @@ impl State {
         self.used.insert(if has_room { trigger } else { ANY_TRIGGER }.to_owned(), now);
     }
 
-    pub(super) fn add_input(&mut self, input: Vec<u8>, now: Instant) {
-        if input.len() <= INPUT_BYTES_MAX {
-            self.sample_bytes += input.len();
-            self.sample.push_back((now, input.into()));
-            self.trim_sample(now);
-        }
-    }
-
-    fn trim_sample(&mut self, now: Instant) {
-        while let Some((at, input)) = self.sample.front()
-            && (self.sample.len() > SAMPLE_COUNT_MAX
-                || self.sample_bytes > SAMPLE_BYTES_MAX
-                || now.duration_since(*at) > SAMPLE_AGE_MAX)
-        {
-            self.sample_bytes -= input.len();
-            self.sample.pop_front();
-        }
-    }
-
-    /// The encoded inputs, newest first.
+    /// The encoded inputs, newest first and alternating between the triggers.
     pub(super) fn sample(&self) -> Vec<Arc<[u8]>> {
-        self.sample.iter().rev().map(|(_, input)| input.clone()).collect()
+        self.sample.inputs()
     }
 
     pub(super) fn has_sample(&self) -> bool {
@@ -142,7 +136,7 @@ impl State {
 
     /// Forgets what has expired, and summarizes the rest; `None` without games.
     pub(super) fn usage(&mut self, channel: &str, live: Digest, now: Instant) -> Option<Usage> {
-        self.trim_sample(now);
+        self.sample.trim(now);
         self.used.retain(|_, at| now.duration_since(*at) < USED_FOR);
         let mut triggers: Vec<String> = self.used.keys().cloned().collect();
         if triggers.iter().map(String::len).sum::<usize>() > TRIGGERS_BYTES_MAX {
@@ -157,6 +151,7 @@ impl State {
         let mut groups: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         for (connection, (game, behind_since)) in &mut self.games {
             let other = game.version.as_ref().filter(|(digest, _)| *digest != live);
+            let other = other.filter(|_| !self.observed.is_idle(*connection));
             *behind_since = other.map(|_| behind_since.unwrap_or(now));
             let is_stuck =
                 behind_since.is_some_and(|since| now.duration_since(since) >= STUCK_AFTER);
@@ -186,7 +181,10 @@ impl State {
 
 #[cfg(test)]
 mod tests {
+    use cairn_sdk::report::INPUT_BYTES_MAX;
+
     use super::*;
+    use crate::live::sample::{SAMPLE_AGE_MAX, SAMPLE_BYTES_MAX, SAMPLE_COUNT_MAX};
 
     const LIVE: Digest = Digest([1; 32]);
 
@@ -210,6 +208,10 @@ mod tests {
         };
         assert_eq!(games(start), [(None, 2)]);
         assert_eq!(games(start + STUCK_AFTER), [(Some("0.9.0".to_owned()), 1), (None, 1)]);
+        connections[2].report(Activity::Idle);
+        assert_eq!(games(start + STUCK_AFTER), [(None, 2)]);
+        connections[2].report(Activity::Active);
+        assert_eq!(games(start), [(None, 2)]);
         connections[2].describe(game(2, LIVE));
         assert_eq!(games(start + STUCK_AFTER), [(None, 2)]);
         drop(connections);
@@ -221,10 +223,10 @@ mod tests {
         let (mut state, start) = (State::default(), Instant::now());
         for index in 0..5_000 {
             state.mark_used(&format!("trigger_{index}"), start);
-            state.add_input(vec![0; 10], start);
+            state.sample.add(vec![vec![0; 10]], start);
         }
         assert_eq!((state.used.len(), state.sample().len()), (NAMES_MAX + 1, SAMPLE_COUNT_MAX));
-        (0..100).for_each(|_| state.add_input(vec![0; INPUT_BYTES_MAX], start));
+        (0..100).for_each(|_| state.sample.add(vec![vec![0; INPUT_BYTES_MAX]], start));
         assert_eq!(state.sample().len(), SAMPLE_BYTES_MAX / INPUT_BYTES_MAX);
         let later = start + SAMPLE_AGE_MAX + Duration::from_secs(1);
         assert_eq!(state.usage("a/b", LIVE, later).unwrap().triggers, [ANY_TRIGGER]);

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use cairn_sdk::Version;
 use cairn_sdk::content::{Key, Kind, Table};
+use cairn_sdk::report::Read;
 
 use super::abi::{cairn_cell, cairn_column, cairn_content, cairn_file, cairn_row, cairn_table};
 use crate::abi::cairn_status;
@@ -83,9 +84,10 @@ pub unsafe extern "C" fn cairn_content_param(
             (version(content)?, name, given::optional(expected_type, "the type")?)
         };
         let param = match version.content().param(name) {
-            Some(param) if ty.is_empty() => param,
-            _ => version.content().expect_param(name, ty)?,
+            Some(param) if ty.is_empty() => Ok(param),
+            _ => version.content().expect_param(name, ty),
         };
+        let param = version.counted(Read::Param, param)?;
         // SAFETY: A place for the result, or null.
         unsafe { give(cell, cairn_cell::of(param.at(version.scope()).0)) };
         Ok(())
@@ -102,8 +104,9 @@ pub unsafe extern "C" fn cairn_content_file(
     call(|| {
         // SAFETY: The game gives pinned content and a NUL-terminated string.
         let (version, path) = unsafe { (version(content)?, given::text(path, "the path")?) };
-        let unknown = || Failure::refused(format!("this version has no file `{path}`"));
-        let found = version.content().file(path).ok_or_else(unknown)?;
+        let unknown = || format!("this version has no file `{path}`");
+        let found = version.content().file(path).ok_or_else(unknown);
+        let found = version.counted(Read::File, found).map_err(Failure::refused)?;
         // SAFETY: A place for the result, or null.
         unsafe { give(file, cairn_file::of(found)) };
         Ok(())
@@ -142,9 +145,10 @@ pub unsafe extern "C" fn cairn_content_table(
             (version(content)?, name, given::optional(expected_key, "the key column's name")?)
         };
         let found = match version.content().table(name) {
-            Some(found) if key.is_empty() => found,
-            _ => version.content().expect_table(name, key)?,
+            Some(found) if key.is_empty() => Ok(found),
+            _ => version.content().expect_table(name, key),
         };
+        let found = version.counted(Read::Table, found)?;
         let found = cairn_table {
             content,
             index: found.index(),
@@ -170,15 +174,22 @@ pub unsafe extern "C" fn cairn_table_column(
     index: *mut usize,
 ) -> cairn_status {
     call(|| {
-        // SAFETY: The game gives a table of pinned content, and NUL-terminated strings or null.
-        let (table, name, ty) = unsafe {
+        // SAFETY: The game gives a table of pinned content, and NUL-terminated strings or null. `view` has
+        // refused a null table before it is dereferenced.
+        let (table, version, name, ty) = unsafe {
             let name = given::text(name, "the column's name")?;
-            (view(table)?, name, given::optional(expected_type, "the type")?)
+            (
+                view(table)?,
+                version((*table).content)?,
+                name,
+                given::optional(expected_type, "the type")?,
+            )
         };
         let found = match table.column(name) {
-            Some(found) if ty.is_empty() => found,
-            _ => table.expect_column(name, ty, allow_empty)?,
+            Some(found) if ty.is_empty() => Ok(found),
+            _ => table.expect_column(name, ty, allow_empty),
         };
+        let found = version.counted(Read::Table, found)?;
         // SAFETY: A place for the result, or null.
         unsafe { give(index, found) };
         Ok(())

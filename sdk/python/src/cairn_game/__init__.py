@@ -7,6 +7,7 @@ threads that share one are serialized. See docs/games.md.
 from __future__ import annotations
 
 import datetime as _dt
+import sys as _sys
 import threading as _threading
 import time as _time
 from collections.abc import Mapping
@@ -192,9 +193,20 @@ class Rules:
         _check(_native.library.cairn_open(*encoded, _native.byref(self._handle)))
 
     def close(self) -> None:
-        """Close the handle. Later calls fail."""
+        """Close the handle. Later calls fail.
+
+        It reports an orderly exit, unless an error is being handled or an exit handler calls it.
+        """
+        error = _sys.exc_info()[1]
+        failed = bool(error.code) if isinstance(error, SystemExit) else isinstance(error, Exception)
+        # The main thread is marked as ended before it runs the exit handlers.
+        main = _threading.main_thread()
+        is_exiting = _threading.get_ident() == main.ident and not main.is_alive()
         with self._lock:
-            _native.library.cairn_close(self._handle)
+            if failed or is_exiting:
+                _native.library.cairn_release(self._handle, failed)
+            else:
+                _native.library.cairn_close(self._handle)
             self._handle = _native.Handle()
 
     def __enter__(self) -> Rules:
@@ -211,9 +223,15 @@ class Rules:
         self.close()
 
     def __del__(self) -> None:
-        """Close the handle if it is still open."""
+        """Close the handle if it is still open, without reporting an orderly exit."""
         if getattr(self, "_handle", None):
-            self.close()
+            _native.library.cairn_release(self._handle, False)
+            self._handle = _native.Handle()
+
+    def idle(self) -> None:
+        """Declare that the game stops ticking on purpose, until the next :meth:`tick`."""
+        with self._lock:
+            _check(_native.library.cairn_idle(self._handle))
 
     def tick(self) -> bool:
         """Poll for a new version; call it about once a frame.

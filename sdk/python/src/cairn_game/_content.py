@@ -80,6 +80,19 @@ class Content:
         return Table(self, table)
 
 
+class _Columns(dict[str, int]):
+    """The indices of a table's columns, by name."""
+
+    def __init__(self, table: _native.Table) -> None:
+        super().__init__()
+        self._table = table
+
+    def __missing__(self, name: str) -> NoReturn:
+        # The library counts the failed read.
+        library.cairn_table_column(byref(self._table), str(name).encode(), None, True, None)
+        raise KeyError(name)
+
+
 class Table(Mapping[int | str, "Row"]):
     """A data table: a read-only mapping from keys, in ascending order, to rows.
 
@@ -89,7 +102,7 @@ class Table(Mapping[int | str, "Row"]):
     def __init__(self, content: Content, table: _native.Table) -> None:
         """Wrap a table of this content."""
         self._content, self._table = content, table
-        self._columns: dict[str, int] = {}
+        self._columns = _Columns(table)
         column = _native.Column()
         for index in range(table.column_count):
             check(library.cairn_table_column_at(byref(table), index, byref(column)))
@@ -139,6 +152,10 @@ class Row(Mapping[str, Cell]):
         if cell.kind == _EMPTY:
             return None
         return _items(cell) if cell.kind == _LIST else _single(cell)
+
+    def __contains__(self, column: object) -> bool:
+        """Test for a column, which does not count as a failed read."""
+        return column in self._columns
 
     def __iter__(self) -> Iterator[str]:
         """Iterate over the names of the columns."""

@@ -260,6 +260,7 @@ def _load() -> CDLL:
     functions = {
         "cairn_open": (text, text, text, text, text, POINTER(Handle)),
         "cairn_tick": (Handle, POINTER(c_bool)),
+        "cairn_idle": (Handle,),
         "cairn_signal": (Handle, c_bool, text),
         "cairn_live": (Handle, POINTER(Version)),
         "cairn_rules_backend": (Handle, POINTER(Backend)),
@@ -275,6 +276,7 @@ def _load() -> CDLL:
         "cairn_content_param": (Handle, text, text, POINTER(Cell)),
         "cairn_content_file": (Handle, text, POINTER(File)),
         "cairn_content_table": (Handle, text, text, POINTER(Table)),
+        "cairn_table_column": (POINTER(Table), text, text, c_bool, POINTER(c_size_t)),
         "cairn_table_column_at": (POINTER(Table), c_size_t, POINTER(Column)),
         "cairn_table_row": (POINTER(Table), text, c_size_t, POINTER(Row)),
         "cairn_table_row_int": (POINTER(Table), c_int64, POINTER(Row)),
@@ -289,6 +291,8 @@ def _load() -> CDLL:
     for release in (library.cairn_close, library.cairn_unpin):
         release.argtypes = (Handle,)
         release.restype = None
+    library.cairn_release.argtypes = (Handle, c_bool)
+    library.cairn_release.restype = None
     library.cairn_content_file_at.argtypes = (Handle, c_size_t, POINTER(File))
     library.cairn_content_file_at.restype = c_bool
     library.cairn_list_next.argtypes = (POINTER(Cell), POINTER(Cell))

@@ -70,6 +70,11 @@ public static class Driver
 
     private static string Answer(Rules rules, string kind, string what, IDictionary<string, string> words, IList<Miss> misses)
     {
+        if (kind == "idle")
+        {
+            rules.Idle();
+            return "idle";
+        }
         if (kind == "signal")
         {
             rules.Signal(false, what);
@@ -123,12 +128,16 @@ public static class Driver
                 places[place] = rules = new Rules(arguments[0], arguments[1], scope[0], scope[1]);
                 if (rules.SchemaHash != Schema.Hash) return 3;
             }
+            if (all[0] == "fail")
+            {
+                using (rules) return 1;
+            }
             string answer;
             try { answer = Answer(rules, all[0], all[1], words, misses); }
             catch (CairnException) { answer = "refused"; }
             Console.WriteLine(answer);
         }
-        foreach (Rules rules in places.Values) rules.Dispose();
+        foreach (Rules rules in places.Values) rules.Finish();
         return 0;
     }
 }

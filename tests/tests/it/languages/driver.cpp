@@ -1,6 +1,7 @@
 // Answers the shared cases with cairn.hpp and the types that `cairn codegen` wrote.
 #include <map>
 #include <memory>
+#include <cstdlib>
 #include <iostream>
 #include <sstream>
 #include <string>
@@ -105,6 +106,17 @@ static bool begin(cairn::Rules& rules, const std::string& on, const Words& words
 
 static std::string answer(cairn::Rules& rules, const std::string& kind, const std::string& what, const Words& words,
                           cairn::Misses& misses) {
+    if (kind == "idle") return rules.idle() ? "idle" : "refused";
+    if (kind == "fail") {
+        static cairn::Rules until_exit;
+        if (what == "exiting") until_exit = std::move(rules);
+        try {
+            const cairn::Rules unwound = std::move(rules);
+            throw what;
+        } catch (const std::string&) {
+            std::exit(1);
+        }
+    }
     if (kind == "signal") return rules.signal(false, what.c_str()) ? "signalled" : "refused";
     if (kind == "param") {
         const auto value = rules.param(what.c_str());

@@ -142,6 +142,16 @@ func question(on string, words words, misses cairn.Misses) cairn.Question {
 func answer(rules *cairn.Rules, kind, what string, words words, misses cairn.Misses) string {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
+	if kind == "idle" {
+		rules.Idle()
+		return "idle"
+	}
+	if kind == "fail" {
+		if what == "exiting" {
+			os.Exit(1)
+		}
+		panic(what)
+	}
 	if kind == "signal" {
 		if err := rules.Signal(ctx, false, what); err != nil {
 			return err.Error()
@@ -220,6 +230,7 @@ func main() {
 			if err != nil {
 				panic(err)
 			}
+			defer rules.Close()
 			places[place] = rules
 		}
 		fmt.Println(answer(places[place], parts[0], parts[1], given, misses))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import atexit
 import datetime as dt
 import sys
 from decimal import Decimal
@@ -102,6 +103,15 @@ def answer(rules: Rules, kind: str, what: str, words: dict[str, str], misses: Mi
     )
 
 
+def fail(rules: Rules, how: str) -> None:
+    """End with an error, and close the rules on the way."""
+    if how == "exiting":
+        atexit.register(rules.close)
+        sys.exit(1)
+    with rules:
+        raise RuntimeError(how)
+
+
 def main() -> None:
     """Read asks and print answers."""
     state, channel = sys.argv[1:]
@@ -118,10 +128,17 @@ def main() -> None:
         if place not in places:
             zone, shard = place.split("/")
             places[place] = Rules(state, channel, zone=zone, shard=shard)
+        if kind == "idle":
+            places[place].idle()
+            continue
+        if kind == "fail":
+            fail(places[place], what)
         try:
             print(answer(places[place], kind, what, words, misses), flush=True)
         except RulesError:
             print("refused", flush=True)
+    for rules in places.values():
+        rules.close()
 
 
 if __name__ == "__main__":

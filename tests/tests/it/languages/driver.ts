@@ -96,6 +96,21 @@ async function answer(
   words: Words,
   misses: Misses,
 ): Promise<string> {
+  if (kind === "idle") {
+    rules.idle();
+    return "idle";
+  }
+  if (kind === "fail") {
+    if (what === "exiting") {
+      process.on("exit", () => rules.close());
+      process.exit(1);
+    }
+    try {
+      throw new Error(what);
+    } finally {
+      rules.close();
+    }
+  }
   if (kind === "signal") {
     await rules.signal(false, what);
     return "signalled";

@@ -11,7 +11,7 @@ use cairn_harness::signal::{self, Signal};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::{MANUAL, WORKSPACE, blocks, cases, commands, reports, run};
+use super::{MANUAL, WORKSPACE, blocks, cases, commands, exits, reports, run};
 use crate::BINARY;
 
 /// An empty project beside a running `cairn dev`, whose only agent serves the rules.
@@ -133,7 +133,8 @@ impl Project {
             }
         }
         ensure!(count >= 200, "{count} cases");
-        reports::check(self, driver()?)
+        reports::check(self, driver()?)?;
+        exits::check(self, driver)
     }
 
     pub(super) fn converse(&self, mut driver: Command, cases: &[Value]) -> Result<()> {

@@ -95,6 +95,17 @@ record Driver(Rules rules, String what, Map<String, String> words, List<Miss> mi
         switch (kind) {
             case "eval":
                 return eval();
+            case "idle":
+                rules.idle();
+                return "idle";
+            case "fail":
+                if (what.equals("exiting")) {
+                    Runtime.getRuntime().addShutdownHook(new Thread(rules::close));
+                    System.exit(1);
+                }
+                try (rules) {
+                    throw new IllegalStateException(what);
+                }
             case "signal":
                 rules.signal(false, what);
                 return "signalled";
@@ -137,6 +148,6 @@ record Driver(Rules rules, String what, Map<String, String> words, List<Miss> mi
                 System.out.println("refused");
             }
         });
-        scopes.values().forEach(Rules::close);
+        scopes.values().forEach(Rules::finish);
     }
 }

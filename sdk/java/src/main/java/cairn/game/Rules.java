@@ -10,6 +10,7 @@ import java.lang.foreign.Arena;
 import java.lang.foreign.FunctionDescriptor;
 import java.lang.foreign.MemorySegment;
 import java.lang.invoke.MethodHandle;
+import java.lang.invoke.MethodHandles;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.OptionalLong;
@@ -29,6 +30,9 @@ public final class Rules implements AutoCloseable {
         static final MethodHandle OPEN =
                 Native.function("cairn_open", ADDRESS, ADDRESS, ADDRESS, ADDRESS, ADDRESS, ADDRESS);
         static final MethodHandle CLOSE = Native.link("cairn_close", FunctionDescriptor.ofVoid(ADDRESS));
+        static final MethodHandle RELEASE = MethodHandles.insertArguments(
+                Native.link("cairn_release", FunctionDescriptor.ofVoid(ADDRESS, JAVA_BOOLEAN)), 1, false);
+        static final MethodHandle IDLE = Native.function("cairn_idle", ADDRESS);
         static final MethodHandle TICK = Native.function("cairn_tick", ADDRESS, ADDRESS);
         static final MethodHandle SIGNAL = Native.function("cairn_signal", ADDRESS, JAVA_BOOLEAN, ADDRESS);
         static final MethodHandle LIVE = Native.function("cairn_live", ADDRESS, ADDRESS);
@@ -78,8 +82,11 @@ public final class Rules implements AutoCloseable {
     }
 
     private final Handle handle;
+    /** One flag, shared with the destructor, which must not refer to this object. */
+    private final boolean[] finished;
 
-    private Rules(Handle handle) {
+    private Rules(boolean[] finished, Handle handle) {
+        this.finished = finished;
         this.handle = handle;
     }
 
@@ -90,7 +97,11 @@ public final class Rules implements AutoCloseable {
 
     /** Opens a channel for a zone or shard, or with a fallback bundle. */
     public static Rules open(Path games, String channel, Options options) {
-        return new Rules(new Handle("Rules", C.CLOSE, true, (out, arena) -> (int) C.OPEN.invokeExact(
+        boolean[] finished = {false};
+        MethodHandle isFinished =
+                MethodHandles.insertArguments(MethodHandles.arrayElementGetter(boolean[].class), 0, finished, 0);
+        MethodHandle destructor = MethodHandles.guardWithTest(isFinished, C.CLOSE, C.RELEASE);
+        return new Rules(finished, new Handle("Rules", destructor, true, (out, arena) -> (int) C.OPEN.invokeExact(
                 Native.string(arena, games.toString()),
                 Native.string(arena, channel),
                 Native.string(arena, options.zone),
@@ -230,7 +241,25 @@ public final class Rules implements AutoCloseable {
                 rules, Native.string(arena, table), Native.unsigned("count", count), pity, pityCount, out));
     }
 
-    /** Releases the channel. Any thread may call it, more than once. Answers and pinned content stay valid. */
+    /** Declares that the game stops ticking on purpose. Until the next {@link #tick}, it does not count as hung. */
+    public void idle() {
+        run((rules, _) -> (int) C.IDLE.invokeExact(rules));
+    }
+
+    /**
+     * Closes the rules and reports an orderly exit. Call it where the game ends normally, not in a {@code finally}
+     * block or a shutdown hook.
+     */
+    public void finish() {
+        finished[0] = true;
+        close();
+    }
+
+    /**
+     * Releases the channel. Any thread may call it, more than once. Answers and pinned content stay valid. It also
+     * runs after an exception, so health gates count a crash if the process ends within two seconds: see
+     * {@link #finish}.
+     */
     @Override
     public void close() {
         handle.close();

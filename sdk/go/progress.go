@@ -1,0 +1,77 @@
+package cairn
+
+import (
+	"context"
+	"runtime"
+	"sync/atomic"
+	"time"
+)
+
+// The game's activities; see docs/socket.md.
+const (
+	activityQuiet uint32 = iota
+	activityActive
+	activityIdle
+	activityClosed
+)
+
+// progressPeriod is the time between two reports, and the longest that the last one may take.
+const progressPeriod = 500 * time.Millisecond
+
+// Idle declares that the game stops calling Version, Eval and Roll on purpose, as an empty server that
+// hibernates does. Until the next such call, it does not count as hung.
+func (rules *Rules) Idle() { atomic.StoreUint32(&rules.activity, activityIdle) }
+
+func (rules *Rules) progressed() { atomic.StoreUint32(&rules.activity, activityActive) }
+
+// reportProgress reports periodically until the rules are closed.
+func (rules *Rules) reportProgress() {
+	ticker := time.NewTicker(progressPeriod)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-rules.closing:
+			return
+		case <-ticker.C:
+		}
+		activity := atomic.LoadUint32(&rules.activity)
+		if activity == activityActive {
+			atomic.CompareAndSwapUint32(&rules.activity, activityActive, activityQuiet)
+		}
+		if link, version := rules.current(); link != nil {
+			link.report(version, activity, false)
+		}
+	}
+}
+
+// report sends an activity and a version's reads. After the last report, the connection is closed.
+func (link *link) report(version *Version, activity uint32, isLast bool) {
+	if isLast {
+		// An agent that does not read must not keep the game from exiting.
+		defer time.AfterFunc(progressPeriod, func() { _ = link.conn.Close() }).Stop()
+	}
+	link.writing.Lock()
+	defer link.writing.Unlock()
+	if version.about.Progress {
+		link.write(context.Background(), kindProgress, version.reads.take(appendUint32(nil, activity), version.Version))
+	}
+	if isLast {
+		_ = link.conn.Close()
+	}
+}
+
+// isPanicking reports whether a panic is running the caller as a deferred call. Unlike recover, it does not stop
+// the panic.
+func isPanicking() bool {
+	var callers [64]uintptr
+	frames := runtime.CallersFrames(callers[:runtime.Callers(0, callers[:])])
+	for {
+		frame, more := frames.Next()
+		if frame.Function == "runtime.gopanic" {
+			return true
+		}
+		if !more {
+			return false
+		}
+	}
+}

@@ -1,0 +1,57 @@
+//! Lookups by name that count towards the error gate.
+
+use std::fmt::Display;
+
+use cairn_bundle::content::{ContentError, Param, Table};
+
+use crate::Version;
+use crate::report::Read;
+
+impl Version {
+    /// A data table whose key column must be `key`.
+    ///
+    /// # Errors
+    /// If it is missing or has another key. Health gates count that.
+    pub fn expect_table(&self, name: &str, key: &str) -> Result<Table<'_>, ContentError> {
+        self.counted(Read::Table, self.content().expect_table(name, key))
+    }
+
+    /// The index of a column of one of this version's tables. It must have the type `ty`, and may be optional
+    /// only if `allows_empty`.
+    ///
+    /// # Errors
+    /// If it is missing or differs. Health gates count that.
+    pub fn expect_column(
+        &self,
+        table: Table<'_>,
+        name: &str,
+        ty: &str,
+        allows_empty: bool,
+    ) -> Result<usize, ContentError> {
+        self.counted(Read::Table, table.expect_column(name, ty, allows_empty))
+    }
+
+    /// A text or list parameter that must have the type `ty`.
+    ///
+    /// # Errors
+    /// If it is missing or has another type. Health gates count that.
+    pub fn expect_param(&self, name: &str, ty: &str) -> Result<Param<'_>, ContentError> {
+        self.counted(Read::Param, self.content().expect_param(name, ty))
+    }
+
+    /// Counts the result of a lookup, and returns it.
+    #[doc(hidden)]
+    #[inline]
+    pub fn counted<T, E: Display>(&self, kind: Read, result: Result<T, E>) -> Result<T, E> {
+        match (&self.meter, &result) {
+            (Some(meter), Ok(_)) => meter.read(kind),
+            (Some(meter), Err(error)) => meter.read_failed(kind, error),
+            (None, _) => {}
+        }
+        result
+    }
+
+    pub(crate) fn counted_param<T>(&self, name: &str, found: Option<T>) -> Option<T> {
+        self.counted(Read::Param, found.ok_or(format_args!("no parameter `{name}`"))).ok()
+    }
+}

@@ -1,0 +1,72 @@
+//! A reader reports its progress, its reads and the way it ends.
+
+use std::io::Read as _;
+use std::os::unix::net::UnixListener;
+
+use cairn_sdk::Reader;
+use cairn_sdk::report::{Activity, Count, Read, Report, socket_path};
+
+use crate::reader::{CHANNEL, activate, program};
+use crate::support::private_dir;
+
+/// A reader, and its reports until its connection ends.
+fn open() -> (Reader, impl Iterator<Item = Report>) {
+    let state = private_dir();
+    activate(state.path(), 1, &program(1));
+    let listener = UnixListener::bind(socket_path(state.path())).expect("a socket");
+    let reader = Reader::open(state.path(), CHANNEL).expect("a live version");
+    let (mut stream, _) = listener.accept().expect("a connection");
+    let reports = std::iter::from_fn(move || {
+        let (_kept, mut length) = (&state, [0; 4]);
+        stream.read_exact(&mut length).ok()?;
+        let mut body = vec![0; u32::from_le_bytes(length) as usize];
+        stream.read_exact(&mut body).expect("a whole frame");
+        Report::decode(&body).expect("a report")
+    });
+    (reader, reports.take(100))
+}
+
+#[test]
+fn a_tick_is_reported_once_and_idleness_until_the_next_tick() {
+    let (mut reader, reports) = open();
+    let mut activities = reports.filter_map(|report| report.activity());
+    reader.idle();
+    assert!(activities.any(|activity| activity == Activity::Idle));
+    assert_eq!(activities.next(), Some(Activity::Idle));
+    reader.tick().unwrap();
+    assert!(activities.any(|activity| activity == Activity::Active));
+    assert_eq!(activities.next(), Some(Activity::Quiet));
+}
+
+#[test]
+fn closing_and_outliving_a_reader_are_orderly_but_a_panic_is_not() {
+    let is_orderly = |end: fn(Reader)| {
+        let (reader, mut reports) = open();
+        let _ = std::thread::spawn(move || end(reader)).join();
+        reports.any(|report| report.activity() == Some(Activity::Closed))
+    };
+    assert!(is_orderly(Reader::close));
+    assert!(is_orderly(drop));
+    assert!(!is_orderly(Reader::abort));
+    assert!(!is_orderly(|_reader| panic!("the game fails")));
+}
+
+#[test]
+fn reads_are_counted_apart_from_evaluations() {
+    let (reader, reports) = open();
+    let version = reader.pin();
+    assert!(version.param(version.image().params().next().unwrap().name).is_some());
+    assert!(version.param("gone").is_none() && version.param_cell("gone").is_none());
+    assert!(version.data_table("gone").is_err() && version.expect_table("gone", "id").is_err());
+    assert!(version.file("gone").is_err());
+    reader.close();
+    let counts: Vec<Count> = reports.flat_map(|report| report.batch.counts).collect();
+    let sums = |kind: u8| {
+        Read::ALL.map(|read| {
+            let own = counts.iter().filter(|one| one.kind == kind && one.name == read.name());
+            own.map(|one| one.count).sum::<u32>()
+        })
+    };
+    assert_eq!((sums(Count::READS), sums(Count::READ_ERRORS)), ([1, 0, 0], [2, 2, 1]));
+    assert!(counts.iter().all(|one| one.kind != Count::EVALUATIONS));
+}
