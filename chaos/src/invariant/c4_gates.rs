@@ -11,20 +11,20 @@ use cairn_gossip::{Directive, NodeId, Rollout, Time};
 
 use super::Violation;
 use crate::timeline::{
-    CanaryFailure, DETECTION_LATENCY, NodeState, ProcessId, REPORT_LATENCY, Timeline, Write,
-    Writer, before, evaluations_in,
+    CanaryFailure, DETECTION_LATENCY, EtcdHealth, NodeState, ProcessId, REPORT_LATENCY,
+    STORAGE_LATENCY, Snapshot, Timeline, Write, Writer, before, evaluations_in,
 };
 
 /// A step that a leader has passed.
-struct Passed<'a> {
+pub(super) struct Passed<'a> {
     timeline: &'a Timeline,
     leader: ProcessId,
     /// The step's last directive, and its rollout.
-    directive: &'a Directive,
-    rollout: &'a Rollout,
+    pub(super) directive: &'a Directive,
+    pub(super) rollout: &'a Rollout,
     /// The step's first directive.
     first: &'a Write,
-    at: Time,
+    pub(super) at: Time,
 }
 
 /// Adds a violation for every step that passed too early or despite its failures.
@@ -48,7 +48,7 @@ fn is_same_rollout(one: &Directive, other: &Directive) -> bool {
 }
 
 impl<'a> Passed<'a> {
-    fn by(timeline: &'a Timeline, write: &'a Write) -> Option<Passed<'a>> {
+    pub(super) fn by(timeline: &'a Timeline, write: &'a Write) -> Option<Passed<'a>> {
         let Writer::Controller(leader) = write.writer else { return None };
         let (directive, next) = (write.base.as_ref()?, &write.directive);
         let rollout = directive.rollout.as_ref()?;
@@ -64,7 +64,7 @@ impl<'a> Passed<'a> {
         Some(Passed { timeline, leader, directive, rollout, first, at: write.decided })
     }
 
-    fn bake(&self) -> Duration {
+    pub(super) fn bake(&self) -> Duration {
         Duration::from_millis(self.rollout.bake_ms.into())
     }
 
@@ -146,12 +146,26 @@ impl<'a> Passed<'a> {
             .map(|(_, to)| to)
     }
 
-    /// Checks against the limit the failures that had time to reach the leader, from the canary or through a
-    /// node that witnessed them.
+    /// Whether some leader had time to store a failure in etcd, and etcd has kept it.
+    fn was_stored(&self, failure: &CanaryFailure) -> bool {
+        let (from, to) = (failure.at, failure.at.plus(STORAGE_LATENCY));
+        let can_store = |fleet: &Snapshot| {
+            fleet.etcd == EtcdHealth::Healthy
+                && fleet.nodes.iter().any(|node| node.has_controller_key)
+        };
+        to <= self.at
+            && self.timeline.is_calm(from, to)
+            && self.timeline.during(from, to).iter().all(can_store)
+            && self.timeline.losses.iter().all(|loss| !(from..=self.at).contains(&loss.at))
+    }
+
+    /// Checks against the limit the failures that had time to reach the leader: from the canary, through etcd or
+    /// through a node that witnessed them.
     fn lost_failures(&self) -> Option<String> {
         let was_reported = |failure: &&CanaryFailure| {
             let mut witnesses = self.timeline.at(failure.at).into_iter().flat_map(|at| &at.nodes);
             self.received(self.leader, failure.process, failure.at).is_some()
+                || self.was_stored(failure)
                 || witnesses.any(|witness| {
                     let seen = self.received(witness.process, failure.process, failure.at);
                     seen.and_then(|seen| self.received(self.leader, witness.process, seen))

@@ -12,6 +12,7 @@ pub mod c5_decisions_durable;
 pub mod c6_content_exists;
 pub mod c7_fleets_apart;
 pub mod c8_blocked_visible;
+pub mod c9_games_healthy;
 pub mod i10_convergence;
 pub mod i11_kills;
 pub mod i12_vectors;
@@ -42,7 +43,7 @@ use crate::timeline::Timeline;
 /// A broken promise.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// Which promise: `I1` to `I19`, or `C1` to `C8`.
+    /// Which promise: `I1` to `I19`, or `C1` to `C9`.
     pub invariant: &'static str,
     /// When it was broken, or when that was noticed.
     pub at: Time,
@@ -99,5 +100,6 @@ pub fn check_control(timeline: &Timeline) -> Vec<Violation> {
     c6_content_exists::check(timeline, &mut found);
     c7_fleets_apart::check(timeline, &mut found);
     c8_blocked_visible::check(timeline, &mut found);
+    c9_games_healthy::check(timeline, &mut found);
     found
 }

@@ -1,9 +1,10 @@
-//! The ground truth of a control-plane run, which the invariants C1 to C8 are checked against.
+//! The ground truth of a control-plane run, which the invariants C1 to C9 are checked against.
 //!
 //! The simulated shell records it from what it does itself: which processes run, what their games read, and
 //! what reaches etcd. The control plane's own conclusions appear only as claims to check, in [`Command`],
 //! [`Decision`], [`Publication`] and [`StatusCheck`].
 
+mod games;
 mod records;
 mod snapshot;
 mod storage;
@@ -13,6 +14,7 @@ use std::time::Duration;
 use cairn_gossip::Time;
 use cairn_merkle::Digest;
 
+pub use self::games::{Ending, Outage, Verdict};
 pub use self::records::{
     CanaryFailure, Claim, Command, KillRecord, Rollback, StatusCheck, Write, Writer,
 };
@@ -31,6 +33,8 @@ pub const JOIN_LATENCY: Duration = Duration::from_secs(6);
 /// (2 s), the suspicion timeout (7 s), and two rounds of gossip (4 s) to spread or refute the result.
 /// Calibrated for the default fleet of up to eight nodes.
 pub const DETECTION_LATENCY: Duration = Duration::from_secs(25);
+/// The time that a canary's failure may take to reach etcd: its report (3 s), and a change of the leader (10 s).
+pub const STORAGE_LATENCY: Duration = Duration::from_secs(13);
 
 /// Everything that the checkers know about one run. All lists are in order of time.
 #[derive(Clone, Debug, Default)]
@@ -45,6 +49,10 @@ pub struct Timeline {
     pub kills: Vec<KillRecord>,
     /// Every rejection and failed gate of a canary.
     pub failures: Vec<CanaryFailure>,
+    /// Every crash and hang that a version caused.
+    pub outages: Vec<Outage>,
+    /// The result of the rollout, in a run with games.
+    pub verdict: Option<Verdict>,
     /// Every command that exited.
     pub commands: Vec<Command>,
     /// Every `status --check`.

@@ -1,6 +1,6 @@
 //! The control-plane mode: seeds without violations, determinism, and seeded defects.
 
-use cairn_chaos::sim::control::{BUGS, Bug, Config, Coverage, Planted, hunt, run};
+use cairn_chaos::sim::control::{BUGS, Bug, Config, Coverage, Planted, SCENARIOS_COUNT, hunt, run};
 
 const SEEDS: u64 = 60;
 /// Seeds within which each planted bug must be found.
@@ -38,10 +38,10 @@ const EXPECTED: &[(&str, &[&str])] = &[
     ("", &["out of scope exit 2", "concurrent kills merged", "write-back"]),
 ];
 
-fn sweep(seeds_count: u64) -> Coverage {
+fn sweep(seeds_count: u64, config: &Config) -> Coverage {
     let mut coverage = Coverage::default();
     for seed in 0..seeds_count {
-        let report = run(seed, &Config::default());
+        let report = run(seed, config);
         assert!(report.violations.is_empty(), "{report}");
         coverage.add(&report.coverage);
     }
@@ -50,19 +50,35 @@ fn sweep(seeds_count: u64) -> Coverage {
 
 #[test]
 fn a_few_seeds_have_no_violations() {
-    let coverage = sweep(4);
+    let coverage = sweep(4, &Config::default());
     assert!(coverage.of("rollout exit 0") > 0, "{coverage}");
 }
 
 #[test]
 #[ignore = "slow: a sweep of seeds"]
 fn seeds_have_no_violations_and_cover_every_fault_and_outcome() {
-    let coverage = sweep(SEEDS);
+    let coverage = sweep(SEEDS, &Config::default());
     let names = EXPECTED.iter().flat_map(|(prefix, endings)| {
         endings.iter().map(move |ending| format!("{prefix} {ending}"))
     });
     let missing: Vec<_> = names.filter(|name| coverage.of(name.trim()) == 0).collect();
     assert!(missing.is_empty(), "{missing:?} never occurred in:\n{coverage}");
+}
+
+#[test]
+#[ignore = "slow: a sweep of seeds"]
+fn harmful_versions_are_stopped_and_good_ones_complete() {
+    let coverage = sweep(SCENARIOS_COUNT * 3, &Config { has_games: true, ..Config::default() });
+    for name in [
+        "good versions Completed",
+        "CrashLoop, Crashes: RolledBack",
+        "CrashOnce, Steady: Completed",
+        "AgentCrash, Steady: Completed",
+        "Hang, Steady: Held",
+        "controller restarted",
+    ] {
+        assert!(coverage.of(name) > 0, "`{name}` never occurred in:\n{coverage}");
+    }
 }
 
 #[test]
@@ -88,7 +104,7 @@ fn every_planted_bug_is_found() {
 }
 
 fn assert_found(planted: &Planted) {
-    let config = Config::default();
+    let config = Config { has_games: planted.needs_games(), ..Config::default() };
     let mut seeds = (planted.seed..).take(HUNT_SEEDS_MAX);
     let seed = seeds.find(|seed| !hunt(*seed, planted, &config).violations.is_empty());
     let Some(seed) = seed else { panic!("{} was not found", planted.name) };

@@ -23,6 +23,7 @@ pub(crate) fn run(options: &Options) -> ExitCode {
         nodes_max: options.nodes.unwrap_or(default.nodes_max),
         duration: options.duration.unwrap_or(default.duration),
         verbose: options.config.verbose,
+        has_games: options.has_games,
         bug: None,
     };
     let is_ok = if options.task == Task::Hunt { hunt(&config) } else { check(options, &config) };
@@ -44,7 +45,18 @@ fn check(options: &Options, config: &Config) -> bool {
     });
     let seconds = started.elapsed().as_secs_f64();
     println!("{coverage}{seeds_count} seeds in {seconds:.1} s, {failed_count} with violations");
+    if config.has_games && !options.is_single {
+        print_false_alarms(&coverage);
+    }
     failed_count == 0
+}
+
+fn print_false_alarms(coverage: &Coverage) {
+    let [all, back, held] =
+        ["", " RolledBack", " Held"].map(|ending| coverage.of(&format!("good versions{ending}")));
+    println!(
+        "figure: false alarms in {all} rollouts of good versions | {back} rolled back, {held} held"
+    );
 }
 
 /// What one thread has checked.
@@ -92,7 +104,7 @@ fn repeat_options(options: &Options) -> String {
 /// Prints the first seed that catches each planted bug, and returns whether all were caught.
 fn hunt(config: &Config) -> bool {
     let mut all_found = true;
-    for planted in &BUGS {
+    for planted in BUGS.iter().filter(|planted| !config.has_games || planted.needs_games()) {
         let catches = |seed: &u64| !control::hunt(*seed, planted, config).violations.is_empty();
         let seed = (0..HUNT_SEEDS_MAX).find(catches);
         all_found &= seed.is_some();

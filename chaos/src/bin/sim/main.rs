@@ -23,6 +23,7 @@ usage: sim --seed N [options]          replay one seed and tell everything that 
 options:
   --control       simulate the control plane (by default up to 8 nodes, for 3 minutes);
                   not with --spread, --days or --only
+  --games         with --control: one rollout per seed, among games that crash, hang and exit
   --disasters     lose zones and every disk, with small logs, sidecars and a timer, on 6 nodes
   --jobs N        threads for --seeds (default 2)
   --nodes N       nodes of the fleet (default 5)
@@ -56,6 +57,7 @@ struct Options {
     jobs: u64,
     defect: Option<&'static Planted>,
     is_control: bool,
+    has_games: bool,
     control_defect: Option<&'static sim::control::Planted>,
     nodes: Option<u32>,
     duration: Option<Duration>,
@@ -74,6 +76,7 @@ fn options() -> Result<Options, String> {
         defect: None,
         // Known first, because it decides which names `--defect` accepts.
         is_control: std::env::args().any(|argument| argument == "--control"),
+        has_games: false,
         control_defect: None,
         nodes: None,
         duration: None,
@@ -88,6 +91,8 @@ fn options() -> Result<Options, String> {
                 return Err(format!("{argument} cannot be combined with --control"));
             }
             "--control" => {}
+            "--games" if options.is_control => options.has_games = true,
+            "--games" => return Err("--games needs --control".to_owned()),
             "--disasters" => options.config.has_disasters = true,
             "--quiet" => options.is_quiet = true,
             "--spread" => options.task = Task::Spread,

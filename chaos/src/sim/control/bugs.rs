@@ -35,6 +35,11 @@ pub enum Bug {
     NewControllerFounds,
     NoWriteProbe,
     RevokedKeyCountsAsUsable,
+    EvidenceForgotten,
+    SilencePasses,
+    CrashesIgnored,
+    BaselineIgnored,
+    BakeNotRestarted,
 }
 
 /// A bug, and how it is caught.
@@ -52,6 +57,14 @@ pub struct Planted {
     pub what: &'static str,
 }
 
+impl Planted {
+    /// Whether it is searched for with [`Config::has_games`](super::Config::has_games).
+    #[must_use]
+    pub fn needs_games(&self) -> bool {
+        self.breaks == "C9" || self.bug == Bug::EvidenceForgotten
+    }
+}
+
 const fn planted(
     bug: Bug,
     name: &'static str,
@@ -63,7 +76,7 @@ const fn planted(
 }
 
 /// Every planted bug.
-pub const BUGS: [Planted; 27] = [
+pub const BUGS: [Planted; 32] = [
     planted(
         Bug::TruncateReports,
         "truncate-reports",
@@ -241,6 +254,35 @@ pub const BUGS: [Planted; 27] = [
         4,
         "a revoked controller.key is reported as usable",
     ),
+    planted(
+        Bug::EvidenceForgotten,
+        "evidence-forgotten",
+        "C4",
+        15,
+        "a new leader does not load a rollout's stored failures",
+    ),
+    planted(
+        Bug::SilencePasses,
+        "silence-passes",
+        "C9",
+        12,
+        "a step passes without its canaries' affirmation",
+    ),
+    planted(Bug::CrashesIgnored, "crashes-ignored", "C9", 7, "a game's crash does not count"),
+    planted(
+        Bug::BaselineIgnored,
+        "baseline-ignored",
+        "C9",
+        2,
+        "crashes count although the baseline has as many",
+    ),
+    planted(
+        Bug::BakeNotRestarted,
+        "bake-not-restarted",
+        "C9",
+        10,
+        "the bake time continues after a crash",
+    ),
 ];
 
 /// The part of a planted bug that is in `cairn-control`.
@@ -252,5 +294,10 @@ pub(super) fn defects(bug: Option<Bug>) -> Defects {
         forget_failures: bug == Some(Bug::ForgetFailures),
         wait_forever: bug == Some(Bug::WaitForever),
         extend_revoked_chain: bug == Some(Bug::ExtendRevokedChain),
+        evidence_forgotten: bug == Some(Bug::EvidenceForgotten),
+        silence_passes: bug == Some(Bug::SilencePasses),
+        crashes_ignored: bug == Some(Bug::CrashesIgnored),
+        baseline_ignored: bug == Some(Bug::BaselineIgnored),
+        bake_not_restarted: bug == Some(Bug::BakeNotRestarted),
     }
 }

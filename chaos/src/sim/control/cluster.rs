@@ -51,6 +51,8 @@ pub(super) enum Event {
     Work,
     /// Somebody runs `status --check`.
     Check,
+    /// Stops the clock at the next frame of a trial's games.
+    Frame,
     Fault(Fault),
     RepairEtcd,
     BackUpEtcd,
@@ -172,6 +174,10 @@ impl Cluster {
         while !self.world.done && self.world.now < end && self.step() {
             self.observe();
         }
+        self.into_report()
+    }
+
+    pub(super) fn into_report(self) -> Report {
         let mut violations = self.world.violations;
         i16_no_crash::check(&self.world.history, &mut violations);
         let Observer { timeline, mut coverage, trace, .. } = self.observer;
@@ -206,6 +212,7 @@ impl Cluster {
             Event::Client(number) => self.poll_client(number),
             Event::Publish(publish) => self.poll_publish(*publish),
             Event::Confirm { agent, place } => self.confirm(agent, place),
+            Event::Frame => {}
             Event::Work => self.work(),
             Event::Check => self.check_status(),
             Event::Fault(fault) => self.inject(fault),

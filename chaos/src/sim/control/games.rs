@@ -105,7 +105,13 @@ impl Cluster {
     }
 
     /// Records a failure if the node is a canary of this version, and returns whether it is.
-    fn record_failure(&mut self, slot: usize, channel: &str, digest: Digest, flaw: Flaw) -> bool {
+    pub(super) fn record_failure(
+        &mut self,
+        slot: usize,
+        channel: &str,
+        digest: Digest,
+        flaw: Flaw,
+    ) -> bool {
         let Some(node) = self.processes[slot].as_ref().map(|process| &process.truth) else {
             return false;
         };

@@ -89,10 +89,7 @@ impl Cluster {
     /// Adds a controller, which starts at once, or a sidecar.
     fn add_machine(&mut self, slot: usize) {
         let is_controller = slot < CONTROLLERS;
-        let mut machine = self.draw_machine(is_controller);
-        (machine.channels, machine.has_games) = (vec![CHANNEL.to_owned()], !is_controller);
-        machine.controller_key = is_controller.then(|| self.keys.key(Holder::Controller));
-        self.machines[slot] = Some(machine);
+        self.machines[slot] = Some(self.dedicated_machine(CHANNEL, is_controller));
         if is_controller {
             self.start(slot);
         }

@@ -63,6 +63,14 @@ impl Cluster {
         }
     }
 
+    /// A machine for one channel: a controller with its key and without games, or a game host.
+    pub(super) fn dedicated_machine(&mut self, channel: &str, is_controller: bool) -> Machine {
+        let mut machine = self.draw_machine(is_controller);
+        (machine.channels, machine.has_games) = (vec![channel.to_owned()], !is_controller);
+        machine.controller_key = is_controller.then(|| self.keys.key(Holder::Controller));
+        machine
+    }
+
     /// Gives the machine in a slot an empty disk, and starts its agent soon.
     pub(super) fn start_on_new_disk(&mut self, slot: usize) {
         self.world.hosts += 1;
@@ -199,7 +207,8 @@ impl Cluster {
         Some(process.truth.name.clone())
     }
 
-    fn stop(&mut self, slot: usize, downtime: Option<Duration>) {
+    /// Ends the process in a slot. Without a downtime, its machine is lost.
+    pub(super) fn stop(&mut self, slot: usize, downtime: Option<Duration>) {
         let Some(name) = self.end_process(slot) else { return };
         self.log(format!("{name} stops for {downtime:?}"));
         match downtime {

@@ -3,7 +3,9 @@
 //! Operators and bridges publish, release, roll back and kill on several channels while nodes crash, leave and
 //! join, keys are revoked, etcd fails, etcd's data or every disk is lost, and hosts of another fleet arrive.
 //! Every decision comes from `cairn-control`. The code here is only its shell: keys, etcd, the archive's I/O,
-//! games and client loops. It records a [`Timeline`], against which the invariants C1 to C8 are checked.
+//! games and client loops. It records a [`Timeline`], against which the invariants C1 to C9 are checked.
+//!
+//! With [`Config::has_games`], each seed is instead one rollout among games that crash, hang and exit.
 
 mod archive;
 mod bugs;
@@ -22,6 +24,7 @@ mod observer;
 mod process;
 mod proposal;
 mod shell;
+mod trial;
 mod versions;
 mod watch;
 mod workload;
@@ -32,6 +35,7 @@ use std::time::Duration;
 
 pub use self::bugs::{BUGS, Bug, Planted};
 pub use self::large::{Stage, large};
+pub use self::trial::SCENARIOS_COUNT;
 use crate::invariant::{self, Violation};
 use crate::timeline::Timeline;
 
@@ -45,6 +49,8 @@ pub struct Config {
     pub nodes_max: u32,
     /// Virtual time with faults. A calm period follows.
     pub duration: Duration,
+    /// Whether to run one rollout among simulated games, instead of the workload and its faults.
+    pub has_games: bool,
     /// The planted bug.
     pub bug: Option<Bug>,
     /// Whether to print the control plane's events to standard error.
@@ -53,7 +59,13 @@ pub struct Config {
 
 impl Default for Config {
     fn default() -> Config {
-        Config { nodes_max: 8, duration: Duration::from_secs(180), bug: None, verbose: false }
+        Config {
+            nodes_max: 8,
+            duration: Duration::from_secs(180),
+            has_games: false,
+            bug: None,
+            verbose: false,
+        }
     }
 }
 
@@ -106,14 +118,18 @@ impl fmt::Display for Report {
         const SHOWN_MAX: usize = 5;
         writeln!(f, "seed {}: {} violations", self.seed, self.violations.len())?;
         self.violations.iter().take(SHOWN_MAX).try_for_each(|one| writeln!(f, "  {one}"))?;
-        write!(f, "repeat with: cargo xtask sim --control --seed {}", self.seed)
+        let games = if self.timeline.verdict.is_some() { " --games" } else { "" };
+        write!(f, "repeat with: cargo xtask sim --control{games} --seed {}", self.seed)
     }
 }
 
 /// Simulates one seed and checks the invariants.
 #[must_use]
 pub fn run(seed: u64, config: &Config) -> Report {
-    let mut report = cluster::Cluster::new(seed, config).run();
+    let mut report = match config.has_games {
+        true => trial::run(seed, config),
+        false => cluster::Cluster::new(seed, config).run(),
+    };
     report.violations.extend(invariant::check_control(&report.timeline));
     report
 }
@@ -121,7 +137,8 @@ pub fn run(seed: u64, config: &Config) -> Report {
 /// Simulates one seed with a planted bug, and keeps the violations of the invariant that must catch it.
 #[must_use]
 pub fn hunt(seed: u64, planted: &Planted, config: &Config) -> Report {
-    let mut report = run(seed, &Config { bug: Some(planted.bug), ..config.clone() });
+    let has_games = config.has_games || planted.needs_games();
+    let mut report = run(seed, &Config { bug: Some(planted.bug), has_games, ..config.clone() });
     report.violations.retain(|violation| violation.invariant == planted.breaks);
     report
 }

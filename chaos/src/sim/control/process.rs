@@ -11,6 +11,7 @@ use cairn_gossip::{Directive, Notice, Rollout, SignedDirective, Time};
 use cairn_merkle::Digest;
 use cairn_types::channels::Channel;
 use cairn_types::failure::Failure;
+use cairn_types::liveness::Liveness;
 use cairn_types::status::{Rejection, Status};
 
 use super::archive::Archiver;
@@ -59,6 +60,15 @@ impl Machine {
     }
 }
 
+/// An agent's view of the games of a trial.
+#[derive(Debug, Default)]
+pub(super) struct Games {
+    pub(super) running: u32,
+    pub(super) vanished: u64,
+    /// The last progress of the quietest game that is not idle.
+    pub(super) progressed: Option<Time>,
+}
+
 /// The games and facts that the control plane reads.
 #[derive(Debug, Default)]
 pub(super) struct SimHost {
@@ -67,6 +77,7 @@ pub(super) struct SimHost {
     pub(super) failing_until: BTreeMap<String, Time>,
     /// For each channel, since when it serves its version.
     pub(super) serving_since: BTreeMap<String, Time>,
+    pub(super) games: Games,
     pub(super) has_controller_key: bool,
     pub(super) is_leaving: bool,
     pub(super) keys: Arc<KeyList>,
@@ -98,6 +109,12 @@ impl Host for SimHost {
 
     fn evaluations(&self, channel: &str) -> u64 {
         self.serving_since.get(channel).map_or(0, |since| evaluations_in(self.now.since(*since)))
+    }
+
+    fn liveness(&self, _channel: &str) -> Liveness {
+        let Games { running, vanished, progressed } = self.games;
+        let quiet_for = progressed.map(|at| self.now.since(at)).unwrap_or_default();
+        Liveness { running, quiet_for, vanished, ..Liveness::default() }
     }
 
     fn key_list(&self) -> Notice {

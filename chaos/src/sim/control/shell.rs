@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cairn_control::election::Standing;
 use cairn_control::kill::{Kill, Record, Register};
-use cairn_control::rollout::Action;
+use cairn_control::rollout::{Action, Agenda};
 use cairn_control::{Effect, authority};
 use cairn_core::Output;
 use cairn_gossip::{ChannelRecord, Input, Notice};
@@ -170,13 +170,15 @@ impl Cluster {
         let (key, replaces) = (self.controller_key(slot), !self.has(Bug::CanaryNotReplaced));
         let Some(Node { process, core, now }) = self.node(slot) else { return };
         let held = process.barrier.expire(now);
-        let mut decisions = process.control.decide(core, &process.host, now);
+        let Agenda { mut decisions, to_load, to_store } =
+            process.control.agenda(core, &process.host, now);
         decisions.retain(|decision| {
             (replaces || decision.action != Action::ReplaceCanary)
                 && process.proposing.insert(decision.directive.channel.clone())
         });
         let writer = Writer::Controller(process.id());
         held.into_iter().for_each(|held| self.world.handle(slot, held));
+        self.sync_evidence(slot, to_load, to_store);
         for decision in decisions {
             match key.map(|key| key.sign_directive(&decision.directive)) {
                 Some(Ok(signed)) => {

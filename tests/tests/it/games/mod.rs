@@ -1,6 +1,7 @@
 //! Rollouts that watch games which evaluate in their own process: reports, gates, release checks and previews.
 
 mod gates;
+mod health;
 mod preview;
 mod reports;
 

@@ -3,6 +3,7 @@
 //! Each pass is one event: it reads etcd, compares and writes without interruption.
 
 mod content;
+mod evidence;
 mod records;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,0 +1,98 @@
+//! The faults that a trial's new version causes.
+
+use std::time::Duration;
+
+use cairn_gossip::Time;
+
+use super::game::{RESTART, State};
+use super::scenario::Harm;
+use super::{CHANNEL, CONTROLLERS, Trial};
+use crate::sim::control::versions::Flaw;
+use crate::timeline::{Outage, STORAGE_LATENCY};
+
+/// The slot of the canary that is affected if only one is.
+const VICTIM: usize = CONTROLLERS;
+
+impl Trial {
+    /// Applies the harm that is due on a host.
+    pub(super) fn harm(&mut self, slot: usize) {
+        let (Some(harm), Some(served)) = (self.scenario.harm, self.served(slot)) else { return };
+        if served < self.onset {
+            return;
+        }
+        let (now, games) = (self.cluster.world.now, 0..self.games[slot].len());
+        let is_first = slot == VICTIM && self.cluster.observer.timeline.outages.is_empty();
+        match harm {
+            Harm::CrashLoop => {
+                for index in games {
+                    let game = &self.games[slot][index];
+                    if game.state == State::Ticking && now.since(game.since) >= self.onset {
+                        self.crash_game(slot, index, true);
+                    }
+                }
+            }
+            Harm::CrashOnce | Harm::CrashForGood if is_first => {
+                games.for_each(|index| self.crash_game(slot, index, harm == Harm::CrashOnce));
+            }
+            Harm::Hang if is_first => {
+                self.games[slot][0].enter(State::Hung, None, now);
+                self.record(slot, "a game hung", None);
+            }
+            Harm::AgentCrash if is_first => self.crash_agent(slot),
+            Harm::AgentCrashLoop if slot == VICTIM => self.crash_agent(slot),
+            Harm::FailuresAroundRestart => self.fail_around_restart(slot),
+            _ => {}
+        }
+    }
+
+    /// The time for which a host's agent has served the new version, if it does.
+    fn served(&self, slot: usize) -> Option<Duration> {
+        let process = self.cluster.processes[slot].as_ref()?;
+        let since = *process.host.serving_since.get(CHANNEL)?;
+        let serves = process.truth.serves(CHANNEL, &self.target.digest);
+        serves.then(|| self.cluster.world.now.since(since))
+    }
+
+    fn crash_game(&mut self, slot: usize, index: usize, restarts: bool) {
+        let now = self.cluster.world.now;
+        let until = restarts.then(|| now.plus(self.chance.duration(RESTART)));
+        self.games[slot][index].enter(State::Down, until, now);
+        self.vanished(slot);
+        // Only the crash itself counts while the host's other games run.
+        let is_alone = self.games[slot].len() == 1;
+        self.record(slot, "a game crashed", until.map(|until| if is_alone { until } else { now }));
+    }
+
+    fn crash_agent(&mut self, slot: usize) {
+        let back = self.power_cycle(slot);
+        self.record(slot, "the agent crashed", Some(back));
+    }
+
+    fn fail_around_restart(&mut self, slot: usize) {
+        let (now, timeline) = (self.cluster.world.now, &self.cluster.observer.timeline);
+        match (timeline.failures.as_slice(), timeline.crashes.is_empty()) {
+            ([], _) if slot == VICTIM => self.fail_gate(slot),
+            ([first], true) if now.since(first.at) > STORAGE_LATENCY => {
+                for slot in self.cluster.slots() {
+                    self.power_cycle(slot);
+                }
+            }
+            ([_], false) if slot == VICTIM + 1 => self.fail_gate(slot),
+            _ => {}
+        }
+    }
+
+    /// Fails a gate until the agent restarts.
+    fn fail_gate(&mut self, slot: usize) {
+        let Some(process) = &mut self.cluster.processes[slot] else { return };
+        process.host.failing_until.insert(CHANNEL.to_owned(), Time(u64::MAX));
+        self.cluster.record_failure(slot, CHANNEL, self.target.digest, Flaw::FailsUntilRestart);
+    }
+
+    fn record(&mut self, slot: usize, fault: &str, until: Option<Time>) {
+        let description = format!("{fault} on {}", self.cluster.name(slot));
+        self.cluster.log(description.clone());
+        let (digest, from) = (self.target.digest, self.cluster.world.now);
+        self.cluster.observer.timeline.outages.push(Outage { description, digest, from, until });
+    }
+}

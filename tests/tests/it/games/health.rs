@@ -1,0 +1,124 @@
+//! The gates on games that crash, hang and exit, and the evidence that outlives agents.
+
+use anyhow::{Result, ensure};
+use cairn_harness::deadline;
+
+use super::{Game, await_evaluations, baseline, publish};
+use crate::control::fixture::{Cluster, PROD, assert_contains, eventually, exit};
+
+const STAGED: &str = "rollout 2.0.0 --steps label=node-1,100% --reason test";
+
+async fn await_progress(cluster: &Cluster, parts: &[&str]) -> Result<()> {
+    eventually(async || assert_contains(&cluster.cli(0)?.ok("rollout status").await?, parts)).await
+}
+
+async fn await_games(cluster: &Cluster, count: u32) -> Result<()> {
+    eventually(async || {
+        let connected = cluster.metric(1, "cairn_games{").await?;
+        ensure!(connected == f64::from(count), "node-1 has {connected} games");
+        Ok(())
+    })
+    .await
+}
+
+/// Starts the only game of node-1, and waits until the agent knows of it.
+async fn start_game(cluster: &Cluster) -> Result<Game> {
+    let mut game = Game::at(cluster, 1)?;
+    game.0.tick()?;
+    await_games(cluster, 1).await?;
+    Ok(game)
+}
+
+/// Crashes and restarts the game of node-1 until `check` succeeds.
+async fn crash_until(cluster: &Cluster, check: impl AsyncFn() -> Result<()>) -> Result<()> {
+    eventually(async || {
+        start_game(cluster).await?.0.abort();
+        await_games(cluster, 0).await?;
+        check().await
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_crash_loop_fails_its_canary_through_a_freeze_and_a_restart_of_every_agent() -> Result<()>
+{
+    let _serial = deadline::lock();
+    let mut cluster = baseline(&[&[]]).await?;
+    publish(&cluster, "2.0.0", &[]).await?;
+    cluster.start_canary(1, "2.0.0").await?;
+    let cli = cluster.cli(0)?;
+    cli.ok("rollout freeze --reason test").await?;
+    crash_until(&cluster, async || {
+        assert_contains(&cli.run("rollout status").await?.stdout, &["node-1", "gate.crashed"])
+    })
+    .await?;
+    let check = cli.run("status --check").await?.try_exits(exit::FINDINGS)?;
+    assert_contains(&(check.stdout + &check.stderr), &["has failed", "gate.crashed"])?;
+
+    cluster.stop(1).await?;
+    cluster.stop(0).await?;
+    cluster.start_all().await?;
+    cluster.cli(0)?.ok("rollout unfreeze --reason test").await?;
+    cluster.await_live(PROD, "1.0.0").await?;
+    assert_contains(&cluster.cli(0)?.ok("history").await?, &["node-1", "gate.crashed"])
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn without_game_gates_a_crash_loop_is_only_a_finding() -> Result<()> {
+    let _serial = deadline::lock();
+    let cluster = baseline(&[&[]]).await?;
+    publish(&cluster, "2.0.0", &[]).await?;
+    let cli = cluster.cli(0)?;
+    cli.ok(&format!("{STAGED} --bake 10m --no-game-gates")).await?;
+    let is_found = async || {
+        let check = cli.run("status --check").await?.try_exits(exit::FINDINGS)?;
+        assert_contains(&(check.stdout + &check.stderr), &["node-1", "crash loop"])
+    };
+    crash_until(&cluster, &is_found).await?;
+    await_progress(&cluster, &["game gates are off"]).await?;
+    cli.ok("rollout promote --all --reason test").await?;
+    cluster.await_live(PROD, "2.0.0").await?;
+    is_found().await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_game_that_stops_ticking_holds_the_step_until_it_declares_itself_idle() -> Result<()> {
+    let _serial = deadline::lock();
+    let cluster = baseline(&[&[]]).await?;
+    publish(&cluster, "2.0.0", &[]).await?;
+    let (cli, mut game) = (cluster.cli(0)?, start_game(&cluster).await?);
+    cli.ok(&format!("{STAGED} --bake 2s")).await?;
+    await_progress(&cluster, &["node-1", "stopped making progress"]).await?;
+    cluster.assert_serves(0, PROD, "1.0.0").await?;
+    cli.ok("status --check").await?;
+    cli.exits(exit::FINDINGS, "status --check --strict").await?;
+
+    game.0.idle();
+    cluster.await_live(PROD, "2.0.0").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn matches_that_end_in_order_pass_and_their_evaluations_add_up() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = baseline(&[&[]]).await?;
+    publish(&cluster, "2.0.0", &[]).await?;
+    cluster.cli(0)?.ok(&format!("{STAGED} --bake 1s --min-evaluations 40")).await?;
+    let play = async |cluster: &Cluster, total: u32| {
+        let mut game = start_game(cluster).await?;
+        game.follow("2.0.0").await?;
+        ensure!(game.play(0..10) == 0);
+        game.0.close();
+        await_evaluations(cluster, 1, total).await?;
+        await_games(cluster, 0).await
+    };
+    for total in [10, 20, 30] {
+        play(&cluster, total).await?;
+    }
+    await_progress(&cluster, &["30 of 40 evaluations"]).await?;
+
+    cluster.stop(1).await?;
+    cluster.start(1).await?;
+    cluster.await_version(1, PROD, "2.0.0").await?;
+    play(&cluster, 10).await?;
+    cluster.await_version(0, PROD, "2.0.0").await
+}
