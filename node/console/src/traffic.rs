@@ -166,13 +166,17 @@ pub fn preview(preview: &Preview) -> Markup {
         sides: [shift.counts.live, shift.counts.candidate].map(|count| (count, shift.inputs)),
     });
     html! {
-        p { strong { (preview.summary()) } }
+        p { strong { (preview.summary(false)) } }
         ul class="changes" {
             @for (trigger, cause, count) in totals.refusals().into_iter().take(ROWS_MAX) {
                 li { strong class="refused" { (trigger) ": " (plural(count as usize, "input")) " refused" } ", " (sentence(cause)) }
             }
         }
         (plot("Share of the trigger's inputs", ["live", "candidate"], shifts.collect()))
+        p class="soft" {
+            "Not examined: triggers without recent inputs, later dates, pity, and whatever games read or roll directly. "
+            code { "cairn preview" } " lists the changes concerned."
+        }
         @if let Some(first) = preview.coverage.missing.first() {
             p class="soft" {
                 "Not included: " (plural(preview.coverage.missing.len(), "node")) "; " (first.name) " because "

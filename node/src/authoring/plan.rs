@@ -1,12 +1,13 @@
 //! `cairn plan`: shows the semantic difference between two versions.
 
+pub(crate) mod odds;
 mod text;
 
 use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use cairn_ruleset::plan::{Action, Comparison, Extent, Kind, OddsChange, odds_changes};
+use cairn_ruleset::plan::{Action, Comparison, Extent, Kind, Odds};
 use cairn_ruleset::sim::ROLLS_PER_PLAYER;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -42,7 +43,7 @@ pub struct Args {
     /// Show all changes, rows, lines and values without truncation
     #[arg(long)]
     full: bool,
-    /// Largest factor by which a loot entry may drop more or less, such as 3x; other differences then exit with 0
+    /// Largest factor by which an item may drop more or less, such as 3x; other differences then exit with 0
     #[arg(long, value_name = "FACTOR")]
     max_odds_change: Option<Factor>,
     #[command(flatten)]
@@ -64,8 +65,8 @@ struct Report<'a> {
     changes: Changes<'a>,
     summary: String,
     /// Only with `--max-odds-change`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    odds_over_limit: Option<&'a [OddsChange]>,
+    #[serde(flatten)]
+    odds: Option<&'a odds::Check>,
 }
 
 /// The changes to rules and to content, as one list.
@@ -119,11 +120,7 @@ fn print(
     format: Format,
 ) -> Result<Exit, Failure> {
     let comparison = compare(old, new, at_ms)?;
-    let over_limit = odds_max.map(|max| {
-        let mut changes = odds_changes(&old.contents, &new.contents, comparison.plan());
-        changes.retain(|change| max.is_exceeded_by(change.factor()));
-        changes
-    });
+    let check = odds_max.map(|max| odds::Check::new([old, new], &comparison, at_ms, max));
     let extent = if full { Extent::Full } else { Extent::Brief };
     let mut out = output::Stream::default();
     let written = match format {
@@ -139,7 +136,7 @@ fn print(
                 breaking: comparison.breaking(),
                 changes: Changes(&comparison, extent),
                 summary: comparison.summary(),
-                odds_over_limit: over_limit.as_deref(),
+                odds: check.as_ref(),
             };
             let written = serde_json::to_writer(&mut out, &report).map_err(io::Error::from);
             written.and_then(|()| writeln!(out))
@@ -155,44 +152,29 @@ fn print(
     if has_odds && format == Format::Table {
         output::note(&odds_note());
     }
-    for (change, max) in over_limit.iter().flatten().zip(odds_max.iter().cycle()) {
-        output::note(&format!("over the limit of {max}: {}", words(&odds_line(change))));
-    }
-    let is_fine = over_limit.map_or(comparison.is_empty(), |changes| changes.is_empty());
+    check.iter().flat_map(odds::Check::lines).for_each(|line| output::note(&words(&line)));
+    let is_fine = check.map_or(comparison.is_empty(), |check| check.odds_over_limit.is_empty());
     Ok(if is_fine { Exit::Ok } else { Exit::Findings })
 }
 
-/// The last line of a plan, and up to `odds_max` of its largest changes of odds. A rollout waits for this,
-/// so it tries fewer inputs than `cairn plan`.
+/// The last line of a plan, and up to `odds_max` of its largest changes of odds. It tries fewer inputs
+/// than `cairn plan`, and estimates costly odds.
 ///
 /// # Errors
 /// Exit code 1 if a version's image is invalid.
 pub fn summary(old: &Version, new: &Version, odds_max: usize) -> Result<Vec<String>, Failure> {
-    let (mut before, mut after) = (old.machine(), new.machine());
-    let comparison = Comparison::quick(
-        (&old.contents, &mut *before),
-        (&new.contents, &mut *after),
-        instant(None)?,
-    )
-    .map_err(incomparable)?;
-    let odds = odds_changes(&old.contents, &new.contents, comparison.plan());
-    let odds = odds.iter().take(odds_max).map(|change| format!("  {}", odds_line(change)));
+    let comparison = quick(old, new)?;
+    let odds = Odds::quick(&old.contents, &new.contents, comparison.plan()).changes;
+    let odds = odds.iter().take(odds_max).map(|change| format!("  {}", odds::line(change)));
     let first = format!("{} → {}. {}", old.label, new.label, comparison.summary());
     Ok(std::iter::once(first).chain(odds).collect())
 }
 
-fn odds_line(change: &OddsChange) -> String {
-    let OddsChange { table, entry, old, new, .. } = change;
-    let (factor, direction) = (change.factor(), if new > old { "more" } else { "less" });
-    let shown = |quantity: &f64| {
-        let decimals = (2.0 - quantity.log10().floor()).clamp(0.0, 9.0) as usize;
-        format!("{quantity:.decimals$}")
-    };
-    format!(
-        "loot_table {table}: {entry} drops {factor:.2}x {direction}, {} → {} per roll",
-        shown(old),
-        shown(new)
-    )
+/// See [`Comparison::quick`].
+pub(crate) fn quick<'a>(old: &'a Version, new: &'a Version) -> Result<Comparison<'a>, Failure> {
+    let (mut before, mut after) = (old.machine(), new.machine());
+    Comparison::quick((&old.contents, &mut *before), (&new.contents, &mut *after), instant(None)?)
+        .map_err(incomparable)
 }
 
 /// The same comparison as [`between`], for a web page.

@@ -17,6 +17,7 @@ pub mod rollout;
 mod rollout_status;
 pub mod status;
 pub mod step_args;
+mod summary;
 pub mod token;
 pub mod top;
 mod upload_progress;

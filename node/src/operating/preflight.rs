@@ -1,4 +1,4 @@
-//! The checks before a release: the summary of the plan, and the refusal of a version that breaks running games.
+//! The checks before a release: warnings, and the refusal of a version that breaks running games.
 
 use std::time::Duration;
 
@@ -15,14 +15,14 @@ use cairn_types::status::Status;
 use cairn_types::text::words;
 use tokio::time::Instant;
 
-use crate::authoring::plan;
+use super::summary::{self, Summary};
 use crate::authoring::version::Version;
 use crate::output::{self, Format};
 
 /// How long a version may take to arrive at this controller: it may have been published at another one.
 const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(20);
 const ARRIVAL_POLL: Duration = Duration::from_millis(100);
-/// Most breaks and changes of odds that are printed.
+/// Most breaks that are printed.
 const SHOWN_MAX: usize = 5;
 const ALLOW: &str = "add --allow-breaking to deploy it anyway";
 /// The warning for a version that has an [extended](TableDef::is_extended) loot table.
@@ -30,7 +30,7 @@ pub(super) const EXTENDED_LOOT: &str = "games linked with an SDK before 0.5 stay
     version: this one has a loot table with `chance`, `unique` or a count from 0\n  hint: upgrade \
     agents and games first";
 
-/// Prints what `target` changes.
+/// Warns of what `target` breaks. Returns the summary to print once the release is recorded.
 ///
 /// # Errors
 /// Exit code 3 if it breaks triggers that games use, unless that `is_allowed`. If games use the channel, also the
@@ -40,9 +40,9 @@ pub(super) async fn check(
     (now, status): (&Channel, &Status),
     (target, is_staged): (&BundleRef, bool),
     is_allowed: bool,
-    format: Format,
-) -> Result<(), Failure> {
-    let Some(baseline) = breaking::baseline(now, target, is_staged) else { return Ok(()) };
+    (format, timeout): (Format, Duration),
+) -> Result<Option<Summary>, Failure> {
+    let Some(baseline) = breaking::baseline(now, target, is_staged) else { return Ok(None) };
     let is_guarded = !is_allowed && breaking::is_guarded(now, target, status);
     let history = format!("`cairn history {} {}`", baseline.version, target.version);
     let rules_only = baseline.envelope_bytes.max(target.envelope_bytes) > SMALL_ENVELOPE_BYTES;
@@ -67,7 +67,7 @@ pub(super) async fn check(
                 "warning: cannot compare the versions: {}",
                 words(&failure.message)
             ));
-            return Ok(());
+            return Ok(None);
         }
     };
     let is_extended = |contents: &Contents| contents.tables.iter().any(TableDef::is_extended);
@@ -75,24 +75,15 @@ pub(super) async fn check(
         output::note(&format!("warning: {EXTENDED_LOOT}"));
     }
     let breaks = compare::breaks(&old, &new)?;
-    if format == Format::Table {
-        let version = |contents, of: &BundleRef| Version {
-            label: of.version.clone(),
-            digest: of.digest,
-            contents,
-        };
-        let (old, new) = (version(old, &baseline), version(new, target));
-        // The console runs all its changes on one task, and a kill must not wait for this.
-        let summary = tokio::task::spawn_blocking(move || plan::summary(&old, &new, SHOWN_MAX));
-        let lines = summary.await.map_err(plan::incomparable)??;
-        lines.iter().for_each(|line| output::note(&words(line)));
-        if rules_only {
-            output::note(&format!(
-                "the versions are large, so only rules were compared; {history} adds files and tables"
-            ));
-        }
-    }
+    let version = |contents, of: &BundleRef| Version {
+        label: of.version.clone(),
+        digest: of.digest,
+        contents,
+    };
+    let (old, new) = (version(old, &baseline), version(new, target));
+    let summary = (format == Format::Table).then_some(Summary { old, new, rules_only });
     if let Some(why) = breaking::refusal(now, target, &breaks, status).filter(|_| is_guarded) {
+        summary::print(summary, timeout).await;
         let hint = format!("nothing was changed; {history} shows the changes; {ALLOW}");
         return Err(Failure::new(Exit::Findings, why).hint(hint));
     }
@@ -102,7 +93,7 @@ pub(super) async fn check(
     if let more @ 1.. = breaks.len().saturating_sub(SHOWN_MAX) {
         output::note(&format!("warning: {more} more breaking changes, which {history} lists"));
     }
-    Ok(())
+    Ok(summary)
 }
 
 /// Downloads a version, which the agent may still be fetching.

@@ -1,5 +1,9 @@
 //! `cairn preview`: evaluates a published version on the recent inputs of real games, without affecting them.
 
+mod gaps;
+
+use std::collections::BTreeSet;
+
 use cairn_client::{channel, compare};
 use cairn_control::command::preview::Thresholds;
 use cairn_gossip::rollout::Share;
@@ -9,6 +13,7 @@ use cairn_types::preview::{Factor, Preview, percent};
 use cairn_types::text::words;
 use serde::Serialize;
 
+use self::gaps::Gaps;
 use crate::flags::{ChannelArgs, NodeArgs};
 use crate::output::{self, Format};
 
@@ -24,7 +29,7 @@ const SHOWN_MAX: usize = 15;
 #[derive(Debug, clap::Args)]
 #[command(
     before_help = EXAMPLES,
-    after_help = "Exit codes: 3 if a threshold is crossed or there are too few inputs, otherwise 0"
+    after_help = "Exit codes: 3 if a threshold is crossed or there are too few inputs or answers, otherwise 0"
 )]
 pub struct Args {
     /// Published version to evaluate
@@ -32,16 +37,16 @@ pub struct Args {
     /// Largest share of inputs for which the decision may differ
     #[arg(long, value_name = "PERCENT")]
     max_differing: Option<Share>,
-    /// Largest share of inputs that the version may refuse
-    #[arg(long, value_name = "PERCENT", default_value = "0%")]
-    max_refused: Share,
+    /// Largest share of inputs that the version may refuse [default: 0%]
+    #[arg(long, value_name = "PERCENT")]
+    max_refused: Option<Share>,
     /// Largest factor by which an item may drop more or less often, such as 3x; it applies to items with at
-    /// least 10 drops in one version
+    /// least 10 drops in one version, and to upcoming dates and timers
     #[arg(long, value_name = "FACTOR")]
     max_odds_change: Option<Factor>,
-    /// Fewest inputs that the result must be based on
-    #[arg(long, value_name = "COUNT", default_value_t = 1)]
-    min_inputs: u64,
+    /// Fewest inputs that the result must be based on [default: 1]
+    #[arg(long, value_name = "COUNT")]
+    min_inputs: Option<u64>,
     #[command(flatten)]
     channel: ChannelArgs,
     #[command(flatten)]
@@ -55,6 +60,9 @@ struct Report<'a> {
     differing: u64,
     refused: u64,
     findings: &'a [String],
+    not_examined: &'a [String],
+    items_added: &'a BTreeSet<String>,
+    items_removed: &'a BTreeSet<String>,
     #[serde(flatten)]
     preview: &'a Preview,
 }
@@ -66,13 +74,18 @@ struct Report<'a> {
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let client = args.node.client()?;
     let name = channel::resolve(&client, args.channel.channel.as_deref()).await?;
-    let version =
-        channel::version(&client, &channel::read(&client, &name).await?, &args.version).await?;
+    let now = channel::read(&client, &name).await?;
+    let version = channel::version(&client, &now, &args.version).await?;
     let preview = compare::preview(&client, &name, &version, args.node.timeout).await?;
     let Args { min_inputs, max_differing, max_refused, max_odds_change, .. } = *args;
     let totals = &preview.totals;
-    let findings =
-        Thresholds { min_inputs, max_differing, max_refused, max_odds_change }.findings(totals);
+    let mut gaps = match now.standing().first().filter(|live| live.digest != version.digest) {
+        Some(live) => Gaps::find(&client, [live, &version], totals, max_odds_change).await,
+        None => Gaps::default(),
+    };
+    let mut findings = Thresholds { min_inputs, max_differing, max_refused, max_odds_change }
+        .findings(&preview, &(&gaps.items_added | &gaps.items_removed));
+    findings.append(&mut gaps.upcoming);
     let inputs = totals.sum(|one| one.inputs);
     match format {
         Format::Json => output::json(&Report {
@@ -81,9 +94,12 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             differing: totals.sum(|one| one.differing),
             refused: totals.sum(|one| one.refused),
             findings: &findings,
+            not_examined: &gaps.not_examined,
+            items_added: &gaps.items_added,
+            items_removed: &gaps.items_removed,
             preview: &preview,
         })?,
-        Format::Table => output::line(&show(&preview, &findings)),
+        Format::Table => output::line(&show(&preview, &gaps, &findings)),
     }
     for node in preview.coverage.missing.iter().take(SHOWN_MAX) {
         output::note(&format!(
@@ -103,7 +119,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     Ok(if findings.is_empty() { Exit::Ok } else { Exit::Findings })
 }
 
-fn show(preview: &Preview, findings: &[String]) -> String {
+fn show(preview: &Preview, gaps: &Gaps, findings: &[String]) -> String {
     let totals = &preview.totals;
     let refusals = totals.refusals().into_iter().map(|(trigger, cause, count)| {
         let inputs = totals.triggers.get(trigger).map_or(0, |one| one.inputs);
@@ -121,14 +137,21 @@ fn show(preview: &Preview, findings: &[String]) -> String {
         });
     let findings = findings.iter().take(SHOWN_MAX).map(|one| format!("! {}", words(one)));
     let mut parts = vec![
-        preview.summary(),
+        preview.summary(gaps.not_examined.is_empty()),
         table(&["TRIGGER", "REFUSED", "CAUSE"], refusals.collect()),
         table(&["TRIGGER", "DIFFERING", "INPUTS"], differing.collect()),
         table(&["TRIGGER", "CHANGE", "LIVE", "CANDIDATE", "INPUTS"], shifts.collect()),
+        list("NEW ITEMS", &gaps.items_added),
+        list("REMOVED ITEMS", &gaps.items_removed),
+        list("NOT EXAMINED", &gaps.not_examined),
         findings.collect::<Vec<_>>().join("\n"),
     ];
     parts.retain(|part| !part.is_empty());
     parts.join("\n\n")
+}
+
+fn list<'a>(head: &str, lines: impl IntoIterator<Item = &'a String>) -> String {
+    table(&[head], lines.into_iter().map(|line| vec![line.clone()]).collect())
 }
 
 /// The first rows; empty without any.

@@ -165,8 +165,10 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
     // Its refusals need no download, and come first.
     decide(&operation.now)?;
     let release = (&target, strategy.is_some());
-    preflight::check(&client, (&operation.now, &status), release, args.allow_breaking, format)
-        .await?;
+    let shown = (format, args.node.timeout);
+    let summary =
+        preflight::check(&client, (&operation.now, &status), release, args.allow_breaking, shown)
+            .await?;
     let wait = operation.wait();
     let (goal, change) = operation.record(Retry::Never, decide).await?;
     warn_without_leader(change.as_ref(), &status);
@@ -177,10 +179,13 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
         output::note(&format!("warning: this ends the staged rollout of {version}"));
     }
     operation.announce(&goal, change.as_ref());
-    let exit = match args.watch && goal.is_staged {
-        true => rollout_status::follow(&client, &goal, args.node.timeout, format).await?,
-        false => wait.active(&goal).await?,
+    let followed = async {
+        match args.watch && goal.is_staged {
+            true => rollout_status::follow(&client, &goal, args.node.timeout, format).await,
+            false => wait.active(&goal).await,
+        }
     };
+    let exit = tokio::join!(super::summary::print(summary, args.node.timeout), followed).1?;
     kill::warn_unmatched(&client, &goal.channel).await;
     Ok(exit)
 }

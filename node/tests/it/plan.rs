@@ -260,6 +260,10 @@ fn a_limit_on_odds_decides_the_exit_code_alone() {
             .run(&["plan", from, to, "--max-odds-change", "10x", "-o", "json"])
             .exits(3)
             .json();
+        assert!(
+            over["not_examined"].to_string().contains("param drop_bonus: direct reads"),
+            "{over}"
+        );
         let over = over["odds_over_limit"].as_array().unwrap();
         assert!(over.len() == 1 && over[0]["entry"] == "lich_crown", "{over:?}");
         cairn().ok(&["plan", from, to, "--max-odds-change", "200x"]);

@@ -157,8 +157,8 @@ impl Totals {
 }
 
 impl Preview {
-    /// The result in one sentence.
-    pub fn summary(&self) -> String {
+    /// The result in one sentence. Unless the sample `covers_all` changes, it does not claim that nothing differs.
+    pub fn summary(&self, covers_all: bool) -> String {
         let (totals, Coverage { serving, answered, .. }) = (&self.totals, &self.coverage);
         let inputs = totals.sum(|one| one.inputs);
         let nodes = match answered < serving {
@@ -168,10 +168,15 @@ impl Preview {
         if inputs == 0 {
             return format!("no recent inputs on {nodes}");
         }
+        let differing = match totals.sum(|one| one.differing) {
+            0 if !covers_all => {
+                "no sampled decision differs, but not everything was examined".to_owned()
+            }
+            count => format!("{} of decisions differ", percent(count, inputs)),
+        };
         format!(
-            "{} on {nodes}: {} of decisions differ; {} would be refused",
+            "{} on {nodes}: {differing}; {} would be refused",
             plural(inputs as usize, "input"),
-            percent(totals.sum(|one| one.differing), inputs),
             percent(totals.sum(|one| one.refused), inputs)
         )
     }

@@ -50,7 +50,8 @@ impl<'a> Comparison<'a> {
     }
 
     /// As [`Comparison::new`], but runs compiled rules on 20 to 500 inputs instead of 20,000. A rule
-    /// that differs only on rare inputs may be reported as a changed fragment, without a witness.
+    /// that differs only on rare inputs may be reported as a changed fragment, without a witness. Odds per roll
+    /// that take more than a few milliseconds are left out.
     ///
     /// # Errors
     /// As [`Comparison::new`].

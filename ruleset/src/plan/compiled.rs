@@ -11,6 +11,7 @@ use wasmparser::{Operator, Parser, Payload};
 
 use super::guided::TRIES_MAX;
 use super::lookups::Lookups;
+use super::odds::{QUICK_STEPS_MAX, STEPS_MAX};
 use super::seed;
 use super::space::{Role, Side, Space};
 use super::witness::{Decision, Witness};
@@ -34,16 +35,23 @@ pub(super) struct Budget {
     tries: u64,
     /// Bytes of modules that all searches may run together.
     bytes: u64,
+    /// Steps for the exact odds of all tables together.
+    pub(super) odds_steps: u64,
 }
 
 impl Budget {
-    pub(super) const FULL: Budget = Budget { tries: TRIES_MAX, bytes: 2_000_000_000 };
+    pub(super) const FULL: Budget =
+        Budget { tries: TRIES_MAX, bytes: 2_000_000_000, odds_steps: STEPS_MAX };
 
     /// About a fiftieth of that. Larger versions get fewer inputs, so that every fragment has its turn.
     pub(super) fn quick(old: &Contents, new: &Contents) -> Budget {
         let fragments = old.fragments.iter().chain(&new.fragments);
         let bytes: u64 = fragments.map(|code| code.wasm.len() as u64).sum();
-        Budget { tries: (Budget::FULL.bytes / 50 / bytes.max(1)).clamp(20, 500), ..Budget::FULL }
+        Budget {
+            tries: (Budget::FULL.bytes / 50 / bytes.max(1)).clamp(20, 500),
+            odds_steps: QUICK_STEPS_MAX,
+            ..Budget::FULL
+        }
     }
 }
 
@@ -99,7 +107,7 @@ pub(super) fn changes<'v>(
 
 /// Whether what equal code reads and writes by index has equal names in both versions. What was
 /// added after that does not matter.
-fn named_alike(old: &Contents, new: &Contents, meta: &FragmentMeta) -> bool {
+pub(super) fn named_alike(old: &Contents, new: &Contents, meta: &FragmentMeta) -> bool {
     fn alike<T, N: PartialEq>(old: &[T], new: &[T], name: impl Fn(&T) -> N) -> bool {
         old.iter().zip(new).all(|(a, b)| name(a) == name(b))
     }
@@ -311,8 +319,8 @@ fn compare<'v>(
     if before.on_name(old.2.meta.on) != on {
         return Err("it runs on something else".to_owned());
     }
-    let mut constants = mined(&old.2.wasm);
-    constants.extend(mined(&new.2.wasm));
+    let mut constants = mined(&old.2.wasm, CONSTANTS_MAX);
+    constants.extend(mined(&new.2.wasm, CONSTANTS_MAX));
     for contents in [before, after] {
         constants.extend(contents.params.values.iter().take(CONSTANTS_MAX));
     }
@@ -522,19 +530,19 @@ impl Bench<'_, '_> {
     }
 }
 
-fn bit(slots: &[i64], rule: usize) -> bool {
+pub(super) fn bit(slots: &[i64], rule: usize) -> bool {
     slots.get(rule / 64).is_some_and(|word| word >> (rule % 64) & 1 == 1)
 }
 
 /// The numbers that stand in a module: those that its rules compare with are among them.
-fn mined(wasm: &[u8]) -> BTreeSet<i64> {
+pub(super) fn mined(wasm: &[u8], count_max: usize) -> BTreeSet<i64> {
     let mut found = BTreeSet::new();
     for payload in Parser::new(0).parse_all(wasm) {
         let Ok(Payload::CodeSectionEntry(body)) = payload else { continue };
         let Ok(operators) = body.get_operators_reader() else { continue };
         for operator in operators {
             if let Ok(Operator::I64Const { value }) = operator
-                && found.len() < CONSTANTS_MAX
+                && found.len() < count_max
             {
                 found.insert(value);
             }

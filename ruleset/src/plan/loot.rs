@@ -6,7 +6,7 @@ use super::{Action, Change, Detail, Kind, odds, paired};
 use crate::contents::Contents;
 use crate::ir::{EntryDef, Loot, PityDef, TableDef};
 
-pub(super) fn changes(old: &Contents, new: &Contents) -> Vec<Change> {
+pub(super) fn changes(old: &Contents, new: &Contents, odds_steps: u64) -> Vec<Change> {
     let mut found = BTreeMap::new();
     for (name, was, is) in paired(&old.tables, &new.tables, |table| &table.name) {
         let (action, details) = match (was, is) {
@@ -21,7 +21,7 @@ pub(super) fn changes(old: &Contents, new: &Contents) -> Vec<Change> {
         }
     }
     let changed: BTreeSet<String> = found.keys().cloned().collect();
-    for (name, details) in odds::changes(old, new, &changed) {
+    for (name, details) in odds::changes(old, new, &changed, odds_steps) {
         match found.get_mut(&name) {
             Some(change) => change.details.extend(details),
             None if details.is_empty() => {}

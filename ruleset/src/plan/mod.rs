@@ -15,6 +15,7 @@ mod comparison;
 mod compiled;
 mod content;
 mod data_table;
+mod estimate;
 mod file;
 mod guided;
 mod line_diff;
@@ -25,7 +26,9 @@ mod odds;
 mod odds_change;
 mod params;
 mod renames;
+mod rule_odds;
 mod rules;
+mod scenario;
 mod schema;
 mod seed;
 mod space;
@@ -44,7 +47,7 @@ pub use comparison::Comparison;
 use compiled::Budget;
 pub use content::{ContentChange, Extent, Totals};
 use lookups::Lookups;
-pub use odds_change::{OddsChange, odds_changes};
+pub use odds_change::{Odds, OddsChange, odds_changes};
 pub use rules::Interpreted;
 pub use witness::{Decision, Witness};
 
@@ -226,7 +229,7 @@ fn assemble<'v>(
 ) -> Plan {
     changes.extend(schema::changes(old.contents, new.contents));
     changes.extend(timers::changes(old.contents, new.contents, at_ms));
-    changes.extend(loot::changes(old.contents, new.contents));
+    changes.extend(loot::changes(old.contents, new.contents, budget.odds_steps));
     changes.extend(rules::changes(&mut old, &mut new, at_ms, lookups, budget));
     for order in rules::orders(old.contents, new.contents) {
         match changes.iter_mut().find(|c| (c.kind, &c.name) == (order.kind, &order.name)) {

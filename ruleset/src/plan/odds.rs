@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::estimate::{Drops, Row};
 use super::loot::significant;
 use super::{Detail, paired};
 use crate::contents::Contents;
@@ -17,6 +18,8 @@ use crate::sim::{self, ROLLS_PER_PLAYER, odds};
 /// Steps that all tables of one plan may take together: about two seconds, see
 /// [`odds::STEPS_MAX`].
 pub(super) const STEPS_MAX: u64 = 10_000_000;
+/// The same for a summary: a few milliseconds.
+pub(super) const QUICK_STEPS_MAX: u64 = 20_000;
 /// Rows of one table that are told.
 const ROWS_MAX: usize = 512;
 
@@ -31,6 +34,23 @@ pub(super) fn plain(table: &TableDef) -> bool {
         })
 }
 
+/// The tables that a roll of this one may roll on, itself included.
+pub(super) fn reached<'a>(tables: &'a [TableDef], table: &TableDef) -> BTreeSet<&'a str> {
+    let mut open: Vec<&TableDef> = tables.iter().filter(|known| known.name == table.name).collect();
+    let mut reached = BTreeSet::new();
+    while let Some(next) = open.pop() {
+        if !reached.insert(next.name.as_str()) {
+            continue;
+        }
+        for entry in &next.entries {
+            if let Loot::Table(inner) = &entry.loot {
+                open.extend(tables.get(usize::from(*inner)));
+            }
+        }
+    }
+    reached
+}
+
 /// One version with what its odds may still cost.
 pub(super) struct Side<'a> {
     contents: &'a Contents,
@@ -43,37 +63,34 @@ impl<'a> Side<'a> {
         Side { contents, image: Image::open(contents.image.as_slice()).ok() }
     }
 
-    /// The tables that a roll of this one may roll on, itself included.
-    fn reached(&self, table: &TableDef) -> BTreeSet<&'a str> {
-        let tables = &self.contents.tables;
-        let mut open: Vec<&TableDef> =
-            tables.iter().filter(|known| known.name == table.name).collect();
-        let mut reached = BTreeSet::new();
-        while let Some(next) = open.pop() {
-            if !reached.insert(next.name.as_str()) {
-                continue;
-            }
-            for entry in &next.entries {
-                if let Loot::Table(inner) = &entry.loot {
-                    open.extend(tables.get(usize::from(*inner)));
-                }
-            }
-        }
-        reached
-    }
-
     /// [`Side::declared`] as text.
     fn told(&self, table: &TableDef, steps: &mut u64) -> Told {
         let rows = self.declared(table, steps)?.into_iter();
-        Ok(rows.map(|(label, odds)| (label, text(odds))).collect())
+        let told = rows.map(|((of, entry), odds)| {
+            let inner = self.contents.tables.get(of);
+            let name = inner.and_then(|inner| inner.entries.get(entry));
+            let name = name.map_or("?", |entry| entry.name.as_str());
+            let label = match inner.filter(|inner| inner.name != table.name) {
+                Some(inner) => format!("{}.{name}", inner.name),
+                None => name.to_owned(),
+            };
+            (label, text(odds))
+        });
+        Ok(told.collect())
+    }
+
+    /// The exact drops of one roll, unless they take too many steps.
+    pub(super) fn drops(&self, table: &TableDef, steps: &mut u64) -> Option<Drops> {
+        let rows = self.declared(table, steps).ok()?.into_iter();
+        Some(rows.map(|(row, odds)| (row, odds.items)).collect())
     }
 
     /// Per row of the table, in its order: what a roll gives of it.
-    pub(super) fn declared(
+    fn declared(
         &self,
         table: &TableDef,
         steps: &mut u64,
-    ) -> Result<Vec<(String, odds::Declared)>, String> {
+    ) -> Result<Vec<(Row, odds::Declared)>, String> {
         let unreadable = || "its image cannot be read".to_owned();
         let image = self.image.as_ref().ok_or_else(unreadable)?;
         let index = image.table_named(&table.name).ok_or_else(unreadable)?.index;
@@ -92,17 +109,7 @@ impl<'a> Side<'a> {
         let declared = odds::declared_within(image, &plan, &rows, steps);
         let declared = declared.map_err(|error| error.to_string())?;
         let declared = declared.ok_or("the pities combine to too many states")?;
-        let told = rows.iter().zip(&declared).map(|((of, entry), odds)| {
-            let inner = self.contents.tables.get(usize::from(*of));
-            let name = inner.and_then(|inner| inner.entries.get(usize::from(*entry)));
-            let name = name.map_or("?", |entry| entry.name.as_str());
-            let label = match inner.filter(|_| *of != index) {
-                Some(inner) => format!("{}.{name}", inner.name),
-                None => name.to_owned(),
-            };
-            (label, *odds)
-        });
-        Ok(told.collect())
+        Ok(rows.into_iter().map(|(of, entry)| (of.into(), entry.into())).zip(declared).collect())
     }
 }
 
@@ -125,14 +132,14 @@ pub(super) fn changes(
     old: &Contents,
     new: &Contents,
     changed: &BTreeSet<String>,
+    mut steps: u64,
 ) -> BTreeMap<String, Vec<Detail>> {
     let (before, after) = (Side::new(old), Side::new(new));
-    let mut steps = STEPS_MAX;
     let mut found = BTreeMap::new();
     for (name, was, is) in paired(&old.tables, &new.tables, |table| &table.name) {
         let mut through: Vec<&str> = was
-            .map_or(BTreeSet::new(), |was| before.reached(was))
-            .union(&is.map_or(BTreeSet::new(), |is| after.reached(is)))
+            .map_or(BTreeSet::new(), |was| reached(&old.tables, was))
+            .union(&is.map_or(BTreeSet::new(), |is| reached(&new.tables, is)))
             .copied()
             .filter(|table| changed.contains(*table))
             .collect();

@@ -1,30 +1,41 @@
-//! The factor by which the odds of each loot entry change, for limits in a pipeline.
+//! The factor by which the odds of each item change, for limits in a pipeline.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use super::odds::{STEPS_MAX, Side, plain};
-use super::{Kind, Plan, paired};
+use super::estimate::{Drops, Estimate, Masks};
+use super::odds::{QUICK_STEPS_MAX, STEPS_MAX, Side, plain};
+use super::{Kind, Plan};
 use crate::contents::Contents;
-use crate::ir::{EntryDef, TableDef};
-use crate::loot::Chance;
+use crate::ir::{Loot, TableDef};
 
 /// A smaller relative difference is a rounding error.
-const TOLERANCE: f64 = 1e-12;
+pub(super) const TOLERANCE: f64 = 1e-9;
 
-/// An entry that both versions have, with different odds.
+/// An item that both versions have, with different odds.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct OddsChange {
-    /// The table that is rolled.
+    /// The table that is rolled. With [`OddsChange::on`], the table of the entry.
     pub table: String,
-    /// The entry; `TABLE.ENTRY` if it belongs to an inner table.
+    /// The entry that gives most of the item; `TABLE.ENTRY` if it belongs to an inner table.
     pub entry: String,
-    /// The average quantity that a roll gave.
+    /// The item. The quantities are sums over all entries that give it.
+    pub item: String,
+    /// `trigger NAME` or `rule NAME`, if the quantities are per evaluation or per firing instead of per roll.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub on: Option<String>,
+    /// The later date or the active timer with which it changes, in words.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub when: Option<String>,
+    /// The average quantity in the old version.
     pub old: f64,
-    /// The average quantity that it gives.
+    /// The average quantity in the new version.
     pub new: f64,
+    /// The relative standard error of the factor, if it comes from generated inputs.
+    #[serde(skip)]
+    pub(super) error: f64,
 }
 
 impl OddsChange {
@@ -33,50 +44,157 @@ impl OddsChange {
     pub fn factor(&self) -> f64 {
         self.old.max(self.new) / self.old.min(self.new)
     }
+
+    /// The factor less two standard errors. A limit applies to this, so that sampling noise does not exceed it.
+    #[must_use]
+    pub fn factor_min(&self) -> f64 {
+        self.factor() / (2.0 * self.error).exp()
+    }
 }
 
-/// The changes of odds in a `plan` of these versions, the largest first. As in the plan, every condition counts
-/// as true. A table that is too complex for exact odds is compared without pities, `unique` and inner tables.
+/// The result of comparing odds.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Odds {
+    /// The changes, the largest first.
+    pub changes: Vec<OddsChange>,
+    /// By table, the items that it gives only in the new version.
+    pub added: BTreeMap<String, Vec<String>>,
+    /// By table, the items that it gives only in the old version.
+    pub removed: BTreeMap<String, Vec<String>>,
+    /// One phrase for each part that the comparison left out.
+    pub not_examined: Vec<String>,
+}
+
+/// The changes of [`Odds::of_tables`].
 #[must_use]
 pub fn odds_changes(old: &Contents, new: &Contents, plan: &Plan) -> Vec<OddsChange> {
-    let changes = plan.changes.iter().filter(|change| change.kind == Kind::LootTable);
-    let changed: BTreeSet<&str> = changes.map(|change| change.name.as_str()).collect();
-    let (before, after, mut steps) = (Side::new(old), Side::new(new), STEPS_MAX);
-    let mut found = Vec::new();
-    for (table, was, is) in paired(&old.tables, &new.tables, |table| &table.name) {
-        let Some((was, is)) = was.zip(is).filter(|_| changed.contains(&*table)) else { continue };
-        let mut exact = |side: &Side<'_>, table: &TableDef| {
-            let rows = side.declared(table, &mut steps).ok()?.into_iter();
-            let empty = table.entries.iter().filter(|entry| entry.count.1 == 0);
-            let empty = empty.map(|entry| (entry.name.clone(), 0.0));
-            Some(
-                rows.map(|(entry, odds)| (entry, odds.items))
-                    .chain(empty)
-                    .collect::<BTreeMap<_, _>>(),
-            )
-        };
-        let is_simple = plain(was) && plain(is);
-        let exact = (!is_simple).then(|| exact(&before, was).zip(exact(&after, is))).flatten();
-        let (was, is) = exact.unwrap_or_else(|| (by_weight(was), by_weight(is)));
-        found.extend(was.into_iter().filter_map(|(entry, old)| {
-            let new = *is.get(&entry).filter(|new| (**new - old).abs() > old * TOLERANCE)?;
-            Some(OddsChange { table: table.clone(), entry, old, new })
-        }));
-    }
-    found.sort_by(|a, b| b.factor().total_cmp(&a.factor()));
-    found
+    Odds::of_tables(old, new, plan).changes
 }
 
-fn by_weight(table: &TableDef) -> BTreeMap<String, f64> {
-    let mean = |(few, many): (u32, u32)| f64::midpoint(few.into(), many.into());
-    let total: f64 = table.entries.iter().map(|entry| f64::from(entry.draw_weight())).sum();
-    let draws = |entry: &EntryDef| match entry.guaranteed {
-        true => entry.chance().map_or(1.0, Chance::probability),
-        false => mean(table.draws().range()) * f64::from(entry.weight) / total.max(1.0),
-    };
-    table
-        .entries
-        .iter()
-        .map(|entry| (entry.name.clone(), draws(entry) * mean(entry.count)))
-        .collect()
+impl Odds {
+    /// Compares one roll of each table in a `plan` of these versions. Every condition counts as true. The odds of
+    /// a table that is too complex are estimated.
+    #[must_use]
+    pub fn of_tables(old: &Contents, new: &Contents, plan: &Plan) -> Odds {
+        Odds::within([old, new], plan, STEPS_MAX)
+    }
+
+    /// As [`Odds::of_tables`], but it estimates all odds that take more than a few milliseconds.
+    #[must_use]
+    pub fn quick(old: &Contents, new: &Contents, plan: &Plan) -> Odds {
+        Odds::within([old, new], plan, QUICK_STEPS_MAX)
+    }
+
+    fn within(both: [&Contents; 2], plan: &Plan, mut steps: u64) -> Odds {
+        let changes = plan.changes.iter().filter(|change| change.kind == Kind::LootTable);
+        let changed: BTreeSet<&str> = changes.map(|change| change.name.as_str()).collect();
+        let sides = both.map(Side::new);
+        let mut estimates = both.map(|one| Estimate::new(&one.tables, Masks::new()));
+        let mut odds = Odds::default();
+        for pair in pairs(both, &changed) {
+            let tables = [0, 1].map(|side| pair[side].map(|at| &both[side].tables[at]));
+            let Some(table) = tables[1].or(tables[0]).map(|table| &table.name) else { continue };
+            let mut drops = [0, 1].map(|side| {
+                pair[side].map(|at| estimates[side].drops(at, (1, 1))).unwrap_or_default()
+            });
+            if let [Some(was), Some(is)] = tables
+                && !(plain(was) && plain(is))
+            {
+                let before = sides[0].drops(was, &mut steps);
+                match before.and_then(|before| Some([before, sides[1].drops(is, &mut steps)?])) {
+                    Some(exact) => drops.iter_mut().zip(exact).for_each(|(all, one)| all.extend(one)),
+                    None => odds.not_examined.push(format!(
+                        "loot_table {table}: its exact odds, which take too long; estimates were compared"
+                    )),
+                }
+            }
+            odds.compare(table, [0, 1].map(|side| by_item(both[side], &drops[side])));
+        }
+        odds.changes.sort_by(|a, b| b.factor().total_cmp(&a.factor()));
+        odds
+    }
+
+    fn compare(&mut self, table: &str, [old, new]: [BTreeMap<&str, Yield<'_>>; 2]) {
+        for item in old.keys().filter(|item| !new.contains_key(*item)) {
+            self.removed.entry(table.to_owned()).or_default().push((*item).to_owned());
+        }
+        for (item, is) in new {
+            let Some(was) = old.get(item) else {
+                self.added.entry(table.to_owned()).or_default().push(item.to_owned());
+                continue;
+            };
+            let Some(mut change) = is.change(item, was) else { continue };
+            if change.table != table {
+                change.entry = format!("{}.{}", change.table, change.entry);
+                change.table = table.to_owned();
+            }
+            self.changes.push(change);
+        }
+    }
+}
+
+/// The average quantity of an item.
+#[derive(Default)]
+pub(super) struct Yield<'a> {
+    pub(super) quantity: f64,
+    /// The largest part of it, with its table and entry.
+    largest: (f64, &'a str, &'a str),
+}
+
+impl Yield<'_> {
+    /// The change from `was`, if there is one.
+    pub(super) fn change(&self, item: &str, was: &Yield<'_>) -> Option<OddsChange> {
+        let (old, new) = (was.quantity, self.quantity);
+        let [table, entry, item] = [self.largest.1, self.largest.2, item].map(str::to_owned);
+        let change = OddsChange { table, entry, item, on: None, when: None, old, new, error: 0.0 };
+        ((new - old).abs() > old * TOLERANCE).then_some(change)
+    }
+}
+
+/// Adds up the entries that give the same item.
+pub(super) fn by_item<'a>(contents: &'a Contents, drops: &Drops) -> BTreeMap<&'a str, Yield<'a>> {
+    let mut items = BTreeMap::<&str, Yield<'a>>::new();
+    for (&(table, entry), &quantity) in drops {
+        let Some(table) = contents.tables.get(table) else { continue };
+        let Some(entry) = table.entries.get(entry) else { continue };
+        let Loot::Item(item) = &entry.loot else { continue };
+        let sum = items.entry(item).or_default();
+        sum.quantity += quantity;
+        if quantity >= sum.largest.0 {
+            sum.largest = (quantity, &table.name, &entry.name);
+        }
+    }
+    items
+}
+
+/// The old and the new index of each changed table. A table with a new name is paired with the most similar of
+/// those that are gone.
+fn pairs(both: [&Contents; 2], changed: &BTreeSet<&str>) -> Vec<[Option<usize>; 2]> {
+    let [mut gone, new] = both.map(|contents| {
+        let named = contents.tables.iter().enumerate().map(|(at, table)| (table.name.as_str(), at));
+        named.filter(|(name, _)| changed.contains(name)).collect::<BTreeMap<_, _>>()
+    });
+    let mut pairs: Vec<_> = new.iter().map(|(name, at)| [gone.remove(name), Some(*at)]).collect();
+    let mut renames = Vec::new();
+    for (position, pair) in pairs.iter().enumerate() {
+        let [None, Some(is)] = *pair else { continue };
+        renames.extend(gone.iter().filter_map(|(name, was)| {
+            Some((similarity(&both[0].tables[*was], &both[1].tables[is])?, position, *name))
+        }));
+    }
+    renames.sort_by_key(|(similarity, ..)| std::cmp::Reverse(*similarity));
+    for (_, position, name) in renames {
+        pairs[position][0] = pairs[position][0].or_else(|| gone.remove(name));
+    }
+    pairs.extend(gone.into_values().map(|was| [Some(was), None]));
+    pairs
+}
+
+/// Ranks a possible rename by id, equal entries and equal entry names; `None` unless the id or most names remain.
+fn similarity(was: &TableDef, is: &TableDef) -> Option<(bool, bool, usize)> {
+    let has_id = was.id.is_some() && was.id == is.id;
+    let kept = was.entries.iter().filter(|a| is.entries.iter().any(|b| a.name == b.name)).count();
+    let is_similar = 2 * kept > was.entries.len().max(is.entries.len());
+    (has_id || is_similar).then(|| (has_id, was.entries == is.entries, kept))
 }

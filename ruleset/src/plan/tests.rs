@@ -2,6 +2,7 @@
 
 mod content;
 mod loot;
+mod odds;
 mod renames;
 mod sameness;
 mod witnesses;

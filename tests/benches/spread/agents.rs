@@ -97,6 +97,18 @@ impl Releases {
         self.until_live(&["rollout", version], version).await
     }
 
+    /// Changes a weight that several tables with a pity depend on, which is the costliest kind to summarize.
+    /// The time runs until `cairn rollout` has printed its summary and exited.
+    pub(crate) async fn roll_out_nested(&mut self, round: usize) -> Result<Duration> {
+        let topaz = |weight: usize| format!("\"topaz\"    {{ weight = {weight} }}");
+        let (file, version) = ("loot/common.rules.hcl", format!("2.0.{round}"));
+        self.rules.replace((file, &topaz(399 + round)), &topaz(400 + round))?;
+        self.publish_as(&self.rules, &version).await?;
+        let began = Instant::now();
+        self.roll_out(&version).await?;
+        Ok(began.elapsed())
+    }
+
     /// Goes back to the version before, which is the first one.
     pub(crate) async fn go_back(&mut self) -> Result<Duration> {
         self.until_live(&["rollback"], FIRST).await

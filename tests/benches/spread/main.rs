@@ -274,5 +274,19 @@ async fn weights(contenders: &mut [Contender], since: Instant, table: &mut Table
         whole.add(rollout);
         one.put_cost("one changed weight, published and live", whole, WEIGHT_ROUNDS, table);
     }
+    nested_weights(contenders, table).await
+}
+
+async fn nested_weights(contenders: &mut [Contender], table: &mut Table) -> Result<()> {
+    let mut times = vec![Vec::new(); contenders.len()];
+    for round in 1..=WEIGHT_ROUNDS {
+        for (one, times) in contenders.iter_mut().zip(&mut times) {
+            let Some(releases) = &mut one.releases else { continue };
+            times.push(releases.roll_out_nested(round).await?);
+        }
+    }
+    for (one, times) in contenders.iter().zip(&mut times) {
+        put_times(one.who, "one weight under a pity, until the command exits", times, table);
+    }
     Ok(())
 }

@@ -1,29 +1,40 @@
 //! The thresholds of `cairn preview`.
 
-use cairn_gossip::rollout::{Share, WHOLE};
-use cairn_types::preview::{DROPS_MIN, Factor, Totals, percent};
+use std::collections::BTreeSet;
 
-/// What a candidate may change.
-#[derive(Clone, Copy, Debug)]
+use cairn_gossip::rollout::{Share, WHOLE};
+use cairn_types::preview::{DROPS_MIN, Factor, Preview, percent};
+
+/// What a candidate may change. If any threshold is set, at least half of the asked nodes must answer.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Thresholds {
-    /// The fewest inputs on which a verdict may rest.
-    pub min_inputs: u64,
+    /// The fewest inputs on which a verdict may rest; by default 1.
+    pub min_inputs: Option<u64>,
     /// The largest share of inputs with another decision.
     pub max_differing: Option<Share>,
-    /// The largest share of inputs that the candidate refuses.
-    pub max_refused: Share,
+    /// The largest share of inputs that the candidate refuses; by default none.
+    pub max_refused: Option<Share>,
     /// The largest change of how often an item drops.
     pub max_odds_change: Option<Factor>,
 }
 
 impl Thresholds {
-    /// One sentence for each threshold that is crossed.
-    pub fn findings(&self, totals: &Totals) -> Vec<String> {
-        let (inputs, min) = (totals.sum(|one| one.inputs), self.min_inputs);
+    /// One sentence for each threshold that is crossed. The `exempt` items exist in only one version.
+    pub fn findings(&self, preview: &Preview, exempt: &BTreeSet<String>) -> Vec<String> {
+        let Preview { totals, coverage, .. } = preview;
+        let (inputs, min) = (totals.sum(|one| one.inputs), self.min_inputs.unwrap_or(1));
         let mut found = Vec::new();
+        let (answered, missing) = (coverage.answered, coverage.missing.len());
+        if missing > answered && *self != Thresholds::default() {
+            found.push(format!("too few nodes answered: {answered} of {}", answered + missing));
+        }
         found.extend((inputs < min).then(|| format!("too few inputs: {inputs}, minimum {min}")));
         for (count, max, what) in [
-            (totals.sum(|one| one.refused), Some(self.max_refused), "inputs would be refused"),
+            (
+                totals.sum(|one| one.refused),
+                self.max_refused.or(Some(Share(0))),
+                "inputs would be refused",
+            ),
             (totals.sum(|one| one.differing), self.max_differing, "decisions differ"),
         ] {
             let is_over = |max: &Share| {
@@ -35,7 +46,7 @@ impl Thresholds {
             );
         }
         let Some(max) = self.max_odds_change else { return found };
-        for shift in totals.shifts() {
+        for shift in totals.shifts().into_iter().filter(|shift| !exempt.contains(shift.name)) {
             let is_common = shift.counts.live.max(shift.counts.candidate) >= DROPS_MIN;
             if shift.is_item && is_common && max.is_exceeded_by(shift.counts.factor()) {
                 let (item, trigger, [live, candidate]) =
@@ -49,13 +60,14 @@ impl Thresholds {
 
 #[cfg(test)]
 mod tests {
-    use cairn_types::preview::{Pair, TriggerTotals};
+    use cairn_types::preview::{Pair, Totals, TriggerTotals};
+    use cairn_types::traffic::Missing;
 
     use super::*;
 
     #[test]
     fn a_threshold_is_crossed_only_above_it_and_rare_items_say_nothing() {
-        let items = [("crown", 2, 95), ("coin", 30, 10), ("relic", 0, 9)]
+        let items = [("crown", 2, 95), ("coin", 30, 10), ("relic", 0, 9), ("new", 0, 99)]
             .map(|(name, live, candidate)| (name.to_owned(), Pair { live, candidate }));
         let chest = TriggerTotals {
             inputs: 200,
@@ -65,11 +77,12 @@ mod tests {
             ..Default::default()
         };
         let totals = Totals { triggers: [("chest".to_owned(), chest)].into(), truncated: false };
+        let preview = Preview { totals, ..Preview::default() };
         let findings = |min_inputs, share: &str, factor: &str| {
             let (share, max_odds_change) = (share.parse().ok(), factor.parse().ok());
-            let max_refused = share.unwrap_or(Share(WHOLE));
+            let (min_inputs, max_refused) = (Some(min_inputs), share.or(Some(Share(WHOLE))));
             Thresholds { min_inputs, max_differing: share, max_refused, max_odds_change }
-                .findings(&totals)
+                .findings(&preview, &["new".to_owned()].into())
         };
         assert!(findings(200, "50%", "48x").is_empty() && findings(1, "", "").is_empty());
         let expected = [
@@ -78,5 +91,19 @@ mod tests {
             "crown on chest: 2.0 % → 95.0 %, limit 3x",
         ];
         assert_eq!(findings(201, "45%", "3x"), expected);
+    }
+
+    #[test]
+    fn a_threshold_needs_answers_from_half_of_the_asked_nodes() {
+        let findings = |missing, max_refused| {
+            let mut preview = Preview::default();
+            preview.totals.triggers.entry("chest".to_owned()).or_default().inputs = 100;
+            (preview.coverage.serving, preview.coverage.answered) = (500, 2);
+            preview.coverage.missing =
+                vec![Missing { name: String::new(), reason: String::new() }; missing];
+            Thresholds { max_refused, ..Thresholds::default() }.findings(&preview, &BTreeSet::new())
+        };
+        assert!(findings(2, Some(Share(0))).is_empty() && findings(3, None).is_empty());
+        assert_eq!(findings(3, Some(Share(0))), ["too few nodes answered: 2 of 5"]);
     }
 }

@@ -72,6 +72,28 @@ async fn the_totals_equal_those_of_a_batch_evaluation_of_the_same_inputs() -> Re
     let shown = cli.exits(exit::FINDINGS, "preview 3.0.0").await?;
     assert_contains(&shown, &["100 % would be refused", "missing field `luck`"])?;
     cli.ok("preview 1.0.0 --max-differing 0% --max-refused 0% --min-inputs 200").await?;
+
+    // No recent input shows a timer that has yet to fire, or a trigger that no game has sent.
+    let added = r#"
+timer "feast" {
+  cron     = "0 20 29 2 *"
+  zone     = "UTC"
+  duration = "1h"
+}
+rule "nap" {
+  on = idle
+  emit "rest" { minutes = 5 }
+}
+rule "loot""#;
+    let edits = [("rule \"loot\"", added), ("count = 1", "count = active(feast) ? 10 : 1")];
+    publish(&cluster, "4.0.0", &edits).await?;
+    let shown = cli.exits(exit::FINDINGS, "preview 4.0.0 --max-odds-change 3x").await?;
+    assert_contains(&shown, &["not everything was examined", "without recent inputs: idle"])?;
+    assert_contains(&shown, &["timer feast: its schedule", "10.00x more while timer feast"])?;
+    publish(&cluster, "5.0.0", &[("coin", "token")]).await?;
+    let preview = cli.json("preview 5.0.0 --max-odds-change 3x").await?;
+    ensure!(preview["items_added"] == json!(["token"]), "{preview}");
+    ensure!(preview["items_removed"] == json!(["coin"]), "{preview}");
     cli.exits(exit::USAGE, "preview 9.0.0").await?;
     cluster.assert_live(PROD, "1.0.0").await
 }

@@ -1,0 +1,64 @@
+//! The summary of what a release changes. It is computed after the release has been recorded.
+
+use std::time::Duration;
+
+use cairn_types::text::words;
+use tokio::sync::oneshot;
+
+use crate::authoring::plan;
+use crate::authoring::version::Version;
+use crate::output;
+
+/// A summary that takes longer is left out.
+const TIMEOUT: Duration = Duration::from_secs(1);
+/// Most changes of odds that are printed.
+const SHOWN_MAX: usize = 5;
+
+/// The versions to summarize.
+pub(super) struct Summary {
+    pub(super) old: Version,
+    pub(super) new: Version,
+    /// Whether they were downloaded without their content.
+    pub(super) rules_only: bool,
+}
+
+/// Prints the summary, if there is one and it is ready within [`TIMEOUT`] and `timeout`.
+pub(super) async fn print(summary: Option<Summary>, timeout: Duration) {
+    let Some(Summary { old, new, rules_only }) = summary else { return };
+    let history = format!("`cairn history {} {}`", old.label, new.label);
+    let computed = within(timeout.min(TIMEOUT), move || plan::summary(&old, &new, SHOWN_MAX));
+    let lines = match computed.await {
+        Some(Ok(mut lines)) => {
+            lines.extend(rules_only.then(|| {
+                format!("the versions are large, so only rules were compared; {history} adds files and tables")
+            }));
+            lines
+        }
+        Some(Err(failure)) => vec![format!("warning: {}", failure.message)],
+        None => vec![format!("the summary takes too long; {history} shows the changes")],
+    };
+    lines.iter().for_each(|line| output::note(&words(line)));
+}
+
+/// Runs `work` on a detached thread: the runtime would wait for a blocking task before the process exits.
+async fn within<T: Send + 'static>(
+    timeout: Duration,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Option<T> {
+    let (sender, result) = oneshot::channel();
+    std::thread::Builder::new().spawn(move || sender.send(work()).is_ok()).ok()?;
+    tokio::time::timeout(timeout, result).await.ok()?.ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unfinished_work_delays_neither_the_command_nor_its_exit() {
+        let (_open, never) = std::sync::mpsc::channel::<()>();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+        assert_eq!(runtime.block_on(within(Duration::ZERO, move || never.recv())), None);
+        drop(runtime);
+    }
+}

@@ -1,0 +1,74 @@
+//! The situations in which the odds of rules are compared: the present, each active timer, and upcoming dates.
+
+use std::collections::BTreeSet;
+
+use super::space::{Input, Role, Space};
+use crate::rng;
+use crate::value::instant_text;
+
+const HOUR_MS: i64 = 3_600_000;
+/// A constant within ten years of the present counts as a date.
+const HORIZON_MS: i64 = 10 * 365 * 24 * HOUR_MS;
+/// Most dates of one trigger. The others are reported as not examined.
+pub(super) const DATES_MAX: usize = 64;
+
+#[derive(Clone, Copy)]
+pub(super) enum Scenario<'a> {
+    /// No timer is active.
+    Present,
+    /// Only this timer is active.
+    Timer(&'a str),
+    /// Just after this time, with no active timer.
+    Date(i64),
+}
+
+impl Scenario<'_> {
+    /// The input with this number. Apart from the time and the timers, it is the same in every scenario.
+    pub(super) fn point(self, space: &Space, number: u64) -> Vec<i64> {
+        let value = |(input, index): (&Input, u64)| {
+            let bits = rng::draw(number, index, 0);
+            match (input.role, self) {
+                (Role::Now, Scenario::Date(at)) => at + 1,
+                (Role::Now, _) => input.plain(),
+                (Role::Timer, Scenario::Timer(name)) => i64::from(input.name == name),
+                (Role::Timer, _) => 0,
+                (Role::Seed | Role::Player, _) => bits as i64,
+                (Role::Field | Role::Counter, _) => spread(input, bits),
+            }
+        };
+        space.inputs.iter().zip(0..).map(value).collect()
+    }
+
+    /// The scenario in words, unless it is the present.
+    pub(super) fn text(self) -> Option<String> {
+        match self {
+            Scenario::Present => None,
+            Scenario::Timer(name) => Some(format!("while timer {name} is active")),
+            Scenario::Date(at) => Some(format!("from {}", instant_text(at))),
+        }
+    }
+}
+
+/// Half of the values are uniform. The others lie near the rules' constants, which a wide range would miss.
+fn spread(input: &Input, bits: u64) -> i64 {
+    let width = input.max.abs_diff(input.min).saturating_add(1);
+    let uniform = input.min.saturating_add_unsigned((bits >> 1) % width);
+    let near = input.candidates.get(rng::scale(bits, input.candidates.len() as u64) as usize);
+    match near {
+        Some(near) if bits & 1 == 1 || !input.accepts(uniform) => *near,
+        _ => uniform,
+    }
+}
+
+/// The times from `at_ms` on at which `since(DATE) >= DURATION` may change: the dates among `constants`, and then
+/// each date plus each whole number of hours among them. It stops one past [`DATES_MAX`].
+pub(super) fn dates(constants: &BTreeSet<i64>, at_ms: i64) -> Vec<i64> {
+    let earliest = at_ms.saturating_sub(HORIZON_MS).max(HORIZON_MS);
+    let range = earliest..at_ms.saturating_add(HORIZON_MS);
+    let dates = || constants.iter().filter(|date| range.contains(*date));
+    let offsets = constants.range(-HORIZON_MS..HORIZON_MS).filter(|offset| *offset % HOUR_MS == 0);
+    let shifted = offsets.flat_map(|offset| dates().map(move |date| date.saturating_add(*offset)));
+    let mut seen = BTreeSet::new();
+    let upcoming = dates().copied().chain(shifted).filter(|at| (at_ms..range.end).contains(at));
+    upcoming.filter(|at| seen.insert(*at)).take(DATES_MAX + 1).collect()
+}
