@@ -386,8 +386,8 @@ public:
     }
     Rules(const Rules&) = delete;
     Rules& operator=(const Rules&) = delete;
-    /// Reports an orderly exit, unless an exception is unwinding the stack or the process is already exiting.
-    ~Rules() { close(std::uncaught_exceptions() > 0); }
+    /// Also runs after an error, so it counts as a crash if the process ends within two seconds. Call `close` first.
+    ~Rules() { cairn_release(rules_, std::uncaught_exceptions() > 0); }
 
     /// Closes the rules now. With `failed`, health gates count a crash; otherwise an orderly exit.
     void close(bool failed = false) {

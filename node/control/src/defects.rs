@@ -13,6 +13,16 @@ pub struct Defects {
     pub forget_failures: bool,
     /// Canaries are not replaced, and steps have no deadline.
     pub wait_forever: bool,
+    /// A step passes without its canaries' confirmation, and silent games do not hold it.
+    pub silence_passes: bool,
+    /// Games that end without an orderly exit are not counted.
+    pub crashes_ignored: bool,
+    /// Canaries are compared with a baseline that has no incidents.
+    pub baseline_ignored: bool,
+    /// A new leader does not load the stored evidence.
+    pub evidence_forgotten: bool,
+    /// An incident does not restart the bake time.
+    pub bake_not_restarted: bool,
     /// A revoked record is treated as valid, so changes try to extend its chain.
     pub extend_revoked_chain: bool,
 }

@@ -1,26 +1,28 @@
-//! Golden files of release 0.5.1 for status reports and kill notices.
+//! Golden files for status reports and kill notices.
 
 use cairn_gossip::notice::Signed;
 use cairn_gossip::{NodeId, Notice, Signature};
 use cairn_merkle::Digest;
 use cairn_types::durability::{ContentUsage, Skipped};
+use cairn_types::error_rate::ErrorSample;
 use cairn_types::kills::Seen;
 use cairn_types::status::Rejection;
 use cairn_types::traffic::{Games, Usage};
 
 use crate::archive::marks::{Marks, mark};
+use crate::games::{GameHealth, GameState, History, Measurements, Tally};
 use crate::kill::{Kill, Record, Register};
 use crate::report::{Participation, Report, Served, Sight, Stored, Witnessed};
 
 /// Reads a golden file, which must equal `written`.
 #[track_caller]
-fn golden(name: &str, written: &[u8]) -> Vec<u8> {
+pub(crate) fn golden(name: &str, written: &[u8]) -> Vec<u8> {
     let bytes = std::fs::read(format!("{}/src/golden/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap();
     assert_eq!(written, bytes, "{name}");
     bytes
 }
 
-/// A report with every field set. Its booleans are the bits of `flags`.
+/// A report of release 0.5.1 with every field set. Its booleans are the bits of `flags`.
 fn report(flags: u16) -> Report {
     let flag = |bit: u8| flags & (1 << bit) != 0;
     let rejection = |code: &str| Some(Rejection { code: code.into(), reason: "too slow".into() });
@@ -42,7 +44,10 @@ fn report(flags: u16) -> Report {
             added_by: Some(1),
             step: Some(2),
             evaluations: 304,
+            measured: Measurements::default(),
         }],
+        games: Vec::new(),
+        challenges: Vec::new(),
         kills: 305,
         addr: "game-1:7601".into(),
         root: "root-id".into(),
@@ -98,6 +103,39 @@ fn status_reports() {
         let bytes = golden(&format!("report-{index}.bin"), &report.clone().encode(false));
         assert_eq!(Report::decode(&bytes), Some(report));
     }
+}
+
+pub(crate) fn error_sample() -> ErrorSample {
+    ErrorSample { overall: (401, 42), triggers: vec![("boss_kill".into(), (43, 4))] }
+}
+
+#[test]
+fn status_report_with_game_health() {
+    use GameState::{Absent, Missing, Running, Silent, Starting};
+
+    let tally = |game_ms| Tally { game_ms, silent_ms: 402, exits: 403, stalls: 404 };
+    let mut report = Report { level: 4, challenges: vec![("hunt/beta".into(), 405)], ..report(0) };
+    report.games = vec![GameHealth {
+        channel: "hunt/prod".into(),
+        history: History(vec![(Digest([4; 32]), tally(406))]),
+        problem: Some("crash loop".into()),
+        warning: Some("hung".into()),
+    }];
+    let part = |state| Participation {
+        measured: Measurements {
+            canary: tally(407),
+            baseline: tally(408),
+            state,
+            probe_error: Some("refused".into()),
+            baseline_errors: error_sample(),
+            errors: Some((error_sample(), "out of range".into())),
+            confirmed: vec![409],
+        },
+        ..report.rollouts[0].clone()
+    };
+    report.rollouts = [Absent, Starting, Running, Silent, Missing].map(part).into();
+    let bytes = golden("report-0.6.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes), Some(report));
 }
 
 #[test]

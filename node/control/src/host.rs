@@ -5,6 +5,8 @@ use std::time::Duration;
 use cairn_core::files::Reloader;
 use cairn_core::{ActivationRecord, StageFault};
 use cairn_gossip::{Notice, Rollout};
+use cairn_types::error_rate::ErrorCounts;
+use cairn_types::liveness::Liveness;
 use cairn_types::status::Rejection;
 use cairn_types::traffic::Usage;
 
@@ -30,6 +32,16 @@ pub trait Host {
     /// The games of a channel, if it has any.
     fn usage(&self, _channel: &str) -> Option<Usage> {
         None
+    }
+
+    /// The progress and the exits of a channel's games.
+    fn liveness(&self, _channel: &str) -> Liveness {
+        Liveness::default()
+    }
+
+    /// The error rates behind [`Host::failed_gate`].
+    fn error_rates(&self, _channel: &str) -> ErrorCounts {
+        ErrorCounts::default()
     }
 
     /// The key list in effect.

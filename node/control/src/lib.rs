@@ -6,12 +6,13 @@
 //! | node | [`Control`] | the agent's event loop |
 //! | node | [`authority`], [`admission`] | the agent's verifier and API |
 //! | node | [`archive`], [`durability`] | the controller's tasks that reconcile etcd |
+//! | node | [`probe`] | the agent's health probes |
 //! | node | [`survey`] | the agent's questions to other nodes about their games |
 //! | node | [`timers`] | the leader's timer loop |
 //! | client | [`command`], [`bridge`] | the command line and the Kubernetes controller |
 //!
 //! Time and randomness are arguments, and effects are returned as data. The simulation in `cairn-chaos`
-//! runs both sides unchanged and checks the invariants C1 to C8 of `ARCHITECTURE.md`.
+//! runs both sides unchanged and checks the invariants C1 to C9 of `ARCHITECTURE.md`.
 //!
 //! This crate is internal to Cairn: its API can change in any release.
 
@@ -27,11 +28,13 @@ pub mod durability;
 pub mod election;
 mod epoch;
 mod fleet;
+mod games;
 #[cfg(test)]
 mod golden;
 mod host;
 pub mod kill;
 mod node;
+pub mod probe;
 mod report;
 pub mod rollout;
 mod supply;

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 use crate::archive::marks::Marks;
+use crate::games::{GameHealth, Measurements};
 
 const FORMAT: u8 = 1;
 /// The feature level of release 0.2: directive format 4, scoped keys and long reports.
@@ -26,8 +27,10 @@ pub(crate) const LEVEL_EXTENDED: u8 = 1;
 pub(crate) const LEVEL_ARCHIVE: u8 = 2;
 /// The feature level of release 0.5: versions with content, a minimum of evaluations, and surveys.
 pub(crate) const LEVEL_CONTENT: u8 = 3;
+/// The feature level of release 0.6: game gates, and the confirmation of steps.
+pub(crate) const LEVEL_GAMES: u8 = 4;
 /// The feature level of this release.
-pub(crate) const LEVEL: u8 = LEVEL_CONTENT;
+pub(crate) const LEVEL: u8 = LEVEL_GAMES;
 
 /// The pause between two reports of a count that changes often. A fleet of any size sends at most 50 a second.
 pub(crate) fn count_pause(replica: &Replica) -> Duration {
@@ -82,6 +85,10 @@ pub(crate) struct Report {
     pub(crate) stored: Option<Stored>,
     /// Its games.
     pub(crate) usage: Vec<Usage>,
+    /// Their health.
+    pub(crate) games: Vec<GameHealth>,
+    /// While it leads: the nonce that the canaries of each channel are to confirm.
+    pub(crate) challenges: Vec<(String, u64)>,
 }
 
 /// A watcher's view of the coordinator's state.
@@ -134,6 +141,9 @@ pub(crate) struct Participation {
     /// Its successful evaluations in that step, up to the minimum that the plan requires.
     #[serde(skip)]
     pub(crate) evaluations: u32,
+    /// Empty before release 0.6.
+    #[serde(skip)]
+    pub(crate) measured: Measurements,
 }
 
 /// A node's view of the coordinator.
@@ -212,6 +222,10 @@ impl Report {
             usage.triggers.truncate(1);
             usage.triggers.fill(ANY_TRIGGER.to_owned());
         }
+        for Participation { measured, .. } in &mut self.rollouts {
+            measured.baseline_errors.triggers.truncate(1);
+            measured.errors.iter_mut().for_each(|(sample, _)| sample.triggers.truncate(1));
+        }
         if let Some(stored) = &mut self.stored {
             (stored.skipped, stored.error) = (Vec::new(), None);
         }
@@ -226,7 +240,9 @@ impl Report {
         loop {
             let bytes = self.bytes();
             if bytes.len() > bytes_max
-                && (self.usage.pop().is_some() || self.witnessed.pop().is_some())
+                && (self.usage.pop().is_some()
+                    || self.games.pop().is_some()
+                    || self.witnessed.pop().is_some())
             {
                 continue;
             }
@@ -241,14 +257,23 @@ impl Report {
     /// Cuts every reason to `chars_max`, or to `output_chars_max` if it has a command's output.
     fn shorten_reasons(&mut self, chars_max: usize, output_chars_max: usize) {
         let rejected = self.channels.iter_mut().filter_map(|served| served.rejected.as_mut());
-        let failed = self.rollouts.iter_mut().filter_map(|rollout| rollout.failed.as_mut());
-        let others =
-            self.witnessed.iter_mut().map(|one| &mut one.reason).chain(&mut self.read_only);
+        let mut others: Vec<_> = self.witnessed.iter_mut().map(|one| &mut one.reason).collect();
+        others.extend(&mut self.read_only);
+        others.extend(
+            self.games.iter_mut().flat_map(|one| one.problem.iter_mut().chain(&mut one.warning)),
+        );
+        let mut failed = Vec::new();
+        for part in &mut self.rollouts {
+            failed.extend(&mut part.failed);
+            others.extend(&mut part.measured.probe_error);
+            others.extend(part.measured.errors.as_mut().map(|(_, reason)| reason));
+        }
         let coded = rejected.chain(failed).map(|Rejection { code, reason }| {
             let has_output = code == CHECK_CODE || is_of_reload(code);
             (reason, if has_output { output_chars_max } else { chars_max })
         });
-        for (reason, chars_max) in coded.chain(others.map(|reason| (reason, chars_max))) {
+        for (reason, chars_max) in coded.chain(others.into_iter().map(|reason| (reason, chars_max)))
+        {
             if reason.chars().count() > chars_max {
                 *reason = reason.chars().take(chars_max - 1).chain(['…']).collect();
             }
@@ -273,7 +298,12 @@ impl Report {
             ),
         );
         // Serialising these types into memory cannot fail.
-        postcard::to_extend(&fields, vec![FORMAT]).unwrap_or_default()
+        let bytes = postcard::to_extend(&fields, vec![FORMAT]).unwrap_or_default();
+        if self.level < LEVEL_GAMES {
+            return bytes;
+        }
+        let measured: Vec<_> = self.rollouts.iter().map(|rollout| &rollout.measured).collect();
+        postcard::to_extend(&(measured, &self.games, &self.challenges), bytes).unwrap_or_default()
     }
 
     /// Decodes a report, skipping the fields of later releases. `None` for another format.
@@ -289,6 +319,8 @@ impl Report {
         let (read_only, witnessed) = (appended(rest), appended(rest));
         let (api, stored, usage) = (appended(rest), appended(rest), appended(rest));
         let (evaluations, follows_crash): (Vec<u32>, bool) = (appended(rest), appended(rest));
+        let measured: Vec<Measurements> = appended(rest);
+        let (games, challenges) = (appended(rest), appended(rest));
         let mut report = Report {
             name,
             channels,
@@ -311,7 +343,10 @@ impl Report {
             api,
             stored,
             usage,
+            games,
+            challenges,
         };
+        report.rollouts.iter_mut().zip(measured).for_each(|(part, one)| part.measured = one);
         let [added_by, steps]: [Vec<Option<u8>>; 2] = [added_by, steps];
         for (index, rollout) in report.rollouts.iter_mut().enumerate() {
             rollout.added_by = added_by.get(index).copied().flatten();
@@ -361,6 +396,7 @@ mod tests {
             added_by: Some(1),
             step: Some(2),
             evaluations: 300,
+            measured: Measurements::default(),
         };
         let mut rollouts: Vec<_> = names.clone().map(rollout).collect();
         rollouts[channels_count - 1].failed =
@@ -369,6 +405,8 @@ mod tests {
             name: "game-1".to_owned(),
             api: None,
             stored: None,
+            games: Vec::new(),
+            challenges: Vec::new(),
             usage: vec![Usage {
                 channel: "h/p".to_owned(),
                 games: Vec::new(),

@@ -31,6 +31,9 @@ pub struct Args {
     /// Exit with 3 if this agent sees any problem in the fleet
     #[arg(long)]
     check: bool,
+    /// With --check, also exit with 3 for hung or stuck games and for failure signals
+    #[arg(long, requires = "check")]
+    strict: bool,
     #[command(flatten)]
     node: NodeArgs,
 }
@@ -52,28 +55,29 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             Failure::internal(format!("cannot decode the agent's status: {error}"))
         })?)),
     }
-    match json["problems"].as_array() {
-        _ if !args.check => Ok(Exit::Ok),
-        Some(problems) if problems.is_empty() => Ok(Exit::Ok),
-        Some(_) => Ok(Exit::Findings),
-        None => Err(Failure::usage("this agent's release does not support --check")
-            .hint("upgrade the agent, or omit --check")),
-    }
+    let has_any = |field: &str, flag: &str| match json[field].as_array() {
+        Some(findings) => Ok(!findings.is_empty()),
+        None => Err(Failure::usage(format!("this agent's release does not support {flag}"))
+            .hint(format!("upgrade the agent, or omit {flag}"))),
+    };
+    let has_findings = (args.check && has_any("problems", "--check")?)
+        || (args.strict && has_any("game_warnings", "--strict")?);
+    Ok(if has_findings { Exit::Findings } else { Exit::Ok })
 }
 
 fn show(status: &Status) -> String {
     let mut header = vec![summary(status)];
     header.extend(fleet(status));
     let mut parts = vec![header.join("\n")];
-    if !status.problems.is_empty() {
-        let shown = status.problems.iter().take(PROBLEMS_SHOWN_MAX);
-        let mut shown: Vec<String> = shown.map(|one| format!("! {}", words(one))).collect();
-        if let more @ 1.. = status.problems.len().saturating_sub(PROBLEMS_SHOWN_MAX) {
-            shown.push(format!("! … and {more} more, which -o json lists"));
+    let warnings = [&status.warnings[..], &status.game_warnings].concat();
+    for (prefix, all) in [("!", &status.problems), ("warning:", &warnings)] {
+        let shown = all.iter().take(PROBLEMS_SHOWN_MAX);
+        let mut shown: Vec<String> = shown.map(|one| format!("{prefix} {}", words(one))).collect();
+        if let more @ 1.. = all.len().saturating_sub(PROBLEMS_SHOWN_MAX) {
+            shown.push(format!("{prefix} … and {more} more, which -o json lists"));
         }
-        parts.push(shown.join("\n"));
+        parts.extend((!shown.is_empty()).then(|| shown.join("\n")));
     }
-    parts.extend(status.warnings.iter().map(|one| format!("warning: {}", words(one))));
     let killed = status.kills.iter().map(|kill| {
         let KillStatus { rule, channel, confirmed, nodes, actor, reason, .. } = kill;
         let line = format!(

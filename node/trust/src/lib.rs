@@ -4,7 +4,7 @@
 //! |---|---|
 //! | [`directory`] | the key directory on disk: root key, key list, signing keys, `cluster.key` |
 //! | [`identity`] | the node's key, signature domains, and verification against the key list |
-//! | [`kill`], [`timer_checkpoint`] | the signed records of kill switches and of timer progress |
+//! | [`kill`], [`timer_checkpoint`], [`rollout_evidence`] | the signed records of kill switches, timers and rollouts |
 //! | [`tls`] | mutual TLS between agents, and TLS for the remote API |
 //! | [`token`] | bearer tokens for the remote API |
 //!
@@ -15,11 +15,13 @@
     reason = "an I/O crate: it uses the real clock and the system's random source"
 )]
 
+mod controller_record;
 pub mod directory;
 #[cfg(test)]
 mod golden;
 pub mod identity;
 pub mod kill;
+pub mod rollout_evidence;
 pub mod timer_checkpoint;
 pub mod tls;
 pub mod token;

@@ -14,17 +14,16 @@
 
 use bytes::Bytes;
 use cairn_bundle::key::SecretKey;
-use cairn_bundle::trust::Role;
 use cairn_control::timers::ledger::Progress;
 use cairn_gossip::directive::CHANNEL_BYTES_MAX;
-use cairn_gossip::{Fault, Noted, Notice, Signature, notice};
-use cairn_merkle::Digest;
+use cairn_gossip::{Fault, Noted, Notice};
 use serde::{Deserialize, Serialize};
 
-use crate::identity::{Signed, Verifier};
+use crate::controller_record::Kind;
+use crate::identity::Verifier;
 
-const DOMAIN: &str = "cairn 2026 handled timers signature v1";
-const PROGRESS_DOMAIN: &str = "cairn 2026 timer progress signature v1";
+const HANDLED: Kind = Kind { what: WHAT, domain: "cairn 2026 handled timers signature v1" };
+const PROGRESS: Kind = Kind { what: WHAT, domain: "cairn 2026 timer progress signature v1" };
 const PROGRESS_FORMAT: u8 = 1;
 const WHAT: &str = "record of handled timers";
 
@@ -72,30 +71,19 @@ impl Handled {
 
     /// Signs it as whoever leads.
     pub fn sign(&self, controller: &SecretKey) -> Notice {
-        Notice { kind: Notice::TIMERS, body: sign(DOMAIN, self.encode(), controller) }
+        Notice { kind: Notice::TIMERS, body: HANDLED.sign(self.encode(), controller) }
     }
 
     /// What a notice says that this node has taken before: its signature is not checked again.
     pub fn taken(notice: &Notice) -> Option<Handled> {
-        Handled::decode(&signed(&notice.body).ok()?.body).ok()
+        Handled::decode(&HANDLED.open(&notice.body).ok()?.body).ok()
     }
 }
 
 /// The value of a channel's checkpoint in etcd.
 pub fn sign_progress(channel: &str, progress: &Progress, controller: &SecretKey) -> Bytes {
     let body = postcard::to_extend(&(channel, progress), vec![PROGRESS_FORMAT]).unwrap_or_default();
-    sign(PROGRESS_DOMAIN, body.into(), controller)
-}
-
-fn sign(domain: &'static str, body: Bytes, controller: &SecretKey) -> Bytes {
-    let signature = Signature(controller.sign(domain, &body).bytes);
-    let signed = notice::Signed { body, key: controller.public().to_bytes(), signature };
-    postcard::to_stdvec(&signed).unwrap_or_default().into()
-}
-
-fn signed(bytes: &[u8]) -> Result<notice::Signed, Fault> {
-    let read = postcard::take_from_bytes::<notice::Signed>(bytes);
-    read.map(|(signed, _later)| signed).map_err(|error| Fault::malformed(WHAT, &error))
+    PROGRESS.sign(body.into(), controller)
 }
 
 impl Verifier {
@@ -104,7 +92,7 @@ impl Verifier {
     /// # Errors
     /// The fault of whoever sent it.
     pub fn handled(&self, notice: &Notice) -> Result<Handled, Fault> {
-        Handled::decode(&self.by_controller(DOMAIN, &notice.body)?)
+        Handled::decode(&HANDLED.verify(self, &notice.body)?)
     }
 
     /// Reads a value of [`sign_progress`]. Fields of later releases are skipped.
@@ -112,7 +100,7 @@ impl Verifier {
     /// # Errors
     /// If it is not a controller's checkpoint of this channel.
     pub fn timer_progress(&self, channel: &str, value: Bytes) -> Result<Progress, Fault> {
-        let body = self.by_controller(PROGRESS_DOMAIN, &value)?;
+        let body = PROGRESS.verify(self, &value)?;
         match postcard::take_from_bytes::<(u8, &str, Progress)>(&body) {
             Ok(((PROGRESS_FORMAT, of, progress), _later)) if of == channel => Ok(progress),
             _ => {
@@ -120,19 +108,6 @@ impl Verifier {
                 Err(Fault::Malformed { what: WHAT, reason })
             }
         }
-    }
-
-    fn by_controller(&self, domain: &'static str, bytes: &[u8]) -> Result<Bytes, Fault> {
-        let signed = signed(bytes)?;
-        let record = Signed {
-            what: WHAT,
-            domain,
-            bytes: &signed.body,
-            by: &signed.key,
-            signature: &signed.signature,
-        };
-        self.role(Role::Controller, &record, &Digest::of(&signed.body))?;
-        Ok(signed.body)
     }
 }
 
@@ -145,7 +120,7 @@ impl From<&Handled> for Noted {
 
 #[cfg(test)]
 mod tests {
-    use cairn_bundle::trust::{KeyEntry, KeyList, Keyring, SignedKeyList};
+    use cairn_bundle::trust::{KeyEntry, KeyList, Keyring, Role, SignedKeyList};
     use cairn_gossip::Verify as _;
 
     use super::*;

@@ -56,6 +56,9 @@ pub struct Status {
     /// Conditions worth knowing that do not fail `status --check`, one sentence each.
     #[serde(default)]
     pub warnings: Vec<String>,
+    /// Hung or stuck games and failure signals, which fail only `status --check --strict`.
+    #[serde(default)]
+    pub game_warnings: Vec<String>,
     /// The problems that keep a release or a rollback from succeeding, or soon will.
     #[serde(default)]
     pub blockers: Vec<Blocker>,

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use cairn_bundle::key::SecretKey;
 use cairn_control::admission::Known;
 use cairn_control::kill::Record;
-use cairn_control::rollout::Decision;
+use cairn_control::rollout::{Agenda, Evidence};
 use cairn_coordinator::WatchEvent;
 use cairn_gossip::{
     BlobRef, BundleHead, ChannelRecord, Cursor, Dot, EventKey, FleetId, NodeId, Notice,
@@ -109,7 +109,8 @@ pub(crate) enum Request {
     },
     /// The record to sign now, and its key.
     Decisions {
-        reply: oneshot::Sender<Option<(Arc<SecretKey>, Vec<Decision>)>>,
+        loaded: Vec<(String, Evidence)>,
+        reply: oneshot::Sender<Option<(Arc<SecretKey>, Agenda)>>,
     },
     /// Adopts a fleet's id, unless this node has one. Answers with this node's id.
     JoinFleet {

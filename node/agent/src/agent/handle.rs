@@ -11,7 +11,7 @@ use cairn_control::admission::Known;
 use cairn_control::authority::Keys as _;
 use cairn_control::election::Standing;
 use cairn_control::kill::Kill;
-use cairn_control::rollout::Decision;
+use cairn_control::rollout::{Agenda, Evidence};
 use cairn_coordinator::{Coordinator, Leadership};
 use cairn_gossip::{ChannelRecord, Cursor, Dot, EventKey, NodeId, Notice};
 use cairn_runtime::live::{Live, LiveTable};
@@ -275,11 +275,12 @@ impl AgentHandle {
         self.ask(|reply| Request::Progress { channel: channel.to_owned(), reply }).await
     }
 
-    /// The directives that this node should sign now, and the `controller.key` to sign them with.
+    /// Restores the `loaded` evidence. Returns this node's agenda, and the `controller.key` to sign with.
     pub(crate) async fn decisions(
         &self,
-    ) -> Result<Option<(Arc<SecretKey>, Vec<Decision>)>, Stopped> {
-        self.ask(|reply| Request::Decisions { reply }).await
+        loaded: Vec<(String, Evidence)>,
+    ) -> Result<Option<(Arc<SecretKey>, Agenda)>, Stopped> {
+        self.ask(|reply| Request::Decisions { loaded, reply }).await
     }
 
     /// What whoever leads needs to fire timers: the time, and every channel that the cluster has.

@@ -160,7 +160,7 @@ fn not_published(error: &PublishError) -> NotPublished {
     }
 }
 
-async fn within<T, E: ToString>(
+pub(super) async fn within<T, E: ToString>(
     limit: Duration,
     request: impl Future<Output = Result<T, E>>,
 ) -> Result<T, String> {

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`leadership`] | whether this node fires timers (pure) |
 //! | `checkpoints` | the record of how far timers have fired |
+//! | `evidence` | the stored failures and totals of rollouts |
 //! | `rollout_driver` | signing and proposing what `cairn_control` decides for the leader |
 //! | [`host`] | the interface that the controller needs from its node |
 //! | `run` | the loop around [`cairn_control::timers`] |
@@ -20,6 +21,7 @@
 
 mod agent_host;
 mod checkpoints;
+mod evidence;
 pub mod host;
 pub mod leadership;
 

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use cairn_control::rollout::{Action, Decision};
+use cairn_control::rollout::{Action, Agenda, Decision};
 use cairn_gossip::Directive;
 use cairn_trust::identity::sign_directive;
 use tokio::time::MissedTickBehavior;
 
+use super::evidence::EvidenceStore;
 use crate::agent::{AgentHandle, ProposeError};
 
 /// How often the control plane is asked for decisions.
@@ -21,11 +22,11 @@ pub(super) async fn run(agent: AgentHandle) {
     }
     let mut polls = tokio::time::interval(POLL_PERIOD);
     polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut logged = Vec::new();
+    let (mut logged, mut loaded, mut store) = (Vec::new(), Vec::new(), EvidenceStore::default());
     loop {
         polls.tick().await;
-        let Ok(decisions) = agent.decisions().await else { return };
-        let Some((key, decisions)) = decisions else { continue };
+        let Ok(agenda) = agent.decisions(std::mem::take(&mut loaded)).await else { return };
+        let Some((key, Agenda { decisions, to_load, to_store })) = agenda else { continue };
         let mut errors = Vec::new();
         for Decision { action, directive, expected } in decisions {
             let proposed = match sign_directive(&directive, &key) {
@@ -55,6 +56,15 @@ pub(super) async fn run(agent: AgentHandle) {
                     errors.push(channel);
                 }
             }
+        }
+        for (channel, current) in to_load {
+            if let Some(stored) = store.load(&agent, &channel, current).await {
+                loaded.push((channel, stored));
+                polls.reset_immediately();
+            }
+        }
+        for (channel, evidence) in to_store {
+            store.store(&agent, channel, evidence, &key).await;
         }
         logged = errors;
         if !logged.is_empty() {

@@ -11,6 +11,7 @@
 //! | `bundle/<digest>` | a signed head and its envelope | [`content`] |
 //! | `chunk/<digest>/<index>` | a piece of a fragment | [`content`] |
 //! | `timers/<channel>` | a signed checkpoint, which the leader overwrites | `timers::ledger` |
+//! | `rollouts/<channel>` | the signed evidence of the latest rollout, likewise | `rollout::evidence` |
 //!
 //! The other records are named by their digests, so concurrent writers never overwrite each other, and a foreign value
 //! never occupies the key of one of ours. A record is deleted only after it has been verified and superseded.

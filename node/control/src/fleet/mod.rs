@@ -10,7 +10,8 @@ use cairn_gossip::{Address, Input, NodeId, Peer, Replica};
 use cairn_merkle::Digest;
 
 pub(crate) use self::lag::Lag;
-use crate::report::{LEVEL_CONTENT, LEVEL_EXTENDED, Report};
+use crate::games::{History, Tally};
+use crate::report::{LEVEL_CONTENT, LEVEL_EXTENDED, LEVEL_GAMES, Report};
 
 /// How far above a valid record a member's generation still raises the floor. Reports are not signed, so
 /// one member must not be able to use up a channel's generations.
@@ -41,6 +42,11 @@ impl Member {
     /// Whether it has a coordinator in its settings. Before release 0.3 every node does.
     pub(crate) fn is_controller(&self) -> bool {
         self.report.as_ref().is_some_and(|report| report.sight.is_some())
+    }
+
+    /// The boot number of the run that wrote its report.
+    pub(crate) fn boot(&self) -> Option<u64> {
+        self.version.map(|(boot, _)| boot)
     }
 
     /// The boot number of the run that wrote its report, if that run follows a crash.
@@ -92,6 +98,9 @@ pub(crate) struct Fleet {
     older: BTreeSet<NodeId>,
     /// By channel: how many members have used each generation last.
     used: BTreeMap<String, BTreeMap<u64, usize>>,
+    /// By channel: the games of the runs whose reports are gone. Where each match has its own agent, only these
+    /// show how matches end.
+    departed: BTreeMap<String, History>,
     /// How many of the replica's changes it includes.
     changes_count: u64,
     /// Whether it omits the ephemeral members: see [`Fleet::lazy`].
@@ -142,12 +151,14 @@ impl Fleet {
         let live = replica.member(&node).map(|member| (member.peer, member.addr.clone()));
         let down = replica.down_since(&node);
         if live.is_none() && down.is_none() {
-            return;
+            return self.retire(replica, known.as_ref());
         }
         let status = replica
             .status(&node)
             .filter(|status| live.as_ref().is_none_or(|(peer, _)| status.boot >= peer.boot));
         let version = status.map(|status| (status.boot, status.seq));
+        let boot = status.map(|status| status.boot);
+        self.retire(replica, known.as_ref().filter(|known| known.boot() != boot));
         let report = match known {
             Some(known) if known.version == version => known.report,
             _ => status.and_then(|status| Report::decode(&status.bytes)).map(Box::new),
@@ -162,6 +173,25 @@ impl Fleet {
             *self.used.entry(channel.to_owned()).or_default().entry(generation).or_default() += 1;
         }
         self.members.insert(node, member);
+    }
+
+    fn retire(&mut self, replica: &Replica, member: Option<&Member>) {
+        let games = member.into_iter().flat_map(|one| &one.report).flat_map(|one| &one.games);
+        for health in games.filter(|health| replica.channel(&health.channel).is_some()) {
+            let departed = self.departed.entry(health.channel.clone()).or_default();
+            health.history.0.iter().rev().for_each(|(version, one)| departed.add(*version, *one));
+        }
+    }
+
+    /// The games of earlier runs and departed members on a version.
+    pub(crate) fn departed(&self, channel: &str, version: Digest) -> Tally {
+        self.departed.get(channel).map(|history| history.of(version)).unwrap_or_default()
+    }
+
+    /// The leader's challenge to the canaries of a channel. During a failover there may be several.
+    pub(crate) fn challenges(&self, channel: &str) -> impl Iterator<Item = u64> {
+        let all = self.notable_reports().flat_map(|(_, report)| &report.challenges);
+        all.filter(move |(of, _)| of == channel).map(|(_, nonce)| *nonce)
     }
 
     fn remove(&mut self, node: &NodeId) -> Option<Member> {
@@ -247,6 +277,11 @@ impl Fleet {
     pub(crate) fn before_0_5(&self) -> impl Iterator<Item = &Member> {
         let older = self.older.iter().filter_map(|node| self.members.get(node));
         older.filter(|member| member.live.is_some() && !member.leaves())
+    }
+
+    /// The staying members that run a release before 0.6.
+    pub(crate) fn before_0_6(&self) -> impl Iterator<Item = &Member> {
+        self.staying().filter(|one| one.report.as_ref().is_some_and(|one| one.level < LEVEL_GAMES))
     }
 
     /// The members that serve a channel, or may, and run a release before 0.5.

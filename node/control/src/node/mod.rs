@@ -1,5 +1,6 @@
 //! The control plane of one node.
 
+mod rollouts;
 mod status;
 mod storage;
 
@@ -17,10 +18,11 @@ use crate::defects::Defects;
 use crate::durability;
 use crate::election::{self, Election, Standing};
 use crate::fleet::{Fleet, Lag};
+use crate::games::Monitor;
 use crate::host::Host;
 use crate::kill::{Kill, Kills, Register};
 use crate::report::{LEVEL, Report, Served, count_pause};
-use crate::rollout::{Decision, Gatekeeper, Leader, Rollouts};
+use crate::rollout::{Gatekeeper, Leader, Rollouts};
 use crate::supply::Supply;
 use crate::survey::{Panel, Question, Topic};
 use crate::{channel, epoch};
@@ -100,6 +102,7 @@ pub struct Control {
     own: Report,
     /// When the games in it are next brought up to date.
     games_due: Time,
+    monitors: BTreeMap<String, Monitor>,
     gatekeeper: Gatekeeper,
     rollouts: Rollouts,
     leader: Leader,
@@ -128,6 +131,7 @@ impl Control {
             profile,
             fleet: Fleet::lazy(),
             own: Report::default(),
+            monitors: BTreeMap::new(),
             gatekeeper: Gatekeeper::default(),
             rollouts: Rollouts::default(),
             leader: Leader::default(),
@@ -202,7 +206,7 @@ impl Control {
             effects.push(Effect::Gossip(Input::Hosts(hosts)));
         }
         if !self.fleet.is_partial() {
-            self.rollouts.observe(replica, &self.fleet, &self.own, self.profile.defects, now);
+            self.observe(core, now);
         }
         self.track_generations(core, now);
         effects.extend(self.search(core, host, now));
@@ -259,12 +263,8 @@ impl Control {
         if self.profile.role == NodeRole::Agent && channels.iter().any(is_new) {
             self.next_poll = self.next_poll.min(now.plus(JOINING_PERIOD));
         }
+        let rollouts = self.participate(core, host, facts.leaving, now);
         let usage = self.usage(core, host, now);
-        let rollouts = self
-            .profile
-            .channels
-            .iter()
-            .filter_map(|name| self.gatekeeper.check(core, host, name, now));
         let report = Report {
             name: self.profile.name.chars().take(NAME_CHARS_MAX).collect(),
             channels: channels.into_iter().map(Served::from).collect(),
@@ -272,7 +272,9 @@ impl Control {
             api: self.profile.api.clone().filter(|_| self.profile.role != NodeRole::Agent),
             stored: self.durability.report(),
             usage,
-            rollouts: rollouts.collect(),
+            games: self.monitors.iter().filter_map(|(name, one)| one.report(name)).collect(),
+            challenges: self.rollouts.challenges().map(|(of, one)| (of.clone(), one)).collect(),
+            rollouts,
             kills: if facts.kills_unwritten { 0 } else { self.kills.digest() },
             addr: replica.config().addr.to_string(),
             root: facts.root,
@@ -343,33 +345,6 @@ impl Control {
             report.channels.truncate(1);
         }
         report.encode(self.election.is_joining() || self.fleet.outdated().next().is_some())
-    }
-
-    /// The directives that this node should sign with `controller.key` and propose now.
-    pub fn decide(&mut self, core: &Agent, host: &dyn Host, now: Time) -> Vec<Decision> {
-        let (facts, leads) = (host.facts(), self.election.leads());
-        if !facts.has_controller_key {
-            return Vec::new();
-        }
-        let mut decisions = self.leader.reapply(core.replica(), leads, now);
-        if leads {
-            self.observe(core, now);
-            let may_widen =
-                self.fleet.outdated().next().is_none() && !self.profile.defects.wait_forever;
-            decisions.extend(Leader::lead(
-                core.replica(),
-                &self.rollouts,
-                may_widen,
-                facts.time_ms,
-            ));
-        }
-        decisions
-    }
-
-    /// Brings the fleet and the rollouts up to date with the replica.
-    fn observe(&mut self, core: &Agent, now: Time) {
-        self.fleet.refresh(core.replica());
-        self.rollouts.observe(core.replica(), &self.fleet, &self.own, self.profile.defects, now);
     }
 
     /// The names of the members that ignore the channels of events, as of the last poll, if there are any.

@@ -15,6 +15,7 @@ use super::{Control, NodeRole};
 use crate::admission::Known;
 use crate::fleet::{Member, members};
 use crate::host::Host;
+use crate::report::Report;
 use crate::{blockers, channel};
 
 /// How long a node may be ahead of a record before that is reported. A report can overtake its directive.
@@ -51,6 +52,11 @@ impl Control {
         };
         status.problems = members::problems(&status, facts.disk_low, &self.lag, now);
         status.problems.extend(not_durable);
+        let others = self.fleet.staying().filter_map(|member| member.report.as_deref());
+        for report in std::iter::once(&self.own).chain(others) {
+            status.problems.extend(game_problems(report));
+            status.game_warnings.extend(game_warnings(report));
+        }
         status
     }
 
@@ -153,6 +159,7 @@ impl Control {
                     .collect(),
                 outdated: self.fleet.outdated().map(Member::name).collect(),
                 before_0_5: self.fleet.before_0_5().map(Member::name).collect(),
+                before_0_6: self.fleet.before_0_6().map(Member::name).collect(),
                 without_content: self.fleet.without_content(channel).map(Member::name).collect(),
                 supplied: held
                     .iter()
@@ -220,4 +227,20 @@ impl Control {
             .map(progress)
             .collect()
     }
+}
+
+/// The findings of `status --check` about a node's games.
+fn game_problems(report: &Report) -> impl Iterator<Item = String> {
+    let all = report.games.iter().filter_map(|one| Some((&one.channel, one.problem.as_ref()?)));
+    all.map(|(channel, problem)| format!("{} on {channel}: {problem}", report.name))
+}
+
+/// The warnings about a node's games, which are findings with `--strict`.
+fn game_warnings(report: &Report) -> impl Iterator<Item = String> {
+    let reported = report.games.iter().filter_map(|one| Some((&one.channel, one.warning.clone()?)));
+    let stuck = report.usage.iter().filter_map(|usage| {
+        let version = usage.games.iter().find_map(|games| games.stuck_on.as_ref())?;
+        Some((&usage.channel, format!("a game is stuck on version {version}")))
+    });
+    reported.chain(stuck).map(|(channel, text)| format!("{} on {channel}: {text}", report.name))
 }

@@ -12,8 +12,13 @@ pub(super) struct Participant {
     pub(super) node: NodeId,
     pub(super) name: String,
     pub(super) has_games: bool,
-    /// Its successful evaluations in the step that it last reported on.
-    pub(super) evaluations: u32,
+    /// The challenges that it has confirmed. `None` if it cannot confirm: its release is before 0.6, or its game is
+    /// silent, which either holds the step or is usual on the baseline.
+    pub(super) confirmed: Option<Vec<u64>>,
+    /// The reason for which its games hold the step.
+    pub(super) hold: Option<&'static str>,
+    /// Its health probe has not succeeded yet.
+    pub(super) is_starting: bool,
     pub(super) stage: Stage,
 }
 
@@ -38,7 +43,7 @@ impl From<&Participant> for Node {
             Stage::Outside => ("outside", None),
             Stage::Silent => ("silent", None),
             Stage::Coming => ("coming", None),
-            Stage::Active => ("active", None),
+            Stage::Active => ("active", participant.hold.map(str::to_owned)),
             Stage::Failed(reason) => ("failed", Some(reason.clone())),
         };
         Node { name: participant.name.clone(), stage: stage.to_owned(), reason }
@@ -69,6 +74,11 @@ pub(super) fn canaries_count(nodes: &[Participant]) -> usize {
     at(nodes, &Stage::Active).count() + at(nodes, &Stage::Coming).count()
 }
 
+/// Whether some canary serves the version, and is past its start-up.
+pub(super) fn is_served(nodes: &[Participant]) -> bool {
+    at(nodes, &Stage::Active).any(|node| !node.is_starting)
+}
+
 /// The health of the current step, and an explanation.
 pub(super) fn assess(
     rollout: &Rollout,
@@ -76,9 +86,6 @@ pub(super) fn assess(
     nodes: &[Participant],
 ) -> (Health, String) {
     let waiting = |reason: &str| (Health::Waiting, reason.to_owned());
-    if is_frozen {
-        return waiting("the channel is frozen");
-    }
     let failure = |node: &Participant| match &node.stage {
         Stage::Failed(reason) => Some(format!("{}: {reason}", node.name)),
         _ => None,
@@ -87,13 +94,24 @@ pub(super) fn assess(
     let included = canaries_count(nodes) + failures.len();
     if failures.len() > rollout.failing_allowed(included) {
         let first = failures.first().map_or("", String::as_str);
+        let frozen =
+            if is_frozen { "; the channel is frozen, so it is not rolled back" } else { "" };
         return (
             Health::Failing,
-            format!("{} of {included} nodes failed, {first}", failures.len()),
+            format!("{} of {included} nodes failed, {first}{frozen}", failures.len()),
         );
     }
-    if rollout.paused {
-        return waiting("the rollout is paused");
+    let held = nodes.iter().find_map(|node| node.hold).map(|reason| {
+        let same = nodes.iter().filter(|node| node.hold == Some(reason));
+        format!("{}: {reason}", names(&same.map(|node| &node.name).collect::<Vec<_>>()))
+    });
+    let stopped = match (is_frozen, rollout.paused) {
+        (true, _) => Some("the channel is frozen"),
+        (_, is_paused) => is_paused.then_some("the rollout is paused"),
+    };
+    let reasons: Vec<&str> = stopped.into_iter().chain(held.as_deref()).collect();
+    if !reasons.is_empty() {
+        return waiting(&reasons.join("; "));
     }
     for (stage, problem) in
         [(Stage::Silent, "no report yet from"), (Stage::Coming, "not active yet:")]
@@ -109,6 +127,7 @@ pub(super) fn assess(
     };
     match at(nodes, &Stage::Active).count() {
         0 => waiting("no live node takes part in this step"),
+        _ if !is_served(nodes) => waiting("no health probe of a canary has succeeded yet"),
         active => (Health::Healthy, format!("{active} of {included} nodes are active{tolerated}")),
     }
 }
@@ -164,7 +183,9 @@ pub(super) mod tests {
             node: NodeId([index; 16]),
             name: format!("n{index}"),
             has_games: true,
-            evaluations: 0,
+            confirmed: None,
+            hold: None,
+            is_starting: false,
             stage: stage.clone(),
         };
         (0..).zip(stages).map(node).collect()
@@ -188,11 +209,11 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_pause_still_rolls_back_and_a_freeze_does_not() {
+    fn neither_a_pause_nor_a_freeze_hides_a_failure() {
         let paused = Rollout { paused: true, ..rollout(Step::Part(100)) };
         assert_eq!(assess(&paused, false, &nodes(&[Active])).0, Health::Waiting);
         assert_eq!(assess(&paused, false, &nodes(&[failed()])).0, Health::Failing);
-        assert_eq!(assess(&paused, true, &nodes(&[failed()])).0, Health::Waiting);
+        assert_eq!(assess(&paused, true, &nodes(&[failed()])).0, Health::Failing);
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cairn_gossip::{Rollout, Time};
 
-use super::assessment::{Health, Participant, Stage, at, canaries_count};
+use super::assessment::{Health, Participant, canaries_count, is_served};
 
 /// How long a step may spend not baking before it is stalled, unless its plan says otherwise. The default of
 /// Kubernetes Deployments.
@@ -26,6 +26,8 @@ pub(super) struct StepClock {
     /// Time in which it neither baked nor was paused.
     pub(super) waited: Duration,
     pub(super) canaries_peak: usize,
+    /// The cause of the latest restart of the bake time.
+    pub(super) setback: Option<String>,
 }
 
 impl StepClock {
@@ -39,6 +41,7 @@ impl StepClock {
             baked: Duration::ZERO,
             waited: Duration::ZERO,
             canaries_peak: 0,
+            setback: None,
         }
     }
 
@@ -53,7 +56,7 @@ impl StepClock {
         let elapsed = now.since(std::mem::replace(&mut self.observed, now)).min(OBSERVATION_MAX);
         self.has_started |= health == Health::Healthy;
         self.canaries_peak = self.canaries_peak.max(canaries_count(nodes));
-        let is_served = at(nodes, &Stage::Active).next().is_some();
+        let is_served = is_served(nodes) && nodes.iter().all(|node| node.hold.is_none());
         let is_baking = self.has_started && is_served && !is_held && health != Health::Failing;
         let was_baking = std::mem::replace(&mut self.is_baking, is_baking);
         if is_held {
@@ -62,6 +65,15 @@ impl StepClock {
             self.baked += elapsed;
         } else {
             self.waited += elapsed;
+        }
+    }
+
+    /// Starts the bake time again. From the second time on, the lost time counts towards the deadline, so that
+    /// recurring incidents stall the step.
+    pub(super) fn restart(&mut self, cause: String) {
+        let lost = std::mem::take(&mut self.baked);
+        if self.setback.replace(cause).is_some() {
+            self.waited += lost;
         }
     }
 
@@ -85,9 +97,9 @@ pub(super) fn deadline(rollout: &Rollout) -> Duration {
 mod tests {
     use cairn_gossip::Step;
 
+    use super::super::assessment::Stage::{self, Active, Coming, Outside, Silent};
     use super::super::assessment::assess;
     use super::super::assessment::tests::{nodes, rollout};
-    use super::Stage::{Active, Coming, Outside, Silent};
     use super::*;
 
     /// The seconds baked and waited after observing these stages, one a second.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use cairn_gossip::rollout::{Move, WHOLE, rank};
 use cairn_gossip::{Directive, Replica, Time};
 
+use super::evidence::Evidence;
 use super::tracker::Rollouts;
 
 /// How long other nodes leave a superseded break-glass rollback to the leader, which may not know of it.
@@ -38,6 +39,17 @@ pub struct Decision {
     pub directive: Directive,
     /// The generation that it replaces.
     pub expected: u64,
+}
+
+/// A controller's current work on rollouts.
+#[derive(Debug, Default)]
+pub struct Agenda {
+    /// The directives to sign and propose.
+    pub decisions: Vec<Decision>,
+    /// The channels whose stored evidence must be restored, each with the value to restore if none is stored.
+    pub to_load: Vec<(String, Evidence)>,
+    /// The evidence to store, where it has changed.
+    pub to_store: Vec<(String, Evidence)>,
 }
 
 /// Decides the controller's directives. The same one is returned until the channel has changed.

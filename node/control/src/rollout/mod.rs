@@ -1,25 +1,31 @@
 //! Staged rollouts.
 //!
-//! Each canary checks its own gates and reports the result. Every node tracks each rollout from these
-//! reports, so a new leader continues with the bake time and the failures that it has observed itself.
+//! A step passes on evidence: its canaries and their games were healthy for the bake time, and confirm that afterwards.
+//! Every node tracks each rollout from the reports, so a new leader continues with the bake time that it has observed.
 //!
-//! Watchers of the coordinator repeat the failures that they observed, for a leader that started later. If all of them
-//! have restarted, the other nodes do.
+//! The leader stores failures and totals with the coordinator. Nodes also repeat the failures that they observed, for
+//! leaders of release 0.5 and for failures that occur while there is no leader.
 
 mod assessment;
 mod clock;
+mod confirmation;
+mod evidence;
+mod game_gates;
 mod leader;
 mod participation;
 mod restarts;
+mod roster;
 mod tracker;
 
 use cairn_gossip::Directive;
 use cairn_merkle::Digest;
 
 pub use self::clock::PROGRESS_DEADLINE;
+pub use self::evidence::Evidence;
 pub(crate) use self::leader::Leader;
-pub use self::leader::{Action, Decision};
-pub(crate) use self::participation::Gatekeeper;
+pub use self::leader::{Action, Agenda, Decision};
+pub(crate) use self::participation::{Gatekeeper, Surroundings};
+pub(crate) use self::roster::View;
 pub(crate) use self::tracker::Rollouts;
 
 /// Identifies a rollout across its steps, pauses and promotions: target, baseline and salt.

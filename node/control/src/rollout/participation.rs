@@ -1,84 +1,188 @@
 //! This node's own part in rollouts.
 //!
-//! A canary evaluates its own gates, because only it knows its traffic before and after the change, and
-//! reports only changes of the result. It reports its participation before it activates, so it counts even
-//! if the new version crashes it at once.
+//! A canary evaluates the gates for which it knows its own baseline, and reports measurements for the others. It
+//! reports its participation before it activates, so it counts even if the new version crashes it at once.
 
 use std::collections::BTreeMap;
 
 use cairn_core::{Agent, StageFault};
-use cairn_gossip::Time;
+use cairn_gossip::{Directive, Rollout, Time};
 use cairn_types::status::Rejection;
 
 use super::{Identity, identity};
+use crate::fleet::Fleet;
+use crate::games::{Measurements, Observation, Tally};
 use crate::host::Host;
-use crate::report::{Participation, count_pause};
+use crate::report::{LEVEL_GAMES, Participation, count_pause};
 
-/// A canary's evaluations in one step.
-#[derive(Debug)]
-struct StepCount {
-    step: (Identity, u8),
-    /// The host's count when the step began.
-    before: u64,
-    reported: u32,
-    reported_at: Time,
+/// The code of the error rate's gate.
+pub(super) const ERROR_GATE: &str = "gate.refused";
+/// A canary with fewer evaluations on the baseline is compared with the other nodes instead.
+const OWN_BASELINE_MIN: u64 = 1_000;
+
+/// The inputs of one check.
+pub(crate) struct Surroundings<'a> {
+    pub(crate) core: &'a Agent,
+    pub(crate) host: &'a dyn Host,
+    pub(crate) fleet: &'a Fleet,
+    pub(crate) is_leaving: bool,
+    pub(crate) now: Time,
 }
 
-/// Checks this node's gates. A failure stays for the rest of its rollout: the metrics behind it restart with
-/// every generation, and the leader may not have seen it yet.
+/// This node's state in one rollout.
 #[derive(Debug, Default)]
-pub(crate) struct Gatekeeper {
-    failures: BTreeMap<String, (Identity, Rejection)>,
-    counts: BTreeMap<String, StepCount>,
+struct Part {
+    /// It stays for the rest of the rollout: the metrics behind it restart with every generation, and the leader may
+    /// not have seen it yet.
+    failure: Option<Rejection>,
+    /// The current step, and the host's count of evaluations when it began.
+    step: Option<(u8, u64)>,
+    canary: Tally,
+    baseline: Tally,
+    /// The current challenges, and when each was first seen.
+    challenges: BTreeMap<u64, Time>,
+    reported: Measurements,
+    reported_evaluations: u32,
+    refreshed: Option<Time>,
 }
+
+/// Checks this node's gates.
+#[derive(Debug, Default)]
+pub(crate) struct Gatekeeper(BTreeMap<String, (Identity, Part)>);
 
 impl Gatekeeper {
-    /// This node's part in the rollout on a channel, if there is one.
+    /// This node's part in the rollout on a channel, if there is one. `own_challenge` is set while it leads.
     pub(crate) fn check(
         &mut self,
-        core: &Agent,
-        host: &dyn Host,
+        around: &Surroundings<'_>,
         channel: &str,
-        now: Time,
+        games: &Observation,
+        own_challenge: Option<u64>,
     ) -> Option<Participation> {
-        let (earlier, counted) = (self.failures.remove(channel), self.counts.remove(channel));
+        let Surroundings { core, host, fleet, now, is_leaving } = *around;
+        let earlier = self.0.remove(channel);
         let directive = core.replica().directive(channel)?;
         let (rollout, identity) = (directive.rollout.as_ref()?, identity(directive)?);
+        let mut part = earlier.filter(|one| one.0 == identity).map(|one| one.1).unwrap_or_default();
         let added_by = rollout.added_by(&core.who());
         let is_canary = added_by.is_some()
-            && host
-                .serving(channel)
-                .is_some_and(|serving| serving.digest == directive.target.digest);
+            && host.serving(channel).is_some_and(|one| one.digest == directive.target.digest);
+
+        let challenges = fleet.challenges(channel).chain(own_challenge).filter(|_| is_canary);
+        let is_final = part.confirm(challenges, rollout, games, now) || is_leaving;
+        let is_due = is_final
+            || part.refreshed.is_none_or(|at| now.since(at) >= count_pause(core.replica()));
         // Read before the gates, so that they have judged every evaluation that is reported.
         let total = if is_canary { host.evaluations(channel) } else { 0 };
-        let step = (identity, rollout.step);
-        let fresh = StepCount { step, before: total, reported: 0, reported_at: now };
-        let mut count = counted.filter(|count| count.step == step).unwrap_or(fresh);
-        let required = rollout.limits.evaluations_min.unwrap_or(0);
-        let seen = total.saturating_sub(count.before).min(required.into()) as u32;
-        if seen == required || now.since(count.reported_at) >= count_pause(core.replica()) {
-            (count.reported, count.reported_at) = (seen, now);
-        }
-        let evaluations = count.reported;
-        self.counts.insert(channel.to_owned(), count);
-        let failed = match earlier {
-            Some((of, failure)) if of == identity => Some(failure),
-            _ if is_canary => {
-                failed_reload(host, channel).or_else(|| host.failed_gate(channel, rollout))
+        part.count_evaluations(rollout, total, is_due);
+        part.count_games(directive, games, is_due, is_final);
+        if is_due {
+            part.refreshed = Some(now);
+            let sample = host.error_rates(channel).of(rollout.from.digest);
+            if sample.attempts() > part.reported.baseline_errors.attempts().saturating_mul(2) {
+                part.reported.baseline_errors = sample;
             }
-            _ => None,
-        };
-        self.failures
-            .extend(failed.clone().map(|failure| (channel.to_owned(), (identity, failure))));
-        Some(Participation {
+        }
+        if is_canary && part.failure.is_none() {
+            part.failure = failed_reload(host, channel)
+                .or_else(|| part.failed_gate(around, channel, rollout, is_due));
+        }
+        let participation = Participation {
             channel: channel.to_owned(),
             generation: directive.generation,
             included: added_by.is_some(),
-            failed,
+            failed: part.failure.clone(),
             added_by,
             step: Some(rollout.step),
-            evaluations,
-        })
+            evaluations: part.reported_evaluations,
+            measured: part.reported.clone(),
+        };
+        self.0.insert(channel.to_owned(), (identity, part));
+        Some(participation)
+    }
+}
+
+impl Part {
+    /// Confirms each challenge once the games have made progress after it. Returns whether one is newly confirmed.
+    fn confirm(
+        &mut self,
+        challenges: impl Iterator<Item = u64>,
+        rollout: &Rollout,
+        games: &Observation,
+        now: Time,
+    ) -> bool {
+        let first_seen = |nonce| (nonce, self.challenges.get(&nonce).copied().unwrap_or(now));
+        self.challenges = challenges.map(first_seen).collect();
+        let (earlier, mut is_new) = (std::mem::take(&mut self.reported.confirmed), false);
+        for (nonce, seen) in &self.challenges {
+            let is_known = earlier.contains(nonce);
+            if is_known || rollout.limits.ignores_games || games.has_progressed(now.since(*seen)) {
+                self.reported.confirmed.push(*nonce);
+                is_new |= !is_known;
+            }
+        }
+        is_new
+    }
+
+    fn count_evaluations(&mut self, rollout: &Rollout, total: u64, is_due: bool) {
+        if self.step.take_if(|(step, _)| *step != rollout.step).is_some() {
+            self.reported_evaluations = 0;
+        }
+        let (_, before) = *self.step.get_or_insert((rollout.step, total));
+        let required = rollout.limits.evaluations_min.unwrap_or(0);
+        let seen = total.saturating_sub(before).min(required.into()) as u32;
+        if seen == required || is_due {
+            self.reported_evaluations = seen;
+        }
+    }
+
+    fn count_games(&mut self, of: &Directive, games: &Observation, is_due: bool, is_final: bool) {
+        let (reported, baseline) =
+            (&mut self.reported, of.rollout.as_ref().map(|one| one.from.digest));
+        let mut is_urgent = is_final;
+        if games.version == Some(of.target.digest) {
+            self.canary = self.canary + games.delta;
+            if games.delta.exits > 0 && reported.probe_error.is_none() {
+                reported.probe_error.clone_from(&games.liveness.probe_error);
+            }
+            is_urgent |= self.canary.has_incidents_since(reported.canary);
+            is_urgent |= std::mem::replace(&mut reported.state, games.state) != games.state;
+        } else if games.version == baseline && !games.is_recovering {
+            self.baseline = self.baseline + games.delta;
+        }
+        // The first incident on the baseline must arrive as fast as a canary's, because it may excuse that one.
+        let none = Tally::default();
+        is_urgent |=
+            self.baseline.has_incidents_since(none) && !reported.baseline.has_incidents_since(none);
+        let is_outdated = self.canary.outdates(reported.canary, true)
+            || self.baseline.outdates(reported.baseline, true);
+        if is_urgent || (is_due && is_outdated) {
+            (reported.canary, reported.baseline) = (self.canary, self.baseline);
+        }
+    }
+
+    /// The first gate that fails. Errors are left to the leader if this node lacks a baseline, unless the leader may
+    /// run an earlier release, which would ignore them.
+    fn failed_gate(
+        &mut self,
+        around: &Surroundings<'_>,
+        channel: &str,
+        rollout: &Rollout,
+        is_due: bool,
+    ) -> Option<Rejection> {
+        let reported = self.reported.errors.take().filter(|_| !is_due);
+        let failed = around.host.failed_gate(channel, rollout)?;
+        let mut controllers = around.fleet.notable_reports().filter(|one| one.0.is_controller());
+        if failed.code != ERROR_GATE || controllers.any(|(_, report)| report.level < LEVEL_GAMES) {
+            return Some(failed);
+        }
+        let counts = around.host.error_rates(channel);
+        let own = counts.of(rollout.from.digest);
+        if own.attempts() >= OWN_BASELINE_MIN || counts.current.attempts() == 0 {
+            return Some(failed);
+        }
+        self.reported.errors = reported.or(Some((counts.current, failed.reason)));
+        None
     }
 }
 

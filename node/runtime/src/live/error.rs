@@ -175,7 +175,7 @@ impl EvalError {
                 ("fault", Some("report it to the author of this bundle".to_owned()))
             }
             Sdk::Loot(_) => ("loot", None),
-            Sdk::RawContext { .. } | Sdk::Shape { .. } => {
+            Sdk::RawContext { .. } | Sdk::Shape { .. } | Sdk::Layout { .. } => {
                 let hint = "run `cairn codegen` on the current rules and rebuild the game";
                 ("bad-context", Some(hint.to_owned()))
             }

@@ -10,9 +10,10 @@ use cairn_gossip::Gates;
 use cairn_gossip::rollout::WHOLE;
 use cairn_merkle::Digest;
 use cairn_types::duration;
+use cairn_types::error_rate::{ErrorCounts, ErrorRates};
 use cairn_types::traffic::{Counts, total};
 
-use super::error_rate::ErrorRates;
+use super::LiveTable;
 
 /// Fewer evaluations have no slowest hundredth.
 const TIMED_COUNT_MIN: u64 = 100;
@@ -108,6 +109,19 @@ impl Figures {
         message.into_iter().for_each(|message| errors.message = message);
     }
 
+    /// Counts reads and their errors. They are no evaluations, so [`Figures::succeeded`] omits them.
+    pub(super) fn add_reads(&self, counts: &Counts, message: Option<String>) {
+        let errors = &mut *self.errors();
+        errors.generation.add_by_name(counts);
+        errors.recent.add_by_name(counts);
+        message.into_iter().for_each(|message| errors.message = message);
+    }
+
+    /// The reason of some game that signals a failure.
+    pub(super) fn alarm(&self) -> Option<String> {
+        self.alarms().values().next().cloned()
+    }
+
     /// The successful evaluations since this version went live. A later [`Figures::judge`] sees the errors that
     /// came with them.
     pub fn succeeded(&self) -> u64 {
@@ -132,21 +146,25 @@ impl Figures {
 
     /// The first gate that is not held. Errors are compared with those of the version `baseline`.
     pub fn judge(&self, gates: &Gates, baseline: Digest) -> Option<Failed> {
-        if let Some(reason) = self.alarms().values().next().cloned() {
+        if let Some(reason) = self.alarm() {
             return Some(Failed { gate: "signal", reason });
         }
+        // Errors come last, because the leader may still excuse them.
+        self.slow(gates).or_else(|| self.refused(gates, baseline))
+    }
+
+    fn refused(&self, gates: &Gates, baseline: Digest) -> Option<Failed> {
         let (errors, allowed) = (self.errors(), f64::from(gates.refused_max) / f64::from(WHOLE));
         let (unknown, known) = (
             ErrorRates::default(),
             errors.earlier.iter().find(|(version, _)| *version == baseline),
         );
         let baseline = known.map_or(&unknown, |(_, rates)| rates);
-        if let Some(risen) = errors.generation.regression(baseline, allowed) {
-            return Some(Failed {
-                gate: "refused",
-                reason: format!("{}; {risen}", errors.message),
-            });
-        }
+        let risen = errors.generation.regression(baseline, allowed)?;
+        Some(Failed { gate: "refused", reason: format!("{}; {risen}", errors.message) })
+    }
+
+    fn slow(&self, gates: &Gates) -> Option<Failed> {
         let max = gates.p99_us_max.map(|max| Duration::from_micros(max.into()))?;
         let p99 = self.p99().filter(|p99| *p99 > max)?;
         let (p99, max) = (duration::show(p99), duration::show(max));
@@ -170,6 +188,17 @@ impl Figures {
             None => true,
         });
         at.map(|at| Duration::from_nanos(least(at)))
+    }
+}
+
+impl LiveTable {
+    /// The error rates of a channel, for comparison with other nodes.
+    pub fn error_rates(&self, channel: &str) -> ErrorCounts {
+        let Some(live) = self.load(channel) else { return ErrorCounts::default() };
+        let errors = live.figures().errors();
+        let earlier = errors.earlier.iter().map(|(version, rates)| (*version, rates.sample()));
+        let versions = std::iter::once((live.digest(), errors.recent.sample())).chain(earlier);
+        ErrorCounts { current: errors.generation.sample(), versions: versions.collect() }
     }
 }
 

@@ -88,6 +88,8 @@ async fn each_step_waits_for_its_own_traffic() -> Result<()> {
         "rollout 2.0.0 --steps label=node-1,100% --bake 1s --min-evaluations 30 --reason test";
     cluster.cli(0)?.ok(rollout).await?;
     canary.follow("2.0.0").await?;
+    // These games have no main loop, which would look like a hang.
+    canary.0.idle();
     other.play(0..100);
     canary.play(0..29);
     await_progress(&cluster, &["29 of 30 evaluations"]).await?;
@@ -95,6 +97,7 @@ async fn each_step_waits_for_its_own_traffic() -> Result<()> {
 
     canary.play(0..1);
     other.follow("2.0.0").await?;
+    other.0.idle();
     await_progress(&cluster, &[" 0 of 30 evaluations"]).await?;
     other.play(0..15);
     canary.play(0..15);

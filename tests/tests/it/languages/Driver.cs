@@ -82,7 +82,7 @@ public static class Driver
         }
         if (kind == "param")
         {
-            var names = new Params(rules.Params(Params.Names).Read);
+            var names = new Params(rules.Params(Params.TypedNames).Read);
             if (names.Coins() != rules.Param("coins").Raw) return "the generated type has other parameters";
             try { return Plain(rules.Param(what)); }
             catch (CairnException) { return "none"; }

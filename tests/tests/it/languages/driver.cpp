@@ -163,8 +163,9 @@ int main(int count, char** arguments) {
         }
         const auto live = rules.live();
         if (!live || cairn::Text(live->schema) != cairn::cases::schema) return 3;
-        const auto params = cairn::cases::Params(rules.params(cairn::cases::param_names));
+        const auto params = cairn::cases::Params(rules.params(cairn::cases::typed_params));
         if (!params.coins() || *params.coins() != rules.param("coins")->raw) return 4;
         std::cout << answer(rules, kind, what, words, misses) << std::endl;
     }
+    for (auto& place : places) place.second.close();
 }

@@ -160,7 +160,7 @@ func answer(rules *cairn.Rules, kind, what string, words words, misses cairn.Mis
 	}
 	if kind == "param" {
 		version := rules.Version()
-		coins, _ := cases.Params{Read: version.Reader(cases.ParamNames[:])}.Coins()
+		coins, _ := cases.Params{Read: version.Reader(cases.TypedParams[:])}.Coins()
 		value, known := version.Param("coins")
 		if !known || coins != value.Raw {
 			return "the generated type has other parameters"

@@ -5,6 +5,7 @@
 
 mod content;
 mod records;
+mod rollouts;
 mod timers;
 
 use std::collections::{BTreeMap, BTreeSet};

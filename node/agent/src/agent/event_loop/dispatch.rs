@@ -104,9 +104,12 @@ impl EventLoop {
             Request::Progress { channel, reply } => {
                 drop(reply.send(control.progress(core, &channel, now)))
             }
-            Request::Decisions { reply } => {
+            Request::Decisions { loaded, reply } => {
+                for (channel, evidence) in loaded {
+                    control.restore_evidence(&channel, evidence);
+                }
                 drop(reply.send(
-                    io.keys.controller().map(|key| (key.clone(), control.decide(core, io, now))),
+                    io.keys.controller().map(|key| (key.clone(), control.agenda(core, io, now))),
                 ));
             }
             Request::JoinFleet { fleet, reply } => drop(reply.send(io.peers.join(fleet, fx))),

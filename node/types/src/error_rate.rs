@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use cairn_types::traffic::{Counts, NAMES_MAX, OTHER, total};
+use cairn_merkle::Digest;
+use serde::{Deserialize, Serialize};
+
+use crate::traffic::{Counts, NAMES_MAX, OTHER, total};
 
 /// Fewer errors fail no gate: somebody tried something by hand.
 const ERRORS_MIN: f64 = 5.0;
@@ -11,6 +14,8 @@ const BASELINE_EVALUATIONS: f64 = 100_000.0;
 /// The standard errors by which a rate must exceed a baseline that has errors of its own. It is high because the
 /// test is repeated throughout a rollout, on every canary.
 const Z_MIN: f64 = 4.0;
+/// Most triggers in an [`ErrorSample`].
+const SAMPLED_MAX: usize = 32;
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Rate {
@@ -43,15 +48,21 @@ impl Rate {
 
 /// Evaluations and their errors.
 #[derive(Clone, Debug, Default)]
-pub(super) struct ErrorRates {
+pub struct ErrorRates {
     overall: Rate,
     /// Unknown triggers have no entry: all their evaluations fail, on any version.
     triggers: BTreeMap<String, Rate>,
 }
 
 impl ErrorRates {
-    pub(super) fn add(&mut self, counts: &Counts) {
+    /// Counts a batch.
+    pub fn add(&mut self, counts: &Counts) {
         self.overall.add(total(&counts.evaluations), total(&counts.errors));
+        self.add_by_name(counts);
+    }
+
+    /// Counts a batch under its names only. Reads are so frequent that they would dilute the overall rate.
+    pub fn add_by_name(&mut self, counts: &Counts) {
         let successes = counts.evaluations.iter().map(|(name, count)| (name, *count, 0));
         let errors = counts.errors.iter().map(|(name, count)| (name, 0, *count));
         for (name, successes, errors) in successes.chain(errors).filter(|one| one.0 != OTHER) {
@@ -62,15 +73,39 @@ impl ErrorRates {
     }
 
     /// Scales the counts down to the size of a baseline, so that older evaluations fade.
-    pub(super) fn decay(&mut self) {
+    pub fn decay(&mut self) {
         for rate in self.triggers.values_mut().chain([&mut self.overall]) {
             let factor = (BASELINE_EVALUATIONS / rate.attempts).min(1.0);
             *rate = Rate { attempts: rate.attempts * factor, errors: rate.errors * factor };
         }
     }
 
+    /// Its overall rate, and the highest rates of single triggers.
+    pub fn sample(&self) -> ErrorSample {
+        let counts = |rate: &Rate| (rate.attempts.round() as u64, rate.errors.round() as u64);
+        let mut failing: Vec<_> = self.triggers.iter().filter(|one| one.1.errors >= 1.0).collect();
+        failing.sort_by(|a, b| b.1.share().total_cmp(&a.1.share()));
+        let triggers = failing.iter().take(SAMPLED_MAX).map(|one| (one.0.clone(), counts(one.1)));
+        ErrorSample { overall: counts(&self.overall), triggers: triggers.collect() }
+    }
+
+    /// The sum of some samples.
+    pub fn pooled<'a>(samples: impl IntoIterator<Item = &'a ErrorSample>) -> ErrorRates {
+        let add = |rate: &mut Rate, (attempts, errors): (u64, u64)| {
+            rate.add(attempts.saturating_sub(errors), errors);
+        };
+        let mut pool = ErrorRates::default();
+        for sample in samples {
+            add(&mut pool.overall, sample.overall);
+            for (name, counts) in &sample.triggers {
+                add(pool.triggers.entry(name.clone()).or_default(), *counts);
+            }
+        }
+        pool
+    }
+
     /// Describes the first rate that has risen by more than the `allowed` share of its evaluations.
-    pub(super) fn regression(&self, baseline: &ErrorRates, allowed: f64) -> Option<String> {
+    pub fn regression(&self, baseline: &ErrorRates, allowed: f64) -> Option<String> {
         let describe = |rate: Rate, of: &str| {
             format!("{} of {} evaluations{of} failed", rate.errors, rate.attempts)
         };
@@ -80,6 +115,39 @@ impl ErrorRates {
         let before = |name: &str| baseline.triggers.get(name).copied().unwrap_or_default();
         let risen = self.triggers.iter().find(|(name, rate)| rate.exceeds(before(name), allowed));
         risen.map(|(name, rate)| describe(*rate, &format!(" of `{name}`")))
+    }
+}
+
+/// The part of [`ErrorRates`] that nodes exchange, as pairs of attempts and errors.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ErrorSample {
+    /// All evaluations.
+    pub overall: (u64, u64),
+    /// The triggers and reads that have errors, highest rate first.
+    pub triggers: Vec<(String, (u64, u64))>,
+}
+
+impl ErrorSample {
+    /// The size of the sample.
+    pub fn attempts(&self) -> u64 {
+        self.triggers.iter().map(|(_, (attempts, _))| *attempts).fold(self.overall.0, u64::max)
+    }
+}
+
+/// A node's error rates on one channel.
+#[derive(Clone, Debug, Default)]
+pub struct ErrorCounts {
+    /// Since the current generation went live.
+    pub current: ErrorSample,
+    /// The latest evaluations of the live version and of earlier ones, newest first.
+    pub versions: Vec<(Digest, ErrorSample)>,
+}
+
+impl ErrorCounts {
+    /// The latest evaluations of a version; empty if this node has not served it.
+    pub fn of(&self, version: Digest) -> ErrorSample {
+        let known = self.versions.iter().find(|(digest, _)| *digest == version);
+        known.map(|(_, sample)| sample.clone()).unwrap_or_default()
     }
 }
 
@@ -138,6 +206,14 @@ mod tests {
         };
         assert_eq!((0..100).filter(|seed| fails(*seed, 0.1)).count(), 0);
         assert_eq!((0..100).filter(|seed| fails(*seed, 0.2)).count(), 100);
+    }
+
+    #[test]
+    fn samples_of_other_nodes_serve_as_a_baseline() {
+        let node = rates(&[("move", 9_000, 0), ("open", 960, 40)]).sample();
+        let fleet = ErrorRates::pooled([&node, &node]);
+        assert_eq!(rates(&[("move", 900, 0), ("open", 95, 5)]).regression(&fleet, 0.01), None);
+        assert!(rates(&[("move", 90_000, 0), ("open", 70, 30)]).regression(&fleet, 0.01).is_some());
     }
 
     #[test]

@@ -1,0 +1,105 @@
+//! Stores the evidence of running rollouts with the coordinator: in etcd, or in the state directory if it is embedded.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use cairn_bundle::key::SecretKey;
+use cairn_control::rollout::Evidence;
+use cairn_merkle::Digest;
+use tokio::time::Instant;
+
+use super::agent_host::within;
+use crate::agent::AgentHandle;
+
+const TIMEOUT: Duration = Duration::from_secs(2);
+/// The shortest pause between two writes of totals, and after an error.
+const PAUSE_MIN: Duration = Duration::from_secs(2);
+/// Large records are written less often, because etcd keeps every revision until it is compacted.
+const BYTES_PER_SECOND: u64 = 2_048;
+
+/// The last write for each channel, and when the next one may follow.
+#[derive(Default)]
+pub(super) struct EvidenceStore {
+    written: BTreeMap<String, (Evidence, Instant)>,
+    failed: Option<Instant>,
+}
+
+impl EvidenceStore {
+    async fn request<T>(&mut self, request: impl Future<Output = Result<T, String>>) -> Option<T> {
+        if self.failed.is_some_and(|at| at.elapsed() < PAUSE_MIN) {
+            return None;
+        }
+        let result = request.await;
+        if let (Err(error), None) = (&result, self.failed) {
+            tracing::warn!(error, "cannot access the stored evidence of a rollout; retrying");
+        }
+        self.failed = result.is_err().then(Instant::now);
+        result.ok()
+    }
+
+    /// Returns the stored evidence, `current` if there is none, and `None` after an error.
+    pub(super) async fn load(
+        &mut self,
+        agent: &AgentHandle,
+        channel: &str,
+        current: Evidence,
+    ) -> Option<Evidence> {
+        self.written.remove(channel);
+        Some(self.request(read(agent, channel)).await?.unwrap_or(current))
+    }
+
+    /// Writes new failures at once, and other changes after a pause.
+    pub(super) async fn store(
+        &mut self,
+        agent: &AgentHandle,
+        channel: String,
+        evidence: Evidence,
+        key: &SecretKey,
+    ) {
+        let is_due = self.written.get(&channel).is_none_or(|(stored, next)| {
+            evidence.has_failures_since(stored) || (Instant::now() >= *next && evidence != *stored)
+        });
+        if !is_due {
+            return;
+        }
+        let encoded = evidence.encode(&channel);
+        let pause = Duration::from_secs(encoded.len() as u64 / BYTES_PER_SECOND).max(PAUSE_MIN);
+        if self.request(write(agent, &channel, encoded, key)).await.is_some() {
+            self.written.insert(channel, (evidence, Instant::now() + pause));
+        }
+    }
+}
+
+fn path(agent: &AgentHandle, channel: &str) -> PathBuf {
+    let name = Digest::of(channel.as_bytes()).0.map(|byte| format!("{byte:02x}"))[..16].concat();
+    agent.store().dir().path(&format!("rollout-{name}"))
+}
+
+async fn read(agent: &AgentHandle, channel: &str) -> Result<Option<Evidence>, String> {
+    if let Some(archiver) = &agent.shared.archiver {
+        return within(TIMEOUT, archiver.evidence(channel)).await;
+    }
+    let path = path(agent, channel);
+    match tokio::fs::read(&path).await {
+        Ok(bytes) => Ok(Evidence::decode(channel, &bytes)
+            .inspect_err(|error| tracing::error!(?path, error, "invalid file skipped"))
+            .ok()),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(format!("{}: {error}", path.display())),
+    }
+}
+
+async fn write(
+    agent: &AgentHandle,
+    channel: &str,
+    encoded: Vec<u8>,
+    key: &SecretKey,
+) -> Result<(), String> {
+    if let Some(archiver) = &agent.shared.archiver {
+        return within(TIMEOUT, archiver.store_evidence(channel, encoded, key)).await;
+    }
+    let (dir, path) = (agent.store().dir().clone(), path(agent, channel));
+    let written = tokio::task::spawn_blocking(move || dir.write_durable(&path, &encoded)).await;
+    written.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
+}

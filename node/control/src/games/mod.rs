@@ -1,0 +1,77 @@
+//! The health of games: each node measures its own, and rollouts compare canaries with the baseline.
+
+mod monitor;
+mod tally;
+
+use cairn_merkle::Digest;
+use cairn_types::error_rate::ErrorSample;
+use serde::{Deserialize, Serialize};
+
+pub(crate) use self::monitor::{Monitor, Observation};
+pub(crate) use self::tally::{Comparison, Tally};
+
+/// Most versions in a [`History`]: the live one, a baseline, and a superseded canary between them.
+const VERSIONS_MAX: usize = 3;
+
+/// The current state of a channel's games on one node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum GameState {
+    /// No game is observed, and the last one, if any, exited in order.
+    #[default]
+    Absent,
+    /// A health probe is in its start-up grace.
+    Starting,
+    /// Every game makes progress, or is declared idle.
+    Running,
+    /// A game has stopped making progress.
+    Silent,
+    /// The last game ended without an orderly exit.
+    Missing,
+}
+
+/// The tallies of the latest versions, most recently updated first.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct History(pub(crate) Vec<(Digest, Tally)>);
+
+impl History {
+    pub(crate) fn of(&self, version: Digest) -> Tally {
+        self.0.iter().filter(|(digest, _)| *digest == version).map(|(_, tally)| *tally).sum()
+    }
+
+    pub(crate) fn add(&mut self, version: Digest, tally: Tally) {
+        let total = self.of(version) + tally;
+        self.0.retain(|(digest, _)| *digest != version);
+        self.0.insert(0, (version, total));
+        self.0.truncate(VERSIONS_MAX);
+    }
+}
+
+/// A node's report on the games of one channel, with or without a rollout.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct GameHealth {
+    pub(crate) channel: String,
+    /// Counted since the agent started.
+    pub(crate) history: History,
+    /// A crash loop or a failing probe.
+    pub(crate) problem: Option<String>,
+    /// A failure signal or a hung game.
+    pub(crate) warning: Option<String>,
+}
+
+/// A node's measurements since a rollout or its agent started.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Measurements {
+    /// Its games while it served the new version.
+    pub(crate) canary: Tally,
+    /// Its games while it served the baseline.
+    pub(crate) baseline: Tally,
+    pub(crate) state: GameState,
+    /// The error of a probe that reached its failure threshold on the new version.
+    pub(crate) probe_error: Option<String>,
+    /// Its latest evaluations on the baseline, also from before the rollout.
+    pub(crate) baseline_errors: ErrorSample,
+    /// Errors that fail the gate unless other nodes have them on the baseline, and the reason in that case.
+    pub(crate) errors: Option<(ErrorSample, String)>,
+    /// The challenges since which all its games have made progress.
+    pub(crate) confirmed: Vec<u64>,
+}

@@ -1,0 +1,261 @@
+//! Turns snapshots of a channel's games on this node into tallies and findings.
+
+use std::time::Duration;
+
+use cairn_gossip::Time;
+use cairn_merkle::Digest;
+use cairn_types::liveness::Liveness;
+
+use super::tally::{Comparison, LOOP_LIFE_MS, Tally};
+use super::{GameHealth, GameState, History};
+
+/// A game without progress for this long is silent.
+const SILENCE: Duration = Duration::from_secs(10);
+/// Exits within this time count as one: they have one cause, such as the restart of a service.
+const BURST: Duration = Duration::from_secs(1);
+/// Most time that one observation adds. A suspended agent knows nothing about the gap.
+const OBSERVATION_MAX: Duration = Duration::from_secs(2);
+/// A crash loop is over after this time without an exit: twice the longest restart backoff of Kubernetes.
+const LOOP_EXPIRY: Duration = Duration::from_secs(600);
+
+/// The result of one snapshot.
+#[derive(Debug)]
+pub(crate) struct Observation {
+    /// The change since the previous snapshot.
+    pub(crate) delta: Tally,
+    /// The version that was served since the previous snapshot.
+    pub(crate) version: Option<Digest>,
+    /// The games have not made progress since a rollback, so `delta` says nothing about the baseline.
+    pub(crate) is_recovering: bool,
+    pub(crate) state: GameState,
+    pub(crate) liveness: Liveness,
+}
+
+impl Observation {
+    /// Whether every observed game has made progress within `period`.
+    pub(crate) fn has_progressed(&self, period: Duration) -> bool {
+        self.liveness.running == 0
+            || (self.state == GameState::Running && self.liveness.quiet_for <= period)
+    }
+}
+
+/// Exits in quick succession.
+#[derive(Debug)]
+struct Streak {
+    tally: Tally,
+    last_exit: Time,
+    /// The game time since then.
+    calm_ms: u64,
+    is_loop: bool,
+}
+
+/// The games of one channel on this node.
+#[derive(Debug, Default)]
+pub(crate) struct Monitor {
+    observed: Option<Time>,
+    last: Liveness,
+    state: GameState,
+    version: Option<Digest>,
+    rolled_back: Option<Time>,
+    history: History,
+    reported: History,
+    streak: Option<Streak>,
+    /// Everything outside crash loops and the current streak, on any version.
+    usual: Tally,
+}
+
+impl Monitor {
+    /// Takes a snapshot while the node serves `version`. `is_withdrawn` says whether a version is quarantined.
+    /// Games that end while the agent `is_leaving` are being stopped with their host.
+    pub(crate) fn observe(
+        &mut self,
+        liveness: Liveness,
+        version: Option<Digest>,
+        is_withdrawn: impl Fn(Digest) -> bool,
+        is_leaving: bool,
+        now: Time,
+    ) -> Observation {
+        let state = self.next_state(&liveness);
+        let delta = if is_leaving { Tally::default() } else { self.delta(&liveness, state, now) };
+        (self.observed, self.state, self.last) = (Some(now), state, liveness.clone());
+        let previous = std::mem::replace(&mut self.version, version).or(version);
+        let is_recovering = self.rolled_back.is_some();
+        if let Some(previous) = previous.filter(|_| !is_recovering && delta != Tally::default()) {
+            self.history.add(previous, delta);
+        }
+        self.track_streak(delta, previous != version, now);
+        if previous != version {
+            let is_return = version.is_some_and(|one| self.history.of(one) != Tally::default());
+            self.rolled_back = (is_return || previous.is_some_and(is_withdrawn)).then_some(now);
+        }
+        self.rolled_back
+            .take_if(|at| state == GameState::Running && liveness.quiet_for < now.since(*at));
+        Observation { delta, version: previous, is_recovering, state, liveness }
+    }
+
+    fn next_state(&self, liveness: &Liveness) -> GameState {
+        let has_vanished = liveness.vanished > self.last.vanished;
+        match liveness.running {
+            0 if has_vanished || self.state == GameState::Missing => GameState::Missing,
+            0 => GameState::Absent,
+            _ if liveness.probe_error.is_some() => GameState::Silent,
+            _ if liveness.is_starting => GameState::Starting,
+            _ if liveness.quiet_for >= SILENCE => GameState::Silent,
+            _ => GameState::Running,
+        }
+    }
+
+    fn delta(&self, liveness: &Liveness, state: GameState, now: Time) -> Tally {
+        // Both ends are rounded, so that frequent snapshots lose no time.
+        let millis = |at: Time| at.since(Time::ZERO).as_millis();
+        let elapsed = millis(now).saturating_sub(millis(self.observed.unwrap_or(now)));
+        let game_ms =
+            elapsed.min(OBSERVATION_MAX.as_millis()) as u64 * u64::from(self.last.running);
+        let (silent_ms, fell_silent) = match (self.state, state) {
+            (GameState::Silent, _) => (game_ms, false),
+            (_, GameState::Silent) => {
+                (SILENCE.as_millis() as u64 * u64::from(liveness.running), true)
+            }
+            _ => (0, false),
+        };
+        let is_burst = self.streak.as_ref().is_some_and(|one| now.since(one.last_exit) < BURST);
+        Tally {
+            game_ms,
+            silent_ms,
+            exits: u64::from(liveness.vanished > self.last.vanished && !is_burst),
+            stalls: u64::from(fell_silent || liveness.stalls > self.last.stalls),
+        }
+    }
+
+    fn track_streak(&mut self, delta: Tally, is_new_version: bool, now: Time) {
+        match &mut self.streak {
+            streak if delta.exits > 0 => {
+                let tally = streak.as_ref().map_or(delta, |streak| streak.tally + delta);
+                let is_loop = streak.as_ref().is_some_and(|streak| streak.is_loop)
+                    || tally.compare_exits(self.usual) == Comparison::CrashLoop;
+                *streak = Some(Streak { tally, last_exit: now, calm_ms: 0, is_loop });
+            }
+            Some(streak) => {
+                streak.tally = streak.tally + delta;
+                streak.calm_ms += delta.game_ms;
+            }
+            None => self.usual = self.usual + delta,
+        }
+        let ended = self.streak.take_if(|streak| {
+            is_new_version
+                || streak.calm_ms >= LOOP_LIFE_MS
+                || now.since(streak.last_exit) >= LOOP_EXPIRY
+        });
+        if let Some(streak) = ended.filter(|streak| !streak.is_loop) {
+            self.usual = self.usual + streak.tally;
+        }
+    }
+
+    fn is_looping(&self) -> bool {
+        self.streak.as_ref().is_some_and(|streak| streak.is_loop)
+    }
+
+    /// Brings the reported history up to date, if it is outdated or this is the node's last report.
+    pub(crate) fn refresh(&mut self, is_in_rollout: bool, is_leaving: bool) {
+        let outdates = |(version, tally): &(Digest, Tally)| {
+            tally.outdates(self.reported.of(*version), is_in_rollout)
+        };
+        if is_leaving || self.history.0.iter().any(outdates) {
+            self.reported.clone_from(&self.history);
+        }
+    }
+
+    /// The channel's entry in this node's report, unless there is nothing to say.
+    pub(crate) fn report(&self, channel: &str) -> Option<GameHealth> {
+        let Liveness { probe_error, signal, .. } = &self.last;
+        let problem = match probe_error {
+            Some(error) => Some(format!("the health probe fails: {error}")),
+            None => self.is_looping().then(|| "a game is in a crash loop".to_owned()),
+        };
+        let is_hung = self.state == GameState::Silent && probe_error.is_none();
+        let warning = match signal {
+            Some(reason) => Some(format!("a game signals a failure: {reason}")),
+            None => is_hung.then(|| "a game has stopped making progress".to_owned()),
+        };
+        let history = self.reported.clone();
+        (problem.is_some() || warning.is_some() || !history.0.is_empty()).then(|| GameHealth {
+            channel: channel.to_owned(),
+            history,
+            problem,
+            warning,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const OLD: Digest = Digest([1; 32]);
+    const NEW: Digest = Digest([2; 32]);
+
+    #[derive(Default)]
+    struct Node {
+        monitor: Monitor,
+        games: Liveness,
+        seconds: u64,
+    }
+
+    impl Node {
+        /// One game runs or hangs for some seconds.
+        fn run(&mut self, version: Digest, seconds: u64, is_hung: bool) {
+            self.games.running = 1;
+            for _ in 0..seconds {
+                self.seconds += 1;
+                self.games.quiet_for =
+                    (self.games.quiet_for + Duration::from_secs(1)) * u32::from(is_hung);
+                let now = Time::from_millis(self.seconds * 1_000);
+                self.monitor.observe(self.games.clone(), Some(version), |_| false, false, now);
+            }
+        }
+
+        fn restart(&mut self, version: Digest, times: usize, life_seconds: u64) {
+            for _ in 0..times {
+                self.games.vanished += 1;
+                self.run(version, life_seconds, false);
+            }
+        }
+    }
+
+    #[test]
+    fn a_crash_loop_is_reported_until_the_game_stays_up_or_the_version_changes() {
+        let mut node = Node::default();
+        node.restart(NEW, 2, 5);
+        assert!(!node.monitor.is_looping());
+        node.restart(NEW, 1, 5);
+        assert!(node.monitor.is_looping());
+        node.run(NEW, 60, false);
+        assert!(!node.monitor.is_looping());
+        node.restart(NEW, 50, 5);
+        assert!(node.monitor.is_looping());
+        node.run(OLD, 1, false);
+        assert!(!node.monitor.is_looping());
+    }
+
+    #[test]
+    fn terminated_matches_and_simultaneous_exits_are_no_crash_loop() {
+        let mut node = Node::default();
+        node.games.vanished = 20;
+        node.run(OLD, 5, false);
+        assert!(!node.monitor.is_looping());
+        node.restart(OLD, 20, 300);
+        node.restart(OLD, 3, 20);
+        assert!(!node.monitor.is_looping());
+    }
+
+    #[test]
+    fn a_hang_that_outlasts_a_rollback_does_not_count_against_the_baseline() {
+        let mut node = Node::default();
+        node.run(OLD, 10, false);
+        node.run(NEW, 20, true);
+        node.run(OLD, 100, true);
+        node.restart(OLD, 1, 6);
+        assert_eq!(node.monitor.history.of(OLD), Tally { game_ms: 15_000, ..Tally::default() });
+        assert_eq!(node.monitor.history.of(NEW).stalls, 1);
+    }
+}

@@ -1,0 +1,113 @@
+//! A node's part in staged rollouts, as a canary and as the leader.
+
+use cairn_core::Agent;
+use cairn_gossip::Time;
+
+use super::Control;
+use crate::host::Host;
+use crate::report::Participation;
+use crate::rollout::{Action, Agenda, Decision, Evidence, Leader, Surroundings, View};
+
+impl Control {
+    /// Observes this node's games, and checks its gates.
+    pub(super) fn participate(
+        &mut self,
+        core: &Agent,
+        host: &dyn Host,
+        is_leaving: bool,
+        now: Time,
+    ) -> Vec<Participation> {
+        let around = Surroundings { core, host, fleet: &self.fleet, is_leaving, now };
+        let mut parts = Vec::new();
+        for channel in &self.profile.channels {
+            let mut liveness = host.liveness(channel);
+            if self.profile.defects.crashes_ignored {
+                liveness.vanished = 0;
+            }
+            let version = host.serving(channel).map(|serving| serving.digest);
+            let is_withdrawn = |digest| {
+                let directive = core.replica().directive(channel).into_iter();
+                directive.flat_map(|one| &one.quarantined).any(|one| one.version.digest == digest)
+            };
+            let monitor = self.monitors.entry(channel.clone()).or_default();
+            let games = monitor.observe(liveness, version, is_withdrawn, is_leaving, now);
+            let challenge =
+                self.rollouts.challenges().find(|one| one.0 == channel).map(|one| one.1);
+            let part = self.gatekeeper.check(&around, channel, &games, challenge);
+            if now >= self.games_due || is_leaving {
+                monitor.refresh(part.is_some(), is_leaving);
+            }
+            parts.extend(part);
+        }
+        parts
+    }
+
+    /// The evidence of the rollout on a channel, as of the last observation.
+    pub fn evidence(&self, channel: &str) -> Option<Evidence> {
+        self.rollouts.evidence(channel).cloned()
+    }
+
+    /// Merges stored evidence at the next observation. That of another rollout is ignored.
+    pub fn restore_evidence(&mut self, channel: &str, evidence: Evidence) {
+        self.rollouts.restore(channel, evidence);
+    }
+
+    /// [`Control::decide`], with the evidence to load and store. Until a rollout's stored evidence is restored, only
+    /// a failure that needs no baseline moves it.
+    pub fn agenda(&mut self, core: &Agent, host: &dyn Host, now: Time) -> Agenda {
+        let mut agenda = Agenda { decisions: self.decide(core, host, now), ..Agenda::default() };
+        if !self.election.leads() || !host.facts().has_controller_key {
+            return agenda;
+        }
+        for channel in core.replica().channels() {
+            let Some(evidence) = self.evidence(channel) else { continue };
+            if self.rollouts.is_restored(channel) {
+                agenda.to_store.push((channel.to_owned(), evidence));
+                continue;
+            }
+            agenda.decisions.retain(|decision| match decision.action {
+                _ if decision.directive.channel != channel => true,
+                Action::Advance | Action::Complete => false,
+                Action::RollBack => evidence.has_failures(),
+                _ => true,
+            });
+            agenda.to_load.push((channel.to_owned(), evidence));
+        }
+        agenda
+    }
+
+    /// The directives that this node should sign with `controller.key` and propose now.
+    pub fn decide(&mut self, core: &Agent, host: &dyn Host, now: Time) -> Vec<Decision> {
+        let (facts, leads) = (host.facts(), self.election.leads());
+        if !facts.has_controller_key {
+            return Vec::new();
+        }
+        let mut decisions = self.leader.reapply(core.replica(), leads, now);
+        if leads {
+            self.observe(core, now);
+            let may_widen =
+                self.fleet.outdated().next().is_none() && !self.profile.defects.wait_forever;
+            decisions.extend(Leader::lead(
+                core.replica(),
+                &self.rollouts,
+                may_widen,
+                facts.time_ms,
+            ));
+        }
+        decisions
+    }
+
+    /// Brings the fleet and the rollouts up to date with the replica.
+    pub(super) fn observe(&mut self, core: &Agent, now: Time) {
+        self.fleet.refresh(core.replica());
+        let view = View {
+            run: (self.profile.node, core.replica().own().boot),
+            own: &self.own,
+            fleet: &self.fleet,
+            leads: self.election.leads(),
+            defects: self.profile.defects,
+            now,
+        };
+        self.rollouts.observe(core.replica(), &view);
+    }
+}

@@ -1,0 +1,219 @@
+//! The failures and totals of one rollout, which outlive the nodes that reported them.
+//!
+//! The leader stores them with the coordinator. Counters are kept per agent run and merged by maximum, so a report or
+//! a stored copy can be applied any number of times.
+
+use std::collections::BTreeMap;
+
+use cairn_gossip::NodeId;
+use cairn_types::error_rate::ErrorSample;
+use serde::{Deserialize, Serialize};
+
+use super::Identity;
+use crate::games::{GameState, Tally};
+use crate::report::{Participation, Report};
+
+const FORMAT: u8 = 1;
+/// Most runs that are stored, and that are kept of departed nodes. Node ids are random, so the remainder is a fair
+/// sample; only the count of evaluations comes out too low.
+const RUNS_MAX: usize = 4_096;
+/// Most failures that are stored.
+const FAILURES_MAX: usize = 1_024;
+
+/// A node and its boot number.
+pub(super) type RunId = (NodeId, u64);
+
+/// One run of a canary's agent.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Run {
+    pub(super) name: String,
+    /// The latest step that it reported on, and its successful evaluations in that step.
+    pub(super) evaluations: (u8, u32),
+    pub(super) games: Tally,
+    pub(super) state: GameState,
+    pub(super) probe_error: Option<String>,
+}
+
+impl Run {
+    pub(super) fn has_seen_game(&self) -> bool {
+        self.games != Tally::default()
+            || !matches!(self.state, GameState::Absent | GameState::Missing)
+    }
+
+    pub(super) fn of(report: &Report, part: &Participation) -> Run {
+        Run {
+            name: report.name.clone(),
+            evaluations: (part.step.unwrap_or(0), part.evaluations),
+            games: part.measured.canary,
+            state: part.measured.state,
+            probe_error: part.measured.probe_error.clone(),
+        }
+    }
+}
+
+/// An event on a canary that may restart the bake time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Incident {
+    Exit,
+    Stall,
+    AgentCrash,
+}
+
+/// The failures and totals of one rollout.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Evidence {
+    pub(super) identity: Identity,
+    /// A generation of the rollout. A later attempt may have the same identity.
+    pub(super) generation: u64,
+    /// Name and verdict of every node that has failed.
+    pub(super) failures: BTreeMap<NodeId, (String, String)>,
+    pub(super) runs: BTreeMap<RunId, Run>,
+    /// The fleet's games on the baseline, also before the rollout. In the last step no node serves it any more.
+    pub(super) baseline: Tally,
+    /// The same for evaluations.
+    pub(super) baseline_errors: ErrorSample,
+}
+
+impl Evidence {
+    pub(super) fn new(identity: Identity) -> Evidence {
+        Evidence {
+            identity,
+            generation: 0,
+            failures: BTreeMap::new(),
+            runs: BTreeMap::new(),
+            baseline: Tally::default(),
+            baseline_errors: ErrorSample::default(),
+        }
+    }
+
+    /// Its key in the archive.
+    pub fn key(channel: &str) -> String {
+        format!("rollouts/{channel}")
+    }
+
+    /// Its stored form.
+    pub fn encode(&self, channel: &str) -> Vec<u8> {
+        let mut stored = self.clone();
+        stored.runs = stored.runs.into_iter().take(RUNS_MAX).collect();
+        stored.failures = stored.failures.into_iter().take(FAILURES_MAX).collect();
+        // Serialising these types into memory cannot fail.
+        postcard::to_extend(&(channel, stored), vec![FORMAT]).unwrap_or_default()
+    }
+
+    /// Reads the stored form, skipping the fields of later releases.
+    ///
+    /// # Errors
+    /// If it has another format, or belongs to another channel.
+    pub fn decode(channel: &str, bytes: &[u8]) -> Result<Evidence, String> {
+        match postcard::take_from_bytes::<(u8, &str, Evidence)>(bytes) {
+            Ok(((FORMAT, of, evidence), _later)) if of == channel => Ok(evidence),
+            _ => Err(format!("not a record of format {FORMAT} for {channel}")),
+        }
+    }
+
+    pub(crate) fn has_failures(&self) -> bool {
+        !self.failures.is_empty()
+    }
+
+    /// Whether it has a failure that `stored` lacks. That is written at once, while totals can wait.
+    pub fn has_failures_since(&self, stored: &Evidence) -> bool {
+        self.failures != stored.failures
+    }
+
+    /// Merges a reading of a run, and adds its new incidents to `incidents`.
+    pub(super) fn record(&mut self, id: RunId, run: Run, incidents: &mut Vec<(NodeId, Incident)>) {
+        let known = self.runs.entry(id).or_default();
+        incidents.extend((run.games.exits > known.games.exits).then_some((id.0, Incident::Exit)));
+        incidents
+            .extend((run.games.stalls > known.games.stalls).then_some((id.0, Incident::Stall)));
+        let games = known.games.latest(run.games);
+        *known = Run {
+            name: run.name,
+            evaluations: known.evaluations.max(run.evaluations),
+            state: if games == run.games { run.state } else { known.state },
+            games,
+            probe_error: known.probe_error.take().or(run.probe_error),
+        };
+    }
+
+    /// Keeps the larger sample of the baseline.
+    pub(super) fn record_baseline(&mut self, games: Tally, errors: ErrorSample) {
+        if games.game_ms >= self.baseline.game_ms || games.has_incidents_since(self.baseline) {
+            self.baseline = games;
+        }
+        if errors.attempts() > self.baseline_errors.attempts() {
+            self.baseline_errors = errors;
+        }
+    }
+
+    /// Merges a stored copy.
+    pub(super) fn merge(&mut self, stored: Evidence, incidents: &mut Vec<(NodeId, Incident)>) {
+        self.failures.extend(stored.failures);
+        stored.runs.into_iter().for_each(|(id, run)| self.record(id, run, incidents));
+        self.record_baseline(stored.baseline, stored.baseline_errors);
+    }
+
+    /// Forgets the runs of departed nodes beyond the limit.
+    pub(super) fn trim(&mut self, is_known: impl Fn(&NodeId) -> bool) {
+        let mut departed = 0..RUNS_MAX;
+        self.runs.retain(|(node, _), _| is_known(node) || departed.next().is_some());
+    }
+
+    /// A node's runs, oldest first.
+    pub(super) fn runs_of(&self, node: NodeId) -> impl DoubleEndedIterator<Item = &Run> {
+        self.runs.range((node, 0)..=(node, u64::MAX)).map(|(_, run)| run)
+    }
+
+    /// The runs of the nodes that have not failed.
+    pub(super) fn passing(&self) -> impl Iterator<Item = (NodeId, &Run)> {
+        let all = self.runs.iter().map(|((node, _), run)| (*node, run));
+        all.filter(|(node, _)| !self.failures.contains_key(node))
+    }
+
+    /// Their successful evaluations in a step.
+    pub(super) fn evaluations(&self, step: u8) -> u64 {
+        let counts = self.passing().map(|(_, run)| run.evaluations);
+        counts.filter(|(of, _)| *of == step).map(|(_, count)| u64::from(count)).sum()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_merkle::Digest;
+
+    use super::*;
+
+    fn evidence() -> Evidence {
+        let run = |evaluations| Run {
+            name: "match".into(),
+            evaluations,
+            games: Tally { game_ms: 301, silent_ms: 302, exits: 1, stalls: 0 },
+            state: GameState::Missing,
+            probe_error: Some("refused".into()),
+        };
+        let runs = [(1, 1, (2, 60)), (1, 2, (2, 50)), (2, 1, (1, 7)), (3, 1, (2, 9))];
+        Evidence {
+            identity: (Digest([1; 32]), Digest([2; 32]), 303),
+            generation: 304,
+            failures: [(NodeId([3; 16]), ("game-3".into(), "slow".into()))].into(),
+            runs: runs.map(|(node, boot, count)| ((NodeId([node; 16]), boot), run(count))).into(),
+            baseline: Tally { game_ms: 305, silent_ms: 306, exits: 307, stalls: 308 },
+            baseline_errors: crate::golden::error_sample(),
+        }
+    }
+
+    #[test]
+    fn format_1_is_stable_and_bound_to_its_channel() {
+        let bytes = crate::golden::golden("evidence.bin", &evidence().encode("hunt/prod"));
+        assert_eq!(Evidence::decode("hunt/prod", &bytes), Ok(evidence()));
+        assert!(Evidence::decode("hunt/beta", &bytes).is_err());
+    }
+
+    #[test]
+    fn merging_twice_counts_nothing_twice() {
+        let (mut merged, mut incidents) = (Evidence::new(evidence().identity), Vec::new());
+        merged.merge(evidence(), &mut incidents);
+        merged.merge(evidence(), &mut incidents);
+        assert_eq!((merged.evaluations(2), merged.failures.len(), incidents.len()), (110, 1, 4));
+    }
+}

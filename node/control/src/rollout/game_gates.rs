@@ -1,0 +1,221 @@
+//! Judges the games of canaries against those of the baseline.
+//!
+//! There are two baselines: the version's whole history, and its nodes during the rollout. The second one covers an
+//! outage that hits every version at once. Behaviour that resembles either is excused.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cairn_gossip::NodeId;
+
+use super::evidence::{Evidence, Incident};
+use crate::games::{Comparison, GameState, Tally};
+
+/// The games on the baseline version.
+#[derive(Debug, Default)]
+pub(super) struct Baselines {
+    pub(super) history: Tally,
+    pub(super) concurrent: Tally,
+    /// The history of each node that had far more exits than the rest. It is in neither sum, so a broken host
+    /// excuses only itself.
+    pub(super) outliers: BTreeMap<NodeId, Tally>,
+}
+
+/// The verdict on a rollout's games.
+#[derive(Debug)]
+pub(super) struct GameVerdict {
+    /// Name and reason of each canary that fails.
+    pub(super) failures: BTreeMap<NodeId, (String, String)>,
+    /// The outliers that are no worse than before.
+    excused: BTreeSet<NodeId>,
+    /// The remaining canaries, taken together, resemble the baseline in these respects.
+    usual_exits: bool,
+    usual_stalls: bool,
+    usual_silence: bool,
+}
+
+impl GameVerdict {
+    /// The verdict while the game gates are off.
+    pub(super) const IGNORED: GameVerdict = GameVerdict {
+        failures: BTreeMap::new(),
+        excused: BTreeSet::new(),
+        usual_exits: true,
+        usual_stalls: true,
+        usual_silence: true,
+    };
+
+    /// `silent_now` is the share of the live canaries with games that is silent. A hang of all of them near the end of
+    /// a long bake would hardly show in the totals.
+    pub(super) fn new(evidence: &Evidence, baselines: &Baselines, silent_now: f64) -> GameVerdict {
+        let Baselines { history, concurrent, ref outliers } = *baselines;
+        let compare = |tally: Tally| match concurrent.exits {
+            0 => tally.compare_exits(history),
+            _ => tally.compare_exits(history).min(tally.compare_exits(concurrent)),
+        };
+        let mut nodes = BTreeMap::<NodeId, Tally>::new();
+        for (node, run) in evidence.passing() {
+            let tally = nodes.entry(node).or_default();
+            *tally = *tally + run.games;
+        }
+        let is_as_before = |node: &NodeId, tally: &mut Tally| {
+            outliers.get(node).is_some_and(|own| tally.compare_exits(*own) == Comparison::Similar)
+        };
+        let excused: BTreeSet<NodeId> =
+            nodes.extract_if(.., is_as_before).map(|one| one.0).collect();
+        let mut reasons = BTreeMap::new();
+        for (node, tally) in nodes.extract_if(.., |_, one| compare(*one) == Comparison::CrashLoop) {
+            let exits = tally.exits;
+            reasons.insert(node, format!("its game crashed {exits} times (gate.crashed)"));
+        }
+        // A pod that is not restarted crashes only once, so the loop shows only in the sum.
+        let pool: Tally = nodes.values().copied().sum();
+        let comparison = compare(pool);
+        for (node, run) in evidence.passing().filter(|(_, run)| run.games.exits > 0) {
+            let stays_down =
+                [history, concurrent].iter().all(|one| run.games.has_longer_outages(*one));
+            let reason = match &run.probe_error {
+                _ if excused.contains(&node) => continue,
+                Some(error) if stays_down || comparison >= Comparison::MuchHigher => {
+                    format!("its health probe failed: {error} (gate.probe)")
+                }
+                _ if comparison == Comparison::CrashLoop => {
+                    format!("its game crashed, {} times on all canaries (gate.crashed)", pool.exits)
+                }
+                _ => continue,
+            };
+            reasons.entry(node).or_insert(reason);
+            nodes.remove(&node);
+        }
+        let pool: Tally = nodes.into_values().sum();
+        let named =
+            |(node, reason)| Some((node, (evidence.runs_of(node).next()?.name.clone(), reason)));
+        GameVerdict {
+            failures: reasons.into_iter().filter_map(named).collect(),
+            excused,
+            usual_exits: compare(pool) == Comparison::Similar,
+            usual_stalls: pool.stalls_like(history) || pool.stalls_like(concurrent),
+            usual_silence: [history, concurrent]
+                .iter()
+                .any(|one| pool.is_silent_like(*one) && one.allows_silence(silent_now)),
+        }
+    }
+
+    /// Describes an incident, if it restarts the bake time.
+    pub(super) fn setback(&self, node: NodeId, incident: Incident) -> Option<&'static str> {
+        match incident {
+            Incident::Exit | Incident::Stall if self.excused.contains(&node) => None,
+            Incident::Exit => (!self.usual_exits).then_some("a game crashed"),
+            Incident::Stall => {
+                (!self.usual_stalls && !self.usual_silence).then_some("a game stopped responding")
+            }
+            Incident::AgentCrash => Some("the agent crashed"),
+        }
+    }
+
+    /// The reason for which a live canary holds the step.
+    pub(super) fn hold(&self, evidence: &Evidence, node: NodeId) -> Option<&'static str> {
+        let runs = evidence.runs_of(node).rev().enumerate();
+        let mut with_games = runs.filter(|(_, run)| run.has_seen_game());
+        let (restarts, run) = with_games.next()?;
+        match run.state {
+            _ if self.excused.contains(&node) => None,
+            GameState::Missing if run.games.exits > 0 && !self.usual_exits => {
+                Some("a game crashed and has not restarted")
+            }
+            GameState::Silent if !self.usual_silence => Some("a game has stopped making progress"),
+            GameState::Running if restarts > 0 => {
+                Some("no game has reported since the agent restarted")
+            }
+            _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_merkle::Digest;
+
+    use super::super::evidence::Run;
+    use super::*;
+
+    const CLEAN: Tally = Tally { game_ms: 86_400_000, silent_ms: 0, exits: 0, stalls: 0 };
+
+    /// One canary for each count of exits, whose game ran for ten seconds.
+    fn canaries(exits: &[u64]) -> Evidence {
+        let mut evidence = Evidence::new((Digest([1; 32]), Digest([2; 32]), 0));
+        for (index, &exits) in (0..).zip(exits) {
+            let state = if exits > 0 { GameState::Missing } else { GameState::Running };
+            let run =
+                Run { games: Tally { game_ms: 10_000, exits, ..CLEAN }, state, ..Run::default() };
+            evidence.runs.insert((NodeId([index; 16]), 1), run);
+        }
+        evidence
+    }
+
+    fn judge(evidence: &Evidence, [history, concurrent]: [Tally; 2], silent: f64) -> GameVerdict {
+        GameVerdict::new(
+            evidence,
+            &Baselines { history, concurrent, ..Baselines::default() },
+            silent,
+        )
+    }
+
+    fn silent_canary(games: Tally, probe_error: Option<String>) -> Evidence {
+        let mut evidence = canaries(&[]);
+        let run = Run { games, probe_error, state: GameState::Silent, ..Run::default() };
+        evidence.runs.insert((NodeId([0; 16]), 1), run);
+        evidence
+    }
+
+    #[test]
+    fn a_broken_host_excuses_only_itself() {
+        let broken = Tally { game_ms: 200_000, exits: 100, ..CLEAN };
+        assert!(broken.is_outlier_of(CLEAN + broken) && !broken.is_outlier_of(broken + broken));
+        let outliers = [(NodeId([0; 16]), broken)].into();
+        let baselines = Baselines { history: CLEAN, concurrent: CLEAN, outliers };
+        let failures = GameVerdict::new(&canaries(&[5, 5]), &baselines, 0.0).failures;
+        assert_eq!(Vec::from_iter(failures.into_keys()), [NodeId([1; 16])]);
+    }
+
+    #[test]
+    fn occasional_silence_on_the_baseline_does_not_excuse_a_late_hang_of_all_canaries() {
+        let usual = Tally { game_ms: 300_000, silent_ms: 30_000, ..CLEAN };
+        let evidence = silent_canary(usual, None);
+        let holds = |share| judge(&evidence, [usual; 2], share).hold(&evidence, NodeId([0; 16]));
+        assert!(holds(1.0).is_some() && holds(0.1).is_none());
+    }
+
+    #[test]
+    fn an_earlier_short_outage_does_not_excuse_a_server_that_stays_down() {
+        let outage = |silent_ms| Tally { game_ms: 600_000, silent_ms, exits: 1, stalls: 1 };
+        let failed = |ms| {
+            let evidence = silent_canary(outage(ms), Some("refused".into()));
+            judge(&evidence, [outage(20_000); 2], 1.0).failures.len()
+        };
+        assert_eq!([failed(30_000), failed(120_000)], [0, 1]);
+    }
+
+    #[test]
+    fn a_crash_loop_fails_on_one_node_or_across_pods() {
+        let failed = |exits: &[u64]| judge(&canaries(exits), [CLEAN; 2], 0.0).failures.len();
+        assert_eq!([failed(&[1, 1]), failed(&[3, 1]), failed(&[1, 1, 0, 1])], [0, 1, 3]);
+    }
+
+    #[test]
+    fn an_outage_that_also_hits_the_baseline_is_excused() {
+        let (evidence, outage) = (canaries(&[5]), Tally { game_ms: 30_000, exits: 12, ..CLEAN });
+        let verdict = judge(&evidence, [CLEAN + outage, outage], 0.0);
+        assert!(verdict.failures.is_empty());
+        assert_eq!(verdict.hold(&evidence, NodeId([0; 16])), None);
+    }
+
+    #[test]
+    fn a_missing_game_holds_the_step_across_a_restart_of_the_agent() {
+        let (mut evidence, node) = (canaries(&[1]), NodeId([0; 16]));
+        let mut hold = |state| {
+            evidence.runs.insert((node, 2), Run { state, ..Run::default() });
+            judge(&evidence, [CLEAN; 2], 0.0).hold(&evidence, node)
+        };
+        assert_eq!(hold(GameState::Absent), Some("a game crashed and has not restarted"));
+        assert_eq!(hold(GameState::Running), None);
+    }
+}

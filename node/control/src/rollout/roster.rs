@@ -1,0 +1,378 @@
+//! Collects the evidence of one rollout from the reports, and determines the stage of each node.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cairn_gossip::rollout::WHOLE;
+use cairn_gossip::status::Down;
+use cairn_gossip::{ChannelRecord, Directive, NodeId, Rollout, Time};
+use cairn_types::duration::show;
+use cairn_types::error_rate::ErrorRates;
+use cairn_types::status::{Rejection, is_passing};
+
+use super::Identity;
+use super::assessment::{Participant, Stage};
+use super::clock::StepClock;
+use super::evidence::{Evidence, Incident, Run, RunId};
+use super::game_gates::{Baselines, GameVerdict};
+use super::participation::ERROR_GATE;
+use super::restarts::{Exposure, Restarts};
+use crate::defects::Defects;
+use crate::fleet::{Fleet, Member};
+use crate::games::GameState;
+use crate::report::{LEVEL_GAMES, Participation, Report};
+
+/// The longest wait for other nodes' error rates before a canary is compared without them.
+const BASELINE_WAIT: Duration = Duration::from_secs(5);
+
+/// The inputs of one observation.
+pub(crate) struct View<'a> {
+    /// This node and its boot number.
+    pub(crate) run: (NodeId, u64),
+    pub(crate) own: &'a Report,
+    pub(crate) fleet: &'a Fleet,
+    pub(crate) leads: bool,
+    pub(crate) defects: Defects,
+    pub(crate) now: Time,
+}
+
+impl View<'_> {
+    /// The reports of all nodes, including this one and those that are down.
+    fn reports(&self) -> impl Iterator<Item = (RunId, &Report)> {
+        let others = self.fleet.all();
+        others
+            .filter_map(|one| Some(((one.node, one.boot()?), one.report.as_deref()?)))
+            .chain([(self.run, self.own)])
+    }
+}
+
+/// The nodes of one rollout.
+#[derive(Debug)]
+pub(super) struct Roster {
+    /// The earliest generation known to belong to it. Older reports are about something else.
+    first_generation: u64,
+    pub(super) evidence: Evidence,
+    /// Whether this node leads, and has merged the stored evidence since it was elected.
+    pub(super) is_restored: bool,
+    /// The failures that nodes have reported themselves, and whether that node or a watcher still reports each.
+    pub(super) announced: BTreeMap<NodeId, bool>,
+    restarts: Restarts,
+    pub(super) nodes: Vec<Participant>,
+}
+
+impl Roster {
+    pub(super) fn new(identity: Identity, record: &ChannelRecord) -> Roster {
+        let chain = record.chain.iter().map_while(|signed| Directive::decode(&signed.body).ok());
+        let generations =
+            chain.take_while(|one| super::identity(one) == Some(identity)).map(|one| {
+                let plan = one.plan.as_ref().and_then(|plan| Directive::peek(&plan.body));
+                plan.map_or(one.generation, |(_, generation)| generation)
+            });
+        Roster {
+            first_generation: generations.min().unwrap_or_default(),
+            evidence: Evidence::new(identity),
+            is_restored: false,
+            announced: BTreeMap::new(),
+            restarts: Restarts::default(),
+            nodes: Vec::new(),
+        }
+    }
+
+    /// Applies the current reports and any `stored` evidence. Returns the cause if the bake time must restart.
+    pub(super) fn update(
+        &mut self,
+        (directive, rollout): (&Directive, &Rollout),
+        step: &StepClock,
+        stored: Option<Evidence>,
+        view: &View<'_>,
+    ) -> Option<String> {
+        let mut incidents = Vec::new();
+        self.evidence.generation = directive.generation;
+        self.is_restored = view.leads && (self.is_restored || stored.is_some());
+        if let Some(stored) = stored.filter(|_| !view.defects.evidence_forgotten)
+            && stored.identity == self.evidence.identity
+            && stored.generation >= self.first_generation
+        {
+            self.evidence.merge(stored, &mut incidents);
+        }
+        if view.defects.forget_failures {
+            self.evidence.failures.clear();
+        }
+        self.record_failures(directive, view);
+        self.record_crashes(directive, step, view);
+        self.record_runs(directive, view, &mut incidents);
+        let baselines = self.record_baselines(directive, rollout, view);
+        let mut verdict = match rollout.limits.ignores_games {
+            true => GameVerdict::IGNORED,
+            false => {
+                GameVerdict::new(&self.evidence, &baselines, self.silent_share(directive, view))
+            }
+        };
+        let mut failures = std::mem::take(&mut verdict.failures);
+        // The reports with the baseline's errors may be slower than a canary's. The step waits for them in any case.
+        let is_unreported = |one: &Member| {
+            one.report.as_deref().is_none_or(|report| stage(directive, report) == Stage::Silent)
+        };
+        let is_early = view.now.since(step.began) < BASELINE_WAIT;
+        if !(is_early && view.fleet.serving(&directive.channel).any(is_unreported)) {
+            failures.extend(self.error_failures(directive, rollout, view));
+        }
+        failures.extend(self.evidence.failures.clone());
+        // Another node may know too little of the baseline, so only the leader's comparisons are final.
+        if self.is_restored {
+            self.evidence.failures.clone_from(&failures);
+        }
+        incidents.retain(|(node, _)| !failures.contains_key(node));
+        self.nodes = self.participants(directive, step, &failures, view);
+        if !rollout.limits.ignores_games {
+            self.apply_game_states(&verdict, view.defects);
+        }
+        incidents.into_iter().find_map(|(node, incident)| {
+            let name = &self.evidence.runs_of(node).next_back()?.name;
+            Some(format!("{} on {name}", verdict.setback(node, incident)?))
+        })
+    }
+
+    fn record_runs(
+        &mut self,
+        directive: &Directive,
+        view: &View<'_>,
+        incidents: &mut Vec<(NodeId, Incident)>,
+    ) {
+        for (id, report) in view.reports() {
+            let Some(part) = self.canary(directive, report) else { continue };
+            let is_restart = !self.evidence.runs.contains_key(&id)
+                && self.evidence.runs_of(id.0).next().is_some();
+            if is_restart && report.follows_crash && part.added_by == part.step {
+                incidents.push((id.0, Incident::AgentCrash));
+            }
+            self.evidence.record(id, Run::of(report, part), incidents);
+        }
+        self.evidence.trim(|node| *node == view.run.0 || view.fleet.contains(node));
+    }
+
+    /// Returns the baseline's games over its whole history, and during this rollout.
+    fn record_baselines(
+        &mut self,
+        directive: &Directive,
+        rollout: &Rollout,
+        view: &View<'_>,
+    ) -> Baselines {
+        if view.defects.baseline_ignored {
+            return Baselines::default();
+        }
+        let (channel, version) = (&directive.channel, rollout.from.digest);
+        let histories = || {
+            view.reports().filter_map(|((node, _), report)| {
+                Some((
+                    node,
+                    report.games.iter().find(|one| one.channel == *channel)?.history.of(version),
+                ))
+            })
+        };
+        let total = view.fleet.departed(channel, version) + histories().map(|one| one.1).sum();
+        let outliers: BTreeMap<_, _> =
+            histories().filter(|one| one.1.is_outlier_of(total)).collect();
+        let generations = self.first_generation..=directive.generation;
+        let measured = || {
+            view.reports().filter_map(|((node, _), report)| {
+                let part = report.rollout(channel)?;
+                generations.contains(&part.generation).then_some((node, &part.measured))
+            })
+        };
+        let errors = ErrorRates::pooled(measured().map(|one| &one.1.baseline_errors)).sample();
+        self.evidence.record_baseline(total.without(outliers.values().copied().sum()), errors);
+        let usual = measured().filter(|(node, _)| !outliers.contains_key(node));
+        let concurrent = usual.map(|one| one.1.baseline).sum();
+        Baselines { history: self.evidence.baseline, concurrent, outliers }
+    }
+
+    /// The silent share of the live canaries that have games.
+    fn silent_share(&self, directive: &Directive, view: &View<'_>) -> f64 {
+        let count = |state| {
+            let reports = view.fleet.staying().filter_map(|one| one.report.as_deref());
+            let parts = reports.chain([view.own]).filter_map(|one| self.canary(directive, one));
+            parts.filter(|part| part.measured.state == state).count() as f64
+        };
+        let silent = count(GameState::Silent);
+        silent / (silent + count(GameState::Running)).max(1.0)
+    }
+
+    /// The canaries without a baseline of their own whose error rate exceeds the fleet's.
+    fn error_failures(
+        &self,
+        directive: &Directive,
+        rollout: &Rollout,
+        view: &View<'_>,
+    ) -> Vec<(NodeId, (String, String))> {
+        let baseline = ErrorRates::pooled([&self.evidence.baseline_errors]);
+        let allowed = f64::from(rollout.gates.refused_max) / f64::from(WHOLE);
+        let failures = view.reports().filter_map(|((node, _), report)| {
+            let (sample, reason) = self.canary(directive, report)?.measured.errors.as_ref()?;
+            ErrorRates::pooled([sample]).regression(&baseline, allowed)?;
+            Some((node, (report.name.clone(), format!("{reason} ({ERROR_GATE})"))))
+        });
+        failures.collect()
+    }
+
+    fn apply_game_states(&mut self, verdict: &GameVerdict, defects: Defects) {
+        for one in self.nodes.iter_mut().filter(|one| one.stage == Stage::Active) {
+            let state = self.evidence.runs_of(one.node).next_back().map(|run| run.state);
+            one.hold = verdict.hold(&self.evidence, one.node).filter(|_| !defects.silence_passes);
+            one.is_starting = state == Some(GameState::Starting);
+            one.confirmed.take_if(|_| state == Some(GameState::Silent));
+        }
+    }
+
+    /// Every node that takes part, or may.
+    fn participants(
+        &self,
+        directive: &Directive,
+        step: &StepClock,
+        failures: &BTreeMap<NodeId, (String, String)>,
+        view: &View<'_>,
+    ) -> Vec<Participant> {
+        let View { own, fleet, now, .. } = *view;
+        let participant = |node, name, report: Option<&Report>, stage| Participant {
+            node,
+            name,
+            has_games: report.is_none_or(|report| !report.no_games),
+            confirmed: report
+                .filter(|report| report.level >= LEVEL_GAMES)
+                .and_then(|report| report.rollout(&directive.channel))
+                .map(|part| part.measured.confirmed.clone()),
+            hold: None,
+            is_starting: false,
+            stage,
+        };
+        let live = |node, name, report: Option<&Report>| {
+            participant(
+                node,
+                name,
+                report,
+                report.map_or(Stage::Silent, |report| stage(directive, report)),
+            )
+        };
+        let own =
+            own.served(&directive.channel).map(|_| live(view.run.0, own.name.clone(), Some(own)));
+        let others = fleet
+            .serving(&directive.channel)
+            .map(|member| live(member.node, member.name(), member.report.as_deref()));
+        let dead = fleet.all().filter_map(|member| {
+            let down = member.down?;
+            (self.exposure(directive, step, member, now) == Exposure::Down).then(|| {
+                let reason = format!("it has been down for {} (node.down)", show(down.lasts(now)));
+                participant(member.node, member.name(), None, Stage::Failed(reason))
+            })
+        });
+        let failed = failures.iter().map(|(node, (name, reason))| {
+            participant(*node, name.clone(), None, Stage::Failed(reason.clone()))
+        });
+        let rest = own.into_iter().chain(others).chain(dead);
+        failed.chain(rest.filter(|one| !failures.contains_key(&one.node))).collect()
+    }
+
+    /// A node's part in this rollout, if it was a canary when it last reported.
+    fn canary<'a>(&self, directive: &Directive, report: &'a Report) -> Option<&'a Participation> {
+        let generations = self.first_generation..=directive.generation;
+        report
+            .rollout(&directive.channel)
+            .filter(|part| part.included && generations.contains(&part.generation))
+    }
+
+    fn failure<'a>(&self, directive: &Directive, report: &'a Report) -> Option<&'a Rejection> {
+        let part = self.canary(directive, report)?;
+        let served =
+            report.served(&directive.channel).filter(|served| served.generation == part.generation);
+        let rejected = served.and_then(|served| served.rejected.as_ref());
+        part.failed.as_ref().or(rejected.filter(|rejected| !is_passing(&rejected.code)))
+    }
+
+    /// Adds the failures in the current reports.
+    fn record_failures(&mut self, directive: &Directive, view: &View<'_>) {
+        self.announced.values_mut().for_each(|is_reported| *is_reported = false);
+        let reports = view.fleet.all().filter_map(|member| {
+            Some((member.node, member.report.as_deref()?, member.live.is_some()))
+        });
+        for (node, report, is_live) in reports.chain([(view.run.0, view.own, true)]) {
+            if let Some(Rejection { code, reason }) = self.failure(directive, report) {
+                self.evidence
+                    .failures
+                    .entry(node)
+                    .or_insert_with(|| (report.name.clone(), format!("{reason} ({code})")));
+                *self.announced.entry(node).or_default() |= is_live;
+            }
+            let is_watcher = is_live && report.sight.is_some_and(|sight| sight.reaches);
+            for one in &report.witnessed {
+                if (&one.channel, one.salt) == (&directive.channel, self.evidence.identity.2)
+                    && (self.first_generation..=directive.generation).contains(&one.generation)
+                {
+                    let verdict = || (one.name.clone(), one.reason.clone());
+                    self.evidence.failures.entry(one.node).or_insert_with(verdict);
+                    self.announced
+                        .entry(one.node)
+                        .and_modify(|is_reported| *is_reported |= is_watcher);
+                }
+            }
+        }
+    }
+
+    /// Adds the crashes that the members' current states will soon stop showing.
+    fn record_crashes(&mut self, directive: &Directive, step: &StepClock, view: &View<'_>) {
+        let View { fleet, now, .. } = *view;
+        for member in fleet.all().filter(|member| member.report.is_some()) {
+            let exposure = self.exposure(directive, step, member, now);
+            // The record of an ephemeral node expires within a minute, and the node does not come back.
+            let is_gone = member.is_ephemeral && exposure == Exposure::Down;
+            let crash = self.restarts.observe(member.node, member.boot_after_crash(), exposure);
+            if let Some(reason) = crash.or(is_gone.then_some("it went down")) {
+                let verdict = || (member.name(), format!("{reason} (node.down)"));
+                self.evidence.failures.entry(member.node).or_insert_with(verdict);
+            }
+        }
+        self.restarts.retain(|node| fleet.contains(node));
+    }
+
+    /// A crash counts during the step that added the node, when the version may be the cause. It does not count
+    /// after that: hosts come and go during a long rollout.
+    fn exposure(
+        &self,
+        directive: &Directive,
+        step: &StepClock,
+        member: &Member,
+        now: Time,
+    ) -> Exposure {
+        let report = member.report.as_deref().filter(|report| !report.leaves);
+        let Some(part) = report.and_then(|report| self.canary(directive, report)) else {
+            return Exposure::Exempt;
+        };
+        let added_by = part.added_by.unwrap_or(0);
+        let is_own_step = added_by == step.index;
+        // Failure detection takes some seconds, in which the next step may have begun.
+        let was_noticed_late =
+            |down: Down| part.step == Some(added_by) && down.lasts(now) <= now.since(step.began);
+        match member.down {
+            None if is_own_step => Exposure::Live,
+            // Hearsay about nodes that this one never met decides nothing.
+            Some(down) if down.was_member() && (is_own_step || was_noticed_late(down)) => {
+                Exposure::Down
+            }
+            _ => Exposure::Exempt,
+        }
+    }
+}
+
+/// The stage of a live node that has not failed.
+fn stage(directive: &Directive, report: &Report) -> Stage {
+    let part =
+        report.rollout(&directive.channel).filter(|part| part.generation == directive.generation);
+    let (Some(part), Some(served)) = (part, report.served(&directive.channel)) else {
+        return Stage::Silent;
+    };
+    let active = (served.active_generation, served.active_digest);
+    match part.included {
+        false => Stage::Outside,
+        true if active == (directive.generation, Some(directive.target.digest)) => Stage::Active,
+        true => Stage::Coming,
+    }
+}

@@ -1,0 +1,44 @@
+//! The envelope of the records that the leader signs with `controller.key`.
+
+use bytes::Bytes;
+use cairn_bundle::key::SecretKey;
+use cairn_bundle::trust::Role;
+use cairn_gossip::{Fault, Signature, notice};
+use cairn_merkle::Digest;
+
+use crate::identity::{Signed, Verifier};
+
+/// A kind of record.
+pub(crate) struct Kind {
+    /// Its name in errors.
+    pub(crate) what: &'static str,
+    pub(crate) domain: &'static str,
+}
+
+impl Kind {
+    pub(crate) fn sign(&self, body: Bytes, controller: &SecretKey) -> Bytes {
+        let signature = Signature(controller.sign(self.domain, &body).bytes);
+        let signed = notice::Signed { body, key: controller.public().to_bytes(), signature };
+        postcard::to_stdvec(&signed).unwrap_or_default().into()
+    }
+
+    /// Decodes the envelope without checking its signature.
+    pub(crate) fn open(&self, bytes: &[u8]) -> Result<notice::Signed, Fault> {
+        let read = postcard::take_from_bytes::<notice::Signed>(bytes);
+        read.map(|(signed, _later)| signed).map_err(|error| Fault::malformed(self.what, &error))
+    }
+
+    /// Returns the body, if a controller has signed it.
+    pub(crate) fn verify(&self, verifier: &Verifier, bytes: &[u8]) -> Result<Bytes, Fault> {
+        let signed = self.open(bytes)?;
+        let record = Signed {
+            what: self.what,
+            domain: self.domain,
+            bytes: &signed.body,
+            by: &signed.key,
+            signature: &signed.signature,
+        };
+        verifier.role(Role::Controller, &record, &Digest::of(&signed.body))?;
+        Ok(signed.body)
+    }
+}

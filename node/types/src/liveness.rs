@@ -1,0 +1,23 @@
+//! The liveness of one channel's games on one node, as their SDKs or a health probe show it.
+
+use std::time::Duration;
+
+/// A snapshot. Games that report neither progress nor exits, such as those with a 0.5 SDK, are not in it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Liveness {
+    /// The game processes that are connected, including idle ones. A health probe counts as one.
+    pub running: u32,
+    /// The longest time since one of them made progress, leaving out those that are declared idle.
+    pub quiet_for: Duration,
+    /// The processes that have ended without an orderly exit since the agent started. A probe that
+    /// reaches its failure threshold counts as one.
+    pub vanished: u64,
+    /// The probes that failed directly after a success, outside the start-up grace.
+    pub stalls: u64,
+    /// A probe is in its start-up grace, and has not succeeded yet.
+    pub is_starting: bool,
+    /// The last error of a probe that is at its failure threshold.
+    pub probe_error: Option<String>,
+    /// The reason of a game that signals a failure of the live version.
+    pub signal: Option<String>,
+}
