@@ -61,7 +61,7 @@ impl Planted {
     /// Whether it is searched for with [`Config::has_games`](super::Config::has_games).
     #[must_use]
     pub fn needs_games(&self) -> bool {
-        self.breaks == "C9" || self.bug == Bug::EvidenceForgotten
+        self.breaks == "C9" || matches!(self.bug, Bug::EvidenceForgotten | Bug::ForgetFailures)
     }
 }
 
@@ -102,7 +102,7 @@ pub const BUGS: [Planted; 32] = [
         Bug::UnkillSupersedesAll,
         "unkill-supersedes-all",
         "C1",
-        59,
+        9,
         "an unkill ends kills that it never saw",
     ),
     planted(
@@ -131,7 +131,7 @@ pub const BUGS: [Planted; 32] = [
         Bug::CanaryNotReplaced,
         "canary-not-replaced",
         "C3",
-        0,
+        17,
         "the leader never replaces a lost canary",
     ),
     planted(
@@ -145,14 +145,14 @@ pub const BUGS: [Planted; 32] = [
         Bug::PassWithoutTraffic,
         "pass-without-traffic",
         "C4",
-        0,
+        5,
         "a step passes before its canaries have seen --min-evaluations",
     ),
     planted(
         Bug::ForgetFailures,
         "forget-failures",
         "C4",
-        0,
+        15,
         "a canary's restart erases its failure",
     ),
     planted(
