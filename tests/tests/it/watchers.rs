@@ -89,7 +89,7 @@ fn back(fleet: &Fleet, record: &ChannelRecord) -> Result<(ChannelRecord, String)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd"]
+#[ignore = "long: needs etcd and twelve agents"]
 async fn of_twelve_agents_five_watch_etcd_and_their_loss_stops_no_release() -> Result<()> {
     let _serial = deadline::lock();
     let mut fleet = Fleet::builder(BINARY).etcd(&[]).seed(18).start(AGENTS).await?;

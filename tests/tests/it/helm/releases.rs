@@ -137,7 +137,7 @@ async fn every_way_back_works_with_helm_4() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs helm, kubectl, kube-apiserver and etcd"]
+#[ignore = "long: repeats the test of Helm 4"]
 async fn helm_3_works_again_whatever_was_broken() -> Result<()> {
     let _serial = deadline::lock();
     whatever_is_broken(Helm::Three).await
