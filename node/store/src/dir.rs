@@ -27,6 +27,7 @@ const RUNNING: &str = "running";
 /// STATE/running                     empty; exists from a start until a graceful stop
 /// STATE/origin.key                  ed25519 key of the events accepted here
 /// STATE/keys.list                   the last key list that was taken while the agent ran
+/// STATE/rollout-<hash>              the evidence of a channel's latest rollout, with an embedded coordinator
 /// STATE/fleet                       the id of the fleet that this directory belongs to
 /// STATE/peers                       peers that a controller dials after a restart, a cache
 /// STATE/cairn.redb                  journal, cursors, directives

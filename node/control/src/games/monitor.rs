@@ -25,7 +25,7 @@ pub(crate) struct Observation {
     pub(crate) delta: Tally,
     /// The version that was served since the previous snapshot.
     pub(crate) version: Option<Digest>,
-    /// The games have not made progress since a rollback, so `delta` says nothing about the baseline.
+    /// The games have not made progress since a rollback or a hang on an earlier version, so `delta` is no baseline.
     pub(crate) is_recovering: bool,
     pub(crate) state: GameState,
     pub(crate) liveness: Liveness,
@@ -56,7 +56,7 @@ pub(crate) struct Monitor {
     last: Liveness,
     state: GameState,
     version: Option<Digest>,
-    rolled_back: Option<Time>,
+    recovering_since: Option<Time>,
     history: History,
     reported: History,
     streak: Option<Streak>,
@@ -79,16 +79,20 @@ impl Monitor {
         let delta = if is_leaving { Tally::default() } else { self.delta(&liveness, state, now) };
         (self.observed, self.state, self.last) = (Some(now), state, liveness.clone());
         let previous = std::mem::replace(&mut self.version, version).or(version);
-        let is_recovering = self.rolled_back.is_some();
+        let is_recovering = self.recovering_since.is_some();
         if let Some(previous) = previous.filter(|_| !is_recovering && delta != Tally::default()) {
             self.history.add(previous, delta);
         }
         self.track_streak(delta, previous != version, now);
         if previous != version {
             let is_return = version.is_some_and(|one| self.history.of(one) != Tally::default());
-            self.rolled_back = (is_return || previous.is_some_and(is_withdrawn)).then_some(now);
+            // A process that has never made progress is not hung: it is silent on every version.
+            let has_worked = self.usual.game_ms > self.usual.silent_ms + SILENCE.as_millis() as u64;
+            let is_inherited = is_recovering || (state == GameState::Silent && has_worked);
+            let is_rollback = is_return || previous.is_some_and(is_withdrawn);
+            self.recovering_since = (is_rollback || is_inherited).then_some(now);
         }
-        self.rolled_back
+        self.recovering_since
             .take_if(|at| state == GameState::Running && liveness.quiet_for < now.since(*at));
         Observation { delta, version: previous, is_recovering, state, liveness }
     }
@@ -246,6 +250,21 @@ mod tests {
         node.restart(OLD, 20, 300);
         node.restart(OLD, 3, 20);
         assert!(!node.monitor.is_looping());
+    }
+
+    #[test]
+    fn a_hang_is_no_baseline_for_the_version_that_fixes_it() {
+        const FIXED: Digest = Digest([3; 32]);
+        for versions in [&[NEW, OLD, FIXED][..], &[NEW, FIXED]] {
+            let mut node = Node::default();
+            node.run(OLD, 30, false);
+            versions.iter().for_each(|version| node.run(*version, 30, true));
+            node.restart(FIXED, 1, 6);
+            assert_eq!(
+                node.monitor.history.of(FIXED),
+                Tally { game_ms: 5_000, ..Tally::default() }
+            );
+        }
     }
 
     #[test]

@@ -31,6 +31,8 @@ pub(super) struct GameVerdict {
     usual_exits: bool,
     usual_stalls: bool,
     usual_silence: bool,
+    /// Games on the baseline end without an orderly exit too.
+    has_baseline_exits: bool,
 }
 
 impl GameVerdict {
@@ -41,6 +43,7 @@ impl GameVerdict {
         usual_exits: true,
         usual_stalls: true,
         usual_silence: true,
+        has_baseline_exits: true,
     };
 
     /// `silent_now` is the share of the live canaries with games that is silent. A hang of all of them near the end of
@@ -92,6 +95,7 @@ impl GameVerdict {
             failures: reasons.into_iter().filter_map(named).collect(),
             excused,
             usual_exits: compare(pool) == Comparison::Similar,
+            has_baseline_exits: history.exits > 0 || concurrent.exits > 0,
             usual_stalls: pool.stalls_like(history) || pool.stalls_like(concurrent),
             usual_silence: [history, concurrent]
                 .iter()
@@ -114,12 +118,16 @@ impl GameVerdict {
     /// The reason for which a live canary holds the step.
     pub(super) fn hold(&self, evidence: &Evidence, node: NodeId) -> Option<&'static str> {
         let runs = evidence.runs_of(node).rev().enumerate();
-        let mut with_games = runs.filter(|(_, run)| run.has_seen_game());
+        let mut with_games =
+            runs.filter(|(_, run)| run.has_seen_game() || run.state == GameState::Missing);
         let (restarts, run) = with_games.next()?;
         match run.state {
             _ if self.excused.contains(&node) => None,
             GameState::Missing if run.games.exits > 0 && !self.usual_exits => {
                 Some("a game crashed and has not restarted")
+            }
+            GameState::Missing if !self.has_baseline_exits => {
+                Some("a game has not restarted since an earlier rollback")
             }
             GameState::Silent if !self.usual_silence => Some("a game has stopped making progress"),
             GameState::Running if restarts > 0 => {
@@ -217,5 +225,9 @@ mod tests {
         };
         assert_eq!(hold(GameState::Absent), Some("a game crashed and has not restarted"));
         assert_eq!(hold(GameState::Running), None);
+        assert_eq!(
+            hold(GameState::Missing),
+            Some("a game has not restarted since an earlier rollback")
+        );
     }
 }

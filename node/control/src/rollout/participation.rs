@@ -11,7 +11,7 @@ use cairn_types::status::Rejection;
 
 use super::{Identity, identity};
 use crate::fleet::Fleet;
-use crate::games::{Measurements, Observation, Tally};
+use crate::games::{GameState, Measurements, Observation, Tally};
 use crate::host::Host;
 use crate::report::{LEVEL_GAMES, Participation, count_pause};
 
@@ -146,7 +146,14 @@ impl Part {
                 reported.probe_error.clone_from(&games.liveness.probe_error);
             }
             is_urgent |= self.canary.has_incidents_since(reported.canary);
-            is_urgent |= std::mem::replace(&mut reported.state, games.state) != games.state;
+            let state = match games.state {
+                // It was stopped on a good version, perhaps for good.
+                GameState::Missing if self.canary.exits == 0 && !games.is_recovering => {
+                    GameState::Absent
+                }
+                state => state,
+            };
+            is_urgent |= std::mem::replace(&mut reported.state, state) != state;
         } else if games.version == baseline && !games.is_recovering {
             self.baseline = self.baseline + games.delta;
         }
