@@ -261,7 +261,9 @@ pub enum Error {
         reason: &'static str,
     },
     /// Generated code would misread a value of this version.
-    #[error("{what} of {ruleset} {version} differs from the generated code; run `cairn codegen` again")]
+    #[error(
+        "{what} of {ruleset} {version} differs from the generated code; run `cairn codegen` again"
+    )]
     Layout {
         /// The outcome value, enum or parameter.
         what: String,
