@@ -112,7 +112,7 @@ impl Agent {
         agent
     }
 
-    /// What the replica has forgotten with its epoch is forgotten here too. Returns whether the epoch
+    /// Drops the state of the epochs that the replica has expired. Returns whether the epoch
     /// changed.
     fn raise(&mut self, now: Time, out: &mut Vec<Output>) -> bool {
         let floor = self.replica.vector().floor();

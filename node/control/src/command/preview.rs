@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use cairn_gossip::rollout::{Share, WHOLE};
 use cairn_types::preview::{DROPS_MIN, Factor, Preview, percent};
 
-/// What a candidate may change. If any threshold is set, at least half of the asked nodes must answer.
+/// The limits on a candidate. If any threshold is set, at least half of the asked nodes must answer.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Thresholds {
     /// The fewest inputs on which a verdict may rest; by default 1.
