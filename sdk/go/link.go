@@ -244,8 +244,8 @@ func (link *link) read(tell func(*Version)) {
 	}
 }
 
-// ask sends a frame and waits for its answer.
-func (link *link) ask(ctx context.Context, kind uint32, body []byte) (reply, error) {
+// ask sends a frame and waits for its answer, or until closing is closed.
+func (link *link) ask(ctx context.Context, closing <-chan struct{}, kind uint32, body []byte) (reply, error) {
 	answer := make(chan reply, 1)
 	link.writing.Lock()
 	// A write after its deadline would end the connection, which the agent takes for a crash.
@@ -268,6 +268,8 @@ func (link *link) ask(ctx context.Context, kind uint32, body []byte) (reply, err
 	select {
 	case got := <-answer:
 		return got, got.err
+	case <-closing:
+		return reply{}, ErrClosed
 	case <-ctx.Done():
 		return reply{}, ctx.Err()
 	}

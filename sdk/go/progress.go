@@ -18,6 +18,9 @@ const (
 // progressPeriod is the time between two reports, and the longest that the last one may take.
 const progressPeriod = 500 * time.Millisecond
 
+// survival is how long a process must outlive Close for that to count as an orderly exit.
+const survival = 2 * time.Second
+
 // Idle declares that the game stops calling Version, Eval and Roll on purpose, as an empty server that
 // hibernates does. Until the next such call, it does not count as hung.
 func (rules *Rules) Idle() { atomic.StoreUint32(&rules.activity, activityIdle) }
@@ -39,25 +42,30 @@ func (rules *Rules) reportProgress() {
 			atomic.CompareAndSwapUint32(&rules.activity, activityActive, activityQuiet)
 		}
 		if link, version := rules.current(); link != nil {
-			link.report(version, activity, false)
+			link.report(version, activity)
 		}
 	}
 }
 
-// report sends an activity and a version's reads. After the last report, the connection is closed.
-func (link *link) report(version *Version, activity uint32, isLast bool) {
-	if isLast {
-		// An agent that does not read must not keep the game from exiting.
-		defer time.AfterFunc(progressPeriod, func() { _ = link.conn.Close() }).Stop()
-	}
+// report sends an activity and a version's reads.
+func (link *link) report(version *Version, activity uint32) {
 	link.writing.Lock()
 	defer link.writing.Unlock()
 	if version.about.Progress {
 		link.write(context.Background(), kindProgress, version.reads.take(appendUint32(nil, activity), version.Version))
 	}
-	if isLast {
-		_ = link.conn.Close()
-	}
+}
+
+// reportPromptly reports with a time limit: an agent that does not read must not keep the game from exiting.
+func (link *link) reportPromptly(version *Version, activity uint32) {
+	defer time.AfterFunc(progressPeriod, func() { _ = link.conn.Close() }).Stop()
+	link.report(version, activity)
+}
+
+// reportLast reports and closes the connection.
+func (link *link) reportLast(version *Version, activity uint32) {
+	link.reportPromptly(version, activity)
+	_ = link.conn.Close()
 }
 
 // isPanicking reports whether a panic is running the caller as a deferred call. Unlike recover, it does not stop

@@ -90,26 +90,48 @@ func Open(ctx context.Context, options Options) (*Rules, error) {
 		return nil, err
 	}
 	rules.version, rules.link = first.version, first
-	first.report(first.version, activityActive, false)
+	first.report(first.version, activityActive)
 	go rules.follow(first)
 	go rules.reportProgress()
 	return rules, nil
 }
 
-// Close closes the connection. Requests in flight fail. It reports an orderly exit, unless a panic runs it as a
-// deferred call.
+// Finish closes the rules and reports an orderly exit. Call it where the game ends normally, and do not defer it.
+// A later Close has no effect.
+func (rules *Rules) Finish() { rules.end(true) }
+
+// Close closes the rules. Requests in flight fail. A deferred Close also runs after an error, so health gates count
+// a crash during a panic, or if the process ends within two seconds; the connection stays open that long. Call
+// Finish first where the game ends normally.
 func (rules *Rules) Close() error {
+	rules.end(false)
+	return nil
+}
+
+func (rules *Rules) end(isFinished bool) {
 	rules.once.Do(func() {
-		activity := activityClosed
-		if isPanicking() {
-			activity = activityQuiet
-		}
 		close(rules.closing)
-		if link, version := rules.current(); link != nil {
-			link.report(version, activity, true)
+		link, version := rules.current()
+		switch {
+		case link == nil:
+		case isPanicking():
+			link.reportLast(version, activityQuiet)
+		case isFinished:
+			link.reportLast(version, activityClosed)
+		default:
+			link.reportPromptly(version, activityQuiet)
+			time.AfterFunc(survival, func() { link.reportLast(version, activityClosed) })
 		}
 	})
-	return nil
+}
+
+func (rules *Rules) isClosed() bool {
+	select {
+	case <-rules.closing:
+		return true
+	default:
+		return false
+	}
 }
 
 // Version returns an immutable snapshot of the live version. Call it once a frame: like Eval and Roll, it counts
@@ -138,7 +160,7 @@ func (rules *Rules) Changed() <-chan struct{} {
 func (rules *Rules) Connected() bool {
 	rules.mutex.Lock()
 	defer rules.mutex.Unlock()
-	return rules.link != nil
+	return rules.link != nil && !rules.isClosed()
 }
 
 // Eval evaluates several contexts in one round trip, all on the same version. It returns one answer per
@@ -201,7 +223,7 @@ func (rules *Rules) Roll(ctx context.Context, roll Roll) (Rolled, error) {
 // nothing, so it is asked again on the next one.
 func (rules *Rules) ask(ctx context.Context, frame func(*Version) (uint32, []byte, error)) (reply, error) {
 	rules.progressed()
-	for {
+	for !rules.isClosed() {
 		rules.mutex.Lock()
 		link, version, linked := rules.link, rules.version, rules.linked
 		rules.mutex.Unlock()
@@ -210,7 +232,7 @@ func (rules *Rules) ask(ctx context.Context, frame func(*Version) (uint32, []byt
 			if err != nil {
 				return reply{}, err
 			}
-			answer, err := link.ask(ctx, kind, body)
+			answer, err := link.ask(ctx, rules.closing, kind, body)
 			if !errors.Is(err, errBroken) {
 				return answer, err
 			}
@@ -223,12 +245,8 @@ func (rules *Rules) ask(ctx context.Context, frame func(*Version) (uint32, []byt
 				return reply{}, ctx.Err()
 			}
 		}
-		select {
-		case <-rules.closing:
-			return reply{}, ErrClosed
-		default:
-		}
 	}
+	return reply{}, ErrClosed
 }
 
 // follow reads what the agent says, and dials again when it is gone.
@@ -264,13 +282,12 @@ func (rules *Rules) follow(link *link) {
 func (rules *Rules) set(link *link, version *Version) {
 	rules.mutex.Lock()
 	defer rules.mutex.Unlock()
-	select {
-	case <-rules.closing:
+	if rules.isClosed() {
 		// Close ends the link that it knows, after its last report.
 		if link != nil && link != rules.link {
 			_ = link.conn.Close()
 		}
-	default:
+		return
 	}
 	if rules.link != link {
 		rules.link = link

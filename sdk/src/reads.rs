@@ -1,4 +1,4 @@
-//! Lookups by name that count towards the error gate.
+//! Lookups that count towards the error gate.
 
 use std::fmt::Display;
 
@@ -49,6 +49,12 @@ impl Version {
             (None, _) => {}
         }
         result
+    }
+
+    /// Counts a failed read by index. Counting the successful ones would cost more than the read itself.
+    #[cold]
+    pub(crate) fn missing_param(&self, index: u16) -> Option<i64> {
+        self.counted(Read::Param, Err(format_args!("no parameter at index {index}"))).ok()
     }
 
     pub(crate) fn counted_param<T>(&self, name: &str, found: Option<T>) -> Option<T> {

@@ -256,11 +256,11 @@ impl Version {
     }
 
     /// A parameter's raw value (a decimal times 10⁶, milliseconds, an index). Costs a bounds check
-    /// and a load.
+    /// and a load. Health gates count an index that is out of range as an error.
     #[must_use]
     #[inline]
     pub fn param_raw(&self, index: u16) -> Option<i64> {
-        self.page.values.get(usize::from(index)).copied()
+        self.page.values.get(usize::from(index)).copied().or_else(|| self.missing_param(index))
     }
 
     /// The value of a text or list parameter in this version's scope; `None` if there is no such parameter.
@@ -289,6 +289,9 @@ impl Version {
     }
 
     /// All files, data tables, and text and list parameters.
+    ///
+    /// Health gates do not count lookups through this view, or [`Table::column`]. They count [`Version::file`],
+    /// [`Version::data_table`], [`Version::param_cell`] and [`Version::expect_column`].
     #[must_use]
     #[inline]
     pub fn content(&self) -> Content<'_> {

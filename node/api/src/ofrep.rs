@@ -17,6 +17,7 @@ use cairn_merkle::Digest;
 use cairn_runtime::live::json::fields;
 use cairn_runtime::live::{EvalError, EvalRequest, Evaluated, Live, ParamInfo, Place};
 use cairn_sdk::Scope;
+use cairn_sdk::report::Read;
 use cairn_types::bits::{Player, Seed};
 use cairn_types::body::{BODY_BYTES_MAX, from_json};
 use cairn_types::evaluate::{Outcome, PityMap};
@@ -195,10 +196,14 @@ pub async fn one(
         let live = at.live(&api)?;
         let scope = live.scope(&at.request.place);
         let scope = scope.map_err(|error| Failure::of_evaluation(&error))?;
-        match live.param(&key, &scope) {
+        let flag = match live.param(&key, &scope) {
             Some(param) => Ok(of_param(param, metadata(&live))),
             None => of_rule(&live, &key, &at),
-        }
+        };
+        // A missing key may have been a parameter or a rule, so both share one error rate.
+        let is_missing = matches!(&flag, Err(failure) if failure.status == StatusCode::NOT_FOUND);
+        live.count_read(Read::Param, &key, (!is_missing).then_some(()));
+        flag
     };
     match answer.await {
         Ok(flag) => Json(flag).into_response(),

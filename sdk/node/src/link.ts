@@ -2,7 +2,7 @@ import { randomBytes } from "node:crypto";
 import * as http from "node:http";
 import * as https from "node:https";
 import { basename } from "node:path";
-import type { Duplex } from "node:stream";
+import type { Socket } from "node:net";
 
 import { Parts } from "./content.js";
 import type { Options } from "./rules.js";
@@ -66,7 +66,7 @@ export class Link {
   });
 
   private constructor(
-    readonly socket: Duplex,
+    readonly socket: Socket,
     readonly tell: (version: Version) => void,
     readonly gone: () => void,
   ) {
@@ -106,6 +106,15 @@ export class Link {
       }
       this.#waiting.push({ resolve, reject });
       this.send(kind, parts);
+    });
+  }
+
+  /** Fails the requests in flight and lets the process exit. The connection stays open for a last report. */
+  release(): void {
+    this.socket.unref();
+    // They stay queued, because an unexpected response ends the connection.
+    this.#waiting.forEach((waiting) => {
+      waiting.reject(new Broken("the connection to the agent was released"));
     });
   }
 
@@ -167,7 +176,7 @@ export class Link {
 }
 
 /** Turns a request into a connection for frames. */
-function upgrade(options: Options, timeoutMs: number): Promise<{ socket: Duplex; head: Buffer }> {
+function upgrade(options: Options, timeoutMs: number): Promise<{ socket: Socket; head: Buffer }> {
   const query = new URLSearchParams();
   for (const name of ["channel", "zone", "shard"] as const) {
     const value = options[name];

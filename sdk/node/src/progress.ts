@@ -33,26 +33,32 @@ export class Reads {
   }
 }
 
+/** How long a process must outlive `close` for that to count as orderly without an exit code. */
+const SURVIVAL_MS = 2000;
+
 /** The callbacks of `whenSettled` that have not run yet. */
-const unsettled: ((isOrderly: boolean) => void)[] = [];
+const unsettled = new Set<(isOrderly: boolean) => void>();
 
 function settle(exitCode: number): void {
-  process.off("exit", settle);
-  unsettled.splice(0).forEach((end) => {
+  unsettled.forEach((end) => {
     end(exitCode === 0);
   });
 }
 
 /**
- * Calls `end` in the next turn of the event loop, or at an earlier exit. By then, an error that was passing
- * through a `finally` block has set the exit code. From an exit handler, `end` is never called.
+ * Calls `end` after `SURVIVAL_MS`, or at an earlier exit. By then, an error that was passing through `finally`
+ * blocks has set the exit code, even if they await other cleanup. An exit handler is too late to call this.
  * @internal
  */
 export function whenSettled(end: (isOrderly: boolean) => void): void {
-  if (unsettled.push(end) === 1) {
+  if (unsettled.add(end).size === 1) {
     process.on("exit", settle);
-    setImmediate(() => {
-      settle(Number(process.exitCode ?? 0));
-    });
   }
+  setTimeout(() => {
+    unsettled.delete(end);
+    if (unsettled.size === 0) {
+      process.off("exit", settle);
+    }
+    end(Number(process.exitCode ?? 0) === 0);
+  }, SURVIVAL_MS).unref();
 }

@@ -106,7 +106,7 @@ export class Rules {
 
   /** Whether the agent is reachable. While it is not, `version` is unchanged and `eval` waits. */
   get connected(): boolean {
-    return this.#link !== undefined;
+    return this.#link !== undefined && !this.#closed;
   }
 
   /** Calls `listener` when the live version or a kill switch changes. Returns an unsubscribe function. */
@@ -131,13 +131,14 @@ export class Rules {
   }
 
   /**
-   * Closes the connection, so that it no longer keeps the process alive. It reports an orderly exit, unless the
-   * process is ending with an error or an exit handler calls it.
+   * Closes the rules, so that they no longer keep the process alive. It reports an orderly exit, unless the
+   * process fails within two seconds or an exit handler calls it.
    */
   close(): void {
     this.#closed = true;
     clearTimeout(this.#retry);
     clearInterval(this.#reporting);
+    this.#link?.release();
     whenSettled((isOrderly) => {
       if (this.#link?.socket.destroyed === false) {
         this.#activity = isOrderly ? Activity.closed : Activity.quiet;
@@ -215,12 +216,15 @@ export class Rules {
   /** @internal */
   async connect(): Promise<void> {
     const tell = (version: Version): void => {
+      if (this.#closed) {
+        return;
+      }
       const before = this.#version;
       this.#version = version;
       if (before?.about.digest !== version.about.digest) {
         this.#alarm = undefined;
       }
-      if (!this.#closed && before?.isSame(version) === false) {
+      if (before?.isSame(version) === false) {
         this.#listeners.forEach((listener) => {
           listener(version);
         });

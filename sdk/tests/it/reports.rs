@@ -58,6 +58,7 @@ fn reads_are_counted_apart_from_evaluations() {
     assert!(version.param(version.image().params().next().unwrap().name).is_some());
     assert!(version.param("gone").is_none() && version.param_cell("gone").is_none());
     assert!(version.data_table("gone").is_err() && version.expect_table("gone", "id").is_err());
+    assert!(version.param_raw(0).is_some() && version.param_raw(u16::MAX).is_none());
     assert!(version.file("gone").is_err());
     reader.close();
     let counts: Vec<Count> = reports.flat_map(|report| report.batch.counts).collect();
@@ -67,6 +68,6 @@ fn reads_are_counted_apart_from_evaluations() {
             own.map(|one| one.count).sum::<u32>()
         })
     };
-    assert_eq!((sums(Count::READS), sums(Count::READ_ERRORS)), ([1, 0, 0], [2, 2, 1]));
+    assert_eq!((sums(Count::READS), sums(Count::READ_ERRORS)), ([1, 0, 0], [3, 2, 1]));
     assert!(counts.iter().all(|one| one.kind != Count::EVALUATIONS));
 }

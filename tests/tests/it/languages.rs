@@ -208,12 +208,20 @@ fn python_answers_the_shared_cases() -> Result<()> {
         driver.env("PYTHONPATH", &site).arg("events.py");
         Ok(driver)
     })?;
-    // Python has no generated code.
-    project.answers_if(|ask| !ask.starts_with("typed "), &|| {
+    let driver = || -> Result<Command> {
         let mut driver = project.command("python3")?;
         driver.env("PYTHONPATH", &site).arg("driver.py");
         Ok(driver)
-    })
+    };
+    // Python has no generated code.
+    project.answers_if(|ask| !ask.starts_with("typed "), &driver)?;
+    let endings = [
+        ("fail finally", false),
+        ("recover interrupt", true),
+        ("recover finish", true),
+        ("recover with", true),
+    ];
+    exits::check_endings(&project, &driver, &endings)
 }
 
 /// Go without the network, in the project.
@@ -256,7 +264,9 @@ fn go_answers_the_shared_cases() -> Result<()> {
     )?;
     go(&project, &["vet", ".", "./cases", "./earlier", "cairn.example/cairn"])?;
     go(&project, &["build", "-o", "driver", "."])?;
-    project.answers(&|| project.command(project.path().join("driver")))?;
+    let driver = || project.command(project.path().join("driver"));
+    project.answers(&driver)?;
+    exits::check_endings(&project, &driver, &[("fail returning", false), ("outlive rules", true)])?;
 
     std::fs::create_dir(project.path().join("events"))?;
     project.write("events/main.go", include_str!("languages/events.go"))?;
@@ -297,6 +307,8 @@ fn typescript_answers_the_shared_cases() -> Result<()> {
         Ok(command)
     };
     project.answers(&|| script("driver.js"))?;
+    let endings = [("fail slowly", false), ("outlive rules", true)];
+    exits::check_endings(&project, &|| script("driver.js"), &endings)?;
     run(&mut script("events.test.js")?)?;
     events::check(&|| script("events.js"))?;
     events::check_discovery(&|| script("events.js"))

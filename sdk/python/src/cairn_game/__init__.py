@@ -192,12 +192,23 @@ class Rules:
         encoded = [None if text is None else text.encode() for text in texts]
         _check(_native.library.cairn_open(*encoded, _native.byref(self._handle)))
 
+    def finish(self) -> None:
+        """Close the handle and report an orderly exit, even while an error is being handled.
+
+        Call it in an ``except`` block that ends the game normally, never in a ``finally`` block.
+        """
+        self._end(None)
+
     def close(self) -> None:
         """Close the handle. Later calls fail.
 
         It reports an orderly exit, unless an error is being handled or an exit handler calls it.
+        ``KeyboardInterrupt`` is not an error. After recovering from an error, use
+        :meth:`finish`: this method cannot tell an ``except`` block from a ``finally`` block.
         """
-        error = _sys.exc_info()[1]
+        self._end(_sys.exc_info()[1])
+
+    def _end(self, error: BaseException | None) -> None:
         failed = bool(error.code) if isinstance(error, SystemExit) else isinstance(error, Exception)
         # The main thread is marked as ended before it runs the exit handlers.
         main = _threading.main_thread()
@@ -219,8 +230,8 @@ class Rules:
         error: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
-        """Close the handle."""
-        self.close()
+        """Close the handle. Only an error that leaves the block counts as a crash."""
+        self._end(error)
 
     def __del__(self) -> None:
         """Close the handle if it is still open, without reporting an orderly exit."""

@@ -146,6 +146,14 @@ func answer(rules *cairn.Rules, kind, what string, words words, misses cairn.Mis
 		rules.Idle()
 		return "idle"
 	}
+	if kind == "outlive" {
+		_ = rules.Close()
+		if _, err := rules.Eval(ctx); err != cairn.ErrClosed || rules.Connected() {
+			panic("the rules are still open")
+		}
+		time.Sleep(4 * time.Second)
+		os.Exit(0)
+	}
 	if kind == "fail" {
 		if what == "exiting" {
 			os.Exit(1)
@@ -204,6 +212,11 @@ func answer(rules *cairn.Rules, kind, what string, words words, misses cairn.Mis
 }
 
 func main() {
+	os.Exit(serve())
+}
+
+// serve answers requests, and returns the exit code.
+func serve() int {
 	places := map[string]*cairn.Rules{}
 	lines := bufio.NewScanner(os.Stdin)
 	for lines.Scan() {
@@ -233,6 +246,13 @@ func main() {
 			defer rules.Close()
 			places[place] = rules
 		}
+		if lines.Text() == "fail returning" {
+			return 1
+		}
 		fmt.Println(answer(places[place], parts[0], parts[1], given, misses))
 	}
+	for _, rules := range places {
+		rules.Finish()
+	}
+	return 0
 }

@@ -108,8 +108,28 @@ def fail(rules: Rules, how: str) -> None:
     if how == "exiting":
         atexit.register(rules.close)
         sys.exit(1)
+    if how == "finally":
+        try:
+            raise RuntimeError(how)
+        finally:
+            rules.close()
     with rules:
         raise RuntimeError(how)
+
+
+def recover(rules: Rules, how: str) -> None:
+    """End normally, and close the rules in an exception handler."""
+    try:
+        raise KeyboardInterrupt if how == "interrupt" else EOFError
+    except KeyboardInterrupt:
+        rules.close()
+    except EOFError:
+        if how == "finish":
+            rules.finish()
+        else:
+            with rules:
+                rules.tick()
+    sys.exit(0)
 
 
 def main() -> None:
@@ -131,6 +151,8 @@ def main() -> None:
         if kind == "idle":
             places[place].idle()
             continue
+        if kind == "recover":
+            recover(places[place], what)
         if kind == "fail":
             fail(places[place], what)
         try:

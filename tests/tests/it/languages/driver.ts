@@ -109,7 +109,15 @@ async function answer(
       throw new Error(what);
     } finally {
       rules.close();
+      if (what === "slowly") {
+        await new Promise((wake) => setTimeout(wake, 50));
+      }
     }
+  }
+  if (kind === "outlive") {
+    rules.close();
+    await new Promise((wake) => setTimeout(wake, 2500));
+    return "closed";
   }
   if (kind === "signal") {
     await rules.signal(false, what);

@@ -15,14 +15,22 @@ type Frame = (Option<Activity>, u32);
 
 /// Takes over the report socket of the project's agent, so it must be the last check that needs reports.
 pub(super) fn check(project: &Project, driver: &dyn Fn() -> Result<Command>) -> Result<()> {
+    let endings = [("idle now", true), ("fail unwinding", false), ("fail exiting", false)];
+    check_endings(project, driver, &endings)
+}
+
+/// As [`check`], for pairs of a driver's last request and whether its exit is orderly.
+pub(super) fn check_endings(
+    project: &Project,
+    driver: &dyn Fn() -> Result<Command>,
+    endings: &[(&str, bool)],
+) -> Result<()> {
     let state = project.said("/nodes/0/state")?;
     let socket = socket_path(state.as_ref());
     std::fs::remove_file(&socket)?;
     let reports = UnixListener::bind(socket)?;
     reports.set_nonblocking(true)?;
-    for (last, is_orderly) in
-        [("idle now", true), ("fail unwinding", false), ("fail exiting", false)]
-    {
+    for &(last, is_orderly) in endings {
         let proxy = TcpListener::bind("127.0.0.1:0")?;
         let (address, accepting) = (proxy.local_addr()?, proxy.try_clone()?);
         let agent =

@@ -12,12 +12,7 @@ use crate::BINARY;
 use crate::control::fixture::eventually;
 
 pub(super) fn check(project: &Project, mut driver: Command) -> Result<()> {
-    let (rules, channel) = (cases().join("rules").display().to_string(), project.said("/channel")?);
-    let api: std::net::SocketAddr =
-        project.said("/nodes/0/api")?.trim_start_matches("http://").parse()?;
-    project.cli()?.ok(&["publish", &rules, "--version", "9.0.0"]);
-    let rollout = ["rollout", "9.0.0", "--steps", "100%", "--bake", "10m", "--reason", "test"];
-    project.cli()?.ok(&rollout);
+    let (api, channel) = (start_canary(project, "10m")?, project.said("/channel")?);
 
     driver.args([project.said("/nodes/0/state")?, channel]);
     let mut game = driver.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
@@ -52,8 +47,32 @@ pub(super) fn check(project: &Project, mut driver: Command) -> Result<()> {
     ensure!(ask("signal chests_are_empty")? == "signalled");
     drop(asks);
     ensure!(game.wait()?.success());
+    expect_rollback(project, "chests_are_empty")
+}
+
+/// Starts a staged rollout, and returns the API address of its canary.
+fn start_canary(project: &Project, bake: &str) -> Result<std::net::SocketAddr> {
+    let rules = cases().join("rules").display().to_string();
+    project.cli()?.ok(&["publish", &rules, "--version", "9.0.0"]);
+    let rollout = ["rollout", "9.0.0", "--steps", "100%", "--bake", bake, "--reason", "test"];
+    project.cli()?.ok(&rollout);
+    Ok(project.said("/nodes/0/api")?.trim_start_matches("http://").parse()?)
+}
+
+fn expect_rollback(project: &Project, reason: &str) -> Result<()> {
     let watched = project.command(BINARY)?.args(["rollout", "status", "--watch"]).output()?;
     let text = String::from_utf8([watched.stdout, watched.stderr].concat())?;
-    ensure!(watched.status.code() == Some(4) && text.contains("chests_are_empty"), "{text}");
+    ensure!(watched.status.code() == Some(4) && text.contains(reason), "{text}");
     Ok(())
+}
+
+#[test]
+fn unknown_openfeature_flags_fail_a_canary() -> Result<()> {
+    let project = Project::start(super::shared)?;
+    let api = start_canary(&project, "30s")?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    for _ in 0..20 {
+        runtime.block_on(http::send(api, "POST", "/ofrep/v1/evaluate/flags/nobody", &[], ""))?;
+    }
+    expect_rollback(&project, "has no `nobody`")
 }
