@@ -136,7 +136,9 @@ impl Node {
 
     /// Stops: first what asks, then what answers. Returns when nothing of it runs.
     pub async fn stop(mut self) {
-        drop(self.controller.take());
+        if let Some(controller) = self.controller.take() {
+            controller.stop().await;
+        }
         self.api.stop().await;
         self.agent.shutdown().await;
     }

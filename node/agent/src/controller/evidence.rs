@@ -49,6 +49,19 @@ impl EvidenceStore {
         Some(self.request(read(agent, channel)).await?.unwrap_or(current))
     }
 
+    /// Writes everything, whatever the pauses.
+    pub(super) async fn flush(
+        mut self,
+        agent: &AgentHandle,
+        all: Vec<(String, Evidence)>,
+        key: &SecretKey,
+    ) {
+        self.written.clear();
+        for (channel, evidence) in all {
+            self.store(agent, channel, evidence, key).await;
+        }
+    }
+
     /// Writes new failures at once, and other changes after a pause.
     pub(super) async fn store(
         &mut self,

@@ -30,10 +30,15 @@ mod run;
 mod versions;
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use crate::agent::AgentHandle;
+
+/// The longest wait for the coordinator at shutdown.
+const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A running controller. Dropping it stops it: it resigns, and another node takes over.
 #[derive(Debug)]
@@ -41,6 +46,18 @@ use crate::agent::AgentHandle;
 pub struct ControllerHandle {
     timers: JoinHandle<()>,
     releases: JoinHandle<()>,
+    /// Dropping it ends `releases`.
+    running: Option<oneshot::Sender<()>>,
+}
+
+impl ControllerHandle {
+    /// Stores the evidence of running rollouts, and then stops.
+    pub async fn stop(mut self) {
+        self.running = None;
+        if tokio::time::timeout(STOP_TIMEOUT, &mut self.releases).await.is_err() {
+            tracing::warn!("stopping before the latest evidence of rollouts is stored");
+        }
+    }
 }
 
 impl Drop for ControllerHandle {
@@ -55,5 +72,7 @@ impl Drop for ControllerHandle {
 pub fn spawn(agent: AgentHandle) -> ControllerHandle {
     let host = Arc::new(agent_host::AgentHost::new(agent.clone()));
     let timers = tokio::spawn(run::run(host));
-    ControllerHandle { timers, releases: tokio::spawn(rollout_driver::run(agent)) }
+    let (running, stop) = oneshot::channel();
+    let releases = tokio::spawn(rollout_driver::run(agent, stop));
+    ControllerHandle { timers, releases, running: Some(running) }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use cairn_control::rollout::{Action, Agenda, Decision};
 use cairn_gossip::Directive;
 use cairn_trust::identity::sign_directive;
+use tokio::sync::oneshot;
 use tokio::time::MissedTickBehavior;
 
 use super::evidence::EvidenceStore;
@@ -15,8 +16,9 @@ const POLL_PERIOD: Duration = Duration::from_millis(200);
 /// The backoff after a directive could not be written.
 const BACKOFF: Duration = Duration::from_secs(2);
 
-/// Runs until the agent stops.
-pub(super) async fn run(agent: AgentHandle) {
+/// Runs until the agent stops, or until `stop`. In that case it stores the latest evidence first: operators may
+/// already have seen a failure that no other node remembers.
+pub(super) async fn run(agent: AgentHandle, mut stop: oneshot::Receiver<()>) {
     if !agent.is_controller() {
         return;
     }
@@ -24,8 +26,18 @@ pub(super) async fn run(agent: AgentHandle) {
     polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (mut logged, mut loaded, mut store) = (Vec::new(), Vec::new(), EvidenceStore::default());
     loop {
-        polls.tick().await;
+        let is_last = tokio::select! {
+            biased;
+            _ = &mut stop => true,
+            _ = polls.tick() => false,
+        };
         let Ok(agenda) = agent.decisions(std::mem::take(&mut loaded)).await else { return };
+        if is_last {
+            if let Some((key, agenda)) = agenda {
+                store.flush(&agent, agenda.to_store, &key).await;
+            }
+            return;
+        }
         let Some((key, Agenda { decisions, to_load, to_store })) = agenda else { continue };
         let mut errors = Vec::new();
         for Decision { action, directive, expected } in decisions {
@@ -68,7 +80,7 @@ pub(super) async fn run(agent: AgentHandle) {
         }
         logged = errors;
         if !logged.is_empty() {
-            tokio::time::sleep(BACKOFF).await;
+            polls.reset_after(BACKOFF);
         }
     }
 }
