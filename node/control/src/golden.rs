@@ -10,7 +10,7 @@ use cairn_types::status::Rejection;
 use cairn_types::traffic::{Games, Usage};
 
 use crate::archive::marks::{Marks, mark};
-use crate::games::{GameHealth, GameState, History, Measurements, Tally};
+use crate::games::{Adoption, GameHealth, GameState, History, Measurements, Tally};
 use crate::kill::{Kill, Record, Register};
 use crate::report::{Participation, Report, Served, Sight, Stored, Witnessed};
 
@@ -126,6 +126,7 @@ fn status_report_with_game_health() {
             canary: tally(407),
             baseline: tally(408),
             state,
+            adoption: Adoption::Pending,
             probe_error: Some("refused".into()),
             baseline_errors: error_sample(),
             errors: Some((error_sample(), "out of range".into())),

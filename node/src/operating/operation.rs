@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cairn_client::{Client, channel, directive};
-use cairn_control::command::plan::NO_CONTROLLER_KEY;
+use cairn_control::command::plan::{NO_CONTROLLER_KEY, NO_GAME_GATES};
 use cairn_control::command::{Author, Change, Goal};
 use cairn_gossip::rollout::CONTROLLER;
 use cairn_types::channels::{Channel, Rollout};
@@ -153,10 +153,13 @@ impl<'a> Operation<'a> {
     }
 }
 
-/// Warns about a rollout that no leader can advance.
+/// Warns about a rollout that no leader can advance, or that its leader may advance without the game gates.
 pub(super) fn warn_without_leader(change: Option<&Change>, status: &Status) {
     let rollout = change.and_then(|change| change.rollout.as_ref());
     if rollout.is_some_and(|rollout| !rollout.paused) && !status.coordinator.moves_releases {
         output::note(NO_CONTROLLER_KEY);
+    }
+    if rollout.is_some() && !status.coordinator.checks_games {
+        output::note(NO_GAME_GATES);
     }
 }

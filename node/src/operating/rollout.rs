@@ -179,6 +179,9 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
         output::note(&format!("warning: this ends the staged rollout of {version}"));
     }
     operation.announce(&goal, change.as_ref());
+    if change.is_none() && goal.is_staged && !args.watch {
+        goal.check_progress(&rollout_status::look(&client, &goal.channel).await?)?;
+    }
     let followed = async {
         match args.watch && goal.is_staged {
             true => rollout_status::follow(&client, &goal, args.node.timeout, format).await,

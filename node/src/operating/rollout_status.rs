@@ -63,7 +63,7 @@ pub(super) async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-async fn look(client: &Client, channel: &str) -> Result<Progress, Failure> {
+pub(super) async fn look(client: &Client, channel: &str) -> Result<Progress, Failure> {
     client.read(&format!("/v1/channels/{channel}/rollout")).await
 }
 

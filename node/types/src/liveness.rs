@@ -20,4 +20,15 @@ pub struct Liveness {
     pub probe_error: Option<String>,
     /// The reason of a game that signals a failure of the live version.
     pub signal: Option<String>,
+    /// Set if games with an SDK are connected, and none of them has loaded the live version.
+    pub lag: Option<Lag>,
+}
+
+/// The state of games that have not loaded the live version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lag {
+    /// All are declared idle, and load it when they wake.
+    Idle,
+    /// Some run on another version.
+    Active,
 }

@@ -427,6 +427,9 @@ pub struct CoordinatorStatus {
     /// Whether a live member has `controller.key`: without one nobody moves a release in steps.
     #[serde(default = "yes")]
     pub moves_releases: bool,
+    /// Whether every live controller applies the game gates of release 0.6.
+    #[serde(default)]
+    pub checks_games: bool,
 }
 
 impl CoordinatorStatus {

@@ -3,7 +3,7 @@
 use cairn_gossip::directive::ROLLBACK;
 use cairn_gossip::rollout::CONTROLLER;
 use cairn_merkle::Digest;
-use cairn_types::channels::Channel;
+use cairn_types::channels::{Channel, Progress};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::status::{
@@ -157,6 +157,20 @@ impl Goal {
         );
         Err(Failure::new(Exit::Conflict, message)
             .hint("check `cairn history`, then retry if necessary"))
+    }
+
+    /// For a repeated command: checks that the rollout that it found has not failed. It may be waiting for its
+    /// rollback, on a frozen channel or without a leader.
+    ///
+    /// # Errors
+    /// Exit code 4 if it has.
+    pub fn check_progress(&self, progress: &Progress) -> Result<(), Failure> {
+        if progress.state != "fails" {
+            return Ok(());
+        }
+        let (version, detail) = (&self.version, words(&progress.detail));
+        Err(Failure::new(Exit::Rollout, format!("the rollout of {version} has failed: {detail}"))
+            .hint("`cairn rollout abort --reason TEXT` rolls it back now"))
     }
 
     /// For `--watch`: the goal of the completed rollout, or `None` while it is running.

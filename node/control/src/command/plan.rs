@@ -19,6 +19,9 @@ const STEPS: [Step; 4] = [Step::Part(100), Step::Part(1_000), Step::Part(5_000),
 pub const NO_CONTROLLER_KEY: &str = "no live agent has a valid controller.key, so the rollout will \
     neither advance nor roll back automatically; copy the key to the controllers, or use \
     `cairn rollout promote` and `abort`";
+/// The warning for a rollout in a fleet with older controllers.
+pub const NO_GAME_GATES: &str = "warning: a controller runs a release before 0.6; while it is the \
+    leader, crashed games, hung games and health probes do not stop this rollout";
 /// Hashes that may be spent on the choice of canaries: a tenth of a second.
 const HASHES_MAX: usize = 1_000_000;
 

@@ -240,6 +240,7 @@ impl Election {
             leader: self.leader.clone(),
             watches: self.watches(),
             moves_releases: self.has_key,
+            checks_games: true,
         }
     }
 }

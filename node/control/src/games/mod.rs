@@ -5,6 +5,7 @@ mod tally;
 
 use cairn_merkle::Digest;
 use cairn_types::error_rate::ErrorSample;
+use cairn_types::liveness::{Lag, Liveness};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::monitor::{Monitor, Observation};
@@ -27,6 +28,32 @@ pub(crate) enum GameState {
     Silent,
     /// The last game ended without an orderly exit.
     Missing,
+}
+
+/// Whether a canary's games have run the new version.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Adoption {
+    /// It has no game, or only idle ones.
+    #[default]
+    Unknown,
+    /// Its games still run an earlier version.
+    Pending,
+    /// A game has loaded it. This state is final.
+    Loaded,
+}
+
+impl Adoption {
+    pub(crate) fn of(games: &Liveness) -> Adoption {
+        match games.lag {
+            Some(Lag::Active) => Adoption::Pending,
+            None if games.running > 0 => Adoption::Loaded,
+            _ => Adoption::Unknown,
+        }
+    }
+
+    pub(crate) fn then(self, later: Adoption) -> Adoption {
+        if self == Adoption::Loaded { self } else { later }
+    }
 }
 
 /// The tallies of the latest versions, most recently updated first.
@@ -66,6 +93,7 @@ pub(crate) struct Measurements {
     /// Its games while it served the baseline.
     pub(crate) baseline: Tally,
     pub(crate) state: GameState,
+    pub(crate) adoption: Adoption,
     /// The error of a probe that reached its failure threshold on the new version.
     pub(crate) probe_error: Option<String>,
     /// Its latest evaluations on the baseline, also from before the rollout.

@@ -50,6 +50,7 @@ impl Control {
             blockers: self.blockers(core, host, now),
             ..base
         };
+        status.coordinator.checks_games = !self.fleet.before_0_6().any(Member::is_controller);
         status.problems = members::problems(&status, facts.disk_low, &self.lag, now);
         status.problems.extend(not_durable);
         let others = self.fleet.staying().filter_map(|member| member.report.as_deref());

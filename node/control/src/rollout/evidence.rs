@@ -10,7 +10,7 @@ use cairn_types::error_rate::ErrorSample;
 use serde::{Deserialize, Serialize};
 
 use super::Identity;
-use crate::games::{GameState, Tally};
+use crate::games::{Adoption, GameState, Tally};
 use crate::report::{Participation, Report};
 
 const FORMAT: u8 = 1;
@@ -31,6 +31,7 @@ pub(super) struct Run {
     pub(super) evaluations: (u8, u32),
     pub(super) games: Tally,
     pub(super) state: GameState,
+    pub(super) adoption: Adoption,
     pub(super) probe_error: Option<String>,
 }
 
@@ -46,6 +47,7 @@ impl Run {
             evaluations: (part.step.unwrap_or(0), part.evaluations),
             games: part.measured.canary,
             state: part.measured.state,
+            adoption: part.measured.adoption,
             probe_error: part.measured.probe_error.clone(),
         }
     }
@@ -131,6 +133,7 @@ impl Evidence {
             name: run.name,
             evaluations: known.evaluations.max(run.evaluations),
             state: if games == run.games { run.state } else { known.state },
+            adoption: known.adoption.then(run.adoption),
             games,
             probe_error: known.probe_error.take().or(run.probe_error),
         };
@@ -157,6 +160,11 @@ impl Evidence {
     pub(super) fn trim(&mut self, is_known: impl Fn(&NodeId) -> bool) {
         let mut departed = 0..RUNS_MAX;
         self.runs.retain(|(node, _), _| is_known(node) || departed.next().is_some());
+    }
+
+    /// Whether any game has run the new version.
+    pub(super) fn is_adopted(&self) -> bool {
+        self.runs.values().any(|run| run.adoption == Adoption::Loaded)
     }
 
     /// A node's runs, oldest first.
@@ -189,6 +197,7 @@ mod tests {
             evaluations,
             games: Tally { game_ms: 301, silent_ms: 302, exits: 1, stalls: 0 },
             state: GameState::Missing,
+            adoption: Adoption::Loaded,
             probe_error: Some("refused".into()),
         };
         let runs = [(1, 1, (2, 60)), (1, 2, (2, 50)), (2, 1, (1, 7)), (3, 1, (2, 9))];

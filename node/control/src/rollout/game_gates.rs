@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cairn_gossip::NodeId;
 
 use super::evidence::{Evidence, Incident};
-use crate::games::{Comparison, GameState, Tally};
+use crate::games::{Adoption, Comparison, GameState, Tally};
 
 /// The games on the baseline version.
 #[derive(Debug, Default)]
@@ -33,6 +33,7 @@ pub(super) struct GameVerdict {
     usual_silence: bool,
     /// Games on the baseline end without an orderly exit too.
     has_baseline_exits: bool,
+    is_adopted: bool,
 }
 
 impl GameVerdict {
@@ -44,6 +45,7 @@ impl GameVerdict {
         usual_stalls: true,
         usual_silence: true,
         has_baseline_exits: true,
+        is_adopted: true,
     };
 
     /// `silent_now` is the share of the live canaries with games that is silent. A hang of all of them near the end of
@@ -96,6 +98,7 @@ impl GameVerdict {
             excused,
             usual_exits: compare(pool) == Comparison::Similar,
             has_baseline_exits: history.exits > 0 || concurrent.exits > 0,
+            is_adopted: evidence.is_adopted(),
             usual_stalls: pool.stalls_like(history) || pool.stalls_like(concurrent),
             usual_silence: [history, concurrent]
                 .iter()
@@ -132,6 +135,9 @@ impl GameVerdict {
             GameState::Silent if !self.usual_silence => Some("a game has stopped making progress"),
             GameState::Running if restarts > 0 => {
                 Some("no game has reported since the agent restarted")
+            }
+            GameState::Running if run.adoption == Adoption::Pending && !self.is_adopted => {
+                Some("no game has loaded the version")
             }
             _ => None,
         }
@@ -172,6 +178,17 @@ mod tests {
         let run = Run { games, probe_error, state: GameState::Silent, ..Run::default() };
         evidence.runs.insert((NodeId([0; 16]), 1), run);
         evidence
+    }
+
+    #[test]
+    fn games_on_the_old_version_hold_the_step_until_one_canary_has_loaded_the_new_one() {
+        let holds = |adoptions: [Adoption; 2]| {
+            let mut evidence = canaries(&[0, 0]);
+            evidence.runs.values_mut().zip(adoptions).for_each(|(run, one)| run.adoption = one);
+            judge(&evidence, [CLEAN; 2], 0.0).hold(&evidence, NodeId([0; 16])).is_some()
+        };
+        assert!(holds([Adoption::Pending, Adoption::Unknown]));
+        assert!(!holds([Adoption::Pending, Adoption::Loaded]) && !holds([Adoption::Unknown; 2]));
     }
 
     #[test]

@@ -11,7 +11,7 @@ use cairn_types::status::Rejection;
 
 use super::{Identity, identity};
 use crate::fleet::Fleet;
-use crate::games::{GameState, Measurements, Observation, Tally};
+use crate::games::{Adoption, GameState, Measurements, Observation, Tally};
 use crate::host::Host;
 use crate::report::{LEVEL_GAMES, Participation, count_pause};
 
@@ -154,6 +154,7 @@ impl Part {
                 state => state,
             };
             is_urgent |= std::mem::replace(&mut reported.state, state) != state;
+            reported.adoption = reported.adoption.then(Adoption::of(&games.liveness));
         } else if games.version == baseline && !games.is_recovering {
             self.baseline = self.baseline + games.delta;
         }

@@ -12,7 +12,7 @@ use cairn_types::duration::show;
 use super::assessment::{Health, assess, replacement};
 use super::clock::{StepClock, deadline};
 use super::confirmation::Challenge;
-use super::evidence::{Evidence, Run};
+use super::evidence::Evidence;
 use super::identity;
 use super::roster::{Roster, View};
 use crate::report::{Witnessed, names};
@@ -224,7 +224,7 @@ impl Tracked {
         self.confirm(directive, rollout, view);
         if rollout.limits.ignores_games {
             self.remark("game gates are off");
-        } else if !self.roster.evidence.runs.values().any(Run::has_seen_game) && self.has_traffic {
+        } else if !self.roster.evidence.is_adopted() && self.has_traffic {
             self.remark("no game was observed");
         }
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use cairn_sdk::report::Activity;
-use cairn_types::liveness::Liveness;
+use cairn_types::liveness::{Lag, Liveness};
 
 use super::LiveTable;
 
@@ -56,6 +56,12 @@ impl Observed {
         self.readers.get(&connection).is_some_and(|reader| reader.progressed_at.is_none())
     }
 
+    fn lag(&self, is_current: impl Fn(u64) -> bool) -> Option<Lag> {
+        let connections = || self.readers.keys().copied();
+        let lag = if connections().all(|id| self.is_idle(id)) { Lag::Idle } else { Lag::Active };
+        (!self.readers.is_empty() && !connections().any(is_current)).then_some(lag)
+    }
+
     /// A process progresses if any of its readers does: a worker thread may have nothing to do.
     fn snapshot(&self, now: Instant) -> Liveness {
         let mut processes: BTreeMap<_, Option<Instant>> = BTreeMap::new();
@@ -77,8 +83,11 @@ impl LiveTable {
     /// The liveness of a channel's games with an SDK. The fields of health probes keep their defaults.
     pub fn liveness(&self, channel: &str) -> Liveness {
         let Some(usage) = self.usage.get(channel) else { return Liveness::default() };
-        let signal = self.load(channel).and_then(|live| live.figures.alarm());
-        Liveness { signal, ..usage.state().observed.snapshot(Instant::now()) }
+        let live = self.load(channel);
+        let signal = live.as_ref().and_then(|live| live.figures.alarm());
+        let state = usage.state();
+        let lag = live.and_then(|live| state.observed.lag(|id| state.runs(id, live.digest())));
+        Liveness { signal, lag, ..state.observed.snapshot(Instant::now()) }
     }
 }
 
@@ -119,6 +128,17 @@ mod tests {
         assert_eq!(play(&[(1, 1, Some(Idle))]), (1, 0, 0));
         assert_eq!(play(&[(1, 1, Some(Active)), (2, 1, Some(Idle))]), (1, 2, 0));
         assert_eq!(play(&[(1, 1, Some(Idle)), (1, 1, None)]), (0, 0, 1));
+    }
+
+    #[test]
+    fn games_lag_until_one_has_loaded_the_live_version() {
+        let (mut observed, now) = (Observed::default(), Instant::now());
+        assert_eq!(observed.lag(|_| false), None);
+        observed.report(1, None, Idle, now);
+        assert_eq!(observed.lag(|_| false), Some(Lag::Idle));
+        observed.report(2, None, Active, now);
+        assert_eq!(observed.lag(|_| false), Some(Lag::Active));
+        assert_eq!(observed.lag(|connection| connection == 2), None);
     }
 
     #[test]

@@ -120,6 +120,12 @@ impl ChannelUsage {
 }
 
 impl State {
+    /// Whether a connection's game runs the `live` version.
+    pub(super) fn runs(&self, connection: u64, live: Digest) -> bool {
+        let version = self.games.get(&connection).and_then(|(game, _)| game.version.as_ref());
+        version.is_none_or(|(digest, _)| *digest == live)
+    }
+
     pub(super) fn mark_used(&mut self, trigger: &str, now: Instant) {
         let has_room = self.used.len() < NAMES_MAX || self.used.contains_key(trigger);
         self.used.insert(if has_room { trigger } else { ANY_TRIGGER }.to_owned(), now);

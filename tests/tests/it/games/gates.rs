@@ -4,12 +4,8 @@ use anyhow::{Result, ensure};
 use cairn_harness::{Output, deadline, http};
 use serde_json::json;
 
-use super::{ADD_FIELD, Game, await_users, baseline, publish};
-use crate::control::fixture::{Cluster, PROD, assert_contains, eventually, exit};
-
-async fn await_progress(cluster: &Cluster, parts: &[&str]) -> Result<()> {
-    eventually(async || assert_contains(&cluster.cli(0)?.ok("rollout status").await?, parts)).await
-}
+use super::{await_progress, ADD_FIELD, Game, await_users, baseline, publish};
+use crate::control::fixture::{PROD, assert_contains, exit};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_break_of_a_trigger_in_use_is_refused_and_fails_its_canary_if_forced() -> Result<()> {

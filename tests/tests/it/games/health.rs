@@ -3,14 +3,10 @@
 use anyhow::{Result, ensure};
 use cairn_harness::deadline;
 
-use super::{Game, await_evaluations, baseline, publish};
+use super::{await_progress, Game, await_evaluations, baseline, publish};
 use crate::control::fixture::{Cluster, PROD, assert_contains, eventually, exit};
 
 const STAGED: &str = "rollout 2.0.0 --steps label=node-1,100% --reason test";
-
-async fn await_progress(cluster: &Cluster, parts: &[&str]) -> Result<()> {
-    eventually(async || assert_contains(&cluster.cli(0)?.ok("rollout status").await?, parts)).await
-}
 
 async fn await_games(cluster: &Cluster, count: u32) -> Result<()> {
     eventually(async || {
@@ -54,6 +50,7 @@ async fn a_crash_loop_fails_its_canary_through_a_freeze_and_a_restart_of_every_a
     .await?;
     let check = cli.run("status --check").await?.try_exits(exit::FINDINGS)?;
     assert_contains(&(check.stdout + &check.stderr), &["has failed", "gate.crashed"])?;
+    cli.exits(exit::ROLLED_BACK, &format!("{STAGED} --bake 10m")).await?;
 
     cluster.stop(1).await?;
     cluster.stop(0).await?;
@@ -94,7 +91,8 @@ async fn a_game_that_stops_ticking_holds_the_step_until_it_declares_itself_idle(
     cli.exits(exit::FINDINGS, "status --check --strict").await?;
 
     game.0.idle();
-    cluster.await_live(PROD, "2.0.0").await
+    cluster.await_live(PROD, "2.0.0").await?;
+    assert_contains(&cli.ok("history").await?, &["no game was observed"])
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -11,7 +11,7 @@ use anyhow::{Result, ensure};
 use cairn_sdk::{Context, Pity, Reader};
 use serde_json::{Value, json};
 
-use crate::control::fixture::{Cluster, PROD, Role, eventually, items};
+use crate::control::fixture::{Cluster, PROD, Role, assert_contains, eventually, items};
 
 const RULES: &str = r#"
 ruleset "hunt" {
@@ -98,6 +98,10 @@ fn level(seed: u64) -> i64 {
 /// The input that [`Game::play`] evaluates, as a request of the API.
 fn request(seed: u64) -> Value {
     json!({"trigger": "open", "context": {"level": level(seed)}, "seed": seed, "player": seed % 7, "now_ms": NOW_MS})
+}
+
+async fn await_progress(cluster: &Cluster, parts: &[&str]) -> Result<()> {
+    eventually(async || assert_contains(&cluster.cli(0)?.ok("rollout status").await?, parts)).await
 }
 
 /// Waits until an agent has counted so many successful evaluations.
