@@ -117,9 +117,14 @@ fn killed_controller_recovers_peers_dead_letters_and_cursors() {
     let first = |path: &str| Request::new(&api, &format!("GET {path}")).json()["events"][0].take();
     assert_eq!(first("/v1/events/aside")["payload"], "dead-letter");
     let text = read("cursor").trim().to_owned();
-    assert_eq!(cursor::encode(&cursor::decode(&text).unwrap()), text);
-    let next = first(&format!("/v1/events?consumer=reader&topics=sample&wait=30s&cursor={text}"));
-    assert_eq!(next["payload"], "after-cursor");
+    // Release 0.6 reads the marker of a kept predecessor, and writes it as an extension field.
+    let decoded = cursor::decode(&text).unwrap();
+    let rewritten = cursor::encode(&decoded);
+    assert_eq!(cursor::decode(&rewritten).unwrap(), decoded);
+    for (consumer, text) in [("reader", text), ("other", rewritten)] {
+        let path = format!("/v1/events?consumer={consumer}&topics=sample&wait=30s&cursor={text}");
+        assert_eq!(first(&path)["payload"], "after-cursor");
+    }
 }
 
 /// Games that are linked with an older SDK read these files.
