@@ -1,12 +1,14 @@
 //! `verify`: format, lints, every test and the documentation.
 
 use std::path::PathBuf;
+use std::process::Command;
+use std::sync::mpsc;
 use std::time::Instant;
 
 use crate::ignored::{self, Class, Test};
 use crate::programs::{self, is_root};
 use crate::released::{OLDEST, PREVIOUS};
-use crate::step::{cargo, in_workspace, root, run};
+use crate::step::{cargo, output, root, run};
 use crate::tools::{self, Programs};
 use crate::{kube, lint, semver, toolchain, workspace};
 
@@ -21,7 +23,10 @@ pub(crate) enum Mode {
     Ci,
 }
 
-/// Runs every check, in the order in which an error is cheapest to find.
+/// The tests that need the previous release.
+const UPGRADES: &str = "(binary_id(cairn-tests::it) & test(/^upgrade::/))";
+
+/// Runs every check. The lints come first, and the other builds use the CPU while tests on real processes wait.
 ///
 /// # Errors
 /// The first step that failed.
@@ -39,8 +44,6 @@ pub(crate) fn verify(mode: Mode) -> Result<(), String> {
     });
     let mut programs = lint_while_fetching()?;
     lint::scripts()?;
-    toolchain::check_windows()?;
-    programs.push((PREVIOUS.variable, PREVIOUS.binary()?));
     if mode == Mode::Long {
         lint::separate_workspaces()?;
         semver::check()?;
@@ -49,18 +52,32 @@ pub(crate) fn verify(mode: Mode) -> Result<(), String> {
 
     let selected = ignored::all_except(left_out.iter());
     let run_ignored = if mode == Mode::Ci { "--run-ignored=only" } else { "--run-ignored=all" };
-    let mut tests = tools::nextest(tools::node_folder()?)?;
-    tests.envs(programs).args([run_ignored, "-E"]);
-    tests.arg(format!("{selected} - binary_id(cairn-chaos::it)"));
+    let tests = |filter: String| {
+        let mut tests = tools::nextest(tools::node_folder()?)?;
+        tests.envs(programs.clone()).args([run_ignored, "-E", &filter]);
+        Ok::<_, String>(tests)
+    };
+    let mut current = tests(format!("{selected} - binary_id(cairn-chaos::it) - {UPGRADES}"))?;
+    let mut upgrades = tests(format!("({selected}) & {UPGRADES}"))?;
     std::thread::scope(|threads| {
-        let sweeps = threads.spawn(|| simulation(&left_out));
-        let tested = run("tests", &mut tests);
-        tested.and(sweeps.join().map_err(|_| "the simulation's thread panicked".to_owned())?)
+        let ((built, previous), left_out) = (mpsc::channel(), &left_out);
+        let background = threads.spawn(move || {
+            lower_priority()?;
+            built.send(PREVIOUS.binary()?).map_err(|error| error.to_string())?;
+            simulation(left_out)?;
+            toolchain::check_windows()?;
+            documentation()
+        });
+        let tested = run("tests", &mut current);
+        // If no binary arrives, the thread has the error.
+        let upgraded = previous
+            .recv()
+            .map_or(Ok(()), |binary| run("upgrade tests", upgrades.env(PREVIOUS.variable, binary)));
+        tested.and(upgraded).and(background.join().map_err(|_| "a thread panicked".to_owned())?)
     })?;
     if mode != Mode::Ci {
         run("documentation examples", cargo().args(["test", "--workspace", "--locked", "--doc"]))?;
     }
-    documentation()?;
 
     eprintln!("\nverify: passed; simulated {:.0} virtual node-hours", simulated_hours());
     for (class, heading) in [
@@ -93,13 +110,22 @@ fn lint_while_fetching() -> Result<Programs, String> {
     })
 }
 
+/// Gives this thread, and the processes that it starts, the lowest priority. Only Linux has one for each thread.
+fn lower_priority() -> Result<(), String> {
+    let Ok(thread) = std::fs::read_link("/proc/thread-self") else { return Ok(()) };
+    let set =
+        |tool, flags: [&str; 3]| output(Command::new(tool).args(flags).args(thread.file_name()));
+    // The agents of chaos scenarios run at nice 19, and must still come first.
+    set("chrt", ["--idle", "--pid", "0"]).or_else(|_| set("renice", ["-n", "19", "-p"])).map(drop)
+}
+
 /// Runs the simulation's tests with optimised cores, which saves more time than it costs on hundreds
-/// of seeds. It has the lowest priority, to use the CPU while tests on real processes wait.
+/// of seeds.
 fn simulation(left_out: &[Test]) -> Result<(), String> {
     // It may hold notes of tests that no longer exist.
     let _ = std::fs::remove_dir_all(simulated_dir());
-    let mut sweeps = in_workspace("nice");
-    sweeps.args(["-n", "19"]).arg(cargo().get_program()).args(["test", "--locked"]);
+    let mut sweeps = cargo();
+    sweeps.args(["test", "--locked"]);
     sweeps.args(["--profile=sim", "--package=cairn-chaos", "--test=it", "--", "--include-ignored"]);
     run("simulation", sweeps.args(left_out.iter().flat_map(|test| ["--skip", &test.name])))
 }
