@@ -311,6 +311,11 @@ impl Channels {
         Some(&self.registers.get(name)?.durable.as_ref()?.record)
     }
 
+    /// The order of a channel's durable record; the lowest without one.
+    pub(crate) fn order(&self, name: &str) -> Order {
+        self.durable(name).map(Checked::order).unwrap_or_default()
+    }
+
     /// The durable record of a channel, unless it is revoked.
     pub(crate) fn valid(&self, name: &str) -> Option<&ChannelRecord> {
         self.durable(name)?.valid()

@@ -3,6 +3,7 @@
 
 mod extension;
 mod glass;
+mod lineage;
 pub mod policy;
 pub mod rollout;
 
@@ -13,6 +14,7 @@ use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
 use self::extension::{Extensions, Fields};
+pub use self::lineage::{LINE_MAX, Lineage};
 use self::policy::{Mandate, POLICY_FORMAT};
 use self::rollout::{Limits, Rollout};
 use crate::element::Element;
@@ -40,7 +42,7 @@ pub const MANDATED_BYTES_MAX: usize = PLAN_BYTES_MAX + 2 * 1024;
 /// Most directives in a channel record: the versions that nodes keep, so that going back to one
 /// of them needs no download.
 pub const CHAIN_MAX: usize = 4;
-/// How many generations of a channel's history are stored, about 1 MB. Older ones are deleted.
+/// How many directives of a channel's history are stored, about 1 MB. Older ones are deleted.
 pub const HISTORY_MAX: u64 = 1_000;
 
 /// Most versions in [`Directive::before`]. The oldest ones are left out beyond it.
@@ -115,7 +117,7 @@ pub struct Directive {
     pub reason: String,
     /// The writer's wall clock, milliseconds since the Unix epoch. Informative only.
     pub time_ms: u64,
-    /// The versions that were live before, the latest first, each once and without the target: at
+    /// The versions that were live most recently, those of the line first, each once and without the target: at
     /// most [`BEFORE_MAX`]. Nodes keep them, so that going back needs neither a download nor the
     /// history. Format 1 has none: there the chain of the record says it.
     #[serde(with = "crate::element")]
@@ -134,6 +136,9 @@ pub struct Directive {
     /// [`EXTENDED_FORMAT`].
     #[serde(skip)]
     pub deleted: bool,
+    /// The channel's line, and whether a receipt follows. Needs [`EXTENDED_FORMAT`].
+    #[serde(skip)]
+    pub lineage: Lineage,
 }
 
 /// A directive of format 1. No program ever wrote one with a rollout.
@@ -177,6 +182,7 @@ impl From<OldDirective> for Directive {
             plan: None,
             mandate: None,
             deleted: false,
+            lineage: Default::default(),
         }
     }
 }
@@ -257,6 +263,7 @@ impl Directive {
         let is_extended =
             |rollout: &Rollout| rollout.limits != Limits::default() || rollout.widened > 0;
         match &self.mandate {
+            _ if self.lineage != Lineage::default() => EXTENDED_FORMAT,
             _ if self.deleted || self.rollout.as_ref().is_some_and(is_extended) => EXTENDED_FORMAT,
             Some(mandate) if mandate.policy.body.first() > Some(&POLICY_FORMAT) => EXTENDED_FORMAT,
             Some(_) => MANDATED_FORMAT,
@@ -270,14 +277,15 @@ impl Directive {
             .as_ref()
             .map(|rollout| (rollout.limits, rollout.widened))
             .unwrap_or_default();
-        Extensions { mandate: self.mandate.clone(), limits, widened, deleted: self.deleted }
+        let (mandate, lineage) = (self.mandate.clone(), self.lineage.clone());
+        Extensions { mandate, limits, widened, deleted: self.deleted, lineage }
     }
 
     fn extended(self, fields: &Fields) -> Result<Directive, Fault> {
-        let Extensions { mandate, limits, widened, deleted } =
+        let Extensions { mandate, limits, widened, deleted, lineage } =
             Extensions::decode("directive", fields)?;
         let rollout = self.rollout.map(|rollout| Rollout { limits, widened, ..rollout });
-        Ok(Directive { rollout, mandate, deleted, ..self })
+        Ok(Directive { rollout, mandate, deleted, lineage, ..self })
     }
 
     fn check(&self, encoded_bytes: usize) -> Result<(), Fault> {

@@ -92,6 +92,10 @@ pub struct Hello {
     /// sends its hello again on every link, before anything of that fleet.
     #[serde(deserialize_with = "appended", skip_serializing_if = "Option::is_none")]
     pub fleet: Option<FleetId>,
+    /// The channels that games read from the sender, so that a node which refuses it can tell what is affected.
+    /// Sent only with `fleet`, and not before 0.6.
+    #[serde(deserialize_with = "appended", skip_serializing_if = "Option::is_none")]
+    pub game_channels: Option<Vec<String>>,
 }
 
 impl Hello {
@@ -556,22 +560,33 @@ pub fn pack_events(
 mod tests {
     use super::*;
 
+    fn hello() -> Hello {
+        Hello {
+            cluster: Digest::of(b"c"),
+            fleet: None,
+            game_channels: None,
+            protocol_min: PROTOCOL_MIN,
+            protocol_max: PROTOCOL_MAX,
+            key: [1; 32],
+            proof: Signature::default(),
+            boot: 1,
+            addr: "localhost:1".parse().unwrap(),
+            name: String::new(),
+        }
+    }
+
+    #[test]
+    fn game_channels_follow_the_hello_of_earlier_releases() {
+        let earlier = Hello { fleet: Some(FleetId([7; 16])), ..hello() };
+        let later = Hello { game_channels: Some(vec!["h/p".to_owned()]), ..earlier.clone() };
+        let bytes = |hello: &Hello| postcard::to_extend(hello, Vec::new()).unwrap();
+        assert_eq!(bytes(&later), [&bytes(&earlier)[..], b"\x01\x01\x03h/p"].concat());
+    }
+
     #[test]
     fn the_highest_common_protocol_is_spoken() {
-        let spoken = |protocol_min, protocol_max| {
-            Hello {
-                cluster: Digest::of(b"c"),
-                fleet: None,
-                protocol_min,
-                protocol_max,
-                key: [1; 32],
-                proof: Signature::default(),
-                boot: 1,
-                addr: "localhost:1".parse().unwrap(),
-                name: String::new(),
-            }
-            .protocol()
-        };
+        let spoken =
+            |protocol_min, protocol_max| Hello { protocol_min, protocol_max, ..hello() }.protocol();
         assert_eq!(spoken(PROTOCOL_MIN, PROTOCOL_MAX + 5), Some(PROTOCOL_MAX));
         assert_eq!(spoken(1, PROTOCOL_MIN), Some(PROTOCOL_MIN));
         assert_eq!(spoken(PROTOCOL_MAX + 1, PROTOCOL_MAX + 2), None);

@@ -19,7 +19,8 @@ pub const NOTICES_MAX: usize = 1_024;
 /// A signed record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Notice {
-    /// What it is about: [`Notice::EPOCH`], [`Notice::KEYS`], [`Notice::KILL`], [`Notice::TIMERS`].
+    /// What it is about: [`Notice::EPOCH`], [`Notice::KEYS`], [`Notice::KILL`], [`Notice::TIMERS`],
+    /// [`Notice::RECEIPT`].
     pub kind: u8,
     /// As it was signed, at most [`NOTICE_BYTES_MAX`] bytes.
     pub body: Bytes,
@@ -36,17 +37,19 @@ impl Notice {
     /// Up to which instant the timers of a channel were handled. Whoever leads says that again every few
     /// minutes, so it is no part of the content root: a new connection tells it.
     pub const TIMERS: u8 = 4;
+    /// The rollbacks that were reported as done. It is outside the content root, because agents before 0.6 drop it.
+    pub const RECEIPT: u8 = 5;
     /// The last kind that this release knows.
-    pub(crate) const NEWEST: u8 = Notice::TIMERS;
+    pub(crate) const NEWEST: u8 = Notice::RECEIPT;
 
     /// Whether nodes compare it by their content roots. The others are told on each new connection.
     pub(crate) fn is_content(&self) -> bool {
-        self.kind != Notice::TIMERS
+        !matches!(self.kind, Notice::TIMERS | Notice::RECEIPT)
     }
 
     /// Whether a new connection begins with it.
     pub(crate) fn greets(&self) -> bool {
-        matches!(self.kind, Notice::KILL | Notice::TIMERS)
+        matches!(self.kind, Notice::KILL | Notice::TIMERS | Notice::RECEIPT)
     }
 
     /// Breaks ties between notices of one order.

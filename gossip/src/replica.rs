@@ -145,6 +145,11 @@ impl Replica {
         self.core.statuses.table.changes(since)
     }
 
+    /// Whether peers have sent the status of a node that is neither a member here yet, nor down.
+    pub fn has_unlisted(&self) -> bool {
+        self.core.statuses.table.has_unlisted()
+    }
+
     /// Since when a node is missing, if it is among [`Replica::down`].
     pub fn down_since(&self, node: &NodeId) -> Option<Down> {
         self.core.statuses.table.down_since(node)
@@ -179,6 +184,11 @@ impl Replica {
     /// The durable register of a channel.
     pub fn channel(&self, name: &str) -> Option<&ChannelRecord> {
         self.core.channels.record(name)
+    }
+
+    /// The generation, break-glass flag and digest of a channel's durable directive; the lowest without one.
+    pub fn order(&self, channel: &str) -> (u64, bool, Digest) {
+        self.core.channels.order(channel)
     }
 
     /// The durable directive of a channel.

@@ -1,8 +1,13 @@
-# Use one values file for every environment, with the same names for secrets and services. Only `replicas` and
-# `resources` may differ; `cairn drift` checks this.
+# Use one values file for every environment, with the same names for secrets and services. Only `fleet`, `replicas`
+# and `resources` may differ; `cairn drift` checks this.
 
 # Channels that the agents serve, each as RULESET/NAME.
 channels: []
+
+# The fleet's identity: 32 hex digits, in quotes. With it, controllers that are rebuilt after a total loss recover their
+# fleet instead of founding another. A new fleet takes `openssl rand -hex 16`; `cairn status -o json` shows that of an
+# existing one. If empty, the first controller generates it.
+fleet: ""
 
 # Secret with root.pub, keys.list, cluster.key and controller.key, as created by `cairn keys new`. Only controllers
 # get controller.key, so a release without any needs none. No pod gets any other file.
@@ -50,6 +55,10 @@ controllers:
   # From 0 to 5. Defaults to 3 with etcd and to 1 without; to 0 with `agents.seeds` but no etcd, and in a subchart in
   # sidecar mode. With 0, the agents join through `agents.seeds`; without seeds, each is a controller and uses etcd.
   # replicas: 3
+
+  # Whether controllers serve `channels` too. If false, they have no channel of their own, so commands need --channel
+  # once the fleet has several. Recommended: false, which needs Cairn 0.6.
+  serveChannels: true
 
   # A persistent volume for each controller, which keeps events and the versions over the etcd budget when all pods
   # are lost. An embedded controller always has one. Kubernetes does not let these values change after the install.

@@ -1,5 +1,5 @@
 # A rule set's chart as a Flux HelmRelease, for Flux 2.8 or later; see docs/gitops.md. It has not been run against
-# Flux itself.
+# Flux itself. Enable the feature gate CancelHealthCheckOnNewRevision, or a revert waits for the rollout that it reverts.
 apiVersion: source.toolkit.fluxcd.io/v1
 kind: OCIRepository
 metadata:

@@ -4,7 +4,7 @@ channel: ""
 # Release the version even if it breaks triggers that running games use.
 allowBreaking: false
 
-# Steps of the staged rollout of a version that was not live before, such as [1%, 10%, 100%]. Without steps,
+# Steps of the staged rollout of a release, such as [1%, 10%, 100%]. Without steps,
 # all nodes update at once. A rollback is always immediate.
 steps: []
 # How long each step must stay healthy before the next one starts.

@@ -114,7 +114,7 @@ pub fn or_rules(mut failure: Failure) -> Failure {
 /// The channel to operate on.
 #[derive(Clone, Debug, Args)]
 pub struct ChannelArgs {
-    /// Channel, as RULESET/NAME; required if the agent serves several
+    /// Channel, as RULESET/NAME; required if there are several to choose from
     #[arg(long, env = "CAIRN_CHANNEL", value_name = "CHANNEL")]
     pub channel: Option<String>,
 }

@@ -159,6 +159,7 @@ impl Agents {
             plan: None,
             mandate: None,
             deleted: false,
+            lineage: Default::default(),
         };
         let signed = identity::sign_directive(&directive, &self.operator)?;
         let waits: Vec<_> = self

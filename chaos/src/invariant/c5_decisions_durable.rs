@@ -2,18 +2,19 @@
 //! etcd has it, and it survives the loss of every disk; such a kill is in effect again before any version is.
 //!
 //! A decision may be replaced by a later one, and ends when its signer is revoked. Revoking `controller.key`
-//! ends nothing: controllers sign those directives again.
+//! ends nothing: controllers sign those directives again. A change made after a restore wins over the lost
+//! history that a returning host brings along.
 
 use std::time::Duration;
 
-use cairn_gossip::Time;
+use cairn_gossip::{Directive, Time};
 use cairn_merkle::Digest;
 use cairn_types::durability::Decisions;
 
 use super::Violation;
 use crate::timeline::{
     DETECTION_LATENCY, Decision, EtcdHealth, Loss, Lost, NodeState, REPORT_LATENCY, Snapshot,
-    StatusCheck, Stored, Subject, Timeline, before,
+    StatusCheck, Stored, Subject, Timeline, Writer, before,
 };
 
 /// How long a connected fleet may take to recover: a leader's lease or a periodic pass (5 s), joining (6 s) and
@@ -37,6 +38,10 @@ pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
         if let Some((at, problem)) = decisions.find_map(|one| unguarded(timeline, one, loss, next))
         {
             violate(at, format!("after the loss of every disk, {problem}"));
+        }
+        let mut decisions = timeline.decisions.iter();
+        if let Some((at, problem)) = decisions.find_map(|one| undone(timeline, one, loss)) {
+            violate(at, format!("after a restore, {problem}"));
         }
         let times = timeline.checks.iter().map(|check| check.at);
         let mut times = times.filter(|at| (loss.at.plus(RECOVERY_LATENCY)..next).contains(at));
@@ -105,7 +110,7 @@ fn lost(timeline: &Timeline, decision: &Decision, loss: &Loss, at: Time) -> Opti
 
 /// Whether etcd has a decision at the time of a loss, or the fleet has said so and etcd has lost nothing since.
 fn is_archived(timeline: &Timeline, decision: &Decision, loss: &Loss) -> bool {
-    let since = decision.made..loss.at;
+    let since = decision.made..=loss.at;
     let is_etcd = |other: &Loss| matches!(other.lost, Lost::Etcd) && since.contains(&other.at);
     let is_promised = decision.durable.is_some_and(|durable| durable < loss.at)
         && !timeline.losses.iter().any(is_etcd);
@@ -122,7 +127,8 @@ fn unguarded(
     loss: &Loss,
     until: Time,
 ) -> Option<(Time, String)> {
-    let (Subject::Kill { channel, rule, id }, Lost::Disks { .. }) = (&decision.subject, &loss.lost)
+    let (Subject::Kill { channel, rule, id }, Lost::Disks { spared, .. }) =
+        (&decision.subject, &loss.lost)
     else {
         return None;
     };
@@ -136,8 +142,38 @@ fn unguarded(
         let node = fleet.nodes.iter().find(|node| {
             node.served(channel).is_some_and(|state| state.serving.is_some())
                 && !node.disables(channel, rule)
+                && Some(node.id) != *spared
         })?;
         Some((fleet.at, format!("{} serves {channel} before it disables {rule}", node.name)))
+    })
+}
+
+/// When and where a change made after a restore gave way to one made before it.
+fn undone(timeline: &Timeline, decision: &Decision, loss: &Loss) -> Option<(Time, String)> {
+    let (Subject::Change { channel, .. }, Lost::Disks { spared: Some(_), .. }) =
+        (&decision.subject, &loss.lost)
+    else {
+        return None;
+    };
+    (loss.at < decision.made).then_some(())?;
+    // The leader's steps are as old as the command that they carry out.
+    let made = |directive: &Directive| {
+        let mut ancestry = timeline.ancestry(timeline.write_of(directive)?);
+        Some(ancestry.find(|write| matches!(write.writer, Writer::Command(_)))?.at)
+    };
+    timeline.during(decision.made, Time(u64::MAX)).windows(2).find_map(|pair| {
+        pair[1].nodes.iter().find_map(|node| {
+            let (old, new) =
+                (pair[0].node(node.process)?.directive(channel)?, node.directive(channel)?);
+            let is_undone = !std::ptr::eq(old, new)
+                && made(old)? >= decision.made
+                && made(new)? < loss.at
+                && !has_ended(timeline, decision, pair[1].at);
+            let (name, version, subject) = (&node.name, &new.target.version, &decision.subject);
+            is_undone.then(|| {
+                (pair[1].at, format!("{name} leaves {subject:?} for the earlier {version}"))
+            })
+        })
     })
 }
 
@@ -191,7 +227,7 @@ fn has_ended(timeline: &Timeline, decision: &Decision, at: Time) -> bool {
 
 /// A node that does not serve its desired version, although etcd had the content when the disks were lost.
 fn unserved(timeline: &Timeline, loss: &Loss, at: Time) -> Option<String> {
-    let Lost::Disks { archived } = &loss.lost else { return None };
+    let Lost::Disks { archived, .. } = &loss.lost else { return None };
     let then = &timeline.at(loss.at)?.stored;
     steady(timeline, at).find_map(|node| {
         then.records.iter().find_map(|(channel, record)| {

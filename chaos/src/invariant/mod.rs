@@ -4,6 +4,7 @@
 //!
 //! The control-plane invariants (`c*`) are pure functions of a [`Timeline`].
 
+pub mod c10_back_means_back;
 pub mod c1_honest_success;
 pub mod c2_rollback_works;
 pub mod c3_rollouts_end;
@@ -43,7 +44,7 @@ use crate::timeline::Timeline;
 /// A broken promise.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// Which promise: `I1` to `I19`, or `C1` to `C9`.
+    /// Which promise: `I1` to `I19`, or `C1` to `C10`.
     pub invariant: &'static str,
     /// When it was broken, or when that was noticed.
     pub at: Time,
@@ -101,5 +102,6 @@ pub fn check_control(timeline: &Timeline) -> Vec<Violation> {
     c7_fleets_apart::check(timeline, &mut found);
     c8_blocked_visible::check(timeline, &mut found);
     c9_games_healthy::check(timeline, &mut found);
+    c10_back_means_back::check(timeline, &mut found);
     found
 }

@@ -89,6 +89,7 @@ impl Coordinator {
             plan: None,
             mandate: None,
             deleted: false,
+            lineage: Default::default(),
         };
         let body = directive.encode().ok()?;
         let signed = SignedDirective { signature: sign(&OPERATOR, &body), key: OPERATOR, body };

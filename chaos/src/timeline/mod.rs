@@ -1,22 +1,25 @@
-//! The ground truth of a control-plane run, which the invariants C1 to C9 are checked against.
+//! The ground truth of a control-plane run, which the invariants C1 to C10 are checked against.
 //!
 //! The simulated shell records it from what it does itself: which processes run, what their games read, and
 //! what reaches etcd. The control plane's own conclusions appear only as claims to check, in [`Command`],
 //! [`Decision`], [`Publication`] and [`StatusCheck`].
 
 mod games;
+mod line;
 mod records;
 mod snapshot;
 mod storage;
 
 use std::time::Duration;
 
-use cairn_gossip::Time;
+use cairn_gossip::{Directive, Time};
 use cairn_merkle::Digest;
 
 pub use self::games::{Ending, Outage, Verdict};
+pub use self::line::Line;
 pub use self::records::{
-    CanaryFailure, Claim, Command, KillRecord, Rollback, StatusCheck, Write, Writer,
+    CanaryFailure, Claim, Command, KillRecord, Purpose, Revision, Rollback, StatusCheck, Write,
+    Writer,
 };
 pub use self::snapshot::{ChannelState, EtcdHealth, NodeState, ProcessId, Snapshot};
 pub use self::storage::{
@@ -55,6 +58,8 @@ pub struct Timeline {
     pub verdict: Option<Verdict>,
     /// Every command that exited.
     pub commands: Vec<Command>,
+    /// Every change of the Helm release.
+    pub revisions: Vec<Revision>,
     /// Every `status --check`.
     pub checks: Vec<StatusCheck>,
     /// Every acknowledged change, kill and revocation.
@@ -72,6 +77,12 @@ pub struct Timeline {
 /// The evaluations of a simulated game in a period.
 pub fn evaluations_in(period: Duration) -> u64 {
     period.as_millis() as u64 / 100
+}
+
+/// The wall clock, in milliseconds since the Unix epoch. A run starts on 1 January 2026.
+#[must_use]
+pub fn wall_ms(at: Time) -> u64 {
+    1_767_225_600_000 + at.as_millis()
 }
 
 /// The time `by` before `at`, or zero.
@@ -103,6 +114,23 @@ impl Timeline {
     ) -> bool {
         let holds = |fleet: &Snapshot| fleet.node(process).is_some_and(|node| holds(fleet, node));
         self.during(from, to).iter().all(holds)
+    }
+
+    /// The write of a directive.
+    #[must_use]
+    pub fn write_of(&self, directive: &Directive) -> Option<&Write> {
+        self.writes.iter().rfind(|write| write.directive == *directive)
+    }
+
+    /// See [`Write::parent`].
+    #[must_use]
+    pub fn parent(&self, write: &Write) -> Option<&Write> {
+        self.writes.get(write.parent?)
+    }
+
+    /// A write, its parent, and so on.
+    pub fn ancestry<'a>(&'a self, write: &'a Write) -> impl Iterator<Item = &'a Write> {
+        std::iter::successors(Some(write), |write| self.parent(write))
     }
 
     /// When a kill was first ended by an unkill or an expiry that saw it, or by a revocation.

@@ -10,7 +10,7 @@ use cairn_types::blocker::Blocker;
 use cairn_types::durability::Decisions;
 use cairn_types::exit::Exit;
 
-use super::ProcessId;
+use super::{Line, ProcessId};
 
 /// Who proposed a directive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,10 +34,50 @@ pub struct Write {
     pub base: Option<Directive>,
     /// The directive.
     pub directive: Directive,
+    /// Its digest.
+    pub id: Digest,
+    /// The purpose of its command.
+    pub purpose: Purpose,
+    /// The index of the write that it replaces, even in a revoked record, or of the break-glass that it reapplies.
+    pub parent: Option<usize>,
+    /// The channel's line afterwards.
+    pub line: Line,
     /// Whether the record that it replaces desires another version.
     pub changes_version: bool,
     /// Whether etcd or some disk had its version when it was admitted.
     pub has_content: bool,
+}
+
+/// The kinds of commands that C10 restricts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Purpose {
+    /// A rollback or an abort that does not name its target.
+    Back {
+        /// The number of the first command with this actor and reason.
+        series: u32,
+        /// Its key.
+        key: [u8; 32],
+        /// The version of `--from`.
+        from: Option<Digest>,
+    },
+    /// A bridge applies the object of the Helm release.
+    Apply,
+    /// A bridge ends a rollout that the object no longer asks for.
+    Withdraw,
+    /// Anything else.
+    #[default]
+    Other,
+}
+
+/// A change of the Helm release.
+#[derive(Clone, Copy, Debug)]
+pub struct Revision {
+    /// When.
+    pub at: Time,
+    /// Its channel.
+    pub channel: &'static str,
+    /// The version that its object asks for; `None` after `helm uninstall`.
+    pub version: Option<Digest>,
 }
 
 /// A kill, an unkill or an expiry.
@@ -103,6 +143,10 @@ pub enum Rollback {
 pub struct Command {
     /// Its number, from 1.
     pub number: u32,
+    /// The number of the first command with this actor and reason.
+    pub series: u32,
+    /// Its kind.
+    pub purpose: Purpose,
     /// Who ran what.
     pub line: String,
     /// Its channel.

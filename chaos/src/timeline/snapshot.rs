@@ -74,6 +74,8 @@ pub struct NodeState {
     pub fleet: Option<FleetId>,
     /// Whether it has etcd in its settings.
     pub is_controller: bool,
+    /// Whether a bridge of the Helm release uses it.
+    pub has_bridge: bool,
     /// Whether it is a controller that etcd answers.
     pub reaches_etcd: bool,
     /// The serial number of its key list.

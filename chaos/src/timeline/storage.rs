@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_gossip::{FleetId, Time};
+use cairn_gossip::{FleetId, NodeId, Time};
 use cairn_merkle::Digest;
 use cairn_types::durability::Storage;
 
@@ -89,6 +89,8 @@ pub enum Lost {
     Disks {
         /// The versions that were complete in etcd then, and that no node rejects.
         archived: BTreeSet<Digest>,
+        /// A host that was switched off, and returns with its disk.
+        spared: Option<NodeId>,
     },
 }
 

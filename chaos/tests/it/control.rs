@@ -1,6 +1,8 @@
 //! The control-plane mode: seeds without violations, determinism, and seeded defects.
 
-use cairn_chaos::sim::control::{BUGS, Bug, Config, Coverage, Planted, SCENARIOS_COUNT, hunt, run};
+use cairn_chaos::sim::control::{
+    BUGS, Bug, Config, Coverage, Planted, SCENARIOS_COUNT, hunt, run, without_bug,
+};
 
 const SEEDS: u64 = 60;
 /// Seeds within which each planted bug must be found.
@@ -15,6 +17,12 @@ const EXPECTED: &[(&str, &[&str])] = &[
     ),
     ("fault", &["LoseDisks", "EtcdEmptied", "EtcdRestored", "NewControllerOnEmptiedEtcd"]),
     ("fault", &["ForeignAgent", "ForeignController"]),
+    ("fault", &["SwitchOff", "Rebuild", "RebuildControllers", "ReplaceControllers"]),
+    ("helm", &["upgrade", "rollback", "rollback REVISION", "self-heal", "override", "uninstall"]),
+    ("object", &["Frozen", "WentBack", "NotPublished"]),
+    ("", &["apply exit 0", "withdraw exit 0", "receipt sent", "absent host returned"]),
+    ("repeated after", &["success", "a timeout", "no answer"]),
+    ("repeated", &["rollback", "rollback --from", "rollback --break-glass", "abort"]),
     ("foreign", &["peer refused", "prefix refused"]),
     ("publish", &["in etcd", "on two disks", "exit 6"]),
     ("restored", &["key list", "notice", "history", "content"]),
@@ -104,13 +112,11 @@ fn every_planted_bug_is_found() {
 }
 
 fn assert_found(planted: &Planted) {
-    let config = Config { has_games: planted.needs_games(), ..Config::default() };
-    let mut seeds = (planted.seed..).take(HUNT_SEEDS_MAX);
-    let seed = seeds.find(|seed| !hunt(*seed, planted, &config).violations.is_empty());
-    let Some(seed) = seed else { panic!("{} was not found", planted.name) };
-    // The sweep checks the lower seeds without a bug.
-    if seed >= SEEDS {
-        let unplanted = run(seed, &config);
-        assert!(unplanted.violations.is_empty(), "also without {}: {unplanted}", planted.name);
-    }
+    let config = Config::default();
+    let mut reports =
+        (planted.seed..).take(HUNT_SEEDS_MAX).map(|seed| hunt(seed, planted, &config));
+    let found = reports.find(|report| !report.violations.is_empty());
+    let Some(found) = found else { panic!("{} was not found", planted.name) };
+    let unplanted = without_bug(&found, planted, &config);
+    assert!(unplanted.violations.is_empty(), "also without {}: {unplanted}", planted.name);
 }

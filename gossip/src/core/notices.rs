@@ -173,8 +173,8 @@ impl Core {
                 // notice is durable.
                 epoch.iter().for_each(|epoch| self.publisher.enter(epoch.number));
                 match along {
-                    // What is switched off goes every way that there is.
-                    Some(_) if notice.kind == Notice::KILL => {
+                    // Flooded: a kill is urgent, and anti-entropy does not repair a lost receipt.
+                    Some(_) if matches!(notice.kind, Notice::KILL | Notice::RECEIPT) => {
                         self.tell_all(&Body::Notice(notice), from, None, fx);
                     }
                     Some(origin) => {
@@ -214,10 +214,10 @@ impl Core {
         }
     }
 
-    /// Removes the kill switches and timer checkpoints that no longer verify, as a restart would.
+    /// Removes the kill switches, timer checkpoints and receipts that no longer verify, as a restart would.
     pub(crate) fn drop_revoked_notices(&mut self, fx: &mut Fx<'_>) {
-        self.notices.registers.retain(|(kind, _), register| {
-            *kind != Notice::TIMERS || self.verify.notice(&register.notice).is_ok()
+        self.notices.registers.retain(|_, register| {
+            register.notice.is_content() || self.verify.notice(&register.notice).is_ok()
         });
         let revoked = self.notices.registers.extract_if(.., |(kind, _), register| {
             *kind == Notice::KILL && self.verify.notice(&register.notice).is_err()
@@ -244,9 +244,10 @@ impl Core {
 
     /// A connection stands: what must be known there before anything else.
     pub(crate) fn greet(&self, peer: Peer, fx: &mut Fx<'_>) {
-        // A new node may need a later key list to verify the kill switches.
-        let has_kills = self.notices.of_kind(Notice::KILL).next().is_some();
-        for keys in self.notices.of_kind(Notice::KEYS).filter(|_| has_kills) {
+        // A new node may need a later key list to verify the kill switches and receipts.
+        let has = |kind| self.notices.of_kind(kind).next().is_some();
+        let needs_keys = has(Notice::KILL) || has(Notice::RECEIPT);
+        for keys in self.notices.of_kind(Notice::KEYS).filter(|_| needs_keys) {
             fx.send(peer, Body::Notice(keys.clone()), Class::Directive);
         }
         let first = (Notice::KILL, String::new());

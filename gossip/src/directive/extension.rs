@@ -8,6 +8,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::directive::lineage::Lineage;
 use crate::directive::policy::Mandate;
 use crate::directive::rollout::{Limits, WHOLE};
 use crate::fault::Fault;
@@ -19,6 +20,8 @@ const WIDENED: u16 = 5;
 const DELETED: u16 = 7;
 const EVALUATIONS_MIN: u16 = 9;
 const IGNORES_GAMES: u16 = 11;
+const LINE: u16 = 12;
+const EXPECTS_RECEIPT: u16 = 14;
 
 /// The encoded fields, in ascending order of their tags.
 pub(super) type Fields = Vec<(u16, Bytes)>;
@@ -30,6 +33,7 @@ pub(super) struct Extensions {
     pub(super) limits: Limits,
     pub(super) widened: u16,
     pub(super) deleted: bool,
+    pub(super) lineage: Lineage,
 }
 
 impl Extensions {
@@ -42,6 +46,8 @@ impl Extensions {
             field(DELETED, self.deleted.then_some(())),
             field(EVALUATIONS_MIN, self.limits.evaluations_min),
             field(IGNORES_GAMES, self.limits.ignores_games.then_some(())),
+            field(LINE, self.lineage.line.as_ref()),
+            field(EXPECTS_RECEIPT, self.lineage.expects_receipt.then_some(())),
         ]
         .into_iter()
         .flatten()
@@ -62,6 +68,8 @@ impl Extensions {
                 DELETED => found.deleted = true,
                 EVALUATIONS_MIN => found.limits.evaluations_min = Some(value(what, bytes)?),
                 IGNORES_GAMES => found.limits.ignores_games = true,
+                LINE => found.lineage.line = Some(value(what, bytes)?),
+                EXPECTS_RECEIPT => found.lineage.expects_receipt = true,
                 optional if optional.is_multiple_of(2) => {}
                 required => {
                     let reason = format!("it has field {required} of a later release; upgrade");

@@ -10,7 +10,7 @@
 
 use crate::directive::rollout::{CONTROLLER, PLAN_REACH};
 use crate::directive::{CHAIN_MAX, ChannelRecord, DIRECTIVE_FORMAT, Directive, SignedDirective};
-use crate::directive::{Quarantined, released};
+use crate::directive::{Lineage, Quarantined, released};
 
 /// How many generations above a broken glass it may be written again, at most: as many as the changes
 /// that a record remembers can make.
@@ -25,6 +25,10 @@ impl ChannelRecord {
         let mut reaches_back = false;
         for signed in &self.chain {
             let Ok(directive) = Directive::decode(&signed.body) else { return false };
+            // A decision after a restore is out of reach: `glass` belongs to the lost history.
+            if directive.generation.saturating_sub(broken.generation) >= GLASS_REACH {
+                return false;
+            }
             // What a leader carried on is as old as the whole release.
             let plan = directive.plan.as_deref();
             let named = [Some(signed.digest()), plan.map(SignedDirective::digest)];
@@ -48,7 +52,9 @@ impl ChannelRecord {
         let (newest, broken) = (self.newest()?, Directive::decode(&glass.body).ok()?);
         let over = Directive::decode(&newest.body).ok()?;
         let target = broken.target.digest;
-        let quarantined = match over.target.digest == target {
+        // A concurrent rollback that went further is no release of a bad version.
+        let is_earlier = broken.line().contains(&over.target);
+        let quarantined = match over.target.digest == target || is_earlier {
             true => released(self.quarantined(), &target),
             false => {
                 Quarantined::new(&over.target, &broken.reason).onto(self.quarantined(), &target)
@@ -69,6 +75,7 @@ impl ChannelRecord {
             quarantined,
             plan: Some(Box::new(glass.clone())),
             mandate: None,
+            lineage: Lineage::default(),
             ..broken
         })
     }
@@ -135,6 +142,7 @@ mod tests {
             plan: None,
             mandate: None,
             deleted: false,
+            lineage: Default::default(),
         };
         ChannelRecord::following(record, signed(&directive))
     }
@@ -171,5 +179,14 @@ mod tests {
         ] {
             assert!(wrong.carries_on(&plan).is_err(), "{wrong:?}");
         }
+    }
+
+    #[test]
+    fn a_lost_break_glass_is_not_reapplied_over_a_decision_after_a_restore() {
+        let base = then(Some(&then(None, 1, false)), 2, false);
+        let lost = then(Some(&base), 1, true);
+        let next = Directive::decode(&then(Some(&base), 3, false).chain[0].body).unwrap();
+        let next = signed(&Directive { generation: 1 << 20, ..next });
+        assert!(!ChannelRecord::following(Some(&base), next).overlooks(&lost.chain[0]));
     }
 }

@@ -220,7 +220,12 @@ impl Directive {
             return Err(format!("bridge generation {own} does not directly follow {before}"));
         }
         self.keeps_quarantine(older)?;
-        if self.break_glass && !was_live(&self.target) {
+        let line = older.line();
+        let is_known = |version: &BundleRef| was_live(version) || line.contains(version);
+        if older.format > 1 && !self.lineage.line.iter().flatten().all(is_known) {
+            return Err("its line has versions that were never live".to_owned());
+        }
+        if self.break_glass && !is_known(&self.target) {
             return Err("a bridge may use break-glass only to roll back".to_owned());
         }
         if self.freeze != older.freeze && !(self.break_glass && self.freeze) {
@@ -231,8 +236,8 @@ impl Directive {
                 "nodes outside the canary would run a version that was never live".to_owned()
             );
         }
-        // Going back is never in anybody's way.
-        if was_live(&self.target) {
+        // Admission also refuses abandoned versions, but records of earlier releases must stay valid.
+        if is_known(&self.target) {
             return Ok(());
         }
         if older.freeze {
@@ -397,6 +402,7 @@ mod tests {
             plan: None,
             mandate: None,
             deleted: false,
+            lineage: Default::default(),
         }
     }
 
@@ -449,6 +455,16 @@ mod tests {
         // What never was live does not become an old version by being called one.
         let invented = Directive { before: vec![version(9)], ..bridged(2, Some(pace())) };
         assert!(invented.follows(&older).is_err());
+    }
+
+    #[test]
+    fn a_bridge_rolls_back_along_the_line_but_cannot_extend_it() {
+        let (mut long, mut back) = (older(), bridged(8, Some(pace())));
+        long.lineage.line = Some([2, 1, 8].map(version).into());
+        assert!(back.follows(&older()).is_err());
+        assert_eq!(back.follows(&long), Ok(()));
+        back.lineage.line = Some(vec![version(9)]);
+        assert!(back.follows(&long).unwrap_err().contains("its line"));
     }
 
     #[test]

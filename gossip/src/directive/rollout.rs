@@ -264,6 +264,7 @@ impl Directive {
             time_ms,
             plan: Some(plan),
             mandate: None,
+            lineage: Default::default(),
             ..self.clone()
         };
         match way {
@@ -389,6 +390,7 @@ mod tests {
             plan: None,
             mandate: None,
             deleted: false,
+            lineage: Default::default(),
         }
     }
 

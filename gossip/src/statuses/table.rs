@@ -194,6 +194,11 @@ impl Table {
         sure.filter_map(|(node, down)| Some((self.known.get(node)?, *down)))
     }
 
+    /// See [`crate::Replica::has_unlisted`].
+    pub(crate) fn has_unlisted(&self) -> bool {
+        self.down.values().any(|down| !down.is_sure)
+    }
+
     pub(crate) fn down_since(&self, node: &NodeId) -> Option<Down> {
         self.down.get(node).copied().filter(|down| down.is_sure)
     }

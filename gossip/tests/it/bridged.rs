@@ -44,6 +44,7 @@ fn operators(before: Option<&ChannelRecord>, above: u64, target: u8) -> Directiv
         plan: None,
         mandate: None,
         deleted: false,
+        lineage: Default::default(),
         target,
     }
 }

@@ -160,6 +160,7 @@ fn directives() {
         })),
         mandate: None,
         deleted: false,
+        lineage: Default::default(),
     };
     is_frozen(include_str!("frozen/directive-2.hex"), &directive);
     let first = Directive {
@@ -211,6 +212,7 @@ fn a_directive_with_a_mandate() {
         quarantined: Vec::new(),
         plan: None,
         deleted: false,
+        lineage: Default::default(),
         mandate: Some(Box::new(Mandate {
             policy: Signed { body, key: [0x44; 32], signature: Signature([0x55; 64]) },
             head: BundleHead {
@@ -260,6 +262,12 @@ fn extension_fields(mut policy: Policy, mandated: Directive) {
     let sample = bytes(include_str!("frozen/directive-4-no-game-gates.hex"));
     assert_eq!(hex(&ungated.encode().unwrap()), hex(&sample));
     assert_eq!(Directive::decode(&sample), Ok(ungated));
+    let mut rollback = staged.clone();
+    rollback.lineage.line = Some(vec![staged.rollout.clone().unwrap().from]);
+    rollback.lineage.expects_receipt = true;
+    let sample = bytes(include_str!("frozen/directive-4-lineage.hex"));
+    assert_eq!(hex(&rollback.encode().unwrap()), hex(&sample));
+    assert_eq!(Directive::decode(&sample), Ok(rollback));
     let tombstone = Directive { format: 4, mandate: None, deleted: true, ..mandated };
     let written = [&staged, &tombstone].map(|directive| hex(&directive.encode().unwrap()));
     let samples: Vec<&str> = include_str!("frozen/directive-4.hex").lines().collect();
@@ -299,6 +307,7 @@ fn frames_of_protocols_2_to_4() {
     let hello = Hello {
         cluster: digest,
         fleet: None,
+        game_channels: None,
         protocol_min: 2,
         protocol_max: 2,
         key,

@@ -75,6 +75,7 @@ fn body() -> impl Strategy<Value = Body> {
                 addr,
                 name,
                 fleet: (boot % 2 == 0).then_some(cairn_gossip::FleetId([7; 16])),
+                game_channels: (boot % 4 == 0).then(|| vec!["hunt/prod".to_owned()]),
             })
         },
     );

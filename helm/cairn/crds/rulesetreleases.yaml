@@ -51,7 +51,7 @@ spec:
                   description: Release the version even if it breaks triggers that running games use.
                   type: boolean
                 rollout:
-                  description: The staged rollout of a version that was not live before. If omitted, all nodes update at once.
+                  description: The staged rollout of a release. If omitted, and in a rollback, all nodes update at once.
                   type: object
                   required: [steps]
                   properties:

@@ -31,7 +31,13 @@ The agent's container and volumes. Each template takes the chart's context and t
 {{- $isOnHost := eq $place "daemonset" }}
 - {name: AGENT_POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
 - {name: CAIRN_NAME, valueFrom: {fieldRef: {fieldPath: {{ ternary "spec.nodeName" "metadata.name" $isOnHost }}}}}
+{{- /* After --reuse-values from an older chart the value is absent, which means true. */}}
+{{- if or (ne $place "controller") (ne (toJson $root.Values.controllers.serveChannels) "false") }}
 - {name: CAIRN_CHANNELS, value: {{ join "," $root.Values.channels | quote }}}
+{{- end }}
+{{- with $root.Values.fleet }}
+- {name: CAIRN_FLEET, value: {{ . | quote }}}
+{{- end }}
 - {name: CAIRN_STATE, value: /var/lib/cairn/state}
 - {name: CAIRN_TRUST, value: /etc/cairn/trust}
 - {name: CAIRN_GOSSIP, value: "0.0.0.0:7601"}

@@ -59,7 +59,7 @@ pub async fn read(
 ) -> Result<Response, Problem> {
     let digest = match which.digest {
         Some(digest) => digest,
-        None => api.live(which.channel.as_deref())?.digest(),
+        None => live_digest(&api, which.channel.as_deref()).await?,
     };
     let tag = format!("\"{digest}{}\"", if which.rules_only { "-rules" } else { "" });
     if etag::matches(&headers, &tag) {
@@ -110,6 +110,20 @@ pub async fn read(
         answer.insert(ETAG, tag);
     }
     Ok(response)
+}
+
+/// The version that this agent serves. For a controller's other channels, the one that nodes outside a canary serve.
+async fn live_digest(api: &Api, named: Option<&str>) -> Result<Digest, Problem> {
+    let channel = api.operated_or_only(named).await?;
+    if api.agent.channels().contains(&channel) {
+        return Ok(api.live(Some(&channel))?.digest());
+    }
+    let standing = api.recorded(&channel).await?.standing();
+    standing.first().map(|version| version.digest).ok_or_else(|| {
+        Problem::of(StatusCode::SERVICE_UNAVAILABLE, "nothing-live", "no version is live yet")
+            .detail(format!("channel `{channel}` has no version"))
+            .hint("publish a version and roll it out")
+    })
 }
 
 fn open(

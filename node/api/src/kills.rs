@@ -13,6 +13,7 @@ use cairn_types::problem::Problem;
 use cairn_types::query::Query;
 use serde::Deserialize;
 
+use crate::stored::Rules;
 use crate::{Api, body};
 
 /// Largest body: a record that shows the one which it ends, with both signatures.
@@ -35,11 +36,34 @@ pub async fn list(State(api): State<Api>, Query(which): Query<Which>) -> Result<
         named => Some(api.operated(named).await?),
     };
     let kills = api.agent.kills(channel).await.map_err(Problem::stopped)?;
-    let live = channel.and_then(|channel| api.agent.live(channel));
-    let fragments =
-        live.as_ref().map(|live| live.rules_by_fragment().collect()).unwrap_or_default();
-    let names = live.map(|live| live.switches().map(str::to_owned).collect()).unwrap_or_default();
+    let fragments = match channel {
+        Some(channel) => rules(&api, channel).await?,
+        None => Rules::new(),
+    };
+    let names = fragments.iter().flat_map(|(name, rules)| std::iter::once(name).chain(rules));
+    let names = names.cloned().collect();
     Ok(Json(Kills { kills, names, fragments }).into_response())
+}
+
+/// The rules of the version that this agent serves. Without one, those of the channel's recorded version, and
+/// during a rollout also of its baseline.
+async fn rules(api: &Api, channel: &str) -> Result<Rules, Problem> {
+    if let Some(live) = api.agent.live(channel) {
+        return Ok(live.rules_by_fragment().collect());
+    }
+    let now = api.recorded(channel).await?;
+    let versions = now.digest.into_iter().chain(now.rollout.map(|rollout| rollout.from.digest));
+    let (store, names) = (api.agent.store().clone(), api.rule_names.clone());
+    let read = tokio::task::spawn_blocking(move || {
+        let mut all = Rules::new();
+        for (fragment, mut rules) in versions.filter_map(|one| names.of(&store, one)).flatten() {
+            let known = all.entry(fragment).or_default();
+            rules.retain(|rule| !known.contains(rule));
+            known.extend(rules);
+        }
+        all
+    });
+    read.await.map_err(Problem::stopped)
 }
 
 /// Body: the record as an operator signed it. 200 once it is in force here and on its way to all.

@@ -38,6 +38,7 @@ pub mod ofrep;
 pub mod openapi;
 pub mod params;
 pub mod publish;
+pub mod receipts;
 mod remote;
 pub mod roll;
 pub mod routes;
@@ -47,6 +48,7 @@ pub mod server;
 pub mod signals;
 pub mod socket;
 pub mod status;
+mod stored;
 pub mod surveys;
 pub mod tables;
 mod trace;
@@ -59,6 +61,7 @@ use axum::http::StatusCode;
 use cairn_agent::agent::AgentHandle;
 use cairn_agent::agent::EventChannel;
 use cairn_runtime::live::Live;
+use cairn_types::channels::Channel;
 use cairn_types::problem::Problem;
 use cairn_types::suggest;
 use tokio::sync::watch;
@@ -73,6 +76,7 @@ pub struct Api {
     pub agent: AgentHandle,
     /// Turns true when the server stops: whoever holds an answer back gives it now.
     pub stopping: watch::Receiver<bool>,
+    rule_names: Arc<stored::RuleNames>,
 }
 
 impl Api {
@@ -84,6 +88,12 @@ impl Api {
         let channels = self.agent.channels();
         let known = || channels.iter().map(String::as_str);
         match (named, channels) {
+            (_, []) => Err(Problem::missing(
+                "unknown-channel",
+                "this agent does not serve the channel",
+                "it is a controller without a channel of its own",
+            )
+            .hint("send the request to an agent that serves the channel")),
             (Some(name), _) if channels.iter().any(|channel| channel == name) => Ok(name),
             (Some(name), _) => Err(Problem::missing(
                 "unknown-channel",
@@ -113,7 +123,43 @@ impl Api {
         };
         let status = self.agent.status().await.map_err(Problem::stopped)?;
         let has_record = self.agent.channel_record(name).await.map_err(Problem::stopped)?.is_some();
-        if has_record || status.fleet_channels().contains(name) { Ok(name) } else { served }
+        let names = status.fleet_channels();
+        if has_record || names.contains(name) {
+            return Ok(name);
+        }
+        served.map_err(|problem| {
+            problem
+                .detail(format!("channel `{name}`"))
+                .hint(suggest::hint(name, names.iter().copied()))
+        })
+    }
+
+    /// As [`Api::operated`], but a controller without a channel defaults to the fleet's only one.
+    async fn operated_or_only(&self, named: Option<&str>) -> Result<String, Problem> {
+        if named.is_some() || !self.agent.channels().is_empty() {
+            return self.operated(named).await.map(str::to_owned);
+        }
+        let status = self.agent.status().await.map_err(Problem::stopped)?;
+        let known = self.agent.all_known().await.map_err(Problem::stopped)?;
+        let recorded = known.iter().map(|one| one.view()).collect::<Result<Vec<_>, _>>()?;
+        match &cairn_control::command::fleet_channels(&status, &recorded)[..] {
+            [only] => Ok(only.clone()),
+            names => Err(Problem::bad(
+                "channel-missing",
+                "a channel name is required",
+                format!("the fleet has {} channels", names.len()),
+            )
+            .hint(format!(
+                "add ?channel=; {}",
+                suggest::hint("", names.iter().map(String::as_str))
+            ))),
+        }
+    }
+
+    /// The recorded state of a channel, which this agent need not serve.
+    async fn recorded(&self, channel: &str) -> Result<Channel, Problem> {
+        let record = self.agent.channel_record(channel).await.map_err(Problem::stopped)?;
+        Channel::of(channel, record.as_ref())
     }
 
     /// Checks a channel of events: this agent serves it, or the fleet has a record of it.

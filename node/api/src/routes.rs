@@ -13,8 +13,8 @@ use cairn_types::suggest;
 use self::Method::{Delete, Get, Post, Put};
 use crate::{
     Api, aside, bundle, bundles, channels, consumers, evaluate, events, files, heads, health, keys,
-    kills, metrics, ofrep, openapi, params, publish, roll, ruleset, signals, socket, status,
-    surveys, tables, trace, versions,
+    kills, metrics, ofrep, openapi, params, publish, receipts, roll, ruleset, signals, socket,
+    status, surveys, tables, trace, versions,
 };
 
 /// One method on one path.
@@ -82,6 +82,7 @@ pub static ROUTES: &[Route] = &[
     route(Get, "/v1/heads/{digest}", READER, |method| on(method, heads::read)),
     route(Get, "/v1/kills", READER, |method| on(method, kills::list)),
     route(Post, "/v1/kills", READER, |method| on(method, kills::switch)),
+    route(Post, "/v1/receipts", READER, |method| on(method, receipts::store)),
     route(Post, "/v1/keys", READER, |method| on(method, keys::renew)),
     route(Get, "/v1/status", READER, |method| on(method, status::read)),
     route(Post, "/ofrep/v1/evaluate/flags", READER, |method| on(method, ofrep::all)),

@@ -152,7 +152,7 @@ impl ApiServer {
     pub fn start(agent: AgentHandle, bound: Bound, pages: fn(Api) -> Router) -> ApiServer {
         let (stop, stopping) = watch::channel(false);
         let metrics = agent.metrics().clone();
-        let api = Api { agent, stopping: stopping.clone() };
+        let api = Api { agent, stopping: stopping.clone(), rule_names: Default::default() };
         let local = router(api.clone())
             .merge(pages(api.clone()))
             .layer(axum::middleware::from_fn(host::guard));

@@ -11,7 +11,7 @@ use cairn_types::query::Query;
 use cairn_types::versions::{Version, Versions};
 use serde::Deserialize;
 
-use crate::Api;
+use crate::{Api, stored};
 
 /// Query of the list.
 #[derive(Debug, Deserialize)]
@@ -19,6 +19,9 @@ use crate::Api;
 pub struct Which {
     ruleset: Option<String>,
     channel: Option<String>,
+    /// Include the content digests.
+    #[serde(default)]
+    content: bool,
 }
 
 /// The versions of the rule set of the only channel, of `?channel=` or of `?ruleset=`.
@@ -29,17 +32,12 @@ pub async fn list(State(api): State<Api>, Query(which): Query<Which>) -> Result<
     let ruleset = match &which.ruleset {
         Some(ruleset) => ruleset.clone(),
         None => {
-            let channel = api.operated(which.channel.as_deref()).await?;
-            channel.split('/').next().unwrap_or(channel).to_owned()
+            let channel = api.operated_or_only(which.channel.as_deref()).await?;
+            channel.split('/').next().unwrap_or(&channel).to_owned()
         }
     };
-    let records = api
-        .agent
-        .coordinator()
-        .await
-        .map_err(|error| no_coordinator(&error))?
-        .versions(&ruleset)
-        .await;
+    let source = api.agent.coordinator().await.map_err(|error| no_coordinator(&error))?;
+    let records = api.agent.versions(source, &ruleset).await;
     let mut versions: Vec<Version> = records
         .map_err(|error| coordinator(&error))?
         .into_iter()
@@ -48,9 +46,18 @@ pub async fn list(State(api): State<Api>, Query(which): Query<Which>) -> Result<
             digest: record.digest,
             envelope_bytes: record.envelope_bytes,
             published_ms: record.published_ms,
+            content: None,
         })
         .collect();
     versions.sort_by(|a, b| (a.published_ms, &a.version).cmp(&(b.published_ms, &b.version)));
+    if which.content {
+        let store = api.agent.store().clone();
+        let read = tokio::task::spawn_blocking(move || {
+            versions.iter_mut().for_each(|one| one.content = stored::content(&store, one.digest));
+            versions
+        });
+        versions = read.await.map_err(Problem::stopped)?;
+    }
     Ok(Json(Versions { ruleset, versions }).into_response())
 }
 
@@ -61,7 +68,7 @@ pub fn no_coordinator(error: &NoCoordinator) -> Problem {
             (StatusCode::MISDIRECTED_REQUEST, "not-a-controller")
         }
         NoCoordinator::Foreign(_) => (StatusCode::SERVICE_UNAVAILABLE, "foreign-fleet"),
-        NoCoordinator::Unreachable(_) => {
+        NoCoordinator::Unreachable(_) | NoCoordinator::Unidentified(_) => {
             (StatusCode::SERVICE_UNAVAILABLE, "coordinator-unreachable")
         }
     };

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+pub use cairn_control::command::fleet_channels;
+use cairn_control::command::quarantine;
 use cairn_gossip::BundleRef;
 use cairn_types::channels::{Channel, Channels};
 use cairn_types::exit::Exit;
@@ -19,12 +21,17 @@ const LOOK_PERIOD: Duration = Duration::from_millis(20);
 /// How long a starting controller may take to find its peers and read its coordinator. A kill must not wait longer.
 const LOADED_WITHIN: Duration = Duration::from_secs(4);
 
-/// The channel that was named, else the only one that the agent serves.
+/// The channel that was named, else the only one that the agent serves. For a controller without a channel, the
+/// fleet's only one.
 ///
 /// # Errors
 /// Exit code 2 when there are several, or none of that name.
 pub async fn resolve(client: &Client, named: Option<&str>) -> Result<String, Failure> {
     let known = loaded_status(client).await?;
+    if known.controller && known.channels.is_empty() {
+        let Channels { channels } = client.read("/v1/channels").await?;
+        return choose(named, &fleet_channels(&known, &channels));
+    }
     let names: Vec<&str> = known.channels.iter().map(|known| known.channel.as_str()).collect();
     // A controller operates every channel of the fleet. Agents before 0.3 report no durability, and do not.
     if let Some(name) =
@@ -47,6 +54,22 @@ pub async fn resolve(client: &Client, named: Option<&str>) -> Result<String, Fai
             names.len()
         ))
         .hint(format!("add --channel; {}", suggest::hint("", names.iter().copied())))),
+    }
+}
+
+/// Chooses among the channels of the fleet.
+fn choose(named: Option<&str>, names: &[String]) -> Result<String, Failure> {
+    let hint = |name: &str| suggest::hint(name, names.iter().map(String::as_str));
+    match (named, names) {
+        (_, []) => Err(Failure::usage("the fleet has no channel yet")
+            .hint("start an agent with --channel RULESET/NAME; `cairn status` lists the members")),
+        (Some(name), _) if names.iter().any(|known| known == name) => Ok(name.to_owned()),
+        (Some(name), _) => {
+            Err(Failure::usage(format!("the fleet has no channel `{name}`")).hint(hint(name)))
+        }
+        (None, [only]) => Ok(only.clone()),
+        (None, _) => Err(Failure::usage(format!("the fleet has {} channels", names.len()))
+            .hint(format!("add --channel; {}", hint("")))),
     }
 }
 
@@ -133,6 +156,19 @@ pub async fn published(client: &Client, channel: &str, wanted: &str) -> Result<B
         version: found.version.clone(),
         envelope_bytes: found.envelope_bytes,
     })
+}
+
+/// Warnings about earlier rollbacks of `target`'s content. They are advice, so a failed request only leaves some out:
+/// agents before 0.6, for example, report no content digests.
+pub async fn earlier_rollbacks(client: &Client, channel: &str, target: &BundleRef) -> Vec<String> {
+    let all = client.read::<Channels>("/v1/channels").await;
+    let channels = all.map(|all| all.channels).unwrap_or_default();
+    if channels.iter().all(|one| one.quarantined.is_empty()) {
+        return Vec::new();
+    }
+    let path = format!("/v1/versions?channel={channel}&content=true");
+    let published = client.read::<Versions>(&path).await.map(|all| all.versions);
+    quarantine::warnings(channel, target, &channels, &published.unwrap_or_default())
 }
 
 /// A random number for the choice of canaries.

@@ -156,7 +156,8 @@ impl Client {
         };
         let token = self.https.as_ref().and_then(|https| https.token.as_ref());
         let token = token.map(|token| format!("Bearer {token}"));
-        let own = [("host", host)].into_iter().chain(token.iter().map(|t| ("authorization", &**t)));
+        let own = [("host", host), ("user-agent", concat!("cairn/", env!("CARGO_PKG_VERSION")))];
+        let own = own.into_iter().chain(token.iter().map(|t| ("authorization", &**t)));
         for (name, value) in headers.iter().map(|(n, v)| (*n, v.as_str())).chain(own) {
             let value = HeaderValue::from_str(value)
                 .map_err(|_| Failure::usage(format!("`{value}` is not a valid header value")))?;

@@ -41,6 +41,11 @@ impl Signer {
         Ok(Signer { key, policy })
     }
 
+    /// Whether the key is an operator's.
+    pub fn is_operator(&self) -> bool {
+        self.policy.is_none()
+    }
+
     /// The steps that a new version has to go through, if it has to.
     pub fn pace(&self) -> Option<Pace> {
         Policy::decode(&self.policy.as_ref()?.body).ok()?.pace

@@ -82,8 +82,9 @@ pub fn offers(view: &View) -> Vec<Offer> {
     let frozen = || view.frozen.then(|| "the channel is frozen".to_owned());
     let mut offers = Vec::new();
     match (&view.release, &view.before) {
-        (Some(release), _) => {
-            offers.push(offer(Act::Back, &format!("Roll back to {}", release.from), None));
+        (Some(release), before) => {
+            let target = before.as_ref().unwrap_or(&release.from);
+            offers.push(offer(Act::Back, &format!("Roll back to {target}"), None));
             let next = match release.steps.get(release.step) {
                 Some(step) => format!("Promote to the next step: {step}"),
                 None => "Complete the rollout: all nodes".to_owned(),

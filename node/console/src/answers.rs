@@ -10,6 +10,8 @@ use cairn_types::status::Status;
 pub struct Answers {
     /// `GET /v1/status`.
     pub status: Status,
+    /// The channels to offer: the agent's own, or the fleet's if it has none.
+    pub channels: Vec<String>,
     /// `GET /v1/channels/…`.
     pub channel: Channel,
     /// `GET /v1/channels/…/rollout`, while a release in steps is under way.

@@ -68,7 +68,7 @@ pub fn nodes(answers: &Answers) -> Vec<Placed> {
                 judged => judged,
             },
             // It has just joined and may serve the channel.
-            (MemberState::Up, None) if member.channels.is_empty() => (Stage::Coming, None),
+            (MemberState::Up, None) if !member.has_reported() => (Stage::Coming, None),
             (_, None) => return None,
         };
         let serves = theirs.filter(|_| stage != Stage::Down);

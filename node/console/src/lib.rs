@@ -18,8 +18,10 @@
 
 pub mod actions;
 pub mod answers;
+pub mod arguments;
 pub mod changes;
 pub mod fleet;
+pub mod forms;
 mod heat;
 pub mod memory;
 pub mod page;

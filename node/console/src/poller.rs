@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use cairn_client::channel::fleet_channels;
 use cairn_client::{Answer, Client, escape};
-use cairn_types::channels::{Channel, History, Progress, Step};
+use cairn_types::channels::{Channel, Channels, History, Progress, Step};
 use cairn_types::clock::wall_ms;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -28,9 +29,10 @@ use crate::view::{Mood, View};
 pub const PERIOD: Duration = Duration::from_secs(1);
 /// The same while nodes are changing.
 pub const MOVING_PERIOD: Duration = Duration::from_millis(200);
-/// How long all answers of one look may take. Together with [`PERIOD`] an agent that is gone is noticed
-/// within three seconds.
+/// The least time that a poll may take. With [`PERIOD`], the loss of a fast agent is noticed within three seconds.
 const LOOK_TIMEOUT: Duration = Duration::from_millis(1_500);
+/// The most, and the limit of the first poll. In between, a poll may take [`REST`] times as long as the last good one.
+const LOOK_TIMEOUT_MAX: Duration = Duration::from_secs(10);
 /// A pause is at least so many times as long as the look before it: a large fleet takes its time.
 const REST: u32 = 3;
 
@@ -86,6 +88,8 @@ struct Watch {
     due: [Instant; 2],
     /// When the view's traffic was fetched.
     traffic_at: Instant,
+    /// The limit of the next poll.
+    timeout: Duration,
 }
 
 impl<A: Ask> Lookout<A> {
@@ -112,9 +116,10 @@ impl<A: Ask> Lookout<A> {
         }
         let history = known.map(|known| known.history.clone()).unwrap_or_default();
         let began = Instant::now();
-        let asked = tokio::time::timeout(LOOK_TIMEOUT, self.answers(named.as_deref(), history));
+        let timeout = known.map_or(LOOK_TIMEOUT_MAX, |known| known.timeout);
+        let asked = tokio::time::timeout(timeout, self.answers(named.as_deref(), history));
         let answers = asked.await.unwrap_or_else(|_| {
-            let message = format!("no response within {LOOK_TIMEOUT:?}");
+            let message = format!("no response within {timeout:.1?}");
             Err(Failure::new(Exit::Timeout, message))
         });
         let took = began.elapsed();
@@ -122,7 +127,7 @@ impl<A: Ask> Lookout<A> {
         match answers {
             Ok(answers) => {
                 let name = answers.channel.channel.clone();
-                let first = answers.status.channels.first().map(|own| own.channel.clone());
+                let first = answers.channels.first().cloned();
                 let before = watched.channels.remove(&name);
                 let recent = before.as_ref().filter(|before| {
                     before.traffic_at.elapsed() < TRAFFIC_PERIOD
@@ -137,9 +142,9 @@ impl<A: Ask> Lookout<A> {
                 let seen = Arc::new(Seen { view, lost: None });
                 let history = (answers.channel.generation, answers.history);
                 watched.first = first;
-                watched
-                    .channels
-                    .insert(name, Watch { memory, history, seen: seen.clone(), due, traffic_at });
+                let timeout = (took * REST).clamp(LOOK_TIMEOUT, LOOK_TIMEOUT_MAX);
+                let watch = Watch { memory, history, seen: seen.clone(), due, traffic_at, timeout };
+                watched.channels.insert(name, watch);
                 Ok(seen)
             }
             Err(failure) => {
@@ -163,9 +168,15 @@ impl<A: Ask> Lookout<A> {
         (known, history): (u64, Vec<Step>),
     ) -> Result<Answers, Failure> {
         let status: Status = self.read("/v1/status").await?;
-        let first = status.channels.first().map(|own| own.channel.as_str());
-        let name = channel.or(first);
-        let name = name.ok_or_else(|| Failure::usage("the agent serves no channel"))?.to_owned();
+        let channels = match status.channels.is_empty() {
+            true => fleet_channels(&status, &self.read::<Channels>("/v1/channels").await?.channels),
+            false => status.channels.iter().map(|own| own.channel.clone()).collect(),
+        };
+        let name = channel.map(str::to_owned).or_else(|| channels.first().cloned());
+        let name = name.ok_or_else(|| {
+            Failure::usage("the fleet has no channel yet")
+                .hint("start an agent with --channel RULESET/NAME")
+        })?;
         let channel: Channel = self.read(&format!("/v1/channels/{name}")).await?;
         let kills: Kills = self.read(&format!("/v1/kills?channel={}", escape(&name))).await?;
         let progress: Option<Progress> = match channel.rollout {
@@ -180,7 +191,7 @@ impl<A: Ask> Lookout<A> {
             }
         };
         let Kills { kills, names: rules, .. } = kills;
-        Ok(Answers { status, channel, progress, history, kills, rules })
+        Ok(Answers { status, channels, channel, progress, history, kills, rules })
     }
 
     /// The channel's traffic, if it has games. The rest of the page does not depend on it, so a failure only

@@ -18,7 +18,7 @@ const HISTORY_MAX: usize = 50;
 
 /// The view at `now_ms`; `memory` takes in what is new.
 pub fn survey(answers: &Answers, memory: &mut Memory, now_ms: u64) -> View {
-    let Answers { status, channel, progress, history, kills, rules } = answers;
+    let Answers { status, channels, channel, progress, history, kills, rules } = answers;
     let placed = nodes(answers);
     let newest = history.first();
     let what = newest.map(|step| {
@@ -39,7 +39,7 @@ pub fn survey(answers: &Answers, memory: &mut Memory, now_ms: u64) -> View {
     let mut view = View {
         agent: status.name.clone(),
         channel: channel.channel.clone(),
-        channels: status.channels.iter().map(|own| own.channel.clone()).collect(),
+        channels: channels.clone(),
         now_ms,
         version: channel.version.clone(),
         generation: channel.generation,

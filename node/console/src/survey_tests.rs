@@ -57,7 +57,12 @@ fn answers(count: usize) -> Answers {
     let channel = Channel {
         revoked: false,
         deleted: false,
+        line: None,
+        withdrawn: None,
+        rollbacks: Vec::new(),
+        has_old_agents: false,
         generation_floor: 0,
+        restored: false,
         channel: HUNT.to_owned(),
         generation: 7,
         version: Some("1.4.2".to_owned()),
@@ -71,7 +76,15 @@ fn answers(count: usize) -> Answers {
     };
     let status = serde_json::from_value(status).unwrap();
     let (kills, rules) = (Vec::new(), vec!["crypt_drop".to_owned()]);
-    Answers { status, channel, progress: None, history, kills, rules }
+    Answers {
+        status,
+        channels: vec![HUNT.to_owned()],
+        channel,
+        progress: None,
+        history,
+        kills,
+        rules,
+    }
 }
 
 fn seen(answers: &Answers) -> View {

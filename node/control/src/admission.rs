@@ -5,18 +5,18 @@
 
 use std::collections::BTreeSet;
 
-use cairn_gossip::directive::{EXTENDED_FORMAT, ROLLBACK};
+use cairn_gossip::directive::{EXTENDED_FORMAT, Lineage, ROLLBACK};
 use cairn_gossip::rollout::PLAN_REACH;
 use cairn_gossip::{ChannelRecord, Directive, SignedDirective, Verify};
 use cairn_merkle::Digest;
-use cairn_types::channels::Channel;
+use cairn_types::channels::{Channel, Rollback};
 use cairn_types::problem::Problem;
 
-use crate::command::BRIDGE;
+use crate::command::{BRIDGE, line};
 use crate::report::names;
 
 /// What a node knows about a channel.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Known {
     /// `<ruleset>/<name>`.
     pub channel: String,
@@ -24,8 +24,12 @@ pub struct Known {
     pub record: Option<ChannelRecord>,
     /// Whether the key list no longer authorises that record.
     pub revoked: bool,
-    /// The highest generation that any node is known to have used.
+    /// The highest generation that any node is known to have used, or the [recovery floor](crate::recovery).
     pub floor: u64,
+    /// Whether only the recovery floor is above the record.
+    pub restored: bool,
+    /// A recovery floor that a command may have read before it was withdrawn, or 0.
+    pub presumed_floor: u64,
     /// The live nodes that serve the channel, or may.
     pub served_by: Vec<String>,
     /// The live nodes that run a release before 0.2.
@@ -36,10 +40,12 @@ pub struct Known {
     pub without_content: Vec<String>,
     /// The live nodes that run a release before 0.6: their report's level is below `LEVEL_GAMES`.
     pub before_0_6: Vec<String>,
-    /// The versions that this node holds, or that a live node serves on the channel.
+    /// The versions that this node holds, or that a live node serves on the channel and retains.
     pub supplied: BTreeSet<Digest>,
     /// The versions that this node is fetching, or has only just begun to search for.
     pub coming: BTreeSet<Digest>,
+    /// The record's rollbacks, with their receipts.
+    pub rollbacks: Vec<Rollback>,
 }
 
 /// A signed directive, and the generation that its author saw.
@@ -129,7 +135,15 @@ impl Known {
     /// 500 if the record does not decode.
     pub fn view(&self) -> Result<Channel, Problem> {
         let channel = Channel::of(&self.channel, self.record.as_ref())?;
-        Ok(Channel { revoked: self.revoked, generation_floor: self.floor, ..channel })
+        Ok(Channel {
+            revoked: self.revoked,
+            generation_floor: self.floor,
+            restored: self.restored,
+            line: channel.line.filter(|_| self.outdated.is_empty()),
+            rollbacks: self.rollbacks.clone(),
+            has_old_agents: !self.before_0_6.is_empty(),
+            ..channel
+        })
     }
 
     /// The record that results from a proposal. `stored` is the coordinator's, unverified; break-glass
@@ -160,7 +174,48 @@ impl Known {
         let base = predecessor(&directive, base, self.revoked && stored.is_none())?;
         let record = ChannelRecord::following(base, proposal.signed.clone());
         record.check(verify).map_err(invalid)?;
+        self.check_direction(&directive, base)?;
         Ok(record)
+    }
+
+    /// Whether a directive moves back on the line of `base`.
+    fn is_back(&self, directive: &Directive, base: Option<&ChannelRecord>) -> bool {
+        Channel::of(&self.channel, base)
+            .is_ok_and(|now| line::is_back(&now, &directive.target.digest))
+    }
+
+    /// Clients and nodes before 0.6 take exactly the recently live versions for targets of a rollback.
+    fn check_direction(
+        &self,
+        directive: &Directive,
+        base: Option<&ChannelRecord>,
+    ) -> Result<(), Refusal> {
+        let newest = base.and_then(ChannelRecord::newest);
+        let current = newest.and_then(|newest| Directive::decode(&newest.body).ok());
+        let Some(current) = current.filter(|one| one.target.digest != directive.target.digest)
+        else {
+            return Ok(());
+        };
+        let is_restricted =
+            directive.mandate.is_some() || [ROLLBACK, BRIDGE].contains(&directive.writer.as_str());
+        if current.freeze && is_restricted && !self.is_back(directive, base) {
+            return Err(Refusal::Invalid(format!(
+                "the channel is frozen, and {} is not an earlier version of its line",
+                directive.target.version
+            )));
+        }
+        let without_line = |one| Directive { lineage: Lineage::default(), plan: None, ..one };
+        if !self.before_0_6.is_empty()
+            && without_line(directive.clone()).follows(&without_line(current)).is_err()
+        {
+            let feature = "a bridge's rollback by more than eight versions";
+            return Err(Refusal::Outdated {
+                feature,
+                release: "0.6",
+                nodes: self.before_0_6.clone(),
+            });
+        }
+        Ok(())
     }
 
     fn check_generation(
@@ -170,7 +225,10 @@ impl Known {
         actual: u64,
     ) -> Result<(), Refusal> {
         let (generation, highest) = (directive.generation, self.floor.max(expected));
-        if generation <= expected || generation.saturating_sub(highest) > PLAN_REACH + 1 {
+        let presumed = if generation > self.presumed_floor { self.presumed_floor } else { 0 };
+        if generation <= expected
+            || generation.saturating_sub(highest.max(presumed)) > PLAN_REACH + 1
+        {
             return Err(Refusal::Invalid(format!(
                 "generation {generation} does not follow {expected}"
             )));
@@ -218,8 +276,7 @@ impl Known {
             _ if directive.plan.is_some() || directive.writer == ROLLBACK => false,
             Some(0) => false,
             // A bridge rolls back by naming an earlier version.
-            Some(_) => directive.writer != BRIDGE,
-            None => true,
+            _ => directive.writer != BRIDGE || !self.is_back(directive, base),
         };
         if !is_release || self.without_content.is_empty() {
             return Ok(());
@@ -348,6 +405,18 @@ mod tests {
     }
 
     #[test]
+    fn an_older_client_cannot_move_a_frozen_channel_to_an_abandoned_version() {
+        let mut history = crate::command::fixture::History::released(3);
+        history.set(2, BRIDGE);
+        let [back, forward] = [1, 3].map(|to| change(history.record.as_ref(), to, BRIDGE).0);
+        history.apply(&crate::command::freeze(&history.now(), true).unwrap()).unwrap();
+        let check =
+            |directive| Known::default().check_direction(directive, history.record.as_ref());
+        assert_eq!(check(&back), Ok(()));
+        assert!(check(&forward).unwrap_err().to_string().contains("frozen"));
+    }
+
+    #[test]
     fn older_nodes_block_the_release_of_content_but_no_rollback() {
         let (_, first) = change(None, 1, ROLLOUT);
         let (_, record) = change(Some(&first), 2, ROLLOUT);
@@ -363,5 +432,25 @@ mod tests {
         for (version, writer) in [(1, ROLLBACK), (3, ROLLBACK), (1, BRIDGE), (2, "cli freeze")] {
             assert_eq!(check(&known, version, writer), Ok(()), "{version} by {writer}");
         }
+    }
+
+    #[test]
+    fn a_decision_exceeds_the_recovery_floor_and_survives_its_withdrawal() {
+        let (first, record) = change(None, 1, ROLLOUT);
+        let withdrawn =
+            Known { record: Some(record), floor: 1, presumed_floor: 900, ..Known::default() };
+        let restored = Known { floor: 900, restored: true, ..withdrawn.clone() };
+        let admitted = |known: &Known| {
+            [2, 500, 901, 950].map(|generation| {
+                known.check_generation(&Directive { generation, ..first.clone() }, 1, 1).is_ok()
+            })
+        };
+        assert_eq!(admitted(&restored), [false, false, true, false]);
+        assert_eq!(admitted(&withdrawn), [true, false, true, false]);
+
+        // A bridge leaves a restored record alone, but an operator can confirm it.
+        let now = restored.view().unwrap();
+        assert!(!now.needs_signing());
+        assert!(crate::command::release(&now, first.target, None, false).unwrap().is_some());
     }
 }

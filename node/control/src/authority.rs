@@ -11,11 +11,12 @@ use cairn_bundle::trust::Role;
 use cairn_gossip::notice::Signed;
 use cairn_gossip::policy::covers;
 use cairn_gossip::{
-    BundleHead, ChannelRecord, Directive, Fault, Mandate, Notice, Policy, SignedDirective,
+    BundleHead, ChannelRecord, Directive, Fault, Mandate, Noted, Notice, Policy, SignedDirective,
 };
 use cairn_merkle::Digest;
 
 use crate::kill::{Record, Register};
+use crate::receipt::Receipt;
 
 /// Each key list raises the highest allowed generation by 2^32. A stolen key therefore cannot use up a
 /// channel's generations: the list that revokes it makes room above everything that it signed.
@@ -30,6 +31,8 @@ pub enum Document {
     Policy,
     /// A [`Kill`](crate::kill::Kill).
     Kill,
+    /// A [`Receipt`].
+    Receipt,
 }
 
 impl Document {
@@ -39,6 +42,7 @@ impl Document {
             Document::Directive => "directive",
             Document::Policy => "policy",
             Document::Kill => "kill",
+            Document::Receipt => "receipt",
         }
     }
 
@@ -164,6 +168,18 @@ pub fn is_scoped(keys: &impl Keys, signed: &SignedDirective) -> bool {
     let Ok(directive) = Directive::decode(&signed.body) else { return false };
     let delegator = directive.mandate.map(|mandate| mandate.policy.key);
     delegator.iter().chain([&signed.key]).any(|key| keys.scope(key).is_some())
+}
+
+/// The register of a receipt, if a key that can roll back signed it.
+///
+/// # Errors
+/// The first reason why not.
+pub fn receipt(keys: &impl Keys, notice: &Notice) -> Result<Noted, Fault> {
+    let (receipt, signed) = Receipt::decode(notice)?;
+    let verify = |role| keys.verify(Document::Receipt, role, &signed, &Digest::of(&signed.body));
+    verify(Role::Operator).or_else(|fault| verify(Role::Bridge).map_err(|_| fault))?;
+    in_scope(keys, Document::Receipt, &signed.key, &receipt.channel)?;
+    Ok(receipt.noted(&signed.key))
 }
 
 /// Decodes a kill-switch notice, if the signers of all its records may sign them.

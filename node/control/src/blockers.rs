@@ -130,6 +130,16 @@ pub(crate) fn generation_ahead(channel: &str, generation: u64, nodes: &[String])
     on_channel(channel, BlockerKind::GenerationAhead, &cause, fix)
 }
 
+/// All game hosts of a channel belong to another fleet.
+pub(crate) fn locked_out(channel: &str, hosts: &str) -> Blocker {
+    let cause = format!(
+        "all game hosts are locked out as another fleet, so no change reaches a game: {hosts}"
+    );
+    let fix = "if the controllers were rebuilt, stop them, delete their state directories and their etcd \
+               prefix, and start them with --fleet and the hosts' fleet id; otherwise correct the hosts' --seed";
+    on_channel(channel, BlockerKind::ForeignFleet, &cause, fix)
+}
+
 /// A certificate near or past its expiry.
 pub(crate) fn certificate(
     Certificate { not_before, not_after }: Certificate,

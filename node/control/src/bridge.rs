@@ -1,6 +1,10 @@
 //! The decisions of the Kubernetes controller: which change a `RulesetRelease` needs, and its condition.
 
 mod attempt;
+#[cfg(test)]
+mod incidents;
+mod origin;
+mod site;
 mod writer;
 
 use cairn_gossip::rollout::CONTROLLER;
@@ -12,13 +16,19 @@ use cairn_types::status::Status;
 
 use crate::blockers;
 use crate::command::plan::NO_CONTROLLER_KEY;
-use crate::command::{Change, Goal, State, Strategy};
+use crate::command::{Change, Goal, State, Strategy, breaking, line, lockout};
+use crate::report::names;
 
 pub use self::attempt::Attempt;
+pub use self::origin::Origin;
+pub use self::site::Site;
 pub use self::writer::{Stored, Update, Writer};
 
 /// The writer of a bridge's directives.
 pub const WRITER: &str = crate::command::BRIDGE;
+/// The writers of the commands that keep the channel's version.
+const KEEP_VERSION: [&str; 5] =
+    ["cli freeze", "cli unfreeze", "cli pause", "cli resume", "cli promote"];
 
 /// One generation of a `RulesetRelease`.
 #[derive(Clone, Debug)]
@@ -27,10 +37,12 @@ pub struct Request {
     pub version: String,
     /// The reason of its directive, unique to this generation of the object.
     pub reason: String,
-    /// A part of the reason that all generations of the object share.
-    pub object: String,
+    /// The object and its generation.
+    pub origin: Origin,
     /// Whether the version comes from `spec.override`.
     pub is_override: bool,
+    /// `spec.version`, if the override names another version.
+    pub held_back: Option<String>,
     /// The steps of `spec.rollout`, or why they are invalid.
     pub pace: Option<Result<Pace, Report>>,
 }
@@ -117,25 +129,40 @@ impl From<Failure> for Report {
 }
 
 impl Request {
+    /// A request without steps for `spec.version`, or for the version and reason of `spec.override`.
+    pub fn new(origin: Origin, version: &str, overriding: Option<(&str, &str)>) -> Request {
+        let asked = format!("{version} is asked for");
+        let (wanted, why) = overriding.unwrap_or((version, asked.as_str()));
+        Request {
+            version: wanted.to_owned(),
+            // Directives store this text, and bridges of every release compare it.
+            reason: format!("{why} {origin}"),
+            origin,
+            is_override: overriding.is_some(),
+            held_back: (wanted != version).then(|| version.to_owned()),
+            pace: None,
+        }
+    }
+
     /// Whether nothing is left to write. `is_handled` says that a bridge has acted on this request before.
-    pub fn is_recorded(&self, now: &Channel, is_handled: bool) -> bool {
-        (is_handled && !self.is_overtaken(now))
+    pub fn is_recorded(&self, site: &Site, now: &Channel, is_handled: bool) -> bool {
+        (is_handled && !self.is_overtaken(site, now))
             || now.chain.iter().any(|step| step.writer == WRITER && step.reason == self.reason)
     }
 
     /// Whether an older request of the object was recorded after this one was handled. It was in flight while
     /// this one's version was still live.
-    fn is_overtaken(&self, now: &Channel) -> bool {
-        // The leader's confirmation repeats the reason.
-        let newest = now.chain.first().filter(|newest| is_program(&newest.writer));
+    fn is_overtaken(&self, site: &Site, now: &Channel) -> bool {
+        // The leader's confirmation repeats the reason. A restored record is old, not late.
+        let newest = now.chain.first().filter(|newest| is_program(&newest.writer) && !now.restored);
         newest.is_some_and(|newest| {
-            newest.reason.contains(&self.object)
+            site.origin(newest).is_some_and(|origin| origin.name == self.origin.name)
                 && newest.reason != self.reason
                 && newest.version != self.version
         })
     }
 
-    /// The change that makes `target` live, or `None` if it is on record. A rollback happens at once; a new
+    /// The change that makes `target` live, or `None` if it is on record. A rollback happens at once; any other
     /// version follows the steps of the bridge's `policy`, or else those of the object.
     ///
     /// # Errors
@@ -149,15 +176,18 @@ impl Request {
         seed: u32,
     ) -> Result<Option<Change>, Report> {
         let ends_steps = now.rollout.is_some() && self.pace.is_none();
-        if now.digest == Some(target.digest) && !ends_steps && !now.needs_signing() {
+        // After a restore, only a new generation keeps a returning host from replacing the version.
+        let must_sign = now.needs_signing() || (now.restored && now.rollout.is_none());
+        if now.digest == Some(target.digest) && !ends_steps && !must_sign {
             return Ok(None);
         }
         if let Some(report) = quarantined(now, &target.version).filter(|_| !self.is_override) {
             return Err(report);
         }
-        let was_live = now.standing().iter().any(|known| known.digest == target.digest);
+        let is_signed_again = now.digest == Some(target.digest) && now.rollout.is_none();
+        let is_back = rolls_back(now, &target, policy.is_some());
         let at_once = Change::to(target, WRITER);
-        if was_live || (self.is_override && policy.is_none()) {
+        if is_back || is_signed_again {
             // An explicit state of the freeze lets the change pass a frozen channel.
             return Ok(Some(Change { freeze: Some(now.frozen), ..at_once }));
         }
@@ -167,6 +197,12 @@ impl Request {
                 now.channel, self.version
             );
             return Err(Report::stalls("Frozen", message));
+        }
+        if breaking::must_wait(now, &at_once.target, status) {
+            return Err(Report::tentative("Converging", breaking::AWAITS_MEMBERS));
+        }
+        if self.is_override && policy.is_none() {
+            return Ok(Some(at_once));
         }
         let pace = match (policy, self.pace.clone().transpose()?) {
             // The first version has no baseline.
@@ -188,6 +224,53 @@ impl Request {
         let rollout = Some(Strategy { pace, status, seed }.plan(now, &at_once.target)?);
         Ok(Some(Change { rollout, ..at_once }))
     }
+
+    /// Adds to a report what the channel serves instead of this request, and the effect of an override.
+    pub fn explain(&self, mut report: Report, now: &Channel) -> Report {
+        let is_refused = report.is_stalled || ["NotPublished", "Refused"].contains(&report.reason);
+        let instead = self.live_instead(now).filter(|_| is_refused);
+        let Origin { namespace, name, .. } = &self.origin;
+        let held_back = self.held_back.as_ref().map(|version| {
+            format!(
+                "spec.override holds back {version}; remove it with `kubectl patch rulesetrelease/{name} \
+                 --namespace {namespace} --type merge --patch '{{\"spec\":{{\"override\":null}}}}'`"
+            )
+        });
+        for sentence in instead.into_iter().chain(held_back) {
+            report.message = format!("{}. {sentence}", report.message);
+        }
+        report
+    }
+
+    /// Names the live version and the one before it: only a person knows which of them is the last good one.
+    fn live_instead(&self, now: &Channel) -> Option<String> {
+        let newest = now.version.as_ref().filter(|newest| **newest != self.version)?;
+        let (channel, Origin { namespace, name, .. }) = (&now.channel, &self.origin);
+        let live = now.rollout.as_ref().map_or(newest, |rollout| &rollout.from.version);
+        let mut parts = vec![format!("{live} is live")];
+        if !self.is_override {
+            parts.push(format!(
+                "to stay on it, run `helm upgrade {name} CHART --version {live} --namespace {namespace} \
+                 --reset-values --set channel={channel}`"
+            ));
+        }
+        parts.extend(now.rollout.as_ref().map(|_| format!("{newest} is rolling out")));
+        parts.extend(now.before().map(|before| {
+            format!(
+                "if {newest} is bad, `cairn rollback --from {newest} --channel {channel} --reason TEXT` \
+                 returns to {}",
+                before.version
+            )
+        }));
+        Some(parts.join("; "))
+    }
+}
+
+/// Whether a change to `target` is a rollback that every agent accepts from a bridge. Agents before 0.6 let only a
+/// recently live version skip a freeze or the steps of a policy.
+fn rolls_back(now: &Channel, target: &BundleRef, has_steps: bool) -> bool {
+    let must_be_recent = now.has_old_agents && (has_steps || now.frozen);
+    line::is_back(now, &target.digest) && (!must_be_recent || now.standing().contains(target))
 }
 
 fn is_program(writer: &str) -> bool {
@@ -217,6 +300,7 @@ pub fn report(now: &Channel, status: &Status, wanted: &str) -> Report {
     let mut tally = goal.tally(status);
     // Each agent lists itself first, but all bridges must name the same node.
     tally.nodes.sort_by(|one, other| one.name.cmp(&other.name));
+    tally.down.sort();
     let all = tally.nodes.len();
     if goal.version != wanted {
         let message = format!(
@@ -247,10 +331,13 @@ pub fn report(now: &Channel, status: &Status, wanted: &str) -> Report {
             Report::waits("InSteps", format!("{}; {NO_CONTROLLER_KEY}", rollout.shown()))
         }
         (None, None, Some(rollout)) => Report::waits("InSteps", rollout.shown()),
-        (None, None, None) => Report {
-            ready: "True",
-            ..Report::waits("Live", format!("{wanted} is live, generation {}", goal.generation))
-        },
+        (None, None, None) => {
+            let mut parts = vec![format!("{wanted} is live, generation {}", goal.generation)];
+            let down = (!tally.down.is_empty()).then(|| names(&tally.down));
+            parts.extend(down.map(|down| format!("down, to catch up later: {down}")));
+            parts.extend(lockout::warning(status, &now.channel));
+            Report { ready: "True", ..Report::waits("Live", parts.join("; ")) }
+        }
     };
     let rejected =
         tally.nodes.iter().filter(|node| matches!(node.state, State::Rejected(_))).count();
@@ -296,9 +383,14 @@ mod tests {
     }
 
     pub(super) fn request(version: &str, generation: u32) -> Request {
-        let object = "[games/rules ".to_owned();
-        let reason = format!("{version} is asked for {object}{generation} of 01234567]");
-        Request { version: version.to_owned(), reason, object, is_override: false, pace: None }
+        Request::new(Origin::new("games", "rules", generation.into(), "01234567"), version, None)
+    }
+
+    /// The site that has the object of [`request`].
+    pub(super) fn site() -> Site {
+        let mut site = Site::new("east", "games");
+        site.saw(&request("1.0.0", 1).origin);
+        site
     }
 
     #[test]
@@ -328,6 +420,7 @@ mod tests {
     fn missing_content_blocks_only_a_request_for_that_version() {
         let reason = |missing: &str| {
             let mut status = status("");
+            status.members[0].name = None;
             status.blockers.push(Blocker {
                 kind: BlockerKind::ContentMissing,
                 channel: Some("h/p".to_owned()),
@@ -380,11 +473,18 @@ mod tests {
     #[test]
     fn an_older_request_that_arrives_late_is_replaced() {
         let (old, new) = (request("1.1.0", 4), request("1.0.0", 5));
-        assert!(!new.is_recorded(&channel(WRITER, &old.reason), true));
-        assert!(!new.is_recorded(&channel(CONTROLLER, &old.reason), true), "confirmed meanwhile");
-        assert!(old.is_recorded(&channel(WRITER, &old.reason), false));
+        assert!(!new.is_recorded(&site(), &channel(WRITER, &old.reason), true));
+        assert!(
+            !new.is_recorded(&site(), &channel(CONTROLLER, &old.reason), true),
+            "confirmed meanwhile"
+        );
+        assert!(old.is_recorded(&site(), &channel(WRITER, &old.reason), false));
         // The decision of a person or of another object stays.
-        assert!(new.is_recorded(&channel("cli rollout", "because"), true));
-        assert!(new.is_recorded(&channel(WRITER, &old.reason.replace("rules", "more")), true));
+        assert!(new.is_recorded(&site(), &channel("cli rollout", "because"), true));
+        assert!(new.is_recorded(
+            &site(),
+            &channel(WRITER, &old.reason.replace("rules", "more")),
+            true
+        ));
     }
 }

@@ -25,4 +25,8 @@ pub struct Defects {
     pub bake_not_restarted: bool,
     /// A revoked record is treated as valid, so changes try to extend its chain.
     pub extend_revoked_chain: bool,
+    /// A controller that starts does not wait for the members that its fleet had.
+    pub members_forgotten: bool,
+    /// Decisions after a restore reuse the generations of the lost history.
+    pub reuse_generations: bool,
 }

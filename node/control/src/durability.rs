@@ -10,7 +10,7 @@ use cairn_gossip::{Notice, Replica, Time};
 
 use cairn_types::durability::{ContentUsage, Decisions, Durability, Skipped};
 
-use crate::admission::{Order, order};
+use crate::admission::Order;
 pub use crate::archive::marks::Marks;
 use crate::archive::marks::mark;
 use crate::fleet::Fleet;
@@ -65,6 +65,8 @@ pub(crate) struct Position {
     pub(crate) is_archivist: bool,
     /// The coordinator is this node's disk, which has every notice that is in effect here.
     pub(crate) is_embedded: bool,
+    /// The replica omits a kill switch that is in effect, because its successor is on its way to the disk.
+    pub(crate) is_replacing_kill: bool,
 }
 
 /// See the [module](self).
@@ -81,14 +83,15 @@ pub(crate) struct Tracker {
 
 /// The notices of this node that belong in the archive. The replica has a new `key_list` only after an fsync.
 pub(crate) fn archived(replica: &Replica, key_list: Notice) -> Vec<Notice> {
-    let others = replica.notices(Notice::EPOCH).chain(replica.notices(Notice::KILL));
+    let kinds = [Notice::EPOCH, Notice::KILL, Notice::RECEIPT];
+    let others = kinds.into_iter().flat_map(|kind| replica.notices(kind));
     std::iter::once(key_list).chain(others.cloned()).collect()
 }
 
 /// The order of each record that the key list authorises.
 fn records(replica: &Replica) -> impl Iterator<Item = (&str, Order)> {
     let valid = replica.channels().filter(|name| replica.revoked(name).is_none());
-    valid.map(|name| (name, order(replica.channel(name))))
+    valid.map(|name| (name, replica.order(name)))
 }
 
 impl Watched {
@@ -172,7 +175,8 @@ impl Tracker {
                     reported.iter().copied().any(|mut marks| *marks.of_kind(kind) == own);
                 *confirmed = if is_stored { own } else { 0 };
             }
-            self.pending.extend((own != 0 && own != *confirmed).then_some(kind));
+            let is_unknown = kind == Decisions::Kills && at.is_replacing_kill && !at.is_embedded;
+            self.pending.extend((is_unknown || (own != 0 && own != *confirmed)).then_some(kind));
         }
         // A budget of 0 says that content is to stay on disks.
         let is_unstored =
@@ -192,13 +196,18 @@ impl Tracker {
         self.own.clone()
     }
 
+    /// Whether this node's watch has found any channel record, valid or not.
+    pub(crate) fn has_records(&self) -> bool {
+        !self.watched.records.is_empty()
+    }
+
     /// Whether this node knows every version that the coordinator's channel records name.
     pub(crate) fn knows_all_records(&self, replica: &Replica) -> bool {
         if self.own.is_none() {
             return self.confirmed.channels != 0 && !self.pending.contains(&Decisions::Channels);
         }
         let is_known = |(name, stored): (&String, &Result<Order, String>)| match stored {
-            Ok(stored) => order(replica.channel(name)) >= *stored,
+            Ok(stored) => replica.order(name) >= *stored,
             // Nobody can apply it, so it needs no content.
             Err(_) => true,
         };

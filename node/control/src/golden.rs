@@ -12,7 +12,7 @@ use cairn_types::traffic::{Games, Usage};
 use crate::archive::marks::{Marks, mark};
 use crate::games::{Adoption, GameHealth, GameState, History, Measurements, Tally};
 use crate::kill::{Kill, Record, Register};
-use crate::report::{Participation, Report, Served, Sight, Stored, Witnessed};
+use crate::report::{Floor, Participation, Report, Served, Sight, Stored, Witnessed};
 
 /// Reads a golden file, which must equal `written`.
 #[track_caller]
@@ -48,6 +48,8 @@ fn report(flags: u16) -> Report {
         }],
         games: Vec::new(),
         challenges: Vec::new(),
+        floor: Floor::Unknown,
+        is_informed: false,
         kills: 305,
         addr: "game-1:7601".into(),
         root: "root-id".into(),
@@ -115,6 +117,8 @@ fn status_report_with_game_health() {
 
     let tally = |game_ms| Tally { game_ms, silent_ms: 402, exits: 403, stalls: 404 };
     let mut report = Report { level: 4, challenges: vec![("hunt/beta".into(), 405)], ..report(0) };
+    report.floor = Floor::Settled(300);
+    report.is_informed = true;
     report.games = vec![GameHealth {
         channel: "hunt/prod".into(),
         history: History(vec![(Digest([4; 32]), tally(406))]),

@@ -7,7 +7,7 @@ use cairn_core::{ActivationRecord, StageFault};
 use cairn_gossip::{Notice, Rollout};
 use cairn_types::error_rate::ErrorCounts;
 use cairn_types::liveness::Liveness;
-use cairn_types::status::Rejection;
+use cairn_types::status::{LockedOut, Rejection};
 use cairn_types::traffic::Usage;
 
 /// The shell's state. All calls are cheap reads from memory.
@@ -42,6 +42,11 @@ pub trait Host {
     /// The error rates behind [`Host::failed_gate`].
     fn error_rates(&self, _channel: &str) -> ErrorCounts {
         ErrorCounts::default()
+    }
+
+    /// The nodes of other fleets that were refused in the last seconds.
+    fn locked_out(&self) -> Vec<LockedOut> {
+        Vec::new()
     }
 
     /// The key list in effect.

@@ -4,15 +4,16 @@
 //! | side | entry point | caller |
 //! |---|---|---|
 //! | node | [`Control`] | the agent's event loop |
-//! | node | [`authority`], [`admission`] | the agent's verifier and API |
+//! | node | [`authority`], [`admission`], [`receipt`] | the agent's verifier and API |
 //! | node | [`archive`], [`durability`] | the controller's tasks that reconcile etcd |
+//! | node | [`recovery`] | the agent's startup |
 //! | node | [`probe`] | the agent's health probes |
 //! | node | [`survey`] | the agent's questions to other nodes about their games |
 //! | node | [`timers`] | the leader's timer loop |
 //! | client | [`command`], [`bridge`] | the command line and the Kubernetes controller |
 //!
 //! Time and randomness are arguments, and effects are returned as data. The simulation in `cairn-chaos`
-//! runs both sides unchanged and checks the invariants C1 to C9 of `ARCHITECTURE.md`.
+//! runs both sides unchanged and checks the invariants C1 to C10 of `ARCHITECTURE.md`.
 //!
 //! This crate is internal to Cairn: its API can change in any release.
 
@@ -35,6 +36,8 @@ mod host;
 pub mod kill;
 mod node;
 pub mod probe;
+pub mod receipt;
+pub mod recovery;
 mod report;
 pub mod rollout;
 mod supply;
@@ -44,5 +47,6 @@ pub mod timers;
 #[doc(hidden)]
 pub use defects::Defects;
 pub use epoch::{EPOCHS_KEPT, epoch_max};
+pub use fleet::REDIAL_PERIOD;
 pub use host::{Certificate, Facts, Host};
 pub use node::{Control, Effect, NodeRole, Profile, Snapshot};

@@ -10,7 +10,7 @@ use cairn_gossip::status::{LEGACY_STATUS_BYTES_MAX, STATUS_BYTES_MAX};
 use cairn_merkle::Digest;
 use cairn_types::durability::{ContentUsage, Skipped};
 use cairn_types::status::{
-    CHECK_CODE, ChannelStatus, MemberChannel, Rejection, Trial, is_of_reload,
+    CHECK_CODE, ChannelStatus, MemberChannel, NO_CHANNEL, Rejection, Trial, is_of_reload,
 };
 use cairn_types::traffic::{ANY_TRIGGER, Usage};
 use serde::de::DeserializeOwned;
@@ -89,6 +89,20 @@ pub(crate) struct Report {
     pub(crate) games: Vec<GameHealth>,
     /// While it leads: the nonce that the canaries of each channel are to confirm.
     pub(crate) challenges: Vec<(String, u64)>,
+    pub(crate) floor: Floor,
+    /// It has the fleet's membership, so a controller that has just started may rely on it.
+    pub(crate) is_informed: bool,
+}
+
+/// A node's [recovery floor](crate::recovery).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Floor {
+    /// It has none yet, or runs a release before 0.6.
+    #[default]
+    Unknown,
+    /// It is a controller that waits for a survivor.
+    Presumed(u64),
+    Settled(u64),
 }
 
 /// A watcher's view of the coordinator's state.
@@ -160,6 +174,14 @@ pub(crate) struct Sight {
     pub(crate) keyless: bool,
 }
 
+impl Served {
+    /// A channel without a version.
+    pub(crate) fn idle(channel: &str) -> Served {
+        let channel = channel.to_owned();
+        Served { channel, generation: 0, active_generation: 0, active_digest: None, rejected: None }
+    }
+}
+
 impl From<ChannelStatus> for Served {
     fn from(status: ChannelStatus) -> Served {
         let ChannelStatus {
@@ -212,6 +234,9 @@ impl Report {
     pub(crate) fn encode(mut self, is_legacy: bool) -> Vec<u8> {
         let bytes_max = if is_legacy { LEGACY_STATUS_BYTES_MAX } else { STATUS_BYTES_MAX };
         self.shorten_reasons(REASON_CHARS_MAX, OUTPUT_CHARS_MAX);
+        if self.channels.is_empty() {
+            self.channels.push(Served::idle(NO_CHANNEL));
+        }
         let whole = self.bytes();
         if whole.len() <= bytes_max {
             return whole;
@@ -303,7 +328,11 @@ impl Report {
             return bytes;
         }
         let measured: Vec<_> = self.rollouts.iter().map(|rollout| &rollout.measured).collect();
-        postcard::to_extend(&(measured, &self.games, &self.challenges), bytes).unwrap_or_default()
+        postcard::to_extend(
+            &(measured, &self.games, &self.challenges, self.floor, self.is_informed),
+            bytes,
+        )
+        .unwrap_or_default()
     }
 
     /// Decodes a report, skipping the fields of later releases. `None` for another format.
@@ -320,7 +349,7 @@ impl Report {
         let (api, stored, usage) = (appended(rest), appended(rest), appended(rest));
         let (evaluations, follows_crash): (Vec<u32>, bool) = (appended(rest), appended(rest));
         let measured: Vec<Measurements> = appended(rest);
-        let (games, challenges) = (appended(rest), appended(rest));
+        let (games, challenges, floor) = (appended(rest), appended(rest), appended(rest));
         let mut report = Report {
             name,
             channels,
@@ -345,7 +374,10 @@ impl Report {
             usage,
             games,
             challenges,
+            floor,
+            is_informed: appended(rest),
         };
+        report.channels.retain(|served| served.channel != NO_CHANNEL);
         report.rollouts.iter_mut().zip(measured).for_each(|(part, one)| part.measured = one);
         let [added_by, steps]: [Vec<Option<u8>>; 2] = [added_by, steps];
         for (index, rollout) in report.rollouts.iter_mut().enumerate() {
@@ -407,6 +439,8 @@ mod tests {
             stored: None,
             games: Vec::new(),
             challenges: Vec::new(),
+            floor: Floor::Unknown,
+            is_informed: true,
             usage: vec![Usage {
                 channel: "h/p".to_owned(),
                 games: Vec::new(),
@@ -449,6 +483,14 @@ mod tests {
         let first = postcard::to_extend(&(&name, &channels), vec![FORMAT]).unwrap();
         assert_eq!(Report::decode(&first), Some(Report { name, channels, ..Report::default() }));
         assert_eq!(Report::decode(&[FORMAT + 1]), None);
+    }
+
+    #[test]
+    fn only_older_agents_see_a_placeholder_for_no_channels() {
+        let report = Report { level: LEVEL, ..Report::default() };
+        let bytes = report.clone().encode(false);
+        let (_, older): (String, Vec<Served>) = postcard::from_bytes(&bytes[1..]).unwrap();
+        assert_eq!((older, Report::decode(&bytes)), (vec![Served::idle(NO_CHANNEL)], Some(report)));
     }
 
     #[test]

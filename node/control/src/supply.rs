@@ -7,10 +7,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cairn_gossip::{Input, Replica, Time};
+use cairn_gossip::{BundleRef, Input, Replica, Time};
 use cairn_merkle::Digest;
 
 use crate::fleet::{Fleet, Member};
+use crate::report::Served;
 
 /// How long peers get to supply a version before it is read from etcd.
 const RESTORE_AFTER: Duration = Duration::from_secs(1);
@@ -150,4 +151,38 @@ fn suppliers<'a>(replica: &Replica, fleet: &'a Fleet, digest: &Digest) -> Vec<&'
         suppliers.retain(|member| serves(member) || member.is_controller());
     }
     suppliers
+}
+
+/// The version that a member serves, if a record makes it keep the content: this node's, which is at `generation` and
+/// has the versions `named`, or a later one. A member drops any other version as soon as it receives the record, which
+/// may be before its report arrives.
+pub(crate) fn offered(served: &Served, generation: u64, named: &[BundleRef]) -> Option<Digest> {
+    let is_current = served.active_generation >= generation.max(served.generation);
+    served
+        .active_digest
+        .filter(|active| is_current || named.iter().any(|one| one.digest == *active))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_served_version_is_supplied_only_while_a_record_retains_it() {
+        let old = BundleRef { digest: Digest([1; 32]), version: "1".to_owned(), envelope_bytes: 1 };
+        let check = |received, recorded, named: &[BundleRef]| {
+            let served = Served {
+                channel: "hunt/prod".to_owned(),
+                generation: received,
+                active_generation: 6,
+                active_digest: Some(old.digest),
+                rejected: None,
+            };
+            offered(&served, recorded, named).is_some()
+        };
+        assert!(!check(6, 7, &[]), "a new chain has replaced the record, and the report is stale");
+        assert!(!check(7, 0, &[]), "the member is leaving the version");
+        assert!(check(6, 7, std::slice::from_ref(&old)), "it is a rollback target");
+        assert!(check(6, 0, &[]), "only the member has the record, which is revoked");
+    }
 }

@@ -76,6 +76,7 @@ pub(crate) struct Activation {
     /// Bundles that the shell staged before any directive named them.
     prepared: BTreeSet<Digest>,
     wanted: BTreeSet<String>,
+    is_serving: bool,
     node: NodeId,
     zone: Option<String>,
     labels: Vec<String>,
@@ -106,6 +107,7 @@ impl Activation {
             writes: BTreeMap::new(),
             prepared: BTreeSet::new(),
             wanted: config.channels.iter().cloned().collect(),
+            is_serving: config.is_serving,
             node,
             zone: config.zone.clone(),
             labels: config.labels.clone(),
@@ -171,8 +173,8 @@ impl Activation {
 
     /// A directive is accepted and durable. `digest` is the directive's own.
     pub(crate) fn heard(&mut self, directive: &Directive, digest: Digest, out: &mut Vec<Output>) {
-        if directive.deleted || !self.wanted.is_empty() && !self.wanted.contains(&directive.channel)
-        {
+        let is_wanted = self.wanted.is_empty() || self.wanted.contains(&directive.channel);
+        if directive.deleted || !self.is_serving || !is_wanted {
             return;
         }
         let version = self.version_of(directive);

@@ -11,6 +11,8 @@ pub struct Config {
     ///
     /// The records of other channels are still replicated.
     pub channels: Vec<String>,
+    /// Whether this node makes any channel live. A dedicated controller does not.
+    pub is_serving: bool,
     /// The zone and the labels of this node: they decide with its id in which step of a release it
     /// takes part.
     pub zone: Option<String>,
@@ -60,6 +62,7 @@ impl Config {
         Config {
             gossip,
             channels: Vec::new(),
+            is_serving: true,
             zone: None,
             labels: Vec::new(),
             has_games: true,

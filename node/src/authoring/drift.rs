@@ -19,7 +19,7 @@ const EXAMPLES: &str = "Examples:
   # for CI
   cairn drift staging.yaml prod.yaml -o json";
 
-/// Compare the Helm values of two environments, ignoring replicas and resources
+/// Compare the Helm values of two environments, ignoring fleet, replicas and resources
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES, after_help = "Exit codes: 0 no drift, 3 drift found")]
 pub struct Args {
@@ -57,7 +57,7 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         Format::Json => output::json(&Report { a, b, count, differences })?,
         Format::Table if count == 0 => {
             output::line(&format!(
-                "no drift: {a} and {b} differ in replicas and resources at most"
+                "no drift: {a} and {b} differ in fleet, replicas and resources at most"
             ));
         }
         Format::Table => {
@@ -91,9 +91,11 @@ fn between(a: &BTreeMap<String, String>, b: &BTreeMap<String, String>) -> Vec<Di
     differ.map(difference).collect()
 }
 
-/// How many there are and how much they get: that follows from how many players there are.
+/// Replicas and resources follow from the number of players, and each environment's fleet has its own identity.
 fn may_differ(name: &str) -> bool {
-    name.split('.').any(|part| part == "resources") || name.rsplit('.').next() == Some("replicas")
+    name.split('.').any(|part| part == "resources")
+        || name.rsplit('.').next() == Some("replicas")
+        || ["fleet", "cairn.fleet"].contains(&name)
 }
 
 #[cfg(test)]
@@ -101,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_replicas_and_resources_may_differ() {
+    fn only_the_fleet_replicas_and_resources_may_differ() {
         let said = |settings: &[(&str, &str)]| -> BTreeMap<String, String> {
             settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
         };
@@ -110,7 +112,8 @@ mod tests {
             ("agents.resources.limits.memory", "1"),
             ("zone", "1"),
         ]);
-        let b = said(&[("bridge.replicas", "2"), ("resources", "{}"), ("zone", "1")]);
+        let b =
+            said(&[("bridge.replicas", "2"), ("resources", "{}"), ("fleet", "a"), ("zone", "1")]);
         assert_eq!(between(&a, &b), []);
         let b = said(&[("zone", "2"), ("log", "debug")]);
         let found: Vec<_> = between(&a, &b).into_iter().map(|one| (one.setting, one.a)).collect();

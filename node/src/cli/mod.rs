@@ -93,7 +93,7 @@ enum Verb {
     Build(build::Args),
     Publish(publish::Args),
     Preview(preview::Args),
-    Rollout(rollout::Args),
+    Rollout(Box<rollout::Args>),
     Rollback(rollback::Args),
     Kill(kill::Args),
     Unkill(kill::UnkillArgs),

@@ -26,7 +26,7 @@ const PACKAGE_EXAMPLES: &str = "Examples:
   # package a staged rollout, and print the Helm --timeout that it needs
   cairn chart package 1.4.2 --steps 1%,10%,100% --bake 10m --max-p99 2ms
   # install the chart to start the rollout
-  helm upgrade --install rules treasure_hunt-1.4.2.tgz --namespace cairn";
+  helm upgrade --install rules treasure_hunt-1.4.2.tgz --namespace cairn --reset-values";
 
 /// Package published versions as Helm charts
 #[derive(Debug, clap::Args)]
@@ -118,7 +118,9 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         })?,
         Format::Table => {
             output::line(&chart);
-            let next = format!("next: helm upgrade --install rules {chart} --namespace cairn");
+            let next = format!(
+                "next: helm upgrade --install rules {chart} --namespace cairn --reset-values"
+            );
             output::note(&match helm_timeout {
                 _ if pace.is_none() => next,
                 Some(timeout) => format!(

@@ -3,9 +3,8 @@
 
 mod change;
 mod desk;
-mod forms;
+mod issued;
 mod pages;
-mod words;
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::pin;

@@ -21,7 +21,7 @@ const POLL_PERIOD: Duration = Duration::from_millis(20);
 pub(super) async fn confirm(client: &Client, kind: Decisions) -> Option<bool> {
     let started = Instant::now();
     let cause = loop {
-        let Status { durability, coordinator, joining, .. } =
+        let Status { durability, coordinator, joining, awaits_members, .. } =
             match client.within(TIMEOUT).read("/v1/status").await {
                 Ok(status) => status,
                 Err(failure) => break failure.message,
@@ -32,7 +32,7 @@ pub(super) async fn confirm(client: &Client, kind: Decisions) -> Option<bool> {
         }
         if let Some(error) = durability.error {
             break error;
-        } else if !coordinator.reachable && !joining {
+        } else if !coordinator.reachable && (!joining || awaits_members) {
             break "the coordinator is unreachable".to_owned();
         } else if started.elapsed() >= TIMEOUT {
             break "the coordinator has not confirmed it".to_owned();

@@ -4,6 +4,7 @@
 use std::time::{Duration, Instant};
 
 use cairn_client::{Answer, Client, channel, directive, escape, keys};
+use cairn_control::command::guard::Snapshot;
 use cairn_control::command::kill as command;
 use cairn_control::kill::Kill;
 use cairn_ruleset::trust::Role;
@@ -55,7 +56,7 @@ pub struct Args {
     /// Have the leader enable the rule again after this time, such as 30m or 2h
     #[arg(long = "for", value_name = "DURATION", value_parser = lasting, requires = "rule")]
     lasts: Option<Duration>,
-    /// Accept a name that is not in this agent's live version, such as a rule of a canary or a future version
+    /// Accept a name that is not in the live version, such as a rule of a canary or a future version
     #[arg(long, requires = "rule")]
     unchecked: bool,
     #[command(flatten)]
@@ -64,6 +65,9 @@ pub struct Args {
     keys: KeyArgs,
     #[command(flatten)]
     node: NodeArgs,
+    /// The state that a console form showed.
+    #[arg(skip)]
+    pub(super) seen: Option<Snapshot>,
 }
 
 /// Enable a rule that `cairn kill` disabled
@@ -80,6 +84,9 @@ pub struct UnkillArgs {
     keys: KeyArgs,
     #[command(flatten)]
     node: NodeArgs,
+    /// The state that a console form showed.
+    #[arg(skip)]
+    pub(super) seen: Option<Snapshot>,
 }
 
 /// A time that something may last.
@@ -109,6 +116,9 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let mut attempts = 1;
     loop {
         let known = read(&client, Some(&name)).await?;
+        if let Some(seen) = &args.seen {
+            seen.check(&channel::read(&client, &name).await?)?;
+        }
         let kill =
             Kill { lasts_ms, ..command::disable(&known, &name, rule, &author, !args.unchecked)? };
         let started = Instant::now();
@@ -153,6 +163,10 @@ pub async fn unkill(args: &UnkillArgs, format: Format) -> Result<Exit, Failure> 
     let client = args.node.client()?;
     let name = channel::resolve(&client, args.channel.channel.as_deref()).await?;
     let known = read(&client, Some(&name)).await?;
+    if let Some(seen) = &args.seen {
+        seen.check(&channel::read(&client, &name).await?)?;
+        seen.check_kill(&known, &args.rule)?;
+    }
     let author = author(args.record.actor(), &args.record.reason);
     let kill = command::enable(&known, &name, &args.rule, &author)?;
     let started = Instant::now();
@@ -172,7 +186,7 @@ pub(super) async fn warn_unmatched(client: &Client, channel: &str) {
     }
 }
 
-async fn read(client: &Client, channel: Option<&str>) -> Result<Kills, Failure> {
+pub(super) async fn read(client: &Client, channel: Option<&str>) -> Result<Kills, Failure> {
     let mut path = "/v1/kills".to_owned();
     if let Some(channel) = channel {
         path.push_str(&format!("?channel={}", escape(channel)));
@@ -222,6 +236,7 @@ async fn wait(
         if now.confirmed >= now.nodes {
             let (confirmed, nodes) = (now.confirmed, now.nodes);
             let took_ms = took.as_secs_f64() * 1_000.0;
+            super::wait::check_reach(client, &channel).await?;
             let durable = durable::confirm(client, Decisions::Kills).await;
             match format {
                 Format::Json => {

@@ -1,10 +1,11 @@
 //! Shared logic of the commands that change a channel: recording a change, and retrying after a conflict.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cairn_client::{Client, channel, directive};
+use cairn_control::command::guard::Snapshot;
 use cairn_control::command::plan::{NO_CONTROLLER_KEY, NO_GAME_GATES};
-use cairn_control::command::{Author, Change, Goal};
+use cairn_control::command::{Author, Change, Goal, breaking};
 use cairn_gossip::rollout::CONTROLLER;
 use cairn_types::channels::{Channel, Rollout};
 use cairn_types::clock::wall_ms;
@@ -18,6 +19,7 @@ use crate::output::{self, Format};
 
 /// Most attempts to record one change: more than a leader has steps.
 const ATTEMPTS_MAX: usize = 20;
+const POLL_PERIOD: Duration = Duration::from_millis(100);
 
 /// After whose concurrent change a command decides again, rather than exit with code 7.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,8 +37,10 @@ pub(super) struct Operation<'a> {
     pub(super) client: Client,
     /// The channel as the command last saw it.
     pub(super) now: Channel,
-    keys: &'a KeyArgs,
-    author: Author,
+    pub(super) keys: &'a KeyArgs,
+    pub(super) author: Author,
+    /// The state that a console form showed.
+    seen: Option<&'a Snapshot>,
     timeout: Duration,
     format: Format,
 }
@@ -69,7 +73,36 @@ impl<'a> Operation<'a> {
     ) -> Result<Operation<'a>, Failure> {
         let client = node.client()?;
         let now = channel::read(&client, name).await?;
-        Ok(Operation { client, now, keys, author, timeout: node.timeout, format })
+        Ok(Operation { client, now, keys, author, seen: None, timeout: node.timeout, format })
+    }
+
+    /// Requires every record that the change is based on to match `seen`.
+    pub(super) fn bound_to(self, seen: Option<&'a Snapshot>) -> Result<Operation<'a>, Failure> {
+        let operation = Operation { seen, ..self };
+        operation.check_seen()?;
+        Ok(operation)
+    }
+
+    /// Waits until a record that may come from a backup is confirmed or replaced by the fleet.
+    pub(super) async fn confirmed(mut self) -> Result<Operation<'a>, Failure> {
+        let started = Instant::now();
+        while self.now.restored {
+            let status = self.client.read("/v1/status").await?;
+            self.now = channel::read(&self.client, &self.now.channel).await?;
+            if !breaking::is_unconfirmed(&self.now, &status) {
+                break;
+            }
+            if started.elapsed() >= self.timeout {
+                return Err(Failure::new(Exit::Timeout, breaking::AWAITS_MEMBERS)
+                    .hint("nothing was changed; retry, or raise --timeout"));
+            }
+            tokio::time::sleep(POLL_PERIOD).await;
+        }
+        Ok(self)
+    }
+
+    fn check_seen(&self) -> Result<(), Failure> {
+        self.seen.map_or(Ok(()), |seen| seen.check(&self.now))
     }
 
     /// Starts the clock of the wait for the nodes.
@@ -92,6 +125,7 @@ impl<'a> Operation<'a> {
     ) -> Result<(Goal, Option<Change>), Failure> {
         let mut attempts = 1;
         loop {
+            self.check_seen()?;
             let Some(change) = decide(&self.now)? else {
                 let goal = Goal::current(&self.now)
                     .ok_or_else(|| Failure::internal("the channel has no version"))?;

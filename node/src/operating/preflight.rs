@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use cairn_client::Client;
 use cairn_client::compare::{self, SMALL_ENVELOPE_BYTES};
+use cairn_client::{Client, channel};
 use cairn_control::command::breaking::{self, Break};
+use cairn_control::command::{line, lockout};
 use cairn_gossip::BundleRef;
 use cairn_ruleset::contents::Contents;
 use cairn_ruleset::ir::TableDef;
@@ -29,6 +30,42 @@ const ALLOW: &str = "add --allow-breaking to deploy it anyway";
 pub(super) const EXTENDED_LOOT: &str = "games linked with an SDK before 0.5 stay on their current \
     version: this one has a loot table with `chance`, `unique` or a count from 0\n  hint: upgrade \
     agents and games first";
+
+/// The agent's status, once it knows the members that a release of `target` affects. The generation floor in `now`
+/// depends on them too, and is updated.
+///
+/// # Errors
+/// Exit code 5 after `timeout`, and as [`lockout::check`].
+pub(super) async fn informed_status(
+    client: &Client,
+    now: &mut Channel,
+    target: &BundleRef,
+    timeout: Duration,
+) -> Result<Status, Failure> {
+    let (started, mut has_explained) = (Instant::now(), false);
+    loop {
+        let status: Status = client.read("/v1/status").await?;
+        if !breaking::must_wait(now, target, &status) {
+            if !line::is_back(now, &target.digest) {
+                lockout::check(&status, &now.channel)?;
+            }
+            let later = channel::read(client, &now.channel).await?;
+            // A concurrent change must still cause a conflict.
+            if (later.generation, later.digest) == (now.generation, now.digest) {
+                *now = later;
+            }
+            return Ok(status);
+        }
+        if started.elapsed() >= timeout {
+            return Err(Failure::new(Exit::Timeout, breaking::AWAITS_MEMBERS)
+                .hint("nothing was changed; retry, or raise --timeout"));
+        }
+        if status.awaits_members && !std::mem::replace(&mut has_explained, true) {
+            output::note("waiting for this controller to hear from its fleet");
+        }
+        tokio::time::sleep(ARRIVAL_POLL).await;
+    }
+}
 
 /// Warns of what `target` breaks. Returns the summary to print once the release is recorded.
 ///

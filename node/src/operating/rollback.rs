@@ -1,22 +1,27 @@
 //! `cairn rollback`: records a new generation that names an earlier version. Nothing is downloaded.
 
-use cairn_client::channel;
-use cairn_control::command::{self, Strategy};
+use cairn_client::signer::Signer;
+use cairn_client::{channel, directive};
+use cairn_control::command::guard::{self, Snapshot};
+use cairn_control::command::{self, Author, Caller, Change, ROLLBACK, Strategy, line};
 use cairn_gossip::{BundleRef, Pace};
 use cairn_types::channels::Channel;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::status::Status;
+use cairn_types::text::words;
 
 use super::operation::{Operation, Retry, author, warn_without_leader};
 use super::step_args::StepArgs;
 use crate::authoring::plan;
 use crate::authoring::version::Version;
 use crate::flags::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs};
-use crate::output::Format;
+use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
-  # roll back to the previous version
+  # roll back from 1.4.2 to the version before it; safe to repeat
+  cairn rollback --reason \"drops too high\" --from 1.4.2
+  # roll back whichever version is live
   cairn rollback --reason \"drops too high\"
   # roll back to a specific version
   cairn rollback --reason \"drops too high\" --to 1.4.0
@@ -34,6 +39,9 @@ const EXAMPLES: &str = "Examples:
     reason.required(false).required_unless_present("plan").default_value_if("plan", "true", "plan")
 }))]
 pub struct Args {
+    /// Roll back only if this version is live. If it was already rolled back, wait for the nodes; otherwise exit with 7
+    #[arg(long, value_name = "VERSION")]
+    from: Option<String>,
     /// Version to roll back to [default: the previous version that is not quarantined]
     #[arg(long, value_name = "VERSION")]
     to: Option<String>,
@@ -56,6 +64,9 @@ pub struct Args {
     keys: KeyArgs,
     #[command(flatten)]
     node: NodeArgs,
+    /// The state that a console form showed.
+    #[arg(skip)]
+    pub(super) seen: Option<Snapshot>,
 }
 
 /// Puts the old version on record as the next generation and waits until it is active.
@@ -67,13 +78,32 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let author = author(args.record.actor(), &args.record.reason);
     let named = args.channel.channel.as_deref();
     let operation = Operation::served(named, &args.keys, &args.node, author, format).await?;
+    let operation = operation.bound_to(args.seen.as_ref())?;
     let (client, now) = (&operation.client, &operation.now);
-    let target = match &args.to {
-        Some(version) => channel::version(client, now, version).await?,
-        None => command::previous(now)?,
+    let to = match &args.to {
+        Some(version) => Some(channel::version(client, now, version).await?),
+        None => None,
     };
+    let caller = caller(&operation.author, signer(&operation).as_ref());
+    let target = command::rollback_target(now, &caller, args.from.as_deref(), to)?;
+    let version = &target.version;
+    if args.from.is_none() && args.to.is_none() && caller.is_retry(now) {
+        output::note(&format!(
+            "this completes an earlier rollback with the same key, actor and reason; \
+             `--from {version}` goes back further"
+        ));
+    }
+    if now.digest.is_some_and(|live| live != target.digest) && !line::is_back(now, &target.digest) {
+        output::note(&format!(
+            "warning: {version} is not an earlier version of {}, so this is a move forward",
+            now.channel
+        ));
+    }
+    if let Some(one) = now.quarantined.iter().find(|one| one.digest == target.digest) {
+        output::note(&format!("warning: {version} is quarantined: {}", words(&one.reason)));
+    }
     if !args.plan {
-        return apply(operation, target, pace, args.break_glass).await;
+        return apply(operation, args.from.as_deref(), target, pace, args.break_glass).await;
     }
     let live = now
         .versions
@@ -84,9 +114,46 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
+/// Rolls a staged rollout back to its baseline.
+pub(super) async fn abort(operation: Operation<'_>, from: Option<&str>) -> Result<Exit, Failure> {
+    let caller = caller(&operation.author, signer(&operation).as_ref());
+    let baseline = match from {
+        Some(version) if !guard::is_running(&operation.now, version)? => {
+            command::rollback_target(&operation.now, &caller, from, None)?
+        }
+        _ => command::abort(&operation.now, &caller)?,
+    };
+    apply(operation, from, baseline, None, false).await
+}
+
+/// The command's key. A missing one is an error only when there is something to sign.
+fn signer(operation: &Operation<'_>) -> Option<Signer> {
+    Signer::open(operation.keys.path()?).ok()
+}
+
+fn caller<'a>(author: &'a Author, signer: Option<&Signer>) -> Caller<'a> {
+    let key = signer.map(|signer| signer.key.public().to_bytes()).unwrap_or_default();
+    Caller { key, actor: &author.actor, reason: &author.reason }
+}
+
+/// The rollback has succeeded, so this never fails the command.
+async fn send_receipt(operation: &Operation<'_>) {
+    let Some(signer) = signer(operation) else { return };
+    let (channel, caller) = (&operation.now.channel, caller(&operation.author, Some(&signer)));
+    if let Err(failure) =
+        directive::send_receipt(&operation.client, channel, &caller, &signer).await
+    {
+        output::note(&format!(
+            "warning: cannot record that this rollback is done: {}; use --from for the next one",
+            words(&failure.message)
+        ));
+    }
+}
+
 /// Records the rollback to `target` and waits for the nodes.
-pub(super) async fn apply(
+async fn apply(
     mut operation: Operation<'_>,
+    from: Option<&str>,
     target: BundleRef,
     pace: Option<Pace>,
     break_glass: bool,
@@ -94,18 +161,34 @@ pub(super) async fn apply(
     let status: Status = operation.client.read("/v1/status").await?;
     let strategy = pace.map(|pace| Strategy { pace, status: &status, seed: channel::seed() });
     let wait = operation.wait();
-    let decide =
-        |now: &Channel| command::rollback(now, target.clone(), strategy.clone(), break_glass);
+    let mut quarantines = from.and_then(|from| command::abandoned(&operation.now, from));
+    let may_quarantine =
+        operation.now.rollout.is_none() && signer(&operation).is_some_and(|one| one.is_operator());
+    if let Some(left) = quarantines.take_if(|_| !may_quarantine) {
+        output::note(&format!(
+            "warning: {} is already rolled back, but not quarantined; that takes an operator's key \
+             and no running rollout",
+            left.version
+        ));
+    }
+    let decide = |now: &Channel| {
+        let change = command::rollback(now, target.clone(), strategy.clone(), break_glass)?;
+        let change = change.or(quarantines.as_ref().map(|_| Change::to(target.clone(), ROLLBACK)));
+        Ok(change.map(|change| Change { quarantines: quarantines.clone(), ..change }))
+    };
     let (goal, change) = operation.record(Retry::AfterLeader, decide).await?;
     warn_without_leader(change.as_ref(), &status);
     match &change {
         None => operation.announce(&goal, None),
         Some(change) => {
-            let from = operation.now.version.as_deref().unwrap_or("nothing");
-            operation.note(&format!(
-                "generation {} rolls back from {from} to {}",
-                goal.generation, goal.version
-            ));
+            let effect = match (&change.quarantines, operation.now.version.as_deref()) {
+                (Some(left), _) => format!("quarantines {}", left.version),
+                (_, Some(live)) if live == goal.version => format!("confirms {live}"),
+                (_, from) => {
+                    format!("rolls back from {} to {}", from.unwrap_or("nothing"), goal.version)
+                }
+            };
+            operation.note(&format!("generation {} {effect}", goal.generation));
             if change.break_glass && change.freeze == Some(true) {
                 operation.note("the channel is now frozen; `cairn rollout unfreeze` unfreezes it");
             }
@@ -116,12 +199,17 @@ pub(super) async fn apply(
     } else {
         wait.active(&goal).await
     };
+    if outcome.is_ok() {
+        send_receipt(&operation).await;
+    }
     outcome.map_err(|failure| match failure.exit {
-        Exit::Timeout => failure.hint(format!(
-            "the rollback is recorded and continues to propagate; `cairn rollback --to {}` waits again, \
-             while a plain `cairn rollback` would go back one more version",
-            goal.version
-        )),
+        Exit::Timeout => {
+            let left = operation.now.version.as_deref().filter(|left| *left != goal.version);
+            let flag = from.or(left).map_or(format!("--to {}", goal.version), |left| format!("--from {left}"));
+            failure.hint(format!(
+                "the rollback is recorded and continues to propagate; repeat the command with {flag} to wait again"
+            ))
+        }
         _ => failure,
     })
 }

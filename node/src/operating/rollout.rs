@@ -1,11 +1,11 @@
 //! `cairn rollout`: deploys a version to a channel, at once or as a staged rollout.
 
 use cairn_client::channel;
+use cairn_control::command::guard::{self, Snapshot};
 use cairn_control::command::{self, Change, Goal, Strategy};
 use cairn_types::channels::{Channel, Proposed};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-use cairn_types::status::Status;
 
 use super::operation::{Operation, Retry, author, warn_without_leader};
 use super::step_args::StepArgs;
@@ -16,6 +16,8 @@ use crate::output::{self, Format};
 const EXAMPLES: &str = "Examples:
   # deploy to all nodes at once
   cairn rollout 1.4.2 --reason \"autumn event\"
+  # in a pipeline: deploy only if 1.4.1 is still live
+  cairn rollout 1.4.2 --reason \"autumn event\" --from 1.4.1
   # start with a canary, advance automatically and watch the progress
   cairn rollout 1.4.2 --reason \"autumn event\" --steps 1%,10%,50%,100% --bake 5m --watch
   # start in one zone and promote manually
@@ -44,6 +46,9 @@ pub struct Args {
     /// Actor to record in the audit history [default: $USER]
     #[arg(long, env = "CAIRN_ACTOR", value_name = "NAME", value_parser = said)]
     actor: Option<String>,
+    /// Exit with 7 if a version other than this one is live or is being rolled out; safe to repeat
+    #[arg(long, value_name = "LIVE")]
+    from: Option<String>,
     /// Allow a version that was quarantined by a rollback
     #[arg(long = "override")]
     overrides: bool,
@@ -62,6 +67,9 @@ pub struct Args {
     keys: KeyArgs,
     #[command(flatten)]
     node: NodeArgs,
+    /// The state that a console form showed.
+    #[arg(skip)]
+    pub(super) seen: Option<Snapshot>,
 }
 
 #[derive(Debug, clap::Subcommand)]
@@ -75,13 +83,13 @@ enum Action {
     Promote(PromoteArgs),
     /// Pause a staged rollout; automatic rollback stays active
     #[command(before_help = "Example:\n  cairn rollout pause --reason \"weekend\"")]
-    Pause(ActionArgs),
+    Pause(RunningArgs),
     /// Resume a paused rollout
     #[command(before_help = "Example:\n  cairn rollout resume --reason \"monday\"")]
-    Resume(ActionArgs),
+    Resume(RunningArgs),
     /// Abort a staged rollout and roll back to the version that the other nodes serve
     #[command(before_help = "Example:\n  cairn rollout abort --reason \"drops too high\"")]
-    Abort(ActionArgs),
+    Abort(RunningArgs),
     /// Freeze the channel: reject new versions, but allow rollbacks
     #[command(before_help = "Example:\n  cairn rollout freeze --reason \"tournament\"")]
     Freeze(ActionArgs),
@@ -95,6 +103,19 @@ struct PromoteArgs {
     /// Skip all remaining steps and deploy to every node
     #[arg(long)]
     all: bool,
+    /// Advance only from this step, counted from 1, so that the command is safe to repeat
+    #[arg(long, value_name = "NUMBER", requires = "from", conflicts_with = "all",
+          value_parser = clap::value_parser!(u8).range(1..))]
+    step: Option<u8>,
+    #[command(flatten)]
+    running: RunningArgs,
+}
+
+#[derive(Debug, clap::Args)]
+struct RunningArgs {
+    /// Act only on the rollout of this version; exit with 7 if another version has replaced it
+    #[arg(long, value_name = "VERSION")]
+    from: Option<String>,
     #[command(flatten)]
     action: ActionArgs,
 }
@@ -117,33 +138,38 @@ struct ActionArgs {
 /// Exit code 3 when it would break running games, 4 when a node rejects it or it goes back, 5 when it takes
 /// too long, 7 when somebody was first or the channel is frozen.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
+    let seen = args.seen.as_ref();
     match &args.action {
         None => release(args, format).await,
         Some(Action::Status(args)) => rollout_status::run(args, format).await,
-        Some(Action::Promote(PromoteArgs { all, action })) => {
-            let mut operation = action.open(format).await?;
+        Some(Action::Promote(PromoteArgs { all, step, running })) => {
+            let mut operation = running.action.open(seen, format).await?.confirmed().await?;
             let wait = operation.wait();
-            let (goal, change) =
-                operation.record(Retry::Never, |now| command::promote(now, *all).map(Some)).await?;
+            let decide = |now: &Channel| guard::promote(now, running.from.as_deref(), *step, *all);
+            let (goal, change) = operation.record(Retry::Never, decide).await?;
             operation.announce(&goal, change.as_ref());
             wait.active(&goal).await
         }
-        Some(Action::Abort(action)) => {
-            let operation = action.open(format).await?;
-            let baseline = command::abort(&operation.now)?;
-            rollback::apply(operation, baseline, None, false).await
+        Some(Action::Abort(RunningArgs { from, action })) => {
+            rollback::abort(action.open(seen, format).await?, from.as_deref()).await
         }
-        Some(Action::Pause(action)) => {
-            action.set(format, Retry::Always, |now| command::pause(now, true)).await
+        Some(Action::Pause(RunningArgs { from, action })) => {
+            let decide = |now: &Channel| guard::pause(now, from.as_deref(), true);
+            action.set(seen, format, Retry::Always, decide).await
         }
-        Some(Action::Resume(action)) => {
-            action.set(format, Retry::Never, |now| command::pause(now, false)).await
+        Some(Action::Resume(RunningArgs { from, action })) => {
+            let decide = |now: &Channel| guard::pause(now, from.as_deref(), false);
+            action.set(seen, format, Retry::Never, decide).await
         }
         Some(Action::Freeze(action)) => {
-            action.set(format, Retry::Always, |now| command::freeze(now, true)).await
+            action
+                .set(seen, format, Retry::Always, |now| command::freeze(now, true).map(Some))
+                .await
         }
         Some(Action::Unfreeze(action)) => {
-            action.set(format, Retry::Never, |now| command::freeze(now, false)).await
+            action
+                .set(seen, format, Retry::Never, |now| command::freeze(now, false).map(Some))
+                .await
         }
     }
 }
@@ -155,13 +181,17 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
     let pace = args.steps.pace(false)?;
     let author = author(actor(args.actor.as_deref()), reason);
     let named = args.channel.channel.as_deref();
-    let mut operation = Operation::served(named, &args.keys, &args.node, author, format).await?;
+    let operation = Operation::served(named, &args.keys, &args.node, author, format).await?;
+    let mut operation = operation.bound_to(args.seen.as_ref())?;
     let client = operation.client.clone();
     let target = channel::published(&client, &operation.now.channel, wanted).await?;
-    let (status, seed): (Status, u32) = (client.read("/v1/status").await?, channel::seed());
-    let strategy = pace.map(|pace| Strategy { pace, status: &status, seed });
-    let decide =
-        |now: &Channel| command::release(now, target.clone(), strategy.clone(), args.overrides);
+    let status =
+        preflight::informed_status(&client, &mut operation.now, &target, args.node.timeout).await?;
+    let strategy = pace.map(|pace| Strategy { pace, status: &status, seed: channel::seed() });
+    let decide = |now: &Channel| {
+        guard::check_release(now, args.from.as_deref(), &target, strategy.is_some())?;
+        command::release(now, target.clone(), strategy.clone(), args.overrides)
+    };
     // Its refusals need no download, and come first.
     decide(&operation.now)?;
     let release = (&target, strategy.is_some());
@@ -169,6 +199,9 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
     let summary =
         preflight::check(&client, (&operation.now, &status), release, args.allow_breaking, shown)
             .await?;
+    for warning in channel::earlier_rollbacks(&client, &operation.now.channel, &target).await {
+        output::note(&format!("warning: {warning}"));
+    }
     let wait = operation.wait();
     let (goal, change) = operation.record(Retry::Never, decide).await?;
     warn_without_leader(change.as_ref(), &status);
@@ -194,26 +227,33 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
 }
 
 impl ActionArgs {
-    async fn open(&self, format: Format) -> Result<Operation<'_>, Failure> {
+    async fn open<'a>(
+        &'a self,
+        seen: Option<&'a Snapshot>,
+        format: Format,
+    ) -> Result<Operation<'a>, Failure> {
         let author = author(self.record.actor(), &self.record.reason);
         Operation::served(self.channel.channel.as_deref(), &self.keys, &self.node, author, format)
-            .await
+            .await?
+            .bound_to(seen)
     }
 
     /// Records a change that no node has to activate.
     async fn set(
         &self,
+        seen: Option<&Snapshot>,
         format: Format,
         retry: Retry,
-        decide: impl Fn(&Channel) -> Result<Change, Failure>,
+        decide: impl Fn(&Channel) -> Result<Option<Change>, Failure>,
     ) -> Result<Exit, Failure> {
-        let (goal, change) =
-            self.open(format).await?.record(retry, |now| decide(now).map(Some)).await?;
+        let mut operation = self.open(seen, format).await?.confirmed().await?;
+        let (goal, change) = operation.record(retry, decide).await?;
         let Goal { channel, generation, .. } = goal;
         match format {
             Format::Json => output::json(&Proposed { channel, generation })?,
             Format::Table => {
-                let verb = change.map_or("", |change| change.writer.trim_start_matches("cli "));
+                let verb =
+                    change.map_or("unchanged", |change| change.writer.trim_start_matches("cli "));
                 output::line(&format!("{channel}: {verb}, generation {generation}"));
             }
         }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use cairn_client::channel;
+use cairn_types::channels::{Channel, Channels};
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -51,9 +52,17 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let json: Value = client.read("/v1/status").await?;
     match format {
         Format::Json => output::json(&json)?,
-        Format::Table => output::line(&show(&Status::deserialize(&json).map_err(|error| {
-            Failure::internal(format!("cannot decode the agent's status: {error}"))
-        })?)),
+        Format::Table => {
+            let status = Status::deserialize(&json).map_err(|error| {
+                Failure::internal(format!("cannot decode the agent's status: {error}"))
+            })?;
+            // A controller without a channel shows those of the fleet.
+            let operated = match status.channels.is_empty() {
+                true => client.read::<Channels>("/v1/channels").await?.channels,
+                false => Vec::new(),
+            };
+            output::line(&show(&status, &operated));
+        }
     }
     let has_any = |field: &str, flag: &str| match json[field].as_array() {
         Some(findings) => Ok(!findings.is_empty()),
@@ -65,7 +74,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     Ok(if has_findings { Exit::Findings } else { Exit::Ok })
 }
 
-fn show(status: &Status) -> String {
+fn show(status: &Status, operated: &[Channel]) -> String {
     let mut header = vec![summary(status)];
     header.extend(fleet(status));
     let mut parts = vec![header.join("\n")];
@@ -89,21 +98,28 @@ fn show(status: &Status) -> String {
     if !killed.is_empty() {
         parts.push(killed.join("\n"));
     }
-    for trial in &status.trials {
-        let channel = words(&trial.channel);
+    let staged = operated.iter().filter(|one| one.rollout.is_some()).map(|one| &one.channel);
+    for channel in status.trials.iter().map(|trial| &trial.channel).chain(staged) {
+        let channel = words(channel);
         parts.push(format!(
             "{channel}: a staged rollout is in progress, see `cairn rollout status`"
         ));
     }
-    for channel in status.channels.iter().filter(|channel| channel.frozen) {
+    let frozen = status.channels.iter().filter(|one| one.frozen).map(|one| &one.channel);
+    for channel in frozen.chain(operated.iter().filter(|one| one.frozen).map(|one| &one.channel)) {
         parts.push(format!(
             "{} is frozen: it accepts no new version; `cairn history` shows when and by whom",
-            words(&channel.channel)
+            words(channel)
         ));
     }
     let channels: Vec<Vec<String>> = status.channels.iter().map(channel_row).collect();
     let head = ["CHANNEL", "GENERATION", "DESIRED", "ACTIVE", "PROGRESS", "STALE", "REASON"];
-    parts.push(output::table(&head, &channels));
+    parts.extend((!channels.is_empty()).then(|| output::table(&head, &channels)));
+    let row = |one: &Channel| {
+        vec![one.channel.clone(), one.generation.to_string(), or_dash(one.version.as_deref())]
+    };
+    let operated: Vec<Vec<String>> = operated.iter().map(row).collect();
+    parts.extend((!operated.is_empty()).then(|| output::table(&head[..3], &operated)));
     let members: Vec<Vec<String>> = status.members.iter().map(member_row).collect();
     if !members.is_empty() {
         parts.push(output::table(&["MEMBER", "NODE", "GOSSIP", "STATE", "ACTIVE"], &members));

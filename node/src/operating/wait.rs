@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use cairn_client::{Client, channel};
-use cairn_control::command::{Goal, State};
+use cairn_control::command::{Goal, State, lockout};
 use cairn_gossip::Rollout;
 use cairn_merkle::Digest;
 use cairn_types::durability::Decisions;
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-use cairn_types::status::Status;
+use cairn_types::status::{MemberState, MemberStatus, Status};
 use cairn_types::text::words;
 use serde::Serialize;
 
@@ -48,6 +48,31 @@ struct Node {
     node: String,
     name: String,
     active_ms: f64,
+}
+
+/// For a change that all live nodes have confirmed: warns of the nodes of `channel` that it has not reached.
+///
+/// # Errors
+/// As [`lockout::check`].
+pub(super) async fn check_reach(client: &Client, channel: &str) -> Result<(), Failure> {
+    let status: Status = client.read("/v1/status").await?;
+    lockout::check(&status, channel)?;
+    warn_locked_out(&status, channel);
+    let down = status.members.iter().filter(|member| {
+        member.state == MemberState::Down
+            && member.channels.iter().any(|one| one.channel == channel)
+    });
+    let down: Vec<String> = down.map(MemberStatus::label).collect();
+    if !down.is_empty() {
+        output::note(&format!("warning: DOWN, to catch up later: {}", words(&down.join(", "))));
+    }
+    Ok(())
+}
+
+fn warn_locked_out(status: &Status, channel: &str) {
+    if let Some(warning) = lockout::warning(status, channel) {
+        output::note(&format!("warning: {warning}"));
+    }
 }
 
 /// A wait that began when the change was proposed.
@@ -97,12 +122,14 @@ impl Wait {
         plan: Option<&Rollout>,
     ) -> Result<Report, Failure> {
         let mut done: BTreeMap<String, Node> = BTreeMap::new();
+        let mut has_explained = !is_verbose;
         loop {
             let status: Status = self.client.read("/v1/status").await?;
             let now = channel::read(&self.client, &goal.channel).await?;
             let elapsed = self.started.elapsed();
             let elapsed_ms = elapsed.as_secs_f64() * 1_000.0;
             goal.check_record(&now)?;
+            lockout::check(&status, &goal.channel)?;
             let tally = goal.tally(&status);
             let rejected =
                 tally.nodes.iter().filter(|one| matches!(one.state, State::Rejected(_))).count();
@@ -130,6 +157,7 @@ impl Wait {
                         words(&pending.join(", "))
                     ));
                 }
+                warn_locked_out(&status, &goal.channel);
                 durable::warn_over_budget(&self.client, status).await;
                 done.retain(|node, _| active().any(|one| one.node == *node));
                 return Ok(Report {
@@ -145,6 +173,9 @@ impl Wait {
                     down: tally.down,
                     durable: None,
                 });
+            }
+            if status.awaits_members && !std::mem::replace(&mut has_explained, true) {
+                output::note("  recorded; waiting for this controller to hear from its fleet");
             }
             if elapsed >= self.timeout {
                 let message = format!(

@@ -13,6 +13,7 @@ use cairn_agent::telemetry::{self, LogFormat, TelemetryError};
 use cairn_api::{ApiConfig, ApiError};
 use cairn_client::address::{API_PORT, GOSSIP_PORT};
 use cairn_client::keys;
+use cairn_control::archive::identity::Pin;
 use cairn_gossip::Address;
 use cairn_ruleset::key::SecretKey;
 use cairn_ruleset::scope::{self, Scope};
@@ -37,8 +38,8 @@ use crate::serving::settings::Settings;
 use crate::signal::Stop;
 
 const EXAMPLES: &str = "Examples:
-  # run a controller that uses etcd
-  cairn agent --state /var/lib/cairn --trust /etc/cairn/trust --channel treasure_hunt/prod \\
+  # run a dedicated controller that uses etcd
+  cairn agent --state /var/lib/cairn --trust /etc/cairn/trust \\
               --etcd http://127.0.0.1:2379 --seed 127.0.0.1:7601
   # run a single controller without etcd
   cairn agent --state state/ --trust keys/ --channel treasure_hunt/prod --embedded
@@ -65,7 +66,7 @@ pub struct Args {
     /// Trust directory that contains root.pub and keys.list (required)
     #[arg(long, env = "CAIRN_TRUST", value_name = "DIR")]
     pub(super) trust: Option<PathBuf>,
-    /// Channels to serve, as RULESET/NAME (required; repeatable or comma-separated)
+    /// Channels to serve, as RULESET/NAME (repeatable or comma-separated); a controller needs none
     #[arg(long, env = "CAIRN_CHANNELS", value_name = "CHANNEL", value_delimiter = ',')]
     pub(super) channel: Vec<String>,
     #[command(flatten)]
@@ -81,6 +82,10 @@ pub struct Args {
     /// Seed nodes to join (repeatable or comma-separated)
     #[arg(long, env = "CAIRN_SEEDS", value_name = "HOST:PORT", value_delimiter = ',')]
     pub(super) seed: Vec<Address>,
+    /// Id of the only fleet that this node may join, as `cairn status` shows it. With all 32 digits, a controller
+    /// also founds its fleet under this id
+    #[arg(long, env = "CAIRN_FLEET", value_name = "ID")]
+    fleet: Option<Pin>,
     /// File with the cluster secret, which authenticates this node to its peers [default: cluster.key in
     /// --trust]
     #[arg(long, env = "CAIRN_CLUSTER_KEY", value_name = "FILE")]
@@ -411,18 +416,18 @@ pub fn check(args: &Args, settings: &Settings) -> Result<Checked, Failure> {
     )?;
     let channels: Vec<String> =
         args.channel.iter().filter(|channel| !channel.is_empty()).cloned().collect();
-    if channels.is_empty() {
+    let (files, probe) = (args.files.config()?, args.probe.config()?);
+    if !channels.is_empty() {
+        check_channels(&channels)?;
+    } else if !args.coordinator.is_controller() || files.is_some() || probe.is_some() {
         return Err(missing(
             "--channel (CAIRN_CHANNELS)",
             "the channels to serve, as RULESET/NAME",
         ));
     }
-    check_channels(&channels)?;
-    let files = args.files.config()?;
     if let Some(files) = &files {
         files.validate(&channels).map_err(|error| refused(&NodeError::Agent(error)))?;
     }
-    let probe = args.probe.config()?;
     if let Some(probe) = &probe {
         probe.validate().map_err(|error| refused(&NodeError::Agent(error)))?;
     }
@@ -504,14 +509,15 @@ fn agent_config(args: Args, settings: &Settings, defects: Defects) -> Result<Age
         gossip_advertise: args.advertise,
         routes,
         seeds: args.seed,
+        fleet: args.fleet.unwrap_or_default(),
         trust,
         credentials,
         controller,
         controller_file,
         api: None,
         coordinator,
+        has_games: !channels.is_empty() && (!args.no_games || files.is_some()),
         channels,
-        has_games: !args.no_games || files.is_some(),
         is_sampling: !args.no_sampling,
         is_ephemeral: args.ephemeral,
         games: args.games,
@@ -583,6 +589,7 @@ pub fn refused(error: &NodeError) -> Failure {
         | NodeError::Log(_)
         | NodeError::Agent(
             StartError::Setting { .. }
+            | StartError::Fleet(_)
             | StartError::NoSecret { .. }
             | StartError::Credentials(_)
             | StartError::Advertise { .. }

@@ -61,6 +61,11 @@ pub enum Choice {
 }
 
 impl Args {
+    /// Whether the settings name a coordinator. [`Args::choose`] validates them.
+    pub(super) fn is_controller(&self) -> bool {
+        self.embedded || self.etcd.iter().any(|url| !url.is_empty())
+    }
+
     /// Where etcd is, without scheme and path. What is no address is told by [`Args::choose`].
     pub fn routes(&self) -> Vec<Address> {
         let host = |url: &String| url.rsplit("://").next()?.split('/').next()?.parse().ok();

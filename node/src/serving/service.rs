@@ -144,6 +144,9 @@ fn sentence(agent: &AgentHandle) -> String {
 }
 
 fn served(live: &[String], channel_count: usize) -> String {
+    if channel_count == 0 {
+        return "Running as a controller without a channel of its own".to_owned();
+    }
     let silent = channel_count - live.len();
     let plural = |count| if count == 1 { "channel" } else { "channels" };
     if live.is_empty() {

@@ -2,9 +2,10 @@
 
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{Read, Seek, SeekFrom, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use crate::error::StoreError;
 
@@ -29,6 +30,8 @@ const RUNNING: &str = "running";
 /// STATE/keys.list                   the last key list that was taken while the agent ran
 /// STATE/rollout-<hash>              the evidence of a channel's latest rollout, with an embedded coordinator
 /// STATE/fleet                       the id of the fleet that this directory belongs to
+/// STATE/floor                       a controller's recovery floor, and the directory's stamp
+/// STATE/restored                    empty; an operator creates it to declare a restore
 /// STATE/peers                       peers that a controller dials after a restart, a cache
 /// STATE/cairn.redb                  journal, cursors, directives
 /// STATE/bundles/<digest>            signed envelopes
@@ -44,7 +47,7 @@ const RUNNING: &str = "running";
 pub struct StateDir {
     root: PathBuf,
     /// Keeps the lock; closing the file releases it, also when the process is killed.
-    _lock: File,
+    lock: File,
     temp: AtomicU64,
 }
 
@@ -59,7 +62,7 @@ impl StateDir {
             create_dir(&root.join(name))?;
         }
         check_modes(root)?;
-        let dir = StateDir { root: root.to_owned(), _lock: lock, temp: AtomicU64::new(0) };
+        let dir = StateDir { root: root.to_owned(), lock, temp: AtomicU64::new(0) };
         dir.drop_torn()?;
         sync_dir(root)?;
         Ok(dir)
@@ -88,6 +91,13 @@ impl StateDir {
         if let Err(error) = removed.and_then(|()| sync_dir(&self.root)) {
             tracing::warn!(%error, "the next start may report this stop as a crash");
         }
+    }
+
+    /// A word that differs in a copy of this directory: the lock file's inode number and creation time. A restart, a
+    /// rename and a block-level snapshot keep it.
+    pub fn stamp(&self) -> String {
+        let inode = self.lock.metadata().map_or(0, |about| about.ino());
+        format!("{inode}-{}", created(&self.lock).unwrap_or_default().as_nanos())
     }
 
     /// The directory itself.
@@ -167,6 +177,20 @@ impl StateDir {
         }
         Ok(())
     }
+}
+
+/// A file's creation time since the Unix epoch, if its filesystem has one. With musl, `std` does not read it.
+#[cfg(target_os = "linux")]
+fn created(file: &File) -> Option<Duration> {
+    use rustix::fs::{AtFlags, StatxFlags, statx};
+    let about = statx(file, "", AtFlags::EMPTY_PATH, StatxFlags::BTIME).ok()?;
+    let time = (about.stx_mask & StatxFlags::BTIME.bits() != 0).then_some(about.stx_btime)?;
+    Some(Duration::new(time.tv_sec.try_into().ok()?, time.tv_nsec))
+}
+
+#[cfg(not(target_os = "linux"))]
+fn created(file: &File) -> Option<Duration> {
+    file.metadata().ok()?.created().ok()?.duration_since(std::time::UNIX_EPOCH).ok()
 }
 
 /// Create a private directory, parents included, if it is not there.

@@ -523,7 +523,8 @@ fn a_channels_history_is_longer_than_its_record_and_has_an_end() {
     let last = cairn_gossip::directive::HISTORY_MAX + 10;
     let mut record: Option<ChannelRecord> = None;
     let mut writes = Vec::new();
-    for generation in 1..=last {
+    // The last generation follows a restore.
+    for generation in (1..last).chain([1 << 30]) {
         let directive = Directive {
             format: cairn_gossip::directive::DIRECTIVE_FORMAT,
             channel: "hunt/prod".to_owned(),
@@ -542,6 +543,7 @@ fn a_channels_history_is_longer_than_its_record_and_has_an_end() {
             plan: None,
             mandate: None,
             deleted: false,
+            lineage: Default::default(),
         };
         let body = directive.encode().unwrap();
         let signed = SignedDirective { body, key: [0; 32], signature: Signature::default() };

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | [`directory`] | the key directory on disk: root key, key list, signing keys, `cluster.key` |
 //! | [`identity`] | the node's key, signature domains, and verification against the key list |
-//! | [`kill`], [`timer_checkpoint`], [`rollout_evidence`] | the signed records of kill switches, timers and rollouts |
+//! | [`kill`], [`receipt`], [`timer_checkpoint`], [`rollout_evidence`] | the signed records of kill switches, rollbacks, timers and rollouts |
 //! | [`tls`] | mutual TLS between agents, and TLS for the remote API |
 //! | [`token`] | bearer tokens for the remote API |
 //!
@@ -21,6 +21,7 @@ pub mod directory;
 mod golden;
 pub mod identity;
 pub mod kill;
+pub mod receipt;
 pub mod rollout_evidence;
 pub mod timer_checkpoint;
 pub mod tls;

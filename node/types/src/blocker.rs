@@ -35,7 +35,7 @@ pub enum BlockerKind {
     CertificateExpiring,
     /// Nobody supplies the content of a channel's version, or of its rollback target.
     ContentMissing,
-    /// The etcd prefix in this controller's settings belongs to another fleet.
+    /// The etcd prefix in this controller's settings, or every game host of a channel, belongs to another fleet.
     ForeignFleet,
     /// A value from a newer agent.
     #[serde(other)]

@@ -50,9 +50,44 @@ pub struct Channel {
     /// Whether the channel was deleted. The next change creates it again.
     #[serde(default)]
     pub deleted: bool,
-    /// The highest generation that any node is known to have used. The next change must exceed it.
+    /// The highest generation that any node has used, or may have used before a restore. The next change must exceed it.
     #[serde(default)]
     pub generation_floor: u64,
+    /// Whether the floor is above the record only because nothing was decided since a restore.
+    #[serde(default)]
+    pub restored: bool,
+    /// The earlier versions of the line, latest first. Absent if the fleet cannot record it: this agent is older than
+    /// 0.6, or some member is older than 0.2.
+    #[serde(default)]
+    pub line: Option<Vec<BundleRef>>,
+    /// The version of a rollout that returned to the live version without quarantine, while `chain` shows that.
+    #[serde(default)]
+    pub withdrawn: Option<BundleRef>,
+    /// The rollbacks in `chain` whose commands send a receipt, newest first.
+    #[serde(default)]
+    pub rollbacks: Vec<Rollback>,
+    /// Whether some member is older than 0.6, and so knows only `versions` as targets of a bridge's rollback.
+    #[serde(default)]
+    pub has_old_agents: bool,
+}
+
+/// A recent rollback, and the outcome of its command.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rollback {
+    /// The digest of its directive.
+    pub directive: Digest,
+    /// The public key that signed it.
+    pub key: Digest,
+    /// Its actor.
+    pub actor: String,
+    /// Its reason.
+    pub reason: String,
+    /// Whether the channel is still at its target, or further back.
+    pub in_effect: bool,
+    /// Whether its command reported success.
+    pub reported: bool,
+    /// The order that the key's next receipt must exceed.
+    pub receipt_order: u64,
 }
 
 impl Channel {
@@ -67,15 +102,20 @@ impl Channel {
 
     /// Whether the record must be replaced before all nodes can follow it.
     pub fn needs_signing(&self) -> bool {
-        self.revoked || self.generation_floor > self.generation
+        self.revoked || (self.generation_floor > self.generation && !self.restored)
     }
 
-    /// The newest version that was live before and is not quarantined: who goes back twice, or at the same
-    /// time as somebody else, must not end where both wanted to leave.
+    /// The earlier versions of the line, latest first.
+    pub fn line(&self) -> Vec<&BundleRef> {
+        match &self.line {
+            Some(line) => line.iter().collect(),
+            None => good(self.versions.iter().skip(1), &self.quarantined).collect(),
+        }
+    }
+
+    /// The target of a plain rollback: the latest earlier version of the line that is not quarantined.
     pub fn before(&self) -> Option<&BundleRef> {
-        let left =
-            |version: &BundleRef| self.quarantined.iter().any(|one| one.digest == version.digest);
-        self.versions.iter().skip(1).find(|version| !left(version))
+        good(self.line(), &self.quarantined).next()
     }
 
     /// Reads a record that this node has verified.
@@ -108,6 +148,18 @@ impl Channel {
         let rollout = directive.as_ref().and_then(|directive| directive.rollout.as_ref());
         let generation = chain.first().map_or(0, |step| step.generation);
         let versions = record.map(ChannelRecord::versions).unwrap_or_default();
+        let quarantined: Vec<Quarantined> = quarantined.collect();
+        let line = match directive.as_ref().filter(|directive| directive.format > 1) {
+            Some(directive) => directive.line(),
+            None => good(versions.iter().skip(1), &quarantined).cloned().collect(),
+        };
+        let withdrawn = record.zip(versions.first()).and_then(|(record, live)| {
+            let mut older =
+                record.chain.iter().skip(1).flat_map(|one| Directive::decode(&one.body));
+            let left = older.find(|older| older.target != *live)?;
+            left.rollout.filter(|rollout| rollout.from == *live)?;
+            good([&left.target], &quarantined).next().cloned()
+        });
         Ok(Channel {
             channel: name.to_owned(),
             generation,
@@ -115,15 +167,30 @@ impl Channel {
             digest: versions.first().map(|live| live.digest),
             chain,
             versions,
-            quarantined: quarantined.collect(),
+            quarantined,
             rollout: rollout.map(Rollout::from),
             frozen: directive.as_ref().is_some_and(|directive| directive.freeze),
             has_bridge: false,
             revoked: false,
+            line: Some(line),
+            withdrawn,
+            rollbacks: Vec::new(),
+            has_old_agents: false,
             deleted: directive.is_some_and(|directive| directive.deleted),
             generation_floor: generation,
+            restored: false,
         })
     }
+}
+
+/// Those of `versions` that are not quarantined.
+fn good<'a>(
+    versions: impl IntoIterator<Item = &'a BundleRef>,
+    quarantined: &[Quarantined],
+) -> impl Iterator<Item = &'a BundleRef> {
+    versions
+        .into_iter()
+        .filter(|version| quarantined.iter().all(|one| one.digest != version.digest))
 }
 
 /// A version that is not made live by mistake.

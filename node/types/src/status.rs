@@ -35,6 +35,12 @@ pub struct Status {
     /// Whether it has just started and may not know all members yet.
     #[serde(default)]
     pub joining: bool,
+    /// Whether it is joining only because members that its fleet had have not been heard from.
+    #[serde(default)]
+    pub awaits_members: bool,
+    /// The nodes that it has refused in the last seconds as part of another fleet.
+    #[serde(default)]
+    pub locked_out: Vec<LockedOut>,
     /// Where it listens for peers.
     #[serde(default)]
     pub gossip: String,
@@ -109,7 +115,25 @@ pub struct Status {
 /// Most controllers that a message names.
 const CONTROLLERS_SHOWN_MAX: usize = 5;
 
+/// Stands in for the channels of a controller that has none. Releases before 0.6 take an empty list for a missing
+/// report, and their commands would wait for it forever.
+pub const NO_CHANNEL: &str = "(none)";
+
 impl Status {
+    /// Whether it is in the first moments of joining. A rollback may wait for those, but not for absent members.
+    pub fn is_starting(&self) -> bool {
+        self.joining && !self.awaits_members
+    }
+
+    /// Adds [`NO_CHANNEL`] where a client before 0.6 needs it.
+    pub fn add_placeholders(&mut self) {
+        for member in &mut self.members {
+            if member.has_reported() && member.channels.is_empty() {
+                member.channels.push(MemberChannel::idle(NO_CHANNEL));
+            }
+        }
+    }
+
     /// Whether this is a controller that still waits for its coordinator's first answer. With an empty disk, it
     /// knows no channel until then.
     pub fn is_loading(&self) -> bool {
@@ -120,6 +144,7 @@ impl Status {
     pub fn fleet_channels(&self) -> std::collections::BTreeSet<&str> {
         let others =
             self.members.iter().flat_map(|member| &member.channels).map(|one| one.channel.as_str());
+        let others = others.filter(|name| *name != NO_CHANNEL);
         self.channels.iter().map(|own| own.channel.as_str()).chain(others).collect()
     }
 
@@ -319,7 +344,7 @@ pub struct MemberStatus {
     /// How far its clock is ahead of this node's, negative when it is behind; known of those that
     /// this node speaks with.
     pub clock_ahead_ms: Option<i64>,
-    /// Its channels, as it told last; empty when it has told nothing that this release reads.
+    /// Its channels, as it last reported them; see [`MemberStatus::has_reported`].
     #[serde(default)]
     pub channels: Vec<MemberChannel>,
     /// Whether `channels` may be incomplete. That happens only while agents before 0.2 are members.
@@ -334,6 +359,11 @@ pub struct MemberStatus {
 }
 
 impl MemberStatus {
+    /// Whether its report has arrived. A controller may report no channel.
+    pub fn has_reported(&self) -> bool {
+        self.name.is_some() || !self.channels.is_empty()
+    }
+
     /// Its name, or the first 12 digits of its id while the name is unknown.
     pub fn label(&self) -> String {
         self.name.clone().unwrap_or_else(|| self.node.chars().take(12).collect())
@@ -356,6 +386,20 @@ pub struct MemberChannel {
     pub active_digest: Option<Digest>,
     /// Why the newest generation was rejected there, if it was.
     pub rejected: Option<Rejection>,
+}
+
+impl MemberChannel {
+    /// A channel on which no version is known.
+    pub fn idle(channel: &str) -> MemberChannel {
+        MemberChannel {
+            channel: channel.to_owned(),
+            generation: 0,
+            active_generation: 0,
+            active: None,
+            active_digest: None,
+            rejected: None,
+        }
+    }
 }
 
 impl From<&ChannelStatus> for MemberChannel {
@@ -384,6 +428,19 @@ pub struct Trial {
     pub included: bool,
     /// Which gate does not hold there, and why.
     pub failed: Option<Rejection>,
+}
+
+/// A node that is refused as part of another fleet.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LockedOut {
+    /// Its name.
+    pub name: String,
+    /// Its gossip address.
+    pub addr: String,
+    /// The id of its fleet.
+    pub fleet: String,
+    /// The channels that games read from it; absent before release 0.6.
+    pub game_channels: Option<Vec<String>>,
 }
 
 /// A seed of the settings where nobody answers.

@@ -28,6 +28,10 @@ pub struct Version {
     pub envelope_bytes: u32,
     /// When, by the publisher's clock, in milliseconds since the Unix epoch.
     pub published_ms: u64,
+    /// With `?content=true`, if the controller stores the bundle: a digest that is equal for versions that differ
+    /// only in number and provenance.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub content: Option<Digest>,
 }
 
 /// A bundle that is verified, durable and announced.

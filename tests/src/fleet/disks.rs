@@ -27,6 +27,11 @@ impl Fleet {
         self.start_together().await
     }
 
+    /// Empties a stopped controller's census, so that it does not wait for members that stay away.
+    pub fn forget_members(&self, agent: usize) -> Result<()> {
+        Ok(std::fs::write(self.state(agent).join("census"), "")?)
+    }
+
     /// An agent's state directory.
     pub fn state(&self, agent: usize) -> &Path {
         self.agents[agent].state()

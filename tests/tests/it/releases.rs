@@ -239,6 +239,8 @@ async fn a_broken_glass_that_others_overlooked_is_written_again_and_freezes_the_
     fleet.agents[1].kill().await?;
 
     fleet.etcd()?.start_again().await?;
+    fleet.etcd_delete("/cairn/v2/census").await?;
+    fleet.forget_members(0)?;
     fleet.agents[0].start().await?;
     for (amount, version) in [("+ 4", "1.2.0"), ("+ 5", "1.3.0")] {
         fleet.deploy(&rules(&fleet, version, ("+ 1", amount))?, version).await?;

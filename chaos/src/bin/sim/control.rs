@@ -105,11 +105,20 @@ fn repeat_options(options: &Options) -> String {
 fn hunt(config: &Config) -> bool {
     let mut all_found = true;
     for planted in BUGS.iter().filter(|planted| !config.has_games || planted.needs_games()) {
-        let catches = |seed: &u64| !control::hunt(*seed, planted, config).violations.is_empty();
-        let seed = (0..HUNT_SEEDS_MAX).find(catches);
-        all_found &= seed.is_some();
-        let found =
-            seed.map_or("NOT FOUND".to_owned(), |seed| format!("seed {seed}, {}", planted.breaks));
+        let mut reports =
+            (planted.seed..HUNT_SEEDS_MAX).map(|seed| control::hunt(seed, planted, config));
+        let found = match reports.find(|report| !report.violations.is_empty()) {
+            None => Err("NOT FOUND".to_owned()),
+            Some(report) => match control::without_bug(&report, planted, config).violations.first()
+            {
+                None => Ok(format!("seed {}, {}", report.seed, planted.breaks)),
+                Some(violation) => {
+                    Err(format!("seed {} FAILS WITHOUT IT: {violation}", report.seed))
+                }
+            },
+        };
+        all_found &= found.is_ok();
+        let (Ok(found) | Err(found)) = found;
         println!("{:<30} {found:<16} {}", planted.name, planted.what);
     }
     all_found

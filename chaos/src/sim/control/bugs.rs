@@ -40,6 +40,15 @@ pub enum Bug {
     CrashesIgnored,
     BaselineIgnored,
     BakeNotRestarted,
+    MembersForgotten,
+    ReuseGenerations,
+    AbandonedStayOnLine,
+    RetryGoesFurther,
+    NoReceipt,
+    FromIgnored,
+    ReleasePassesFreeze,
+    RolloutNotWithdrawn,
+    WithdrawalQuarantines,
 }
 
 /// A bug, and how it is caught.
@@ -51,7 +60,7 @@ pub struct Planted {
     pub name: &'static str,
     /// The invariant that it must violate.
     pub breaks: &'static str,
-    /// A seed that has caught it. The search starts there, because a change of a core changes every run.
+    /// The first seed to try. With games, the seed also selects the scenario.
     pub seed: u64,
     /// What the code does wrong.
     pub what: &'static str,
@@ -76,7 +85,7 @@ const fn planted(
 }
 
 /// Every planted bug.
-pub const BUGS: [Planted; 32] = [
+pub const BUGS: [Planted; 41] = [
     planted(
         Bug::TruncateReports,
         "truncate-reports",
@@ -88,7 +97,7 @@ pub const BUGS: [Planted; 32] = [
         Bug::SuccessByGeneration,
         "success-by-generation",
         "C1",
-        5,
+        0,
         "a command compares generations, not digests",
     ),
     planted(
@@ -102,7 +111,7 @@ pub const BUGS: [Planted; 32] = [
         Bug::UnkillSupersedesAll,
         "unkill-supersedes-all",
         "C1",
-        9,
+        0,
         "an unkill ends kills that it never saw",
     ),
     planted(
@@ -116,14 +125,14 @@ pub const BUGS: [Planted; 32] = [
         Bug::BridgeWritesFormat3,
         "bridge-writes-format-3",
         "C2",
-        5,
+        0,
         "a bridge never uses the extended format",
     ),
     planted(
         Bug::BreakGlassNeedsEtcd,
         "break-glass-needs-etcd",
         "C2",
-        3,
+        0,
         "break-glass is ordered by etcd",
     ),
     planted(Bug::WaitForever, "wait-forever", "C3", 0, "steps have no deadline"),
@@ -131,7 +140,7 @@ pub const BUGS: [Planted; 32] = [
         Bug::CanaryNotReplaced,
         "canary-not-replaced",
         "C3",
-        17,
+        0,
         "the leader never replaces a lost canary",
     ),
     planted(
@@ -145,7 +154,7 @@ pub const BUGS: [Planted; 32] = [
         Bug::PassWithoutTraffic,
         "pass-without-traffic",
         "C4",
-        5,
+        0,
         "a step passes before its canaries have seen --min-evaluations",
     ),
     planted(
@@ -159,49 +168,43 @@ pub const BUGS: [Planted; 32] = [
         Bug::DurableWhenRefused,
         "durable-when-refused",
         "C5",
-        4,
+        0,
         "notices count as durable though etcd refused them",
     ),
     planted(
         Bug::EmptiedEtcdNotRefilled,
         "emptied-etcd-not-refilled",
         "C5",
-        18,
+        0,
         "only existing records are written back",
     ),
-    planted(
-        Bug::KeysNotRestored,
-        "keys-not-restored",
-        "C5",
-        10,
-        "etcd's key list is never applied",
-    ),
+    planted(Bug::KeysNotRestored, "keys-not-restored", "C5", 0, "etcd's key list is never applied"),
     planted(
         Bug::KillsNotRestored,
         "kills-not-restored",
         "C5",
-        2,
+        0,
         "etcd's kill switches are never applied",
     ),
     planted(
         Bug::ContentNotRestored,
         "content-not-restored",
         "C5",
-        2,
+        0,
         "versions are never read from etcd",
     ),
     planted(
         Bug::OverBudgetNotReported,
         "over-budget-not-reported",
         "C5",
-        1,
+        0,
         "a live version that is only on disks counts as durable",
     ),
     planted(
         Bug::NoCountersignature,
         "no-countersignature",
         "C5",
-        5,
+        0,
         "a revoked controller.key's directives are not signed again",
     ),
     planted(
@@ -218,7 +221,7 @@ pub const BUGS: [Planted; 32] = [
         0,
         "publish does not wait for a second controller",
     ),
-    planted(Bug::LossNotReported, "loss-not-reported", "C6", 10, "status omits missing content"),
+    planted(Bug::LossNotReported, "loss-not-reported", "C6", 0, "status omits missing content"),
     planted(
         Bug::HandshakeIgnoresFleet,
         "handshake-ignores-fleet",
@@ -237,21 +240,21 @@ pub const BUGS: [Planted; 32] = [
         Bug::NewControllerFounds,
         "new-controller-founds",
         "C7",
-        19,
+        0,
         "a new controller founds a fleet without a release",
     ),
     planted(
         Bug::NoWriteProbe,
         "no-write-probe",
         "C8",
-        4,
+        0,
         "nobody notices that etcd is out of space",
     ),
     planted(
         Bug::RevokedKeyCountsAsUsable,
         "revoked-key-counts-as-usable",
         "C8",
-        4,
+        0,
         "a revoked controller.key is reported as usable",
     ),
     planted(
@@ -265,7 +268,7 @@ pub const BUGS: [Planted; 32] = [
         Bug::SilencePasses,
         "silence-passes",
         "C9",
-        12,
+        10,
         "a step passes without its canaries' affirmation",
     ),
     planted(Bug::CrashesIgnored, "crashes-ignored", "C9", 7, "a game's crash does not count"),
@@ -283,6 +286,57 @@ pub const BUGS: [Planted; 32] = [
         10,
         "the bake time continues after a crash",
     ),
+    planted(
+        Bug::MembersForgotten,
+        "members-forgotten",
+        "C1",
+        0,
+        "a replaced controller counts only itself",
+    ),
+    planted(
+        Bug::ReuseGenerations,
+        "reuse-generations",
+        "C5",
+        0,
+        "changes after a restore reuse the lost generations",
+    ),
+    planted(
+        Bug::AbandonedStayOnLine,
+        "abandoned-stay-on-line",
+        "C10",
+        0,
+        "every recently live version counts as an earlier one",
+    ),
+    planted(Bug::RetryGoesFurther, "retry-goes-further", "C10", 0, "a retry is a second rollback"),
+    planted(Bug::NoReceipt, "no-receipt", "C10", 0, "a second rollback is taken for a retry"),
+    planted(
+        Bug::FromIgnored,
+        "from-ignored",
+        "C10",
+        0,
+        "--from rolls back whichever version is live",
+    ),
+    planted(
+        Bug::ReleasePassesFreeze,
+        "release-passes-freeze",
+        "C10",
+        0,
+        "a release passes a freeze",
+    ),
+    planted(
+        Bug::RolloutNotWithdrawn,
+        "rollout-not-withdrawn",
+        "C10",
+        0,
+        "a rollout outlives the request that started it",
+    ),
+    planted(
+        Bug::WithdrawalQuarantines,
+        "withdrawal-quarantines",
+        "C10",
+        0,
+        "a withdrawn version is quarantined",
+    ),
 ];
 
 /// The part of a planted bug that is in `cairn-control`.
@@ -299,5 +353,7 @@ pub(super) fn defects(bug: Option<Bug>) -> Defects {
         crashes_ignored: bug == Some(Bug::CrashesIgnored),
         baseline_ignored: bug == Some(Bug::BaselineIgnored),
         bake_not_restarted: bug == Some(Bug::BakeNotRestarted),
+        members_forgotten: bug == Some(Bug::MembersForgotten),
+        reuse_generations: bug == Some(Bug::ReuseGenerations),
     }
 }

@@ -9,16 +9,17 @@ use cairn_gossip::Time;
 use cairn_merkle::Digest;
 
 use super::archive::Pass;
-use super::client::{Client, Publish};
+use super::client::{Client, Publish, Request};
 use super::etcd::Etcd;
 use super::faults::{self, Fault};
+use super::helm::Release;
 use super::keys::KeyList;
 use super::observer::Observer;
 use super::process::{Machine, Process};
 use super::proposal::InFlight;
 use super::versions::Versions;
 use super::workload::Workload;
-use super::{Bug, Config, Report};
+use super::{Bug, Config, Report, search};
 use crate::invariant::i16_no_crash;
 use crate::sim::SimConfig;
 use crate::sim::chance::Chance;
@@ -27,7 +28,7 @@ use crate::sim::world::World;
 use crate::timeline::ProcessId;
 
 /// How long a run continues after its last fault: long enough for membership to settle and a step to pass.
-const CALM_PERIOD: Duration = Duration::from_secs(60);
+pub(super) const CALM_PERIOD: Duration = Duration::from_secs(60);
 
 /// Something that will happen in the control plane.
 #[derive(Debug)]
@@ -49,6 +50,15 @@ pub(super) enum Event {
     },
     /// Somebody runs a command.
     Work,
+    /// Somebody runs a command again, with the actor and reason of the command with this number.
+    Repeat(u32, Box<Request>),
+    /// An operator rolls back and disables a rule at a controller.
+    Emergency,
+    /// Somebody runs `helm`.
+    Helm,
+    /// The host in a slot returns, if it is still absent.
+    SwitchOn(usize),
+    AnnounceSeeds,
     /// Somebody runs `status --check`.
     Check,
     /// Stops the clock at the next frame of a trial's games.
@@ -68,6 +78,8 @@ pub(super) enum Local {
     Poll,
     /// The timer of `Control::decide`.
     Tick,
+    /// The timer of its bridge.
+    Bridge,
     /// Etcd has news for its watch.
     Watch,
     /// A pass over the archive may be due.
@@ -110,6 +122,11 @@ pub(super) struct Cluster {
     pub(super) machines: Vec<Option<Machine>>,
     /// The agent that runs in each slot.
     pub(super) processes: Vec<Option<Process>>,
+    /// The slot of the host that is switched off.
+    pub(super) absent: Option<usize>,
+    /// Until when controllers and agents are missing from each other's seeds.
+    pub(super) unlisted_until: Time,
+    pub(super) helm: Option<Release>,
     pub(super) etcd: Etcd,
     /// The percentage of new machines that are controllers.
     pub(super) controllers_percent: u64,
@@ -127,11 +144,18 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    pub(super) fn new(seed: u64, config: &Config) -> Cluster {
+    /// A fleet with its workload and faults. With a `focus`, those that expose this bug.
+    pub(super) fn new(seed: u64, config: &Config, focus: Option<Bug>) -> Cluster {
         let mut chance = Chance::new(seed, 31);
         let mut cluster = Cluster::vacant(seed, config, faults::environment(&mut chance), chance);
+        cluster.workload.has_retries = true;
+        if cluster.chance.percent(50) {
+            cluster.helm = Some(Release::draw(&mut cluster.chance));
+        }
+        focus.into_iter().for_each(|bug| cluster.focus_on(bug));
         (0..(cluster.slots().len() * 3).div_ceil(4)).for_each(|slot| cluster.scale_out(slot));
-        cluster.schedule_faults();
+        cluster.schedule_faults(focus.map(search::faults));
+        cluster.after(Duration::from_secs(3), Event::Helm);
         cluster.after(Duration::from_secs(3), Event::Work);
         cluster.after(Duration::from_secs(3), Event::Check);
         cluster
@@ -155,6 +179,9 @@ impl Cluster {
             queue: Queue::new(),
             machines: (0..nodes).map(|_| None).collect(),
             processes: (0..nodes).map(|_| None).collect(),
+            absent: None,
+            unlisted_until: Time::ZERO,
+            helm: None,
             etcd: Etcd::default(),
             controllers_percent: [30, 60, 100][chance.below(3)],
             // For 2, 7 and 20 versions.
@@ -169,12 +196,10 @@ impl Cluster {
         }
     }
 
-    pub(super) fn run(mut self) -> Report {
-        let end = Time::ZERO.plus(self.config.duration + CALM_PERIOD);
+    pub(super) fn run_to(&mut self, end: Time) {
         while !self.world.done && self.world.now < end && self.step() {
             self.observe();
         }
-        self.into_report()
     }
 
     pub(super) fn into_report(self) -> Report {
@@ -183,7 +208,14 @@ impl Cluster {
         let Observer { timeline, mut coverage, trace, .. } = self.observer;
         (0..self.world.refused_handshakes).for_each(|_| coverage.count("foreign peer refused"));
         let trace_hash = trace.hash() ^ self.world.trace.hash().rotate_left(1);
-        Report { seed: self.world.seed, violations, trace_hash, coverage, timeline }
+        Report {
+            seed: self.world.seed,
+            ended: self.world.now,
+            violations,
+            trace_hash,
+            coverage,
+            timeline,
+        }
     }
 
     /// Runs the next event of the world or of the control plane, and what follows from it. False if there is none.
@@ -214,6 +246,11 @@ impl Cluster {
             Event::Confirm { agent, place } => self.confirm(agent, place),
             Event::Frame => {}
             Event::Work => self.work(),
+            Event::Repeat(series, request) => self.repeat(series, *request),
+            Event::Emergency => self.emergency(),
+            Event::Helm => self.run_helm(),
+            Event::SwitchOn(slot) => self.switch_on(slot),
+            Event::AnnounceSeeds => self.announce_seeds(),
             Event::Check => self.check_status(),
             Event::Fault(fault) => self.inject(fault),
             Event::RepairEtcd => self.repair_etcd(),
@@ -230,6 +267,7 @@ impl Cluster {
         match event {
             Local::Poll => self.poll(slot),
             Local::Tick => self.tick(slot),
+            Local::Bridge => self.tick_bridge(slot),
             Local::Watch => self.watch(slot),
             Local::Pass(pass) => self.run_pass(slot, pass),
             Local::Restore(digest) => self.restore_content(slot, digest),

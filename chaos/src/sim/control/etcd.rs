@@ -33,6 +33,13 @@ pub(super) struct Data {
     archive: BTreeMap<String, Bytes>,
 }
 
+impl Data {
+    /// Whether a fleet can be rebuilt from it.
+    pub(super) fn has_fleet(&self) -> bool {
+        !self.entries.is_empty() && self.archive.contains_key("identity/fleet")
+    }
+}
+
 /// Etcd has refused a write.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct OutOfSpace;

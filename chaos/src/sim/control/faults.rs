@@ -46,10 +46,18 @@ pub(super) enum Fault {
     ForeignAgent,
     /// A controller of another fleet also uses this one's etcd prefix.
     ForeignController,
+    /// A host is switched off for about a minute.
+    SwitchOff,
+    /// Etcd is restored from a backup, and every disk is lost except that of a host that is switched off.
+    Rebuild,
+    /// Every running controller is replaced by one with an empty disk.
+    ReplaceControllers,
+    /// The same, and etcd is restored from a backup.
+    RebuildControllers,
 }
 
 /// Every kind, with the percentage of seeds that enable it and its mean period in seconds.
-const KINDS: [(Fault, u64, u64); 18] = [
+const KINDS: [(Fault, u64, u64); 22] = [
     (Fault::Crash, 35, 50),
     (Fault::CrashLeader, 25, 70),
     (Fault::LoseHost, 20, 90),
@@ -68,6 +76,10 @@ const KINDS: [(Fault, u64, u64); 18] = [
     (Fault::NewControllerOnEmptiedEtcd, 15, 90),
     (Fault::ForeignAgent, 15, 90),
     (Fault::ForeignController, 15, 90),
+    (Fault::SwitchOff, 15, 90),
+    (Fault::Rebuild, 25, 90),
+    (Fault::ReplaceControllers, 30, 90),
+    (Fault::RebuildControllers, 30, 90),
 ];
 
 /// The latencies of a run's network, disks and staging.
@@ -86,18 +98,27 @@ pub(super) fn environment(chance: &mut Chance) -> Faults {
 }
 
 impl Cluster {
-    pub(super) fn schedule_faults(&mut self) {
+    /// Schedules the kinds in `only`, or else those that the seed enables.
+    pub(super) fn schedule_faults(&mut self, only: Option<&[Fault]>) {
         for (fault, seeds_percent, period_s) in KINDS {
-            let (is_enabled, mut at) = (self.chance.percent(seeds_percent), Duration::from_secs(5));
+            let (is_enabled, period_s) = match only {
+                Some(only) => (only.contains(&fault), period_s * 2 / 3),
+                None => (self.chance.percent(seeds_percent), period_s),
+            };
+            let mut at = Duration::from_secs(5);
             loop {
                 at += self.millis(0, period_s * 2_000);
                 if !is_enabled || at >= self.config.duration {
                     break;
                 }
                 self.after(at, Event::Fault(fault));
-                if fault == Fault::EtcdRestored {
+                if matches!(fault, Fault::EtcdRestored | Fault::RebuildControllers) {
                     let age = self.millis(1_000, 60_000);
                     self.after(at.saturating_sub(age), Event::BackUpEtcd);
+                } else if fault == Fault::Rebuild {
+                    let age = self.millis(10_000, 60_000).min(at * 3 / 4);
+                    self.after(at.saturating_sub(age), Event::BackUpEtcd);
+                    self.after(at.saturating_sub(age / 4), Event::Fault(Fault::SwitchOff));
                 }
             }
         }
@@ -141,15 +162,22 @@ impl Cluster {
             Fault::NewControllerOnEmptiedEtcd => self.start_over_on_emptied_etcd()?,
             Fault::ForeignAgent => self.add_foreign_host(false)?,
             Fault::ForeignController => self.add_foreign_host(true)?,
-            Fault::LoseHost => return None,
+            Fault::SwitchOff if self.absent.is_none() && self.is_dispensable(victim) => {
+                self.switch_off(victim)
+            }
+            Fault::RebuildControllers => self.rebuild_controllers()?,
+            Fault::Rebuild => self.rebuild()?,
+            Fault::ReplaceControllers => self.replace_controllers()?,
+            Fault::LoseHost | Fault::SwitchOff => return None,
         }
         Some(())
     }
 
     /// Whether enough machines, and a controller, remain without the one in a slot.
     fn is_dispensable(&self, slot: usize) -> bool {
-        let mut others =
-            self.slots().filter(|other| *other != slot && self.machines[*other].is_some());
+        let mut others = self.slots().filter(|other| {
+            *other != slot && Some(*other) != self.absent && self.machines[*other].is_some()
+        });
         others.clone().count() >= MACHINES_MIN && others.any(|other| self.is_controller(other))
     }
 

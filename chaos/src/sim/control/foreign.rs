@@ -15,11 +15,12 @@ use super::CHANNELS;
 use super::cluster::{Cluster, Local};
 use super::keys::Holder;
 use crate::sim::disk::{Asked, Change};
+use crate::timeline::wall_ms;
 
 /// The rule that the other fleet has disabled.
 const RULE: &str = "staging";
 /// The generation that its channels have passed. No run of this fleet gets there.
-const GENERATION: u64 = 1_000;
+const GENERATION: u64 = 1 << 31;
 
 impl Cluster {
     pub(super) fn foreign_slot(&self) -> usize {
@@ -56,7 +57,7 @@ impl Cluster {
     /// The writes of a release and a kill that the other fleet has made on a channel.
     fn foreign_decisions(&mut self, slot: usize, channel: &str) -> Option<[Write; 3]> {
         let key = self.keys.key(Holder::Admin);
-        let (actor, time_ms) = ("staging".to_owned(), self.world.now.as_millis());
+        let (actor, time_ms) = ("staging".to_owned(), wall_ms(self.world.now));
         let author = Author { actor, reason: "another fleet's decision".to_owned(), time_ms };
         let version = self.versions.build(channel, None, &mut self.chance);
         let bundle = self.versions.remove(&version.digest)?;

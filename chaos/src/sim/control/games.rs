@@ -15,6 +15,8 @@ use crate::timeline::{CanaryFailure, REPORT_LATENCY};
 const GATE_SAMPLED: Duration = Duration::from_millis(250);
 /// How long a brief failure lasts.
 const BRIEFLY: Duration = Duration::from_millis(600);
+/// The shortest downtime in which a node can be declared down: the suspicion timeout.
+const DOWN_AFTER: Duration = Duration::from_secs(7);
 
 impl Cluster {
     pub(super) fn stage(&mut self, slot: usize, channel: String, generation: u64, digest: Digest) {
@@ -101,6 +103,30 @@ impl Cluster {
         {
             let delay = self.chance.duration((REPORT_LATENCY / 2, REPORT_LATENCY * 2));
             self.after_at(delay, slot, Local::Leave { restarts: true });
+        }
+    }
+
+    /// Records the failures of the gate `node.down` that outlast a canary's return: a long downtime, or a second
+    /// crash. Only a rollout that tolerates failures continues with such a canary.
+    pub(super) fn record_crash(&mut self, slot: usize, downtime: Option<Duration>) {
+        let (Some(process), Some(machine), Some(downtime)) =
+            (&self.processes[slot], &mut self.machines[slot], downtime)
+        else {
+            return;
+        };
+        let (at, node) = (self.world.now, &process.truth);
+        for directive in node.channels.values().filter_map(|state| state.directive.clone()) {
+            let is_tolerated = directive.rollout.as_ref().is_some_and(|rollout| {
+                node.is_canary(&directive.channel, rollout)
+                    && (rollout.gates.failing_max > 0 || rollout.limits.failing_share.is_some())
+            });
+            if is_tolerated
+                && (!machine.canary_crashes.insert(directive.target.digest)
+                    || downtime >= DOWN_AFTER)
+            {
+                let failure = CanaryFailure { at, process: node.process, node: node.id, directive };
+                self.observer.timeline.failures.push(failure);
+            }
         }
     }
 

@@ -72,6 +72,12 @@ impl Cluster {
         self.slots().any(|slot| self.is_on_disk(slot, digest)) || self.is_in_etcd(digest)
     }
 
+    /// The same without the host that is switched off.
+    fn is_available(&self, digest: &Digest) -> bool {
+        let mut present = self.slots().filter(|slot| Some(*slot) != self.absent);
+        present.any(|slot| self.is_on_disk(slot, digest)) || self.is_in_etcd(digest)
+    }
+
     /// Records the desired versions that no longer exist, and those that exist again.
     pub(super) fn inspect_content(&mut self) {
         let nodes = self.processes[self.slots()].iter().flatten().map(|process| &process.truth);
@@ -83,11 +89,11 @@ impl Cluster {
         let from = self.world.now;
         let mut gone = std::mem::take(&mut self.observer.timeline.gone);
         for period in gone.iter_mut().filter(|period| period.until.is_none()) {
-            period.until = self.exists(&period.digest).then_some(from);
+            period.until = self.is_available(&period.digest).then_some(from);
         }
         self.observer.timeline.gone = gone;
         for digest in desired {
-            if !self.observer.timeline.is_gone(&digest, from) && !self.exists(&digest) {
+            if !self.observer.timeline.is_gone(&digest, from) && !self.is_available(&digest) {
                 self.observer.timeline.gone.push(Gone { digest, from, until: None });
             }
         }

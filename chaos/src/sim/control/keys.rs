@@ -235,6 +235,7 @@ impl Verify for Verifier {
             None if notice.kind == Notice::KILL => {
                 authority::kill(&*self.list(), notice).map(|register| Noted::from(&register))
             }
+            None if notice.kind == Notice::RECEIPT => authority::receipt(&*self.list(), notice),
             None => trust::Verifier.notice(notice),
         }
     }

@@ -79,7 +79,7 @@ pub fn large(seed: u64, nodes: u32, completed: &mut dyn FnMut(Stage)) -> Result<
     completed(cluster.command("staged rollout", rollout, &second)?);
     completed(cluster.command(
         "rollback",
-        Intent::Rollback { to: None, break_glass: false },
+        Intent::Rollback { from: None, to: None, break_glass: false },
         &first,
     )?);
     Ok(())

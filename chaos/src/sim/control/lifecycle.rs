@@ -5,12 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_control::kill::Barrier;
+use cairn_control::recovery::Start;
 use cairn_control::{Control, NodeRole, Profile, authority, election};
 use cairn_core::Agent;
 use cairn_gossip::{Input, NodeId, Peer};
 
 use super::archive::Archiver;
 use super::cluster::{Cluster, Event, Local};
+use super::helm::Bridge;
 use super::keys::{Holder, KeyList, Verifier};
 use super::process::{Machine, Process, SimHost};
 use super::{CHANNELS, bugs};
@@ -57,7 +59,10 @@ impl Cluster {
                 .then(|| self.keys.key(Holder::Controller)),
             keys: if chance.percent(50) { self.keys.clone() } else { KeyList::default() },
             history: BTreeMap::new(),
+            census: None,
+            floor: None,
             has_crashed: false,
+            canary_crashes: BTreeSet::new(),
             has_failed: BTreeSet::new(),
             kills_seen: BTreeSet::new(),
         }
@@ -73,6 +78,12 @@ impl Cluster {
 
     /// Gives the machine in a slot an empty disk, and starts its agent soon.
     pub(super) fn start_on_new_disk(&mut self, slot: usize) {
+        if let Some(machine) = &mut self.machines[slot] {
+            machine.history.clear();
+            machine.kills_seen.clear();
+            (machine.census, machine.floor) = (None, None);
+        }
+        self.absent.take_if(|absent| *absent == slot);
         self.world.hosts += 1;
         let disk = Disk::new(node_key(self.world.seed, self.world.hosts));
         self.world.nodes[slot].take_disk(disk, self.world.hosts);
@@ -84,6 +95,8 @@ impl Cluster {
     /// Starts the agent in a slot from what its disk holds.
     pub(super) fn start(&mut self, slot: usize) {
         let (Some(machine), None) = (&self.machines[slot], &self.processes[slot]) else { return };
+        self.absent.take_if(|absent| *absent == slot);
+        let has_bridge = self.has_bridge(slot);
         let (now, name) = (self.world.now, self.name(slot));
         let mut gossip = cairn_gossip::Config::new(address(slot));
         if self.world.is_ephemeral(slot) {
@@ -120,9 +133,12 @@ impl Cluster {
             role: if machine.is_controller { NodeRole::Controller } else { NodeRole::Agent },
             api: None,
             follows_crash: machine.has_crashed,
+            start: machine.floor.map_or(Start::Blank, |floor| Start::Resumed { floor }),
             defects,
         };
-        let control = Control::new(profile, kills, node.clock(now));
+        let started = node.clock(now);
+        let mut control = Control::new(profile, kills, started);
+        machine.census.iter().for_each(|census| control.recall_census(census, started));
         let verifier = Verifier::new(keys.clone());
         let (verify, sign) = (Box::new(verifier.clone()), Box::new(Signer(node.disk.key)));
         node.agent = Some(Agent::new(config, verify, sign, recovered, self.chance.next()));
@@ -138,11 +154,19 @@ impl Cluster {
             barrier: Barrier::default(),
             watch: None,
             archiver: Archiver::default(),
+            bridge: has_bridge.then(Bridge::new),
+            started,
+            views: BTreeMap::new(),
             proposing: BTreeSet::new(),
             poll_at: None,
-            truth: Arc::new(truth),
+            truth: Arc::new(NodeState { has_bridge, ..truth }),
         });
         self.log(line);
+        self.boot(slot, &keys);
+    }
+
+    /// The first inputs of a new process.
+    fn boot(&mut self, slot: usize, keys: &KeyList) {
         self.world.tell(slot, Input::Start);
         self.world.tell(slot, Input::Notice(keys.notice()));
         match self.world.faults.ephemeral_from {
@@ -154,17 +178,28 @@ impl Cluster {
         self.refresh_keys(slot);
         self.refresh_kills(slot);
         let reads_registry = self.is_controller(slot) && self.identify(slot, false).is_ok();
-        if reads_registry && self.running() == [slot] {
+        if reads_registry && self.seeds_of(slot) == [slot] {
             self.coordinator(slot, election::Event::Alone);
         }
         self.after_at(Duration::ZERO, slot, Local::Tick);
+        self.after_at(Duration::ZERO, slot, Local::Bridge);
+    }
+
+    /// The running agents whose addresses a node knows.
+    fn seeds_of(&self, slot: usize) -> Vec<usize> {
+        let mut seeds = self.running();
+        if self.world.now < self.unlisted_until {
+            seeds.retain(|seed| self.is_controller(*seed) == self.is_controller(slot));
+        }
+        seeds
     }
 
     /// Gives every agent the addresses of the running ones, as a registry or a headless service would.
-    fn announce_seeds(&mut self) {
+    pub(super) fn announce_seeds(&mut self) {
         let running = self.running();
         for slot in &running {
-            self.world.tell(*slot, Input::Seeds(running.iter().copied().map(address).collect()));
+            let seeds = self.seeds_of(*slot).into_iter().map(address).collect();
+            self.world.tell(*slot, Input::Seeds(seeds));
         }
         let members =
             running.into_iter().filter(|slot| self.world.nodes[*slot].disk.fleet.is_some());
@@ -176,7 +211,26 @@ impl Cluster {
     pub(super) fn crash(&mut self, slot: usize, is_lost: bool) {
         self.observer.timeline.crashes.push(self.world.now);
         let downtime = (!is_lost).then(|| self.millis(200, 25_000));
+        self.record_crash(slot, downtime);
         self.stop(slot, downtime);
+    }
+
+    /// Cuts the power for a long time, in which the fleet may be rebuilt.
+    pub(super) fn switch_off(&mut self, slot: usize) {
+        self.observer.timeline.crashes.push(self.world.now);
+        self.absent = Some(slot);
+        let absence = self.millis(40_000, 80_000);
+        self.record_crash(slot, Some(absence));
+        self.end_process(slot);
+        self.log(format!("{} is switched off for {absence:?}", self.name(slot)));
+        self.after(absence, Event::SwitchOn(slot));
+    }
+
+    pub(super) fn switch_on(&mut self, slot: usize) {
+        if self.absent == Some(slot) {
+            self.observer.coverage.count("absent host returned");
+            self.start(slot);
+        }
     }
 
     /// Announces a graceful stop.
@@ -234,6 +288,7 @@ fn initial_truth(machine: &Machine, process: ProcessId, id: NodeId, name: String
         side: 0,
         fleet: None,
         is_controller: machine.is_controller,
+        has_bridge: false,
         reaches_etcd: false,
         key_serial: 0,
         has_controller_key: false,

@@ -1,8 +1,10 @@
-//! The faults that destroy stored state: every disk at once, or etcd's data.
+//! The faults that destroy stored state: every disk at once, the controllers' disks, or etcd's data.
 //!
-//! One of the two always has the fleet's id. If both were lost together, a new fleet would begin.
+//! A disk, etcd or its backup always has the fleet's id. If all were lost together, a new fleet would begin.
 
 use std::time::Duration;
+
+use cairn_control::archive::census;
 
 use super::cluster::{Cluster, Event};
 use super::etcd::Data;
@@ -13,24 +15,72 @@ use crate::timeline::{Loss, Lost};
 const HANDS_OFF: Duration = Duration::from_secs(17);
 /// When they send the newest key list again after the loss of every disk. It may not have been durable.
 const RESEND_AFTER: Duration = Duration::from_secs(30);
+/// How long replaced controllers and the agents are missing from each other's seeds.
+const UNLISTED: Duration = Duration::from_secs(3);
 
 impl Cluster {
     /// Every machine starts again with an empty disk and the first key list.
     pub(super) fn lose_disks(&mut self) -> Option<()> {
         self.observer.stored.fleet?;
-        let versions = self.versions.working().filter(|digest| self.is_in_etcd(digest));
-        self.record_loss(Lost::Disks { archived: versions.collect() });
+        self.replace_disks(None);
+        Some(())
+    }
+
+    /// Restores etcd from its backup, and replaces every disk except that of the absent host.
+    pub(super) fn rebuild(&mut self) -> Option<()> {
+        self.restore(self.etcd.backup().filter(Data::has_fleet)?);
+        self.replace_disks(self.absent);
+        Some(())
+    }
+
+    /// Restores etcd from its backup and replaces the controllers, while the agents keep running.
+    pub(super) fn rebuild_controllers(&mut self) -> Option<()> {
+        let backup = self.etcd.backup().filter(Data::has_fleet)?;
+        self.replace_controllers()?;
+        self.restore(backup);
+        Some(())
+    }
+
+    fn restore(&mut self, backup: Data) {
+        self.observer.timeline.losses.push(Loss { at: self.world.now, lost: Lost::Etcd });
+        self.etcd.replace(backup);
+    }
+
+    fn replace_disks(&mut self, absent: Option<usize>) {
+        let archived = self.versions.working().filter(|digest| self.is_in_etcd(digest)).collect();
+        let spared = absent.map(|slot| self.world.nodes[slot].own.node);
+        self.record_loss(Lost::Disks { archived, spared });
         for slot in self.slots() {
             self.end_process(slot);
         }
-        for slot in self.slots() {
+        for slot in self.slots().filter(|slot| Some(*slot) != absent) {
             let Some(machine) = &mut self.machines[slot] else { continue };
             machine.keys = KeyList::default();
-            machine.history.clear();
-            machine.kills_seen.clear();
             self.start_on_new_disk(slot);
         }
         self.after(RESEND_AFTER, Event::SendKeys);
+    }
+
+    /// Replaces the running controllers, as far as there are new addresses. The new ones know no agent, and an
+    /// operator uses one of them at once.
+    pub(super) fn replace_controllers(&mut self) -> Option<()> {
+        let controllers = self.controllers();
+        self.observer.stored.fleet.and(self.etcd.get(census::KEY.to_owned()))?;
+        (1..self.running().len()).contains(&controllers.len()).then_some(())?;
+        let mut vacant: Vec<usize> =
+            self.slots().filter(|slot| self.machines[*slot].is_none()).collect();
+        vacant.first()?;
+        self.observer.timeline.crashes.push(self.world.now);
+        self.unlisted_until = self.world.now.plus(UNLISTED);
+        for slot in controllers {
+            self.end_process(slot);
+            if let (machine, Some(new)) = (self.machines[slot].take(), vacant.pop()) {
+                self.machines[new] = machine;
+                self.start_on_new_disk(new);
+            }
+        }
+        self.after(UNLISTED / 2, Event::Emergency);
+        self.after(UNLISTED, Event::AnnounceSeeds);
         Some(())
     }
 

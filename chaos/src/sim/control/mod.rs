@@ -2,8 +2,9 @@
 //!
 //! Operators and bridges publish, release, roll back and kill on several channels while nodes crash, leave and
 //! join, keys are revoked, etcd fails, etcd's data or every disk is lost, and hosts of another fleet arrive.
+//! Helm upgrades and rolls back, commands are retried, and absent hosts return to a fleet rebuilt from a backup.
 //! Every decision comes from `cairn-control`. The code here is only its shell: keys, etcd, the archive's I/O,
-//! games and client loops. It records a [`Timeline`], against which the invariants C1 to C9 are checked.
+//! games and client loops. It records a [`Timeline`], against which the invariants C1 to C10 are checked.
 //!
 //! With [`Config::has_games`], each seed is instead one rollout among games that crash, hang and exit.
 
@@ -15,6 +16,7 @@ mod etcd;
 mod faults;
 mod foreign;
 mod games;
+mod helm;
 mod inspection;
 mod keys;
 mod large;
@@ -23,6 +25,7 @@ mod losses;
 mod observer;
 mod process;
 mod proposal;
+mod search;
 mod shell;
 mod trial;
 mod versions;
@@ -33,8 +36,11 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
+use cairn_gossip::Time;
+
 pub use self::bugs::{BUGS, Bug, Planted};
 pub use self::large::{Stage, large};
+pub use self::search::{hunt, without_bug};
 pub use self::trial::SCENARIOS_COUNT;
 use crate::invariant::{self, Violation};
 use crate::timeline::Timeline;
@@ -55,6 +61,12 @@ pub struct Config {
     pub bug: Option<Bug>,
     /// Whether to print the control plane's events to standard error.
     pub verbose: bool,
+}
+
+impl Config {
+    fn end(&self) -> Time {
+        Time::ZERO.plus(self.duration + cluster::CALM_PERIOD)
+    }
 }
 
 impl Default for Config {
@@ -103,6 +115,8 @@ impl fmt::Display for Coverage {
 pub struct Report {
     /// Its seed.
     pub seed: u64,
+    /// Its last moment.
+    pub ended: Time,
     /// Every violation; empty is good.
     pub violations: Vec<Violation>,
     /// Equal for equal runs.
@@ -126,19 +140,17 @@ impl fmt::Display for Report {
 /// Simulates one seed and checks the invariants.
 #[must_use]
 pub fn run(seed: u64, config: &Config) -> Report {
-    let mut report = match config.has_games {
-        true => trial::run(seed, config),
-        false => cluster::Cluster::new(seed, config).run(),
-    };
-    report.violations.extend(invariant::check_control(&report.timeline));
-    report
+    run_to(config.end(), seed, config, None)
 }
 
-/// Simulates one seed with a planted bug, and keeps the violations of the invariant that must catch it.
-#[must_use]
-pub fn hunt(seed: u64, planted: &Planted, config: &Config) -> Report {
-    let has_games = config.has_games || planted.needs_games();
-    let mut report = run(seed, &Config { bug: Some(planted.bug), has_games, ..config.clone() });
-    report.violations.retain(|violation| violation.invariant == planted.breaks);
+fn run_to(end: Time, seed: u64, config: &Config, focus: Option<Bug>) -> Report {
+    let mut report = if config.has_games {
+        trial::run(seed, config)
+    } else {
+        let mut cluster = cluster::Cluster::new(seed, config, focus);
+        cluster.run_to(end);
+        cluster.into_report()
+    };
+    report.violations.extend(invariant::check_control(&report.timeline));
     report
 }

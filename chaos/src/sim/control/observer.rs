@@ -196,8 +196,8 @@ impl Cluster {
         self.observer.trace.say(at, || {
             let alive = status.members.iter().filter(|member| member.alive);
             let alive: Vec<String> = alive.map(|member| member.label()).collect();
-            let kinds: Vec<_> = blockers.iter().map(|blocker| blocker.kind).collect();
-            format!("status at {}: members {alive:?}, blockers {kinds:?}", status.name)
+            let causes: Vec<_> = blockers.iter().map(|blocker| &blocker.cause).collect();
+            format!("status at {}: members {alive:?}, blockers {causes:?}", status.name)
         });
         let pending = status.durability.unwrap_or_default().pending;
         let valid = self.observer.stored.records.values().filter(|record| !record.is_revoked);

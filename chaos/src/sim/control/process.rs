@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::timeline::evaluations_in;
+use bytes::Bytes;
+use cairn_control::admission::Known;
 use cairn_control::kill::Barrier;
 use cairn_control::{Control, Facts, Host};
 use cairn_core::{ActivationRecord, Agent, StageFault};
@@ -16,9 +17,10 @@ use cairn_types::status::{Rejection, Status};
 
 use super::archive::Archiver;
 use super::cluster::Cluster;
+use super::helm::Bridge;
 use super::keys::{Key, KeyList, Verifier};
 use super::watch::Watch;
-use crate::timeline::{ChannelState, NodeState, ProcessId};
+use crate::timeline::{ChannelState, NodeState, ProcessId, evaluations_in, wall_ms};
 
 /// What survives a restart, besides the disk.
 #[derive(Debug)]
@@ -34,8 +36,14 @@ pub(super) struct Machine {
     pub(super) keys: KeyList,
     /// The directives that it has stored, by channel and generation.
     pub(super) history: BTreeMap<String, BTreeMap<u64, SignedDirective>>,
+    /// The census that it has saved.
+    pub(super) census: Option<Bytes>,
+    /// The recovery floor that it has saved.
+    pub(super) floor: Option<u64>,
     /// Whether its last agent ended without a graceful stop.
     pub(super) has_crashed: bool,
+    /// The versions during whose rollouts it has crashed as a canary.
+    pub(super) canary_crashes: BTreeSet<Digest>,
     /// The versions whose one-time flaw has occurred here.
     pub(super) has_failed: BTreeSet<Digest>,
     /// The kill records that it has ever stored.
@@ -125,7 +133,7 @@ impl Host for SimHost {
         Facts {
             has_controller_key: self.has_controller_key,
             leaving: self.is_leaving,
-            time_ms: self.now.as_millis(),
+            time_ms: wall_ms(self.now),
             ..Facts::default()
         }
     }
@@ -139,6 +147,12 @@ pub(super) struct Process {
     pub(super) barrier: Barrier<cairn_core::Input>,
     pub(super) watch: Option<Watch>,
     pub(super) archiver: Archiver,
+    /// The bridge in its pod.
+    pub(super) bridge: Option<Bridge>,
+    /// The last view of each channel, and its source. Clients poll far more often than records change.
+    pub(super) views: BTreeMap<String, (Known, Channel)>,
+    /// Its clock at its start.
+    pub(super) started: Time,
     /// The channels on which a decision of its own is in flight.
     pub(super) proposing: BTreeSet<String>,
     /// When its next poll is scheduled.
@@ -169,16 +183,23 @@ pub(super) struct Node<'a> {
 impl Node<'_> {
     /// `GET /v1/status`.
     pub(super) fn status(&mut self) -> Status {
-        let Process { control, host, .. } = self.process;
-        control.status(self.core, host, Status::default(), self.now)
+        let Process { control, host, started, .. } = self.process;
+        let uptime_ms = self.now.since(*started).as_millis() as u64;
+        control.status(self.core, host, Status { uptime_ms, ..Status::default() }, self.now)
     }
 
     /// `GET /v1/channels/{channel}`.
     pub(super) fn channel(&mut self, channel: &str) -> Result<Channel, Failure> {
         let known =
             self.process.control.known(self.core, [channel], self.now).pop().unwrap_or_default();
+        if let Some((_, view)) = self.process.views.get(channel).filter(|(last, _)| *last == known)
+        {
+            return Ok(view.clone());
+        }
         let view = known.view().map_err(|problem| Failure::internal(format!("{problem:?}")))?;
-        Ok(Channel { has_bridge: true, ..view })
+        let view = Channel { has_bridge: true, ..view };
+        self.process.views.insert(channel.to_owned(), (known, view.clone()));
+        Ok(view)
     }
 }
 

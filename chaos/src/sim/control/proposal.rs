@@ -8,13 +8,14 @@ use cairn_control::admission::{Known, Proposal, Refusal};
 use cairn_control::authority;
 use cairn_control::rollout::Action;
 use cairn_gossip::{ChannelRecord, Directive, Input, SignedDirective, Time};
+use cairn_merkle::Digest;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
 use super::Bug;
 use super::cluster::{Cluster, Event};
 use super::process::Node;
-use crate::timeline::{EtcdHealth, ProcessId, Write, Writer};
+use crate::timeline::{EtcdHealth, ProcessId, Purpose, Write, Writer};
 
 /// How long a proposal waits for its version to arrive at its agent, and for that version's head.
 const CONTENT_WITHIN: Duration = Duration::from_secs(20);
@@ -27,6 +28,7 @@ const CONTENT_POLL_PERIOD: Duration = Duration::from_millis(100);
 pub(super) struct InFlight {
     agent: ProcessId,
     writer: Writer,
+    purpose: Purpose,
     action: Option<Action>,
     decided: Time,
     directive: Directive,
@@ -52,6 +54,8 @@ enum Step {
 #[derive(Debug)]
 struct Admitted {
     record: ChannelRecord,
+    /// The digest of the directive that it replaces.
+    replaced: Option<Digest>,
     changes_version: bool,
     has_content: bool,
 }
@@ -61,7 +65,7 @@ impl Cluster {
     pub(super) fn propose(
         &mut self,
         slot: usize,
-        writer: Writer,
+        (writer, purpose): (Writer, Purpose),
         action: Option<Action>,
         signed: SignedDirective,
         expected: u64,
@@ -75,12 +79,12 @@ impl Cluster {
         let is_scoped = authority::is_scoped(&*process.verifier.list(), &signed);
         let proposal = Proposal { signed, expected, is_scoped, needs_0_5: None };
         let (agent, step) = (process.id(), Step::Prepare(proposal));
-        self.schedule(InFlight { agent, writer, action, decided, directive, step });
+        self.schedule(InFlight { agent, writer, purpose, action, decided, directive, step });
     }
 
     fn schedule(&mut self, proposal: InFlight) {
         let delay = match proposal.step {
-            Step::Prepare(_) => Duration::ZERO,
+            Step::Prepare(_) => Duration::from_millis(1),
             Step::AwaitContent(_) => CONTENT_POLL_PERIOD,
             _ => self.millis(1, 30),
         };
@@ -117,6 +121,7 @@ impl Cluster {
         let unreachable = |reason: &str| Err(Failure::new(Exit::Unreachable, reason));
         match &proposal.step {
             Step::Gossip(record) => {
+                self.processes[slot].iter_mut().for_each(|one| one.control.proposed(record));
                 self.world.tell(slot, Input::Propose { record: record.clone(), trace: None });
                 Ok(None)
             }
@@ -128,18 +133,14 @@ impl Cluster {
                 if !break_glass && matches!(proposal.step, Step::Prepare(_)) {
                     self.admit_change(slot)?;
                 }
-                let Some(Node { process, core, now }) = self.node(slot) else {
-                    return unreachable("the agent is gone");
-                };
-                let known = process.control.known(core, [channel.as_str()], now).pop();
-                let mut known = Box::new(known.unwrap_or_default());
-                if self.has(Bug::AdmitWithoutContent) {
-                    known.supplied.insert(proposal.directive.target.digest);
-                }
+                let known = Box::new(self.known(slot, &proposal.directive)?);
                 Ok(Some(Step::Admit(known, signed.clone())))
             }
             Step::Admit(known, signed) => {
-                self.admit(slot, proposal, known, signed, break_glass).map(Some)
+                // A publish may have evicted the version while etcd was read.
+                let supplied = self.known(slot, &proposal.directive)?.supplied;
+                let known = Known { supplied, ..Known::clone(known) };
+                self.admit(slot, proposal, &known, signed, break_glass).map(Some)
             }
             Step::Swap { .. } if self.etcd.health == EtcdHealth::OutOfSpace => {
                 unreachable("etcd is out of space")
@@ -154,6 +155,20 @@ impl Cluster {
                 Ok(Some(Step::Gossip(record.clone())))
             }
         }
+    }
+
+    fn known(&mut self, slot: usize, directive: &Directive) -> Result<Known, Failure> {
+        let gone = || Failure::new(Exit::Unreachable, "the agent is gone");
+        let Node { process, core, now } = self.node(slot).ok_or_else(gone)?;
+        let mut known = process
+            .control
+            .known(core, [directive.channel.as_str()], now)
+            .pop()
+            .unwrap_or_default();
+        if self.has(Bug::AdmitWithoutContent) {
+            known.supplied.insert(directive.target.digest);
+        }
+        Ok(known)
     }
 
     fn admit(
@@ -183,8 +198,14 @@ impl Cluster {
         let mut replaced = replaced.filter_map(|one| Directive::decode(&one.newest()?.body).ok());
         let changes_version =
             !replaced.any(|one| one.generation == signed.expected && one.target == *target);
-        let admitted =
-            Admitted { record, changes_version, has_content: self.exists(&target.digest) };
+        let known = known.record.as_ref().and_then(ChannelRecord::newest);
+        let replaced = proposal.directive.previous.or(known.map(SignedDirective::digest));
+        let admitted = Admitted {
+            record,
+            replaced,
+            changes_version,
+            has_content: self.exists(&target.digest),
+        };
         if break_glass {
             self.record_write(proposal, &admitted);
             return Ok(Step::Gossip(admitted.record));
@@ -196,8 +217,8 @@ impl Cluster {
     }
 
     fn record_write(&mut self, proposal: &InFlight, admitted: &Admitted) {
-        let Admitted { ref record, changes_version, has_content } = *admitted;
-        let InFlight { writer, action, decided, .. } = *proposal;
+        let Admitted { ref record, replaced, changes_version, has_content } = *admitted;
+        let InFlight { writer, purpose, action, decided, .. } = *proposal;
         let directive = proposal.directive.clone();
         let Directive { channel, generation, target, rollout, reason, freeze, .. } = &directive;
         let step = rollout.as_ref().map(|one| (one.step, &one.steps, one.bake_ms, one.paused));
@@ -209,7 +230,16 @@ impl Cluster {
             .into_iter()
             .for_each(|action| self.observer.coverage.count(format!("controller {action:?}")));
         let base = record.chain.get(1).and_then(|signed| Directive::decode(&signed.body).ok());
-        self.observer.timeline.writes.push(Write {
+        let glass = directive.plan.as_ref().filter(|_| action == Some(Action::ReapplyBreakGlass));
+        let parent = glass.map(|glass| glass.digest()).or(replaced);
+        let writes = &mut self.observer.timeline.writes;
+        let parent = writes.iter().position(|write| Some(write.id) == parent);
+        let line = parent.map(|parent| writes[parent].line.clone()).unwrap_or_default();
+        writes.push(Write {
+            id: record.newest().map(SignedDirective::digest).unwrap_or_default(),
+            purpose,
+            parent,
+            line: line.then(&directive),
             decided,
             at: self.world.now,
             writer,

@@ -19,7 +19,7 @@ use super::watch::Watch;
 use super::{Bug, CHANNELS};
 use crate::sim::tap::Tapped;
 use crate::sim::trust::sign_epoch;
-use crate::timeline::Writer;
+use crate::timeline::{Purpose, Writer};
 
 /// The period of `Control::decide`.
 const TICK: Duration = Duration::from_millis(200);
@@ -176,7 +176,7 @@ impl Cluster {
             (replaces || decision.action != Action::ReplaceCanary)
                 && process.proposing.insert(decision.directive.channel.clone())
         });
-        let writer = Writer::Controller(process.id());
+        let writer = (Writer::Controller(process.id()), Purpose::Other);
         held.into_iter().for_each(|held| self.world.handle(slot, held));
         self.sync_evidence(slot, to_load, to_store);
         for decision in decisions {
@@ -216,6 +216,14 @@ impl Cluster {
                 Effect::Restore(digest) => {
                     let delay = self.millis(2, 60);
                     self.after_at(delay, slot, Local::Restore(digest));
+                }
+                Effect::SaveCensus(census) => {
+                    self.machines[slot]
+                        .iter_mut()
+                        .for_each(|one| one.census = Some(census.clone()));
+                }
+                Effect::SaveFloor(floor) => {
+                    self.machines[slot].iter_mut().for_each(|one| one.floor = Some(floor));
                 }
                 Effect::FoundFleet => {
                     self.world.violate("C7", "a node founds a fleet without etcd".to_owned())

@@ -16,7 +16,7 @@ use crate::sim::chance::Chance;
 use crate::timeline::EtcdHealth;
 
 const OPERATORS: [Holder; 3] = [Holder::Admin, Holder::Operator, Holder::ScopedOperator];
-const BRIDGES: [Holder; 2] = [Holder::StagedBridge, Holder::DirectBridge];
+pub(super) const BRIDGES: [Holder; 2] = [Holder::StagedBridge, Holder::DirectBridge];
 const FLAWS: [Flaw; 5] = [
     Flaw::Rejected,
     Flaw::FailsGate,
@@ -31,11 +31,13 @@ const KILL_CHANNEL: &str = CHANNELS[1];
 #[derive(Debug)]
 pub(super) struct Workload {
     /// The mean time between commands.
-    period: Duration,
-    kills_percent: u64,
-    bridges_percent: u64,
+    pub(super) period: Duration,
+    pub(super) kills_percent: u64,
+    pub(super) bridges_percent: u64,
     /// How often a command may interfere with a running rollout.
-    interference_percent: u64,
+    pub(super) interference_percent: u64,
+    /// Whether rollbacks are cut short and repeated.
+    pub(super) has_retries: bool,
     /// Until when nobody runs a command.
     paused_until: Time,
     /// The last `cairn rollout` of each channel, to run it again.
@@ -49,9 +51,14 @@ impl Workload {
             kills_percent: [10, 20, 60][chance.below(3)],
             bridges_percent: [10, 30, 80][chance.below(3)],
             interference_percent: [5, 20, 50][chance.below(3)],
+            has_retries: false,
             paused_until: Time::ZERO,
             last: BTreeMap::new(),
         }
+    }
+
+    pub(super) fn is_paused(&self, now: Time) -> bool {
+        now < self.paused_until
     }
 
     pub(super) fn pause_until(&mut self, until: Time) {
@@ -65,7 +72,7 @@ impl Cluster {
         let is_over = self.world.now > Time::ZERO.plus(self.config.duration);
         let delay = self.chance.around(self.workload.period);
         self.after(delay, Event::Work);
-        if self.world.now < self.workload.paused_until {
+        if self.workload.is_paused(self.world.now) {
             return;
         }
         let channel = CHANNELS[self.chance.below(CHANNELS.len())];
@@ -85,9 +92,22 @@ impl Cluster {
         }
     }
 
+    /// Rolls a channel back and disables a rule, both at one controller.
+    pub(super) fn emergency(&mut self) {
+        let Some((slot, channel)) =
+            self.pick(&self.operated_controllers()).zip(self.pick(&CHANNELS))
+        else {
+            return;
+        };
+        let rollback = Intent::Rollback { from: None, to: None, break_glass: false };
+        for intent in [rollback, Intent::Kill { rule: RULES[1], lasts_ms: None }] {
+            self.submit(slot, Request { holder: Holder::Admin, channel, intent });
+        }
+    }
+
     /// The agents at which commands run. A first release at a controller that has not found its fleet yet would
     /// found another one on an emptied etcd, so operators wait for that.
-    fn operated(&self) -> Vec<usize> {
+    pub(super) fn operated(&self) -> Vec<usize> {
         let has_id = |slot: &usize| self.world.nodes[*slot].disk.fleet.is_some();
         let is_founded = !self.observer.timeline.losses.is_empty();
         self.running().into_iter().filter(|slot| !is_founded || has_id(slot)).collect()
@@ -97,16 +117,19 @@ impl Cluster {
         self.operated().into_iter().filter(|slot| self.is_controller(*slot)).collect()
     }
 
-    /// Runs a command at an agent, or at a controller if the agent refers to one.
-    /// A new version is published first.
-    pub(super) fn submit(&mut self, slot: usize, request: Request) {
+    /// The agent in a slot, or a controller if the agent refers a request to one.
+    pub(super) fn route(&mut self, slot: usize, request: &Request) -> Option<usize> {
         let serves = self.machines[slot]
             .iter()
             .flat_map(|one| &one.channels)
             .any(|name| name == request.channel);
         let is_accepted = self.is_controller(slot) || (serves && !request.intent.is_ordered());
-        let slot = if is_accepted { Some(slot) } else { self.pick(&self.operated_controllers()) };
-        let Some(slot) = slot else { return };
+        if is_accepted { Some(slot) } else { self.pick(&self.operated_controllers()) }
+    }
+
+    /// Runs a command. A new version is published first.
+    pub(super) fn submit(&mut self, slot: usize, request: Request) {
+        let Some(slot) = self.route(slot, &request) else { return };
         match &request.intent {
             Intent::Release { target, .. } | Intent::Reconcile { target, .. }
                 if self.versions.needs_publishing(&target.digest) =>
@@ -117,7 +140,7 @@ impl Cluster {
                 if !self.is_controller(slot) {
                     self.observer.coverage.count("command at a seeds-only agent");
                 }
-                self.run_command(slot, request);
+                self.run_command(slot, request, None);
             }
         }
     }
@@ -158,11 +181,11 @@ impl Cluster {
                     .cloned()
                     .filter(|_| self.chance.percent(15));
             }
-            match self.chance.below(10) {
+            match self.chance.below(12) {
                 0 | 1 => return by(operator, Intent::Pause(true)),
                 2 => return by(operator, Intent::Promote { all: self.chance.percent(50) }),
-                3 => return by(operator, Intent::Abort),
-                4 => return self.workload.last.get(channel).cloned(),
+                3..=5 => return by(operator, Intent::Abort),
+                6 => return self.workload.last.get(channel).cloned(),
                 _ => {}
             }
         }
@@ -175,8 +198,7 @@ impl Cluster {
                 by(operator, Intent::Release { target, pace: None, watch: false })
             }
             _ => {
-                let flaw = self.pick(&FLAWS).filter(|_| self.chance.percent(40));
-                let (target, pace) = (self.build(channel, flaw), self.pace());
+                let (target, pace) = (self.build_any(channel), self.pace());
                 let pace =
                     pace.filter(|_| holder != Holder::StagedBridge && self.chance.percent(65));
                 if is_bridge {
@@ -191,14 +213,16 @@ impl Cluster {
     }
 
     fn rollback(&mut self, current: &Directive, is_bridge: bool) -> Option<Intent> {
-        let retained: Vec<BundleRef> = current.standing().take(3).cloned().collect();
+        let reach = if self.chance.percent(75) { 3 } else { usize::MAX };
+        let retained: Vec<BundleRef> = current.standing().take(reach).cloned().collect();
         let target = self.pick(&retained)?;
         let is_blocked = self.etcd.health != EtcdHealth::Healthy;
         let break_glass = self.chance.percent(if is_blocked { 70 } else { 10 });
         if is_bridge && !break_glass && self.chance.percent(60) {
             return Some(Intent::Reconcile { target, pace: None });
         }
-        Some(Intent::Rollback { to: self.chance.percent(65).then_some(target), break_glass })
+        let from = self.chance.percent(25).then(|| current.target.clone());
+        Some(Intent::Rollback { from, to: self.chance.percent(45).then_some(target), break_glass })
     }
 
     fn kill(&mut self, slot: usize, channel: &str) -> Option<Intent> {
@@ -218,7 +242,7 @@ impl Cluster {
         Some(Intent::Kill { rule, lasts_ms })
     }
 
-    fn pace(&mut self) -> Option<Pace> {
+    pub(super) fn pace(&mut self) -> Option<Pace> {
         let mut steps = vec![match self.chance.below(6) {
             0 => Step::Zone(self.pick(&ZONES)?.to_owned()),
             1 => Step::Label(LABEL.to_owned()),
@@ -238,6 +262,12 @@ impl Cluster {
             _ => {}
         }
         Some(pace)
+    }
+
+    /// Builds a version that may have a flaw.
+    pub(super) fn build_any(&mut self, channel: &str) -> BundleRef {
+        let flaw = self.pick(&FLAWS).filter(|_| self.chance.percent(40));
+        self.build(channel, flaw)
     }
 
     fn build(&mut self, channel: &str, flaw: Option<Flaw>) -> BundleRef {

@@ -540,6 +540,7 @@ pub(crate) fn directive(
         plan: None,
         mandate: None,
         deleted: false,
+        lineage: Default::default(),
     };
     let body = directive.encode().unwrap();
     let key = [8; 32];

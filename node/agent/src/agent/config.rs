@@ -8,6 +8,7 @@ use std::time::Duration;
 use cairn_bundle::key::SecretKey;
 use cairn_bundle::scope::Scope;
 use cairn_bundle::trust::Keyring;
+use cairn_control::archive::identity::Pin;
 use cairn_coordinator::Coordinator;
 use cairn_gossip::Address;
 use cairn_runtime::stage::Compile;
@@ -47,6 +48,8 @@ pub struct AgentConfig {
     pub routes: Vec<Address>,
     /// Ways into the cluster. May name this node itself; that is ignored.
     pub seeds: Vec<Address>,
+    /// The fleet that it may join or found.
+    pub fleet: Pin,
     /// Whose signatures count. A list that the agent takes while it runs is kept in its state
     /// directory: [`cairn_trust::directory::open_with`] finds the later of the two.
     pub trust: Keyring,
@@ -62,7 +65,7 @@ pub struct AgentConfig {
     pub coordinator: Option<Arc<dyn Coordinator>>,
     /// Where its API listens. A controller reports it, so that other agents can refer operators to it.
     pub api: Option<SocketAddr>,
-    /// Channels to serve, each `<ruleset>/<name>`. At most 64.
+    /// Channels to serve, each `<ruleset>/<name>`. At most 64; only a controller may have none.
     pub channels: Vec<String>,
     /// Where games of other users read the rules: a directory that everybody may enter. `None` without any.
     pub games: Option<PathBuf>,
@@ -111,6 +114,7 @@ impl AgentConfig {
             gossip_advertise: None,
             routes: Vec::new(),
             seeds: Vec::new(),
+            fleet: Pin::default(),
             trust,
             credentials,
             controller: None,

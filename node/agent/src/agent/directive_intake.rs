@@ -50,13 +50,13 @@ impl AgentHandle {
 
         let is_scoped = authority::is_scoped(verifier, &signed);
         let mut proposal = Proposal { is_scoped, signed, expected, needs_0_5: None };
-        let known = self.known_with_content(&channel, &proposal).await?;
+        let mut known = self.known_with_content(&channel, &proposal).await?;
         if !known.without_content.is_empty() {
             proposal.needs_0_5 = self.needs_0_5(target.digest).await;
         }
         let conflict =
             |actual| ProposeError::Conflict { channel: channel.clone(), expected, actual };
-        let admit = |stored| {
+        let admit = |known: &Known, stored| {
             known.admit(&proposal, stored, verifier).map_err(|refusal| match refusal {
                 Refusal::Conflict { actual } => conflict(actual),
                 Refusal::InUse { .. } => ProposeError::InUse(refusal),
@@ -71,7 +71,9 @@ impl AgentHandle {
                 Err(CoordinatorError::Corrupt { revision, .. }) => (None, Some(revision)),
                 stored => stored?.unzip(),
             };
-            let record = admit(stored.as_ref())?;
+            // A publish may have evicted the version meanwhile.
+            known.supplied = self.known(&channel).await?.supplied;
+            let record = admit(&known, stored.as_ref())?;
             self.found_fleet(coordinator).await?;
             match coordinator.propose(&channel, revision, record.clone()).await {
                 Err(CoordinatorError::Conflict { .. }) => return Err(conflict(generation)),
@@ -79,7 +81,7 @@ impl AgentHandle {
             };
             record
         } else {
-            admit(None)?
+            admit(&known, None)?
         };
         let span =
             tracing::info_span!("publish", channel, directive.generation = generation, reason);
@@ -139,11 +141,15 @@ impl AgentHandle {
         if self.ask(|reply| Request::JoinFleet { fleet: None, reply }).await? != Ok(None) {
             return Ok(());
         }
+        let pin = &self.shared.fleet_pin;
+        let fleet = pin.founding(coordinator.new_fleet_id());
+        if fleet.is_none() {
+            return Err(NoCoordinator::Unidentified(pin.clone()).into());
+        }
         if let Some(archiver) = &self.shared.archiver {
             return Ok(archiver.identify(true).await.map_err(NoCoordinator::from)?);
         }
         // If a peer has brought another id meanwhile, that one stays.
-        let fleet = Some(coordinator.new_fleet_id());
         let _ = self.ask(|reply| Request::JoinFleet { fleet, reply }).await?;
         Ok(())
     }

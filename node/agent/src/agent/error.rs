@@ -30,6 +30,9 @@ pub enum StartError {
         /// What it must be.
         reason: String,
     },
+    /// The state directory conflicts with `--fleet`.
+    #[error("the state directory {0}")]
+    Fleet(identity::Foreign),
     /// Without a secret of the cluster a node speaks on its own machine only.
     #[error("--gossip {addr} is not a loopback address, and {} is missing", secret.display())]
     NoSecret {
@@ -86,6 +89,10 @@ impl StartError {
                  keys secret DIR --add`"
                     .into(),
             ),
+            StartError::Fleet(_) => Some(
+                "correct --fleet; or, to move this node to that fleet, delete its state directory"
+                    .into(),
+            ),
             StartError::Credentials(error) => Some(error.hint()),
             StartError::Advertise { bound } => {
                 Some(format!("specify it with --advertise HOST:{}", bound.port()))
@@ -137,6 +144,9 @@ pub enum NoCoordinator {
     /// Its etcd prefix is another fleet's.
     #[error("this controller's etcd prefix {0}")]
     Foreign(identity::Foreign),
+    /// It would have to found a fleet, but its settings name an existing one.
+    #[error("no member of fleet {0} has connected to this controller yet")]
+    Unidentified(identity::Pin),
     /// It could not check whose prefix it is.
     #[error("coordinator unreachable: {0}")]
     Unreachable(String),
@@ -150,6 +160,9 @@ impl NoCoordinator {
                 "point --addr (CAIRN_ADDR) at a controller; `cairn kill` and `cairn rollback --break-glass` work at any agent"
             }
             NoCoordinator::Foreign(_) => identity::FIX,
+            NoCoordinator::Unidentified(_) => {
+                "retry when `cairn status` lists a member; if none is left, remove --fleet or give it all 32 digits"
+            }
             NoCoordinator::Unreachable(_) => {
                 "retry when etcd is reachable; live versions keep serving, and `cairn rollback \
                  --break-glass` works without it"

@@ -127,6 +127,8 @@ pub(crate) enum Request {
     },
     /// The result of a pass over the archive.
     Stored(durability::Event),
+    /// The census from the archive; empty if it has none.
+    Census(bytes::Bytes),
     /// An envelope or a fragment is not on the disk any more.
     ContentLost(Digest),
     /// The controllers whose disks make a version durable, or else how many are being asked.
@@ -166,6 +168,10 @@ pub(crate) enum Request {
     Kill {
         record: Box<Record>,
         reply: oneshot::Sender<Result<(), KillError>>,
+    },
+    Receipt {
+        notice: cairn_gossip::Notice,
+        reply: oneshot::Sender<()>,
     },
     Kills {
         channel: Option<String>,

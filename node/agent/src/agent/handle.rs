@@ -70,6 +70,7 @@ pub(crate) struct Shared {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) coordinator: Option<Arc<dyn Coordinator>>,
     pub(crate) archiver: Option<Arc<Archiver>>,
+    pub(crate) fleet_pin: cairn_control::archive::identity::Pin,
     pub(crate) standing: watch::Receiver<Standing>,
     pub(crate) stopped: watch::Receiver<Option<Ended>>,
     pub(crate) verifier: Arc<Verifier>,
@@ -330,6 +331,11 @@ impl AgentHandle {
         }
         self.ask(|reply| Request::Kill { record, reply }).await??;
         Ok(kill)
+    }
+
+    /// Gossips a verified receipt, and waits until it is on disk. That never happens if a later one is known.
+    pub async fn store_receipt(&self, notice: Notice) -> Result<(), Stopped> {
+        self.ask(|reply| Request::Receipt { notice, reply }).await
     }
 
     /// The last word on every rule and fragment that was ever switched off, on one channel or on all.

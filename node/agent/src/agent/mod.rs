@@ -31,6 +31,7 @@ mod archive;
 mod aside;
 mod bundle_intake;
 mod cache;
+mod census_file;
 mod clock_skew;
 mod command;
 mod compare;
@@ -48,6 +49,7 @@ mod event;
 mod event_loop;
 mod files;
 mod fleet_file;
+mod floor_file;
 mod fx;
 mod games;
 mod handle;
@@ -120,7 +122,9 @@ pub async fn start(config: AgentConfig) -> Result<AgentHandle, StartError> {
 }
 
 fn check(config: &AgentConfig) -> Result<(), StartError> {
-    check_channels(&config.channels)?;
+    if config.coordinator.is_none() || !config.channels.is_empty() {
+        check_channels(&config.channels)?;
+    }
     config.probe.as_ref().map(ProbeConfig::validate).transpose()?;
     if config.limits.deliveries_count_max == 0 || config.limits.requests_count_max == 0 {
         return refuse("limits", "0", "a queue's capacity must be at least 1");

@@ -11,7 +11,7 @@ use cairn_store::Store;
 use cairn_trust::tls::Credentials;
 use cairn_types::clock::wall_ms;
 use cairn_types::deflate;
-use cairn_types::status::SeedStatus;
+use cairn_types::status::{LockedOut, SeedStatus};
 use tokio::sync::Semaphore;
 
 use super::clock_skew::Clocks;
@@ -89,6 +89,10 @@ impl Peers {
         self.fleet.save(self.links.fleet());
         inputs.into_iter().for_each(|input| fx.input(input));
         Ok(self.fleet())
+    }
+
+    pub(super) fn locked_out(&self) -> Vec<LockedOut> {
+        self.links.locked_out()
     }
 
     pub(super) fn clocks(&self) -> &Clocks {

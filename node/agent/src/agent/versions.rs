@@ -23,14 +23,39 @@ const TOLD_AGAIN_WITHIN: Duration = Duration::from_secs(5);
 /// Between two looks at that.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
 
+impl AgentHandle {
+    /// The published versions of a rule set. A rebuilt controller learns them from agents after its coordinator has
+    /// started, so any that are missing there are registered first.
+    ///
+    /// # Errors
+    /// If the coordinator does not answer.
+    pub async fn versions(
+        &self,
+        coordinator: &dyn Coordinator,
+        ruleset: &str,
+    ) -> Result<Vec<VersionRecord>, CoordinatorError> {
+        let heads = read(self, Store::heads).await.unwrap_or_default();
+        let listed = coordinator.versions(ruleset).await?;
+        let is_missing = |head: &BundleHead| {
+            head.ruleset == ruleset && listed.iter().all(|one| one.version != head.bundle.version)
+        };
+        if heads.iter().any(is_missing) && complete(self, coordinator).await.is_ok() {
+            return coordinator.versions(ruleset).await;
+        }
+        Ok(listed)
+    }
+}
+
 /// The content of a version, as far as this node knows: of its bundle, or because it was live on a
-/// channel of its own.
+/// channel.
 pub(super) async fn known(
     agent: &AgentHandle,
     ruleset: &str,
     version: &str,
 ) -> Result<Option<Digest>, AddBundleError> {
-    let channels = agent.shared.channels.clone();
+    let known = agent.all_known().await.map_err(AddBundleError::Stopped)?;
+    let recorded = known.into_iter().map(|known| known.channel);
+    let channels: BTreeSet<String> = recorded.chain(agent.channels().iter().cloned()).collect();
     let (ruleset, version) = (ruleset.to_owned(), version.to_owned());
     read(agent, move |store| {
         if let Some(head) = store.version(&ruleset, &version)? {

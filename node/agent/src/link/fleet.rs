@@ -4,7 +4,8 @@
 //! hello on each of them, ahead of anything of that fleet, so a node without a fleet cannot bridge two.
 
 use cairn_control::archive::identity::{self, Foreign};
-use cairn_gossip::{Body, Class, FleetId, Frame, Hello, Input, Peer};
+use cairn_gossip::{Body, Class, FleetId, Frame, Input, Peer};
+use cairn_types::status::LockedOut;
 
 use super::Links;
 
@@ -19,7 +20,7 @@ impl Links {
     /// # Errors
     /// If it has another.
     pub fn join(&mut self, fleet: Option<FleetId>, inputs: &mut Vec<Input>) -> Result<(), Foreign> {
-        let fleet = identity::meet(self.fleet(), fleet)?;
+        let fleet = self.greeter.meet(fleet)?;
         if self.greeter.fleet.send_replace(fleet) != fleet {
             for peer in self.links.keys().copied().collect::<Vec<_>>() {
                 self.announce(peer, inputs);
@@ -38,10 +39,14 @@ impl Links {
         self.refusals.foreign()
     }
 
+    /// The nodes of other fleets that were refused in the last seconds.
+    pub fn locked_out(&self) -> Vec<LockedOut> {
+        self.greeter.lockouts.list()
+    }
+
     /// Tells a peer this node's fleet.
     pub(super) fn announce(&mut self, peer: Peer, inputs: &mut Vec<Input>) {
-        let hello =
-            Frame::new(Body::Hello(Hello { fleet: self.fleet(), ..self.greeter.hello.clone() }));
+        let hello = Frame::new(Body::Hello(self.greeter.hello_of(self.fleet())));
         if self.send(peer, None, Class::Directive, &hello).is_err() {
             inputs.push(Input::Disconnected { peer });
         }

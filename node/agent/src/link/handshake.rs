@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_control::archive::identity;
+use cairn_control::archive::identity::{self, Foreign, Pin};
 use cairn_gossip::frame::{PROTOCOL_MAX, PROTOCOL_MIN};
 use cairn_gossip::{Address, Body, FleetId, Frame, Hello, Peer};
 use cairn_trust::identity::{Identity, LinkSide, proves_link};
@@ -16,6 +16,7 @@ use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
+use super::lockouts::Lockouts;
 use super::{LinkError, reader};
 
 /// What this node says and asks first on every connection.
@@ -26,6 +27,8 @@ pub(super) struct Greeter {
     pub(super) fleet: watch::Sender<Option<FleetId>>,
     /// Until when a node without a fleet prefers its coordinator's to a peer's. `None` once it has read that.
     pub(super) etcd_first_until: watch::Sender<Option<Instant>>,
+    pub(super) pin: Pin,
+    pub(super) lockouts: Lockouts,
     pub(super) identity: Identity,
     pub(super) credentials: Arc<Credentials>,
     /// For TLS and hellos together.
@@ -52,6 +55,18 @@ pub struct Greeted {
 const ETCD_WAIT: Duration = Duration::from_millis(500);
 
 impl Greeter {
+    /// This node's hello as a member of `fleet`, without a proof.
+    pub(super) fn hello_of(&self, fleet: Option<FleetId>) -> Hello {
+        let hello = self.hello.clone();
+        Hello { fleet, game_channels: fleet.and(hello.game_channels), ..hello }
+    }
+
+    /// The fleet of this node once it has met a member of `other`.
+    pub(super) fn meet(&self, other: Option<FleetId>) -> Result<Option<FleetId>, Foreign> {
+        self.pin.check(other)?;
+        identity::meet(*self.fleet.borrow(), other)
+    }
+
     /// Whether this node has no fleet, and may still learn it from etcd.
     pub(super) fn waits_for_etcd(&self) -> bool {
         self.fleet.borrow().is_none()
@@ -74,8 +89,7 @@ impl Greeter {
             let proof = self.identity.prove_link(side, &binding);
             let announced = *self.fleet.borrow();
             let hello =
-                Frame::new(Body::Hello(Hello { proof, fleet: announced, ..self.hello.clone() }))
-                    .encode()?;
+                Frame::new(Body::Hello(Hello { proof, ..self.hello_of(announced) })).encode()?;
             let failed = |source| LinkError::Io { what: "complete the handshake", source };
             stream.write_all(&hello).await.map_err(failed)?;
             stream.flush().await.map_err(failed)?;
@@ -94,7 +108,7 @@ impl Greeter {
                     return Err(LinkError::Unidentified);
                 }
             }
-            identity::meet(*self.fleet.borrow(), hello.fleet)?;
+            self.meet(hello.fleet).inspect_err(|_| self.lockouts.note(&hello))?;
             Ok(Greeted {
                 peer: hello.peer(),
                 addr: hello.addr,

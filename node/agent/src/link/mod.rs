@@ -27,6 +27,7 @@ mod dial;
 mod error;
 mod fleet;
 mod handshake;
+mod lockouts;
 mod queue;
 mod reader;
 mod refusals;
@@ -39,6 +40,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, SystemTime};
 
+use cairn_control::archive::identity::Pin;
 use cairn_gossip::frame::PROTOCOL_MIN;
 use cairn_gossip::{Address, Body, Class, Frame, Hello, Input, Peer};
 use cairn_trust::identity::Identity;
@@ -120,6 +122,8 @@ pub struct LinkLimits {
     pub connect_timeout: Duration,
     /// How long after the start a node without a fleet waits for its coordinator's before it adopts a peer's.
     pub fleet_wait: Duration,
+    /// The fleets that it may adopt.
+    pub fleet_pin: Pin,
 }
 
 /// All links of one agent.
@@ -180,8 +184,16 @@ impl Links {
             watch::Sender::new(hello.fleet),
             watch::Sender::new(Some(tokio::time::Instant::now() + limits.fleet_wait)),
         );
-        let greeter =
-            Arc::new(Greeter { hello, fleet, etcd_first_until, identity, credentials, within });
+        let greeter = Arc::new(Greeter {
+            hello,
+            fleet,
+            pin: limits.fleet_pin.clone(),
+            lockouts: lockouts::Lockouts::default(),
+            etcd_first_until,
+            identity,
+            credentials,
+            within,
+        });
         let refusals = Arc::new(Refusals::new(metrics.clone()));
         let accepting = accept::accept(listener, greeter.clone(), refusals.clone(), events.clone());
         Links {

@@ -15,7 +15,7 @@ const KNOWN_MAX: usize = 1_024;
 const AGAIN_AFTER: Duration = Duration::from_secs(3_600);
 
 /// How long a node of another fleet is reported after its last attempt. It tries every few seconds.
-const FOREIGN_FOR: Duration = Duration::from_secs(15);
+pub(super) const FOREIGN_FOR: Duration = Duration::from_secs(15);
 
 #[derive(Debug)]
 struct Known {

@@ -25,6 +25,7 @@ struct End {
 fn limits() -> LinkLimits {
     LinkLimits {
         fleet_wait: Duration::ZERO,
+        fleet_pin: Default::default(),
         peer_queue_bytes_max: 1 << 20,
         queue_bytes_max: 1 << 30,
         links_count_max: 8,
@@ -44,6 +45,7 @@ fn hello(identity: &Identity, cluster: u8, addr: &Address) -> Hello {
     Hello {
         cluster: Digest([cluster; 32]),
         fleet: None,
+        game_channels: None,
         protocol_min: PROTOCOL_MIN,
         protocol_max: PROTOCOL_MAX,
         key: identity.key(),
@@ -262,6 +264,8 @@ async fn sending_dials_and_a_refused_dial_is_said() {
 #[tokio::test]
 async fn another_machine_is_not_dialled_without_a_secret() {
     let greeter = Greeter {
+        pin: Default::default(),
+        lockouts: Default::default(),
         fleet: tokio::sync::watch::Sender::new(None),
         etcd_first_until: tokio::sync::watch::Sender::new(None),
         hello: hello(&Identity::from_seed([1; 32]), 1, &"127.0.0.1:1".parse().unwrap()),

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use cairn_gossip::head::ENVELOPE_BYTES_MAX;
-use cairn_gossip::{BlobRef, BundleHead, BundleRef, Replica, Verify};
+use cairn_gossip::{BlobRef, BundleHead, BundleRef, Directive, Replica, Verify};
 use cairn_merkle::Digest;
 use cairn_types::durability::{ContentUsage, Skipped};
 
@@ -33,6 +33,9 @@ const CHUNK_BYTES: usize = 512 << 10;
 
 /// How many versions of each channel come first in the budget: the desired one and the one before.
 const PINNED_PER_CHANNEL: usize = 2;
+
+/// The multiple of the budget up to which [`spare_recent`] keeps versions. Beyond it they are evicted.
+const OVERDRAFT_FACTOR: u64 = 2;
 
 /// Reads an envelope without verifying it. Returns its digest and its fragments.
 pub type ReadEnvelope<'a> = &'a dyn Fn(&[u8]) -> Result<(Digest, Vec<BlobRef>), String>;
@@ -168,6 +171,8 @@ pub struct Retained {
     pub blobs: Option<Vec<BlobRef>>,
     /// Whether it is the desired version of a channel.
     pub is_desired: bool,
+    /// Whether a channel has it or has just left it, and so may switch back to it.
+    pub is_recent: bool,
 }
 
 /// The retained versions in the order in which they get a share of the budget: the desired version of each
@@ -182,6 +187,12 @@ pub fn retained(replica: &Replica) -> Vec<Retained> {
             *best = (*best).min((rank, ruleset));
         }
     }
+    // These include the version of an aborted rollout, which has no rank.
+    let chains =
+        replica.channels().filter_map(|name| replica.channel(name)).flat_map(|one| &one.chain);
+    let targets: BTreeSet<Digest> = chains
+        .filter_map(|signed| Some(Directive::decode(&signed.body).ok()?.target.digest))
+        .collect();
     let one = |digest: &Digest| {
         let ((version, blobs), head) = (replica.retained(digest)?, replica.head(digest));
         let ruleset = head
@@ -193,6 +204,8 @@ pub fn retained(replica: &Replica) -> Vec<Retained> {
             version,
             ruleset,
             is_desired,
+            is_recent: targets.contains(digest)
+                || named.get(digest).is_some_and(|(rank, _)| *rank < PINNED_PER_CHANNEL),
             head: head.cloned(),
             blobs: blobs.map(<[_]>::to_vec),
         })
@@ -263,6 +276,27 @@ impl<'a> Selection<'a> {
     }
 }
 
+/// Keeps the stored versions that a channel has just left, unless a newer release needs their room. Deleting frees no
+/// quota until etcd compacts, so two versions that evicted each other would cost their size at every switch.
+fn spare_recent<'a>(
+    over_budget: &mut Vec<&Retained>,
+    uploads: &[Upload<'_>],
+    inventory: &'a Inventory,
+    selection: &mut Selection<'a>,
+    budget_bytes: u64,
+) {
+    let desired = uploads.iter().map(|upload| upload.retained).filter(|one| one.is_desired);
+    let released_ms = desired.filter_map(|one| Some(one.head.as_ref()?.published_ms)).max();
+    let bytes_max = budget_bytes.saturating_mul(OVERDRAFT_FACTOR);
+    over_budget.retain(|one| {
+        !inventory.restorable(&one.version.digest).is_some_and(|stored| {
+            one.is_recent
+                && released_ms <= Some(stored.head.published_ms)
+                && selection.add(&one.version, &stored.blobs, bytes_max)
+        })
+    });
+}
+
 /// Compares the [`retained`] versions with the archive.
 pub fn plan<'a>(
     retained: &'a [Retained],
@@ -282,14 +316,14 @@ pub fn plan<'a>(
             selection.add(&one.version, &stored.blobs, u64::MAX);
         }
     }
-    let mut uploaded = BTreeSet::new();
+    let (mut uploaded, mut over_budget) = (BTreeSet::new(), Vec::new());
     for one in retained {
         let stored = inventory.bundles.get(&one.version.digest);
         let Some(blobs) = one.blobs.as_ref().or(stored.map(|stored| &stored.blobs)) else {
             continue;
         };
         if !selection.add(&one.version, blobs, budget_bytes) {
-            plan.usage.over_budget += 1;
+            over_budget.push(one);
         } else if one.blobs.is_some() {
             let missing =
                 blobs.iter().filter(|blob| !inventory.has(blob) && uploaded.insert(**blob));
@@ -308,6 +342,7 @@ pub fn plan<'a>(
             selection.add(&bundle.head.bundle, &bundle.blobs, budget_bytes);
         }
     }
+    spare_recent(&mut over_budget, &plan.uploads, inventory, &mut selection, budget_bytes);
     let evicted =
         inventory.bundles.iter().filter(|(digest, _)| !selection.bundles.contains_key(digest));
     let unused = evicted
@@ -342,7 +377,7 @@ pub fn plan<'a>(
         budget_bytes,
         versions,
         desired_unstored,
-        ..plan.usage
+        over_budget: count(over_budget.len()),
     };
     plan
 }
@@ -363,7 +398,7 @@ mod tests {
         let head = BundleHead {
             bundle: version.clone(),
             ruleset: ruleset.clone(),
-            published_ms: 0,
+            published_ms: number.into(),
             key: [0; 32],
             signature,
         };
@@ -371,6 +406,7 @@ mod tests {
             version,
             ruleset,
             is_desired: false,
+            is_recent: false,
             head: Some(head),
             blobs: Some(fragments.iter().map(blob).collect()),
         }
@@ -412,6 +448,23 @@ mod tests {
         let only_old = chunk_keys(old.blobs.unwrap()[0]).chain([key(&old.version.digest)]);
         assert_eq!(plan.deletes, only_old.map(|key| (key, None)).collect::<Vec<_>>());
         assert_eq!(plan.stored, BTreeSet::from([new[0].version.digest]));
+    }
+
+    #[test]
+    fn switching_between_two_versions_that_do_not_fit_together_rewrites_one_of_them_once() {
+        let all = [1, 2, 3].map(|id| Retained { is_recent: true, ..version(id, &[id]) });
+        let mut inventory = storing(&[&all[0]]);
+        let mut switch = |from: usize, to: usize| {
+            let retained = [Retained { is_desired: true, ..all[to].clone() }, all[from].clone()];
+            let plan = plan(&retained, &inventory, 150, Eviction::Expired(&BTreeSet::new()));
+            assert_eq!(plan.usage.desired_unstored, 0);
+            let stored = all.iter().filter(|one| plan.stored.contains(&one.version.digest));
+            inventory = storing(&stored.collect::<Vec<_>>());
+            (plan.uploads.len(), plan.usage.bytes)
+        };
+        assert_eq!([switch(0, 1), switch(1, 0)], [(1, 110), (1, 220)]);
+        assert_eq!([switch(1, 0), switch(0, 1), switch(1, 0)], [(0, 220); 3]);
+        assert_eq!(switch(0, 2), (1, 110), "a new release returns to the budget");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The history of channels in the archive: one entry per directive, for the last [`HISTORY_MAX`] generations.
+//! The history of channels in the archive: one entry per directive, for the last [`HISTORY_MAX`] directives.
 //!
 //! History is only displayed, so directives of revoked keys are restored too.
 
@@ -35,13 +35,16 @@ pub fn plan(
     historic: &dyn Verify,
 ) -> Plan<SignedDirective> {
     let keys: BTreeSet<&String> = keys.iter().collect();
-    let absent = own.iter().map(|signed| (key(signed), signed));
+    let generation = |signed: &SignedDirective| Directive::peek(&signed.body).unwrap_or_default().1;
+    // Controllers before 0.6 expire entries by generation. Writing those again would never end.
+    let horizon = own.first().map_or(0, generation).saturating_sub(HISTORY_MAX);
+    let recent = own.iter().filter(|signed| generation(signed) > horizon);
+    let absent = recent.map(|signed| (key(signed), signed));
     let absent =
         absent.filter(|(key, signed)| !keys.contains(key) && historic.directive(signed).is_ok());
     let mut writes: Vec<_> = absent.map(|(key, signed)| (key, Some(encode(signed)))).collect();
 
-    let newest = own.first().and_then(|newest| Directive::peek(&newest.body));
-    let expired = newest.map_or(0, |(_, generation)| generation.saturating_sub(HISTORY_MAX));
+    let oldest_kept = own.get(HISTORY_MAX as usize - 1).map_or(0, generation);
     let (mut restore, mut rejected) = (Vec::new(), Vec::new());
     for (stored_key, value) in unknown {
         let verified =
@@ -50,7 +53,7 @@ pub fn plan(
                 Ok((historic.directive(&signed).map_err(|fault| fault.to_string())?, signed))
             });
         match verified {
-            Ok((directive, _)) if directive.generation <= expired => {
+            Ok((directive, _)) if directive.generation < oldest_kept => {
                 writes.push((stored_key.clone(), None))
             }
             Ok((directive, signed)) => restore.push((directive.break_glass, signed)),

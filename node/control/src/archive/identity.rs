@@ -4,7 +4,9 @@
 //! first release, and every node stores that id with its state. A node without an id has no state to protect:
 //! it adopts the id of its coordinator or of the first peer that has one. It never creates one before there is
 //! a release, so a new controller on an emptied etcd cannot lock out the fleet that is about to refill it.
+//! A [`Pin`] restricts which id it adopts or creates.
 
+use std::fmt;
 use std::str::FromStr;
 
 use cairn_gossip::FleetId;
@@ -49,6 +51,61 @@ pub enum Foreign {
         /// The other.
         theirs: FleetId,
     },
+    /// It is not the fleet that this node's settings name.
+    #[error("belongs to fleet {theirs}, but --fleet (CAIRN_FLEET) is {ours}")]
+    Setting {
+        /// The setting.
+        ours: Pin,
+        /// The other.
+        theirs: FleetId,
+    },
+}
+
+/// The setting `--fleet`: a fleet's id, or its first digits. The default is empty, and admits any fleet.
+///
+/// It is not stored, so a typing error can be corrected until a release has founded that fleet.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Pin(String);
+
+impl Pin {
+    /// Checks the fleet of a peer, a coordinator or a state directory.
+    ///
+    /// # Errors
+    /// If it is another one.
+    pub fn check(&self, fleet: Option<FleetId>) -> Result<(), Foreign> {
+        match fleet.filter(|id| !id.to_string().starts_with(&self.0)) {
+            Some(theirs) => Err(Foreign::Setting { ours: self.clone(), theirs }),
+            None => Ok(()),
+        }
+    }
+
+    /// Whether it is a whole id.
+    pub fn is_complete(&self) -> bool {
+        self.0.parse::<FleetId>().is_ok()
+    }
+
+    /// The id for a fleet that has none. `None` if the setting is abbreviated: only a member can complete it.
+    pub fn founding(&self, random: FleetId) -> Option<FleetId> {
+        if self.0.is_empty() { Some(random) } else { self.0.parse().ok() }
+    }
+}
+
+impl FromStr for Pin {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Pin, Self::Err> {
+        let is_valid =
+            matches!(text.len(), 0 | 12..=32) && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+        is_valid
+            .then(|| Pin(text.to_ascii_lowercase()))
+            .ok_or("expected a fleet id as `cairn status` shows it: 12 to 32 hexadecimal digits")
+    }
+}
+
+impl fmt::Display for Pin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
 }
 
 /// The fleet of a node after it has met a peer or read its coordinator.
@@ -150,6 +207,17 @@ mod tests {
             claim(Digest::of(b"other"), None, None, &etcd),
             Err(Foreign::Cluster { .. })
         ));
+    }
+
+    #[test]
+    fn the_setting_admits_one_fleet_and_founds_it_only_with_the_whole_id() {
+        for (digits, founded) in [(0, Some(THEIRS)), (12, None), (32, Some(OURS))] {
+            let pin: Pin = OURS.to_string()[..digits].parse().unwrap();
+            assert_eq!(pin.founding(THEIRS), founded);
+            assert!(pin.check(None).is_ok() && pin.check(Some(OURS)).is_ok());
+            assert_eq!(pin.check(Some(THEIRS)).is_ok(), digits == 0);
+        }
+        assert!("0101".parse::<Pin>().is_err() && "production-eu".parse::<Pin>().is_err());
     }
 
     #[test]

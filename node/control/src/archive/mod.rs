@@ -6,16 +6,18 @@
 //! | key under `<prefix>/v2/` | value | module |
 //! |---|---|---|
 //! | `identity/cluster`, `identity/fleet` | hexadecimal text, create-only | [`identity`] |
-//! | `notice/{keys,epoch,kill}/<digest>` | a signed notice | [`notices`] |
+//! | `notice/{keys,epoch,kill}/<digest>`, `notice-receipt/<digest>` | a signed notice | [`notices`] |
 //! | `history/<channel>/<generation>-<digest>` | a signed directive | [`history`] |
 //! | `bundle/<digest>` | a signed head and its envelope | [`content`] |
 //! | `chunk/<digest>/<index>` | a piece of a fragment | [`content`] |
 //! | `timers/<channel>` | a signed checkpoint, which the leader overwrites | `timers::ledger` |
 //! | `rollouts/<channel>` | the signed evidence of the latest rollout, likewise | `rollout::evidence` |
+//! | `census` | the members that a new controller waits for, likewise | [`census`] |
 //!
 //! The other records are named by their digests, so concurrent writers never overwrite each other, and a foreign value
 //! never occupies the key of one of ours. A record is deleted only after it has been verified and superseded.
 
+pub mod census;
 pub mod content;
 pub mod history;
 pub mod identity;

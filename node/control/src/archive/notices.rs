@@ -1,4 +1,4 @@
-//! The key list, the event epoch and kill switches in the archive.
+//! The key list, the event epoch, kill switches and the receipts of rollbacks in the archive.
 //!
 //! The stored notices form a set, which readers merge as they merge gossip. A notice is added unless a stored
 //! one supersedes it, and deleted once its successor is stored.
@@ -10,8 +10,8 @@ use cairn_gossip::{Notice, Verify};
 
 use super::{Entry, Plan, Verifiers, check_key, decode, encode, skipped};
 
-/// The common prefix of its keys.
-pub const PREFIX: &str = "notice/";
+/// The common prefix of its keys. Receipts are outside `notice/`, where controllers before 0.6 would report them as invalid.
+pub const PREFIX: &str = "notice";
 
 /// The common prefix of the key lists.
 pub const KEYS_PREFIX: &str = "notice/keys/";
@@ -22,16 +22,17 @@ pub const VALUE_BYTES_MAX: usize = NOTICE_BYTES_MAX + 16;
 /// The key of a notice.
 pub fn key(notice: &Notice) -> String {
     let kind = match notice.kind {
-        Notice::KEYS => "keys",
-        Notice::EPOCH => "epoch",
-        _ => "kill",
+        Notice::KEYS => "/keys",
+        Notice::EPOCH => "/epoch",
+        Notice::RECEIPT => "-receipt",
+        _ => "/kill",
     };
     format!("{PREFIX}{kind}/{}", notice.digest())
 }
 
 fn read((stored_key, value): &Entry) -> Result<Notice, String> {
     let notice: Notice = decode(value, VALUE_BYTES_MAX)?;
-    if ![Notice::KEYS, Notice::EPOCH, Notice::KILL].contains(&notice.kind) {
+    if ![Notice::KEYS, Notice::EPOCH, Notice::KILL, Notice::RECEIPT].contains(&notice.kind) {
         return Err(format!("a notice of kind {}, which is not archived", notice.kind));
     }
     check_key(stored_key, &key(&notice)).map(|()| notice)

@@ -4,14 +4,11 @@ use cairn_merkle::Digest;
 use cairn_types::channels::{Channel, Step};
 use cairn_types::status::Status;
 
-use super::{Report, Request, is_program};
+use super::{KEEP_VERSION, Report, Request, Site, is_program};
 
 /// The uptime from which an agent is assumed to have caught up with the fleet. It is a guess, several times the
 /// join timeout. Until then, [`Attempt`] compares clocks instead of generations.
 const CAUGHT_UP_MS: u64 = 10_000;
-/// The writers of the commands that keep the channel's version.
-const KEEP_VERSION: [&str; 5] =
-    ["cli freeze", "cli unfreeze", "cli pause", "cli resume", "cli promote"];
 
 /// One bridge's attempt to apply a request.
 ///
@@ -63,13 +60,14 @@ impl Attempt {
     pub fn is_due(
         &mut self,
         request: &Request,
+        site: &Site,
         now: &Channel,
         status: &Status,
         time_ms: u64,
     ) -> Result<bool, Report> {
         self.check_informed(now, status)?;
         self.written = 0;
-        if request.is_recorded(now, self.is_handled) || self.is_superseded(now, time_ms) {
+        if request.is_recorded(site, now, self.is_handled) || self.is_superseded(now, time_ms) {
             self.is_handled = true;
             return Ok(false);
         }
@@ -81,7 +79,7 @@ impl Attempt {
 
     fn check_informed(&self, now: &Channel, status: &Status) -> Result<(), Report> {
         let has_peers = status.members.iter().any(|member| member.alive);
-        if status.joining || status.is_loading() {
+        if status.is_starting() || status.is_loading() {
             Err(Report::tentative("Converging", "the bridge's agent is starting"))
         } else if now.generation < self.written {
             Err(Report::tentative("Converging", format!("wrote generation {}", self.written)))
@@ -115,7 +113,7 @@ mod tests {
     use cairn_gossip::rollout::CONTROLLER;
     use cairn_types::status::NO_ANSWER_YET;
 
-    use super::super::tests::{channel, request, status};
+    use super::super::tests::{channel, request, site, status};
     use super::*;
     use crate::command::{self, ROLLBACK, ROLLOUT};
 
@@ -134,7 +132,7 @@ mod tests {
     }
 
     fn is_due(attempt: &mut Attempt, now: &Channel, status: &Status) -> bool {
-        attempt.is_due(&request("2.0.0", 1), now, status, 2 * QUEUED_MS).unwrap()
+        attempt.is_due(&request("2.0.0", 1), &site(), now, status, 2 * QUEUED_MS).unwrap()
     }
 
     #[test]
@@ -187,7 +185,8 @@ mod tests {
             status
         };
         let mut attempt = Attempt::new(QUEUED_MS);
-        let mut check = |status: &Status| attempt.is_due(&request("2.0.0", 1), &now, status, 0);
+        let mut check =
+            |status: &Status| attempt.is_due(&request("2.0.0", 1), &site(), &now, status, 0);
         let alone = Status { members: Vec::new(), ..unavailable("refused") };
         for status in [Status { joining: true, ..running() }, unavailable(NO_ANSWER_YET), alone] {
             assert!(check(&status).unwrap_err().is_tentative);
@@ -196,6 +195,6 @@ mod tests {
         attempt.not_released(None, &unavailable("refused"));
         assert_eq!(attempt.queued_ms(), Some(QUEUED_MS));
         attempt.released(now.generation + 1);
-        assert!(attempt.is_due(&request("2.0.0", 1), &now, &running(), 0).is_err());
+        assert!(attempt.is_due(&request("2.0.0", 1), &site(), &now, &running(), 0).is_err());
     }
 }

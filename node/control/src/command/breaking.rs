@@ -6,8 +6,12 @@ use cairn_types::status::Status;
 use cairn_types::text::words;
 use cairn_types::traffic::Usage;
 
+use super::line::is_back;
 use super::release::is_rolling_back;
 use crate::report::names;
+
+/// The reason for [`must_wait`].
+pub const AWAITS_MEMBERS: &str = "this controller has not heard from its fleet yet; releases wait for that, rollbacks and kills do not";
 
 /// One finding of `cairn breaking`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,11 +34,25 @@ pub fn baseline(now: &Channel, target: &BundleRef, is_staged: bool) -> Option<Bu
     (live.digest != target.digest).then_some(live)
 }
 
+/// Whether a release of `target` must wait, because the agent may not know all games and canaries yet.
+pub fn must_wait(now: &Channel, target: &BundleRef, status: &Status) -> bool {
+    status.joining && !is_back(now, &target.digest)
+}
+
+/// Whether the record may come from a backup that running agents are about to correct. A change on top of it would
+/// outrank theirs, so only an operator's rollback goes ahead.
+pub fn is_unconfirmed(now: &Channel, status: &Status) -> bool {
+    now.restored && status.joining
+}
+
+/// Whether `target` is an earlier version that was not rolled back itself.
+fn is_rollback(now: &Channel, target: &BundleRef) -> bool {
+    is_back(now, &target.digest) && now.quarantined.iter().all(|one| one.digest != target.digest)
+}
+
 /// Whether a break can be a reason to refuse `target`: games use the channel, and it is not a rollback.
 pub fn is_guarded(now: &Channel, target: &BundleRef, status: &Status) -> bool {
-    let was_live = now.standing().iter().any(|known| known.digest == target.digest)
-        && now.quarantined.iter().all(|known| known.digest != target.digest);
-    !was_live
+    !is_rollback(now, target)
         && users(status, &now.channel)
             .any(|(_, usage)| !usage.triggers.is_empty() || !usage.games.is_empty())
 }
@@ -99,7 +117,12 @@ mod tests {
     /// Version 2 is live after version 1.
     fn channel() -> Channel {
         let empty = Channel::of("hunt/prod", None).unwrap();
-        Channel { digest: Some(version(2).digest), versions: vec![version(2), version(1)], ..empty }
+        Channel {
+            digest: Some(version(2).digest),
+            versions: vec![version(2), version(1)],
+            line: None,
+            ..empty
+        }
     }
 
     fn refused(now: &Channel, target: u8, channel: &str, used: &str) -> Option<String> {
@@ -159,6 +182,20 @@ mod tests {
         let quarantined =
             vec![Quarantined { digest, version, envelope_bytes, reason: "bad".into() }];
         assert!(refused(&Channel { quarantined, ..channel() }, 1, "hunt/prod", "kill").is_some());
+    }
+
+    #[test]
+    fn an_abandoned_version_is_guarded() {
+        let now = Channel { line: Some(Vec::new()), ..channel() };
+        assert!(refused(&now, 1, "hunt/prod", "kill").is_some());
+    }
+
+    #[test]
+    fn a_release_waits_for_the_members_but_a_rollback_does_not() {
+        let waits = |target, joining| {
+            must_wait(&channel(), &version(target), &Status { joining, ..Status::default() })
+        };
+        assert!(waits(3, true) && !waits(1, true) && !waits(3, false));
     }
 
     #[test]

@@ -1,12 +1,14 @@
 //! The next directive of a channel, built from what an agent reports about the current one.
 
-use cairn_gossip::directive::{EXTENDED_FORMAT, before, released};
+use cairn_gossip::directive::{BEFORE_MAX, EXTENDED_FORMAT, Lineage, before, released};
 use cairn_gossip::policy::BRIDGED_MAX;
 use cairn_gossip::rollout::PLAN_REACH;
 use cairn_gossip::{BundleRef, Directive, Mandate, Quarantined, Rollout};
 use cairn_types::channels::Channel;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
+
+use super::line;
 
 /// The writer of `cairn rollback`. The version that it replaces is quarantined.
 pub use cairn_gossip::directive::ROLLBACK;
@@ -15,6 +17,8 @@ pub use cairn_gossip::directive::ROLLBACK;
 pub const ROLLOUT: &str = "cli rollout";
 /// The writer of a bridge.
 pub const BRIDGE: &str = "kubernetes";
+/// Follows the version in the reason with which a bridge withdraws a rollout.
+pub const WITHDRAWN: &str = "is no longer requested";
 /// The writer of `cairn channels delete`.
 pub const DELETE: &str = "cli delete";
 
@@ -27,10 +31,12 @@ pub struct Change {
     pub writer: &'static str,
     /// The steps; without them all nodes change at once.
     pub rollout: Option<Rollout>,
-    /// Whether the channel is frozen afterwards. `None` keeps the state, and respects a freeze.
+    /// Whether the channel is frozen afterwards. `None` keeps the state.
     pub freeze: Option<bool>,
     /// Whether it bypasses the coordinator.
     pub break_glass: bool,
+    /// A version to quarantine that the channel has already left.
+    pub quarantines: Option<BundleRef>,
 }
 
 /// Who makes a change, why and when.
@@ -47,25 +53,31 @@ pub struct Author {
 impl Change {
     /// Makes `target` live on all nodes at once.
     pub fn to(target: BundleRef, writer: &'static str) -> Change {
-        Change { target, writer, rollout: None, freeze: None, break_glass: false }
+        Change {
+            target,
+            writer,
+            rollout: None,
+            freeze: None,
+            break_glass: false,
+            quarantines: None,
+        }
     }
 
     /// The directive that follows `now`, in the lowest format that can express it. A bridge passes its
     /// `mandate`.
     ///
     /// # Errors
-    /// Exit code 7 if the channel is frozen. A rollback ignores a freeze.
+    /// Exit code 7 if the channel is frozen, and this is no rollback.
     pub fn directive(
         &self,
         now: &Channel,
         author: &Author,
         mandate: Option<Mandate>,
     ) -> Result<Directive, Failure> {
-        if now.frozen && self.freeze.is_none() && self.writer != ROLLBACK {
-            return Err(Failure::new(Exit::Conflict, format!("{} is frozen", now.channel)).hint(
-                "`cairn history` shows who froze it; unfreeze it with `cairn rollout unfreeze \
-                 --reason TEXT`",
-            ));
+        let is_rollback =
+            [ROLLBACK, BRIDGE].contains(&self.writer) && line::is_back(now, &self.target.digest);
+        if !is_rollback {
+            self.check_freeze(now)?;
         }
         let deleted = self.writer == DELETE;
         let restarts = now.revoked || now.deleted || deleted;
@@ -88,12 +100,39 @@ impl Change {
             plan: None,
             mandate: mandate.map(Box::new),
             deleted,
+            lineage: Lineage::default(),
         };
+        if !deleted {
+            let line = line::after(now, &self.target.digest, is_rollback);
+            // Readers that do not know the line then find the same previous version.
+            directive.before.sort_by_key(|version| !line.contains(version));
+            if now.line.is_some() {
+                let line = (line != directive.line()).then_some(line);
+                directive.lineage = Lineage { line, expects_receipt: self.writer == ROLLBACK };
+            }
+        }
         let is_extended = directive.mandate.is_some() && !fits_mandated_format(&directive, now);
         directive.format = if is_extended { EXTENDED_FORMAT } else { directive.format_min() };
-        // The oldest entries of the quarantine go before the size limit can block a change.
-        while directive.encode().is_err() && directive.quarantined.pop().is_some() {}
+        // The size limit must not block a change.
+        while directive.encode().is_err() && drop_oldest(&mut directive) {}
         Ok(directive)
+    }
+
+    /// Checks a change that is no rollback.
+    fn check_freeze(&self, now: &Channel) -> Result<(), Failure> {
+        let (channel, version) = (&now.channel, &self.target.version);
+        let message = match self.writer {
+            _ if !now.frozen => return Ok(()),
+            ROLLBACK | BRIDGE if now.digest != Some(self.target.digest) => {
+                format!("{channel} is frozen, and {version} is not an earlier version of its line")
+            }
+            writer if writer == ROLLBACK || self.freeze.is_some() => return Ok(()),
+            _ => format!("{channel} is frozen"),
+        };
+        Err(Failure::new(Exit::Conflict, message).hint(
+            "`cairn history` shows who froze it; unfreeze it with `cairn rollout unfreeze \
+             --reason TEXT`",
+        ))
     }
 
     /// Whether it must skip the generations that others may write without having seen it: the leader's,
@@ -110,11 +149,22 @@ impl Change {
             let version = BundleRef { digest, version, envelope_bytes: one.envelope_bytes };
             Quarantined::new(&version, &one.reason)
         });
-        match now.versions.first().filter(|left| self.writer == ROLLBACK && left.digest != target) {
+        let left =
+            now.versions.first().filter(|left| self.writer == ROLLBACK && left.digest != target);
+        match left.or(self.quarantines.as_ref()) {
             Some(left) => Quarantined::new(left, reason).onto(known.collect(), &target),
             None => released(known.collect(), &target),
         }
     }
+}
+
+/// Drops the oldest entry of a long line, or else of the quarantine. Returns whether there was one.
+fn drop_oldest(directive: &mut Directive) -> bool {
+    // A bridge may not shorten the quarantine.
+    let has_choice = directive.mandate.is_none() && !directive.quarantined.is_empty();
+    let long =
+        directive.lineage.line.as_mut().filter(|line| !has_choice || line.len() > BEFORE_MAX);
+    long.and_then(Vec::pop).is_some() || directive.quarantined.pop().is_some()
 }
 
 /// Whether nodes accept a bridge's directive in format 3, which agents before 0.2 can read too.
@@ -130,41 +180,17 @@ fn fits_mandated_format(directive: &Directive, now: &Channel) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use cairn_gossip::{ChannelRecord, Gates, Signature, SignedDirective, Step};
-    use cairn_merkle::Digest;
-
+    use super::super::fixture::{History, version};
     use super::*;
 
-    fn version(name: &str) -> BundleRef {
-        let digest = Digest::of(name.as_bytes());
-        BundleRef { digest, version: name.to_owned(), envelope_bytes: 1 }
-    }
-
-    /// A channel after these changes: a version and how it came.
+    /// A channel after these changes, each a version and its writer.
     fn after(steps: &[(&str, &'static str)]) -> Channel {
-        let mut record: Option<ChannelRecord> = None;
-        for (target, writer) in steps {
-            let now = Channel::of("hunt/prod", record.as_ref()).unwrap();
-            let rollout = (*writer == "in steps").then(|| Rollout {
-                from: now.standing()[0].clone(),
-                steps: vec![Step::Part(1), Step::Part(10_000)],
-                step: 0,
-                salt: 0,
-                bake_ms: 0,
-                gates: Gates { failing_max: 0, refused_max: 0, p99_us_max: None },
-                paused: false,
-                limits: Default::default(),
-                widened: 0,
-            });
-            let change = Change { rollout, ..Change::to(version(target), writer) };
-            let author =
-                Author { actor: "ops".to_owned(), reason: "because".to_owned(), time_ms: 0 };
-            let next = change.directive(&now, &author, None).unwrap();
-            let body = next.encode().unwrap();
-            let signed = SignedDirective { body, key: [0; 32], signature: Signature::default() };
-            record = Some(ChannelRecord::following(record.as_ref(), signed));
+        let mut history = History::default();
+        for &(target, writer) in steps {
+            let change = if writer == "in steps" { History::stage } else { History::set };
+            change(&mut history, target.parse().unwrap(), writer);
         }
-        Channel::of("hunt/prod", record.as_ref()).unwrap()
+        history.now()
     }
 
     #[test]
@@ -220,7 +246,7 @@ mod tests {
         now.quarantined.clone_from(&left);
         assert_eq!(crate::command::previous(&now).unwrap_err().exit, Exit::Usage);
         now.chain[0].writer = ROLLBACK.to_owned();
-        assert_eq!(crate::command::previous(&now).unwrap(), version("1"));
+        assert_eq!(crate::command::previous(&now).unwrap(), version(1));
 
         let mut now = after(&[("1", out), ("2", out), ("1", steps), ("3", steps)]);
         now.quarantined = left;

@@ -7,13 +7,23 @@
 
 pub mod breaking;
 mod change;
+mod channels;
+#[cfg(test)]
+pub(crate) mod fixture;
 pub mod gates;
+pub mod guard;
 pub mod kill;
+pub mod line;
+pub mod lockout;
 mod outcome;
 pub mod plan;
 pub mod preview;
+pub mod quarantine;
 mod release;
+mod rollback;
 
-pub use change::{Author, BRIDGE, Change, DELETE, ROLLBACK, ROLLOUT};
+pub use change::{Author, BRIDGE, Change, DELETE, ROLLBACK, ROLLOUT, WITHDRAWN};
+pub use channels::fleet_channels;
 pub use outcome::{Goal, NodeProgress, State, Tally};
-pub use release::{Strategy, abort, delete, freeze, pause, previous, promote, release, rollback};
+pub use release::{Strategy, delete, freeze, pause, promote, release, rollback};
+pub use rollback::{Caller, abandoned, abort, previous, receipt, rollback_target};

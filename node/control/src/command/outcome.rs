@@ -12,6 +12,7 @@ use cairn_types::status::{
 use cairn_types::text::words;
 
 use super::change::Change;
+use super::lockout;
 
 /// What a command waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,6 +62,8 @@ pub struct Tally {
     pub down: Vec<String>,
     /// Whether the agent has just started, and may not know all nodes yet.
     is_joining: bool,
+    /// Whether no node needs to serve the version: at a controller without a channel, a release may precede them all.
+    may_be_empty: bool,
 }
 
 impl Tally {
@@ -76,8 +79,8 @@ impl Tally {
             State::Waiting(at) => Some(format!("{} ({at})", node.name)),
             State::Rejected(rejection) => Some(format!("{} ({})", node.name, rejection.code)),
         });
-        let empty =
-            self.nodes.is_empty().then(|| "no live node takes part in this step".to_owned());
+        let empty = (self.nodes.is_empty() && !self.may_be_empty)
+            .then(|| "no live node takes part in this step".to_owned());
         let joining = self.is_joining.then(|| "this agent is still discovering members".to_owned());
         nodes.chain(empty).chain(joining).collect()
     }
@@ -185,9 +188,10 @@ impl Goal {
     /// How far the fleet is. `now` must be at least as recent as `status`.
     ///
     /// # Errors
-    /// As [`Goal::check_record`], and exit code 4 if a node rejected the version.
+    /// As [`Goal::check_record`] and [`lockout::check`], and exit code 4 if a node rejected the version.
     pub fn check(&self, status: &Status, now: &Channel) -> Result<Tally, Failure> {
         self.check_record(now)?;
+        lockout::check(status, &self.channel)?;
         let tally = self.tally(status);
         let Some((name, Rejection { code, reason })) = tally.rejected() else { return Ok(tally) };
         if is_of_reload(code) {
@@ -203,7 +207,8 @@ impl Goal {
 
     /// The state of the agent and of each live member that serves the channel, or may.
     pub fn tally(&self, status: &Status) -> Tally {
-        let mut tally = Tally { is_joining: status.joining, ..Tally::default() };
+        let may_be_empty = !self.is_staged && status.controller && status.channels.is_empty();
+        let mut tally = Tally { is_joining: status.joining, may_be_empty, ..Tally::default() };
         let mut count = |node: &str, name: String, trials: &[Trial], state: State| {
             if trials.iter().any(|trial| self.is_outside(trial)) {
                 tally.is_partial = true;
@@ -229,7 +234,7 @@ impl Goal {
                 None if member.channels_truncated => State::Waiting(
                     "cannot report all its channels until every agent is upgraded".to_owned(),
                 ),
-                None if member.channels.is_empty() => State::Waiting("no report yet".to_owned()),
+                None if !member.has_reported() => State::Waiting("no report yet".to_owned()),
                 None => continue,
             };
             count(&member.node, name(member), &member.trials, state);
@@ -346,6 +351,19 @@ mod tests {
                 [NodeProgress { state: State::Waiting(_), .. }]
             ));
         }
+    }
+
+    #[test]
+    fn a_controller_without_a_channel_is_not_waited_for() {
+        let members =
+            vec![MemberStatus { name: Some("c".into()), alive: true, ..MemberStatus::default() }];
+        let mut status = Status { controller: true, members, ..Status::default() };
+        assert!(goal(false).tally(&status).pending().is_empty());
+        assert!(!goal(true).tally(&status).pending().is_empty(), "a step needs a canary");
+        status.add_placeholders();
+        assert!(!status.members[0].channels.is_empty() && status.fleet_channels().is_empty());
+        assert!(goal(false).tally(&status).pending().is_empty());
+        assert!(!goal(false).tally(&Status { joining: true, ..status }).pending().is_empty());
     }
 
     #[test]

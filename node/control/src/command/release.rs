@@ -1,7 +1,6 @@
 //! The change that each operator command makes to a channel. `None` means that the change is already
 //! recorded, so the command only waits for the nodes; this makes commands idempotent.
 
-use cairn_gossip::rollout::CONTROLLER;
 use cairn_gossip::{BundleRef, Pace, Rollout};
 use cairn_types::channels::Channel;
 use cairn_types::exit::Exit;
@@ -99,7 +98,9 @@ fn change(
     };
     let freeze = change.freeze.or(Some(now.frozen));
     // Break-glass cannot know that the record is current, and must freeze the channel.
-    Ok((now.needs_signing() || change.break_glass).then_some(Change { rollout, freeze, ..change }))
+    // After a restore, only a new generation keeps a returning host from replacing the version.
+    let is_needed = now.needs_signing() || change.break_glass || now.restored;
+    Ok(is_needed.then_some(Change { rollout, freeze, ..change }))
 }
 
 /// Whether a running rollout is the one that `pace` asks for. It may have been paused or resumed since.
@@ -109,7 +110,7 @@ fn is_same(running: &Rollout, pace: &Pace) -> bool {
 }
 
 /// The writer that started the running rollout, while the chain still shows it.
-fn started_by(now: &Channel) -> Option<&str> {
+pub(super) fn started_by(now: &Channel) -> Option<&str> {
     now.rollout.as_ref()?;
     let steps = now.chain.iter().take_while(|step| Some(step.digest) == now.digest);
     steps
@@ -119,71 +120,8 @@ fn started_by(now: &Channel) -> Option<&str> {
 
 /// Whether the running rollout is known to be a staged rollback.
 pub(super) fn is_rolling_back(now: &Channel) -> bool {
-    started_by(now) == Some(ROLLBACK)
-}
-
-/// The target of `cairn rollback` without `--to`.
-///
-/// # Errors
-/// Exit code 2 if there is none. Exit code 7 after an automatic rollback: the caller most likely means the
-/// version that has just been rolled back, and would leave the good one.
-pub fn previous(now: &Channel) -> Result<BundleRef, Failure> {
-    let Some(live) = now.versions.first() else {
-        return Err(Failure::usage(format!(
-            "this agent knows no version of {} to roll back from",
-            now.channel
-        ))
-        .hint("specify one with --to"));
-    };
-    if is_rolling_back(now) {
-        return Ok(live.clone());
-    }
-    let baseline = now.rollout.as_ref().map(|rollout| rollout.from.digest);
-    if started_by(now).is_none() && now.quarantined.iter().any(|one| Some(one.digest) == baseline) {
-        let message = format!(
-            "{} may be the target of a staged rollback that is still running",
-            live.version
-        );
-        return Err(Failure::usage(message).hint(
-            "`cairn rollout promote --all` completes it; specify any other version with --to",
-        ));
-    }
-    // In the chain, the entry of an ended rollout names its baseline.
-    if let [newest, ended, ..] = &now.chain[..]
-        && newest.writer == CONTROLLER
-        && now.rollout.is_none()
-        && !now.frozen
-        && ended.step.is_some()
-        && ended.digest == newest.digest
-    {
-        let further =
-            now.before().map(|older| format!("; --to {} rolls back further", older.version));
-        let message = format!(
-            "{} was already rolled back to {} automatically: {}",
-            now.channel,
-            live.version,
-            words(&newest.reason)
-        );
-        return Err(Failure::new(Exit::Conflict, message).hint(format!(
-            "nothing was changed; --to {} waits until it is live everywhere{}",
-            live.version,
-            further.unwrap_or_default()
-        )));
-    }
-    now.before().cloned().ok_or_else(|| match now.quarantined.first() {
-        Some(one) => Failure::usage(format!(
-            "every version before {} was rolled back itself; the last one was {} ({})",
-            live.version,
-            one.version,
-            words(&one.reason)
-        ))
-        .hint(format!("to make it live again, specify it: --to {}", one.version)),
-        None => Failure::usage(format!(
-            "{} has had only {}: there is no version before it",
-            now.channel, live.version
-        ))
-        .hint("specify one with --to"),
-    })
+    let plan = now.chain.first().and_then(|step| step.plan).filter(|_| now.rollout.is_some());
+    started_by(now) == Some(ROLLBACK) || now.rollbacks.iter().any(|one| Some(one.directive) == plan)
 }
 
 fn planned(now: &Channel) -> Result<Option<Rollout>, Failure> {
@@ -191,7 +129,7 @@ fn planned(now: &Channel) -> Result<Option<Rollout>, Failure> {
 }
 
 /// The running rollout and its version.
-fn running(now: &Channel) -> Result<(Rollout, BundleRef), Failure> {
+pub(super) fn running(now: &Channel) -> Result<(Rollout, BundleRef), Failure> {
     planned(now)?.zip(now.versions.first().cloned()).ok_or_else(|| {
         Failure::usage(format!("no staged rollout is running on {}", now.channel))
             .hint("start one with `cairn rollout VERSION --steps 1%,10%,100% --reason TEXT`")
@@ -223,15 +161,7 @@ pub fn pause(now: &Channel, paused: bool) -> Result<Change, Failure> {
     Ok(Change { rollout: Some(Rollout { paused, ..rollout }), ..Change::to(target, writer) })
 }
 
-/// The target of `cairn rollout abort`: the baseline.
-///
-/// # Errors
-/// Exit code 2 without a running rollout.
-pub fn abort(now: &Channel) -> Result<BundleRef, Failure> {
-    Ok(running(now)?.0.from)
-}
-
-fn live(now: &Channel) -> Result<BundleRef, Failure> {
+pub(super) fn live(now: &Channel) -> Result<BundleRef, Failure> {
     now.versions
         .first()
         .cloned()

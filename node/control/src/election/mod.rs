@@ -57,7 +57,8 @@ struct Watch {
 /// See the [module](self).
 #[derive(Debug)]
 pub struct Election {
-    node: NodeId,
+    /// This node's id, as the coordinator names leaders.
+    node: String,
     is_controller: bool,
     watchers: Watchers,
     /// Why the coordinator belongs to another fleet.
@@ -83,7 +84,7 @@ pub struct Election {
 impl Election {
     pub(crate) fn new(node: NodeId, is_controller: bool, now: Time) -> Election {
         Election {
-            node,
+            node: node.to_string(),
             is_controller,
             foreign: None,
             other_archivist: false,
@@ -180,8 +181,7 @@ impl Election {
 
     /// Whether this node is the elected leader.
     pub fn leads(&self) -> bool {
-        self.watches()
-            && self.leader.as_ref().is_some_and(|leader| *leader == self.node.to_string())
+        self.watches() && self.leader.as_ref() == Some(&self.node)
     }
 
     /// Whether this node writes the fleet's state back to a coordinator that is behind. The leader does, or

@@ -24,16 +24,7 @@ pub(crate) fn statuses(
     lag: &Lag,
     now: Time,
 ) -> Vec<MemberStatus> {
-    let mut living = Living::default();
-    living.add(&own.name, own.addr.clone());
-    for member in fleet.staying() {
-        let addr = member.live.as_ref().map(|(_, addr)| addr.to_string()).unwrap_or_default();
-        living.add(member.report.as_ref().map_or("", |report| &report.name), addr);
-    }
-    let is_replaced = |member: &Member| {
-        (member.down.is_some() || member.leaves())
-            && member.report.as_ref().is_some_and(|report| living.replace(report))
-    };
+    let living = Living::of(fleet, own);
     let view = replica.view();
     let status = |member: &Member| {
         let mut status = reported(replica, member);
@@ -61,7 +52,7 @@ pub(crate) fn statuses(
         }
         status
     };
-    fleet.all().filter(|member| !is_replaced(member)).map(status).collect()
+    fleet.all().filter(|member| !living.replaces(member)).map(status).collect()
 }
 
 /// The part of a member's status that comes from its report.
@@ -140,12 +131,28 @@ fn word(state: MemberState, channels: &[MemberChannel]) -> &'static str {
 
 /// What nodes that live are called, and where they are.
 #[derive(Debug, Default)]
-struct Living {
+pub(super) struct Living {
     names: BTreeSet<String>,
     places: BTreeSet<String>,
 }
 
 impl Living {
+    pub(super) fn of(fleet: &Fleet, own: &Report) -> Living {
+        let mut living = Living::default();
+        living.add(&own.name, own.addr.clone());
+        for member in fleet.staying() {
+            let addr = member.live.as_ref().map(|(_, addr)| addr.to_string()).unwrap_or_default();
+            living.add(member.report.as_ref().map_or("", |report| &report.name), addr);
+        }
+        living
+    }
+
+    /// Whether a member is gone, and one of them has taken its place.
+    pub(super) fn replaces(&self, member: &Member) -> bool {
+        (member.down.is_some() || member.leaves())
+            && member.report.as_ref().is_some_and(|report| self.replace(report))
+    }
+
     fn add(&mut self, name: &str, place: String) {
         self.names.insert(name.to_owned());
         self.places.insert(place);

@@ -1,5 +1,6 @@
 //! The other nodes and their decoded reports.
 
+mod attendance;
 mod lag;
 pub(crate) mod members;
 
@@ -9,6 +10,8 @@ use cairn_gossip::status::Down;
 use cairn_gossip::{Address, Input, NodeId, Peer, Replica};
 use cairn_merkle::Digest;
 
+pub(crate) use self::attendance::Attendance;
+pub use self::attendance::REDIAL_PERIOD;
 pub(crate) use self::lag::Lag;
 use crate::games::{History, Tally};
 use crate::report::{LEVEL_CONTENT, LEVEL_EXTENDED, LEVEL_GAMES, Report};
@@ -82,6 +85,11 @@ impl Member {
         })
     }
 
+    /// Whether it reports that it has the fleet's membership.
+    fn is_informed(&self) -> bool {
+        self.report.as_ref().is_some_and(|report| report.is_informed)
+    }
+
     /// Whether it has announced its shutdown.
     pub(crate) fn leaves(&self) -> bool {
         self.report.as_ref().is_some_and(|report| report.leaves)
@@ -112,6 +120,10 @@ impl Fleet {
     /// sidecars are never asked about their thousands of siblings.
     pub(crate) fn lazy() -> Fleet {
         Fleet { is_partial: true, ..Fleet::default() }
+    }
+
+    pub(crate) fn changes_count(&self) -> u64 {
+        self.changes_count
     }
 
     pub(crate) fn is_partial(&self) -> bool {

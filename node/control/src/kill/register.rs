@@ -225,4 +225,14 @@ mod tests {
         let forged = Register { latest, concurrent: vec![kill.latest] };
         assert!(Register::decode(&forged.notice()).is_err());
     }
+
+    #[test]
+    fn a_kill_after_a_restore_survives_the_higher_counters_of_the_lost_history() {
+        let backup = after(Some(&after(None, true, "old")), false, "old");
+        let mut lost = backup.clone();
+        for off in [true, false, true, false] {
+            lost = after(Some(&lost), off, "lost");
+        }
+        assert_eq!(merged(&after(Some(&backup), true, "new"), &lost).effective().reason, "new");
+    }
 }

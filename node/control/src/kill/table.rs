@@ -80,7 +80,7 @@ impl Kills {
         disabled
     }
 
-    fn registers(&self) -> impl Iterator<Item = &Register> {
+    pub(crate) fn registers(&self) -> impl Iterator<Item = &Register> {
         self.entries.values().map(|entry| &entry.register)
     }
 

@@ -1,5 +1,6 @@
 //! The control plane of one node.
 
+mod membership;
 mod rollouts;
 mod status;
 mod storage;
@@ -7,20 +8,23 @@ mod storage;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bytes::Bytes;
 use cairn_core::Agent;
 use cairn_gossip::{ChannelRecord, Epoch, Input, Member, NodeId, Time};
 use cairn_merkle::Digest;
 use cairn_types::status::ChannelStatus;
 use cairn_types::traffic::Usage;
 
+use self::membership::Count;
 pub use self::storage::Snapshot;
 use crate::defects::Defects;
 use crate::durability;
 use crate::election::{self, Election, Standing};
-use crate::fleet::{Fleet, Lag};
+use crate::fleet::{Attendance, Fleet, Lag};
 use crate::games::Monitor;
 use crate::host::Host;
 use crate::kill::{Kill, Kills, Register};
+use crate::recovery::{Recovery, Start};
 use crate::report::{LEVEL, Report, Served, count_pause};
 use crate::rollout::{Gatekeeper, Leader, Rollouts};
 use crate::supply::Supply;
@@ -62,6 +66,8 @@ pub struct Profile {
     pub api: Option<String>,
     /// Whether its previous run ended without a graceful stop.
     pub follows_crash: bool,
+    /// The origin of its state.
+    pub start: Start,
     /// Planted bugs.
     #[doc(hidden)]
     pub defects: Defects,
@@ -88,6 +94,10 @@ pub enum Effect {
     FallBack(String),
     /// Give the fleet of an embedded coordinator its id.
     FoundFleet,
+    /// Keep this on disk, for [`Control::recall_census`] at the next start.
+    SaveCensus(Bytes),
+    /// Store this recovery floor, for [`Start::Resumed`].
+    SaveFloor(u64),
 }
 
 /// The control plane of one node. It reads the node's core and [`Host`], and changes neither.
@@ -98,8 +108,14 @@ pub enum Effect {
 pub struct Control {
     profile: Profile,
     fleet: Fleet,
+    attendance: Attendance,
+    /// Whether this controller waits for its former members, as of the last check.
+    awaits_members: bool,
+    count: Option<Count>,
     /// This node's latest report, untruncated.
     own: Report,
+    /// Whether it was last encoded for agents before 0.2, and the result.
+    encoded: Option<(bool, Bytes)>,
     /// When the games in it are next brought up to date.
     games_due: Time,
     monitors: BTreeMap<String, Monitor>,
@@ -111,6 +127,7 @@ pub struct Control {
     kills: Kills,
     lag: Lag,
     supply: Supply,
+    recovery: Recovery,
     durability: durability::Tracker,
     /// Since when an embedded controller has had a release, but no fleet id.
     anonymous_since: Option<Time>,
@@ -128,6 +145,11 @@ impl Control {
         stored.into_iter().for_each(|register| kills.insert(register, now));
         Control {
             election: Election::new(profile.node, profile.role != NodeRole::Agent, now),
+            recovery: Recovery::new(profile.start),
+            attendance: Attendance::new(now),
+            awaits_members: profile.role != NodeRole::Agent,
+            count: None,
+            encoded: None,
             profile,
             fleet: Fleet::lazy(),
             own: Report::default(),
@@ -195,6 +217,7 @@ impl Control {
             self.standing = standing;
             effects.push(Effect::Stand(standing));
         }
+        self.check_attendance(replica, now);
         effects.extend(self.report(core, host, now));
         if let Some(hosts) = replica
             .config()
@@ -209,6 +232,9 @@ impl Control {
             self.observe(core, now);
         }
         self.track_generations(core, now);
+        if self.profile.role != NodeRole::Agent {
+            effects.extend(self.recovery.take_unsaved().map(Effect::SaveFloor));
+        }
         effects.extend(self.search(core, host, now));
         effects.extend(self.found_fleet(replica, &facts, now));
         if facts.has_controller_key {
@@ -233,6 +259,7 @@ impl Control {
             () if self.election.is_joining() => JOINING_PERIOD,
             () if !self.rollouts.is_empty()
                 || !self.own.rollouts.is_empty()
+                || self.awaits_members
                 || self.supply.is_fetching() =>
             {
                 ROLLOUT_PERIOD
@@ -255,6 +282,8 @@ impl Control {
             self.lag.record(name, channel::directive(replica, name).map(|one| one.generation), now);
         }
         self.observe_durability(replica, host, now);
+        self.recovery.read_clock(facts.time_ms);
+        self.observe_recovery(replica, now);
         let channels = channel::statuses(core, host, &self.profile.channels);
         // An agent's neighbours may not hold its new version, and then the search must begin at once.
         let is_new = |one: &ChannelStatus| {
@@ -265,6 +294,7 @@ impl Control {
         }
         let rollouts = self.participate(core, host, facts.leaving, now);
         let usage = self.usage(core, host, now);
+        let census = self.save_census(replica, facts.leaving, now);
         let report = Report {
             name: self.profile.name.chars().take(NAME_CHARS_MAX).collect(),
             channels: channels.into_iter().map(Served::from).collect(),
@@ -284,6 +314,8 @@ impl Control {
             disk_full: facts.disk_low,
             zone: who.zone.unwrap_or_default().to_owned(),
             level: LEVEL,
+            is_informed: self.supplies_members(now),
+            floor: self.recovery.report(),
             truncated: false,
             no_games: !who.has_games,
             labels: Some(who.labels.to_vec()),
@@ -302,8 +334,8 @@ impl Control {
         if !report.rollouts.is_empty() {
             self.next_poll = self.next_poll.min(now.plus(ROLLOUT_PERIOD));
         }
-        self.own = report.clone();
-        let mut effects = vec![Effect::Gossip(Input::SetStatus(self.encode(report).into()))];
+        let mut effects = vec![Effect::Gossip(Input::SetStatus(self.set_report(report)))];
+        effects.extend(census);
         // Sent before the activation: if the version crashes this node, others must know that it was a canary.
         effects.extend(becomes_canary.then_some(Effect::Gossip(Input::FlushStatuses)));
         effects
@@ -340,11 +372,22 @@ impl Control {
         Panel::choose(&self.fleet, (self.profile.node, &self.own), &question.channel, excluded)
     }
 
-    fn encode(&self, mut report: Report) -> Vec<u8> {
+    /// Replaces this node's report, and returns its encoding.
+    fn set_report(&mut self, mut report: Report) -> Bytes {
+        let is_legacy = self.election.is_joining() || self.fleet.outdated().next().is_some();
+        if let Some((was_legacy, bytes)) = &self.encoded
+            && *was_legacy == is_legacy
+            && report == self.own
+        {
+            return bytes.clone();
+        }
+        self.own = report.clone();
         if self.profile.defects.truncate_reports {
             report.channels.truncate(1);
         }
-        report.encode(self.election.is_joining() || self.fleet.outdated().next().is_some())
+        let bytes = Bytes::from(report.encode(is_legacy));
+        self.encoded = Some((is_legacy, bytes.clone()));
+        bytes
     }
 
     /// The names of the members that ignore the channels of events, as of the last poll, if there are any.

@@ -13,10 +13,11 @@ use cairn_types::status::{ChannelStatus, Status};
 
 use super::{Control, NodeRole};
 use crate::admission::Known;
+use crate::command::breaking::AWAITS_MEMBERS;
 use crate::fleet::{Member, members};
 use crate::host::Host;
 use crate::report::Report;
-use crate::{blockers, channel};
+use crate::{blockers, channel, supply};
 
 /// How long a node may be ahead of a record before that is reported. A report can overtake its directive.
 const AHEAD_GRACE: Duration = Duration::from_secs(10);
@@ -28,6 +29,7 @@ impl Control {
     pub fn status(&mut self, core: &Agent, host: &dyn Host, base: Status, now: Time) -> Status {
         self.observe(core, now);
         self.observe_durability(core.replica(), host, now);
+        self.check_attendance(core.replica(), now);
         let durability = self.durability();
         let not_durable = self.durability.problems(&durability, now);
         let (facts, who) = (host.facts(), core.who());
@@ -40,7 +42,9 @@ impl Control {
             has_games: who.has_games,
             controller: self.profile.role != NodeRole::Agent,
             durability: Some(durability),
-            joining: self.election.is_joining(),
+            joining: self.is_discovering(),
+            awaits_members: self.awaits_members && !self.election.is_joining(),
+            locked_out: self.locked_out(host),
             members: members::statuses(core.replica(), &self.fleet, &self.own, &self.lag, now),
             channels: self.channels(core, host),
             usage: self.profile.channels.iter().filter_map(|name| host.usage(name)).collect(),
@@ -51,10 +55,11 @@ impl Control {
             ..base
         };
         status.coordinator.checks_games = !self.fleet.before_0_6().any(Member::is_controller);
+        status.members.extend(self.attendance.absentees(now));
+        status.warnings.extend(status.awaits_members.then(|| AWAITS_MEMBERS.to_owned()));
         status.problems = members::problems(&status, facts.disk_low, &self.lag, now);
         status.problems.extend(not_durable);
-        let others = self.fleet.staying().filter_map(|member| member.report.as_deref());
-        for report in std::iter::once(&self.own).chain(others) {
+        for report in self.reports() {
             status.problems.extend(game_problems(report));
             status.game_warnings.extend(game_warnings(report));
         }
@@ -86,14 +91,19 @@ impl Control {
                     .filter_map(|name| blockers::content(replica, &self.supply, name)),
             )
             .chain(ahead)
+            .chain(self.lockouts(replica, host))
             .chain(certificate)
             .collect()
     }
 
     pub(super) fn track_generations(&mut self, core: &Agent, now: Time) {
-        let ahead = self.profile.channels.iter().filter(|name| !self.ahead(core, name).is_empty());
+        let own = &self.profile.channels;
+        // A controller without a channel watches them all.
+        let all = core.replica().channels().filter(|_| own.is_empty());
+        let watched = own.iter().map(String::as_str).chain(all);
+        let ahead = watched.filter(|name| !self.ahead(core, name).is_empty());
         let since =
-            |name: &String| (name.clone(), self.ahead_since.get(name).copied().unwrap_or(now));
+            |name: &str| (name.to_owned(), self.ahead_since.get(name).copied().unwrap_or(now));
         self.ahead_since = ahead.map(since).collect();
     }
 
@@ -121,7 +131,8 @@ impl Control {
     ) -> impl Iterator<Item = (&'a Member, u64)> + use<'a> {
         let replica = core.replica();
         let valid = replica.directive(channel).filter(|_| replica.revoked(channel).is_none());
-        self.fleet.generations(channel, valid.map(|directive| directive.generation))
+        // A returning host may have a generation from an earlier restore.
+        self.fleet.generations(channel, valid.map(|one| one.generation.max(self.recovery.floor())))
     }
 
     /// What this node knows about each of `channels`, to show them and to admit changes.
@@ -133,6 +144,7 @@ impl Control {
     ) -> Vec<Known> {
         let replica = core.replica();
         self.observe(core, now);
+        let recovery_floor = self.recovery_floor(replica, now);
         let versions = |is_it: &dyn Fn(&Digest, BundleProgress) -> bool| -> BTreeSet<Digest> {
             replica
                 .bundles()
@@ -148,12 +160,23 @@ impl Control {
             let recorded = replica.directive(channel).map_or(0, |directive| directive.generation);
             let used = self.generations(core, channel).map(|(_, generation)| generation);
             let own = self.own.served(channel).map(|_| self.own.name.clone());
+            let used = used.fold(recorded.max(self.active_generation(channel)), u64::max);
+            let named = replica.channel(channel).map(|one| one.versions()).unwrap_or_default();
+            let served = self.fleet.staying().filter_map(|member| {
+                supply::offered(member.report.as_ref()?.served(channel)?, recorded, &named)
+            });
+            // The report may be that of a dead node, and no source has answered.
+            let served = served.filter(|digest| {
+                replica.bundle(digest).is_none_or(|one| !(one.wanted && one.starved))
+            });
             Known {
                 channel: channel.to_owned(),
                 record: replica.channel(channel).cloned(),
                 revoked: replica.revoked(channel).is_some()
                     && !self.profile.defects.extend_revoked_chain,
-                floor: used.fold(recorded.max(self.active_generation(channel)), u64::max),
+                floor: used.max(recovery_floor),
+                restored: used == recorded && recovery_floor > used,
+                presumed_floor: self.recovery.presumed(),
                 served_by: own
                     .into_iter()
                     .chain(self.fleet.serving(channel).map(Member::name))
@@ -162,12 +185,9 @@ impl Control {
                 before_0_5: self.fleet.before_0_5().map(Member::name).collect(),
                 before_0_6: self.fleet.before_0_6().map(Member::name).collect(),
                 without_content: self.fleet.without_content(channel).map(Member::name).collect(),
-                supplied: held
-                    .iter()
-                    .copied()
-                    .chain(self.fleet.staying().filter_map(|member| member.active(channel)))
-                    .collect(),
+                supplied: held.iter().copied().chain(served).collect(),
                 coming: coming.clone(),
+                rollbacks: crate::receipt::rollbacks(replica, channel),
             }
         };
         channels.into_iter().map(known).collect()
@@ -209,10 +229,8 @@ impl Control {
             let others = self.fleet.serving(&kill.channel).map(|member| {
                 (member.name(), member.report.as_ref().is_some_and(|report| report.kills == digest))
             });
-            let unknown = self
-                .election
-                .is_joining()
-                .then(|| ("members not discovered yet".to_owned(), false));
+            let unknown =
+                self.is_discovering().then(|| ("members not discovered yet".to_owned(), false));
             let nodes: Vec<(String, bool)> = own.into_iter().chain(others).chain(unknown).collect();
             let behind = nodes.iter().filter(|(_, has_it)| !has_it).map(|(name, _)| name.clone());
             KillStatus {

@@ -2,16 +2,19 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use cairn_core::Agent;
-use cairn_gossip::{Notice, Replica, Time};
+use cairn_gossip::{ChannelRecord, Notice, Replica, Time};
 use cairn_merkle::Digest;
 use cairn_types::durability::Durability;
 
 use super::{Control, Effect, NodeRole};
+use crate::admission::order;
 use crate::archive::content::{self, Retained};
 use crate::durability::{self, Position};
 use crate::fleet::members;
 use crate::host::{Facts, Host};
+use crate::recovery::Records;
 use crate::report::LEVEL_ARCHIVE;
 use crate::supply::Step;
 
@@ -31,6 +34,8 @@ pub struct Snapshot {
     pub may_evict: bool,
     /// See [`crate::election::Election::is_archivist`].
     pub is_archivist: bool,
+    /// The value for [`crate::archive::census::KEY`], if this node is to write it.
+    pub census: Option<Bytes>,
 }
 
 impl Control {
@@ -49,7 +54,10 @@ impl Control {
     pub fn snapshot(&mut self, core: &Agent, host: &dyn Host, now: Time) -> Snapshot {
         let replica = core.replica();
         self.observe_durability(replica, host, now);
+        self.take_census(replica, now);
+        let count = self.count.as_ref().filter(|_| self.election.is_archivist());
         Snapshot {
+            census: count.map(|count| count.census.encode()),
             notices: durability::archived(replica, host.key_list()),
             channels: replica.channels().map(str::to_owned).collect(),
             retained: content::retained(replica),
@@ -70,6 +78,10 @@ impl Control {
         now: Time,
     ) -> Result<Vec<String>, Vec<Effect>> {
         let replica = core.replica();
+        // Later versions may have evicted it while its `publish` waited.
+        if !replica.bundle(digest).is_some_and(|bundle| bundle.complete) {
+            return Err(Vec::new());
+        }
         self.fleet.refresh(replica);
         let controllers = || self.fleet.staying().filter(|member| member.is_controller());
         let holders = controllers().filter(|member| {
@@ -95,8 +107,48 @@ impl Control {
             answers: self.election.answers(),
             is_archivist: self.election.is_archivist(),
             is_embedded: self.profile.role == NodeRole::Embedded,
+            is_replacing_kill: replica.notices(Notice::KILL).count()
+                < self.kills.registers().count(),
         };
         self.durability.observe(replica, host.key_list(), &self.fleet, position, now);
+    }
+
+    /// Records that this node has admitted a record. A new fleet's first one may precede the watch's first answer,
+    /// and must not be taken for a restored one.
+    pub fn proposed(&mut self, record: &ChannelRecord) {
+        if order(Some(record)).0 == 1 {
+            self.recovery.settle(0);
+            self.next_poll = Time::ZERO;
+        }
+    }
+
+    pub(super) fn observe_recovery(&mut self, replica: &Replica, now: Time) {
+        let is_agent = self.profile.role == NodeRole::Agent;
+        let records = match replica.channels().next().is_some() || self.durability.has_records() {
+            _ if is_agent => Records::Unknown,
+            true => Records::Present,
+            false if self.election.answers() => Records::Absent,
+            false => Records::Unknown,
+        };
+        // Only the search for a survivor reads every member's report.
+        if is_agent || self.recovery.is_settled() {
+            let reports = self.fleet.notable_reports().map(|(_, report)| report);
+            self.recovery.observe(reports, records, now);
+        } else {
+            let reports = self.fleet.live().filter_map(|member| member.report.as_deref());
+            self.recovery.observe(reports, records, now);
+        }
+    }
+
+    /// The recovery floor for the next decision. Agents before 0.2 reject a bridge's directive that skips generations.
+    pub(super) fn recovery_floor(&mut self, replica: &Replica, now: Time) -> u64 {
+        // An agent may know of a restore that happened while this controller was absent.
+        let reports = self.fleet.live().filter_map(|member| member.report.as_deref());
+        self.recovery.observe(reports, Records::Unknown, now);
+        self.observe_recovery(replica, now);
+        let is_off =
+            self.profile.defects.reuse_generations || self.fleet.outdated().next().is_some();
+        if is_off { 0 } else { self.recovery.floor() }
     }
 
     /// Searches for the versions that neighbours do not supply, and falls back where that fails.

@@ -25,6 +25,8 @@ pub(super) struct StepClock {
     pub(super) baked: Duration,
     /// Time in which it neither baked nor was paused.
     pub(super) waited: Duration,
+    /// The bake time that the first restart discarded.
+    discarded: Duration,
     pub(super) canaries_peak: usize,
     /// The cause of the latest restart of the bake time.
     pub(super) setback: Option<String>,
@@ -40,6 +42,7 @@ impl StepClock {
             is_baking: false,
             baked: Duration::ZERO,
             waited: Duration::ZERO,
+            discarded: Duration::ZERO,
             canaries_peak: 0,
             setback: None,
         }
@@ -60,7 +63,7 @@ impl StepClock {
         let is_baking = self.has_started && is_served && !is_held && health != Health::Failing;
         let was_baking = std::mem::replace(&mut self.is_baking, is_baking);
         if is_held {
-            self.waited = Duration::ZERO;
+            (self.waited, self.discarded) = (Duration::ZERO, Duration::ZERO);
         } else if was_baking && is_baking && !self.is_baked(rollout) {
             self.baked += elapsed;
         } else {
@@ -74,6 +77,8 @@ impl StepClock {
         let lost = std::mem::take(&mut self.baked);
         if self.setback.replace(cause).is_some() {
             self.waited += lost;
+        } else {
+            self.discarded = lost;
         }
     }
 
@@ -81,8 +86,10 @@ impl StepClock {
         self.baked >= Duration::from_millis(rollout.bake_ms.into())
     }
 
+    /// A step that has restarted is stalled at the latest when it has taken its bake time and its deadline.
     pub(super) fn is_stalled(&self, rollout: &Rollout) -> bool {
-        self.waited > deadline(rollout)
+        let left = Duration::from_millis(rollout.bake_ms.into()).saturating_sub(self.baked);
+        self.waited + self.discarded.saturating_sub(left) > deadline(rollout)
     }
 }
 
@@ -134,6 +141,20 @@ mod tests {
         );
         // A node that joins later does not stop it.
         assert_eq!(after(&rollout, &[&[Active], &[Active, Silent], &[Active, Coming]]), (2, 0));
+    }
+
+    #[test]
+    fn a_restart_does_not_postpone_the_deadline() {
+        let mut rollout = rollout(Step::Part(100));
+        rollout.limits.progress_deadline_ms = Some(1_000);
+        let mut clock = StepClock::new(0, Time::ZERO);
+        clock.baked = Duration::from_secs(3);
+        clock.restart("a crash".to_owned());
+        let stalled = [0, 1, 2].map(|seconds| {
+            clock.baked = Duration::from_secs(seconds);
+            clock.is_stalled(&rollout)
+        });
+        assert_eq!(stalled, [false, false, true]);
     }
 
     #[test]

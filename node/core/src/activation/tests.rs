@@ -35,6 +35,7 @@ fn directive(generation: u64, target: u8) -> Directive {
         plan: None,
         mandate: None,
         deleted: false,
+        lineage: Default::default(),
     }
 }
 

@@ -3,6 +3,7 @@
 use cairn_client::{Client, compare};
 use cairn_control::bridge::Report;
 use cairn_control::command::breaking::{self, Break};
+use cairn_control::command::line;
 use cairn_gossip::BundleRef;
 use cairn_merkle::Digest;
 use cairn_types::channels::Channel;
@@ -24,7 +25,9 @@ impl Breaks {
     ) -> Result<(), Report> {
         let Some(baseline) = breaking::baseline(now, target, is_staged) else { return Ok(()) };
         // A rollback must not wait for a download.
-        if !breaking::is_guarded(now, target, status) && now.standing().contains(target) {
+        if line::is_back(now, &target.digest)
+            && now.quarantined.iter().all(|one| one.digest != target.digest)
+        {
             return Ok(());
         }
         let is_guarded = !is_allowed && breaking::is_guarded(now, target, status);

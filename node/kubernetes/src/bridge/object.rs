@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cairn_control::bridge::Request;
+use cairn_control::bridge::{Origin, Request};
 use cairn_gossip::Pace;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
@@ -20,17 +20,25 @@ pub(super) struct RulesetRelease {
     pub(super) metadata: Metadata,
     /// The spec, or why this release cannot parse it. Such an object must not stop the others.
     #[serde(default = "missing_spec", deserialize_with = "spec")]
-    pub(super) spec: Result<Spec, String>,
+    pub(super) spec: Result<Spec, Unreadable>,
     #[serde(default, deserialize_with = "status")]
     pub(super) status: Status,
 }
 
-fn missing_spec() -> Result<Spec, String> {
-    Err("it has no spec".to_owned())
+/// A spec that this release cannot parse.
+#[derive(Clone, Debug)]
+pub(super) struct Unreadable {
+    pub(super) why: String,
+    spec: Value,
 }
 
-fn spec<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Result<Spec, String>, D::Error> {
-    Ok(serde_json::from_value(Value::deserialize(deserializer)?).map_err(|error| error.to_string()))
+fn missing_spec() -> Result<Spec, Unreadable> {
+    Err(Unreadable { why: "it has no spec".to_owned(), spec: Value::Null })
+}
+
+fn spec<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Result<Spec, Unreadable>, D::Error> {
+    let spec = Value::deserialize(deserializer)?;
+    Ok(Spec::deserialize(&spec).map_err(|error| Unreadable { why: error.to_string(), spec }))
 }
 
 /// The bridge owns the status, so it replaces one that does not parse.
@@ -46,6 +54,7 @@ pub(super) struct Metadata {
     pub(super) uid: String,
     pub(super) generation: i64,
     pub(super) resource_version: String,
+    deletion_timestamp: Option<String>,
     #[serde(default)]
     annotations: BTreeMap<String, String>,
     #[serde(default)]
@@ -132,22 +141,35 @@ impl RulesetRelease {
 
     /// The request of this object's `spec`, under the steps and gates of the bridge's `policy`.
     pub(super) fn request(&self, spec: &Spec, policy: Option<&Pace>) -> Request {
-        let Metadata { name, namespace, uid, generation, annotations, .. } = &self.metadata;
-        let uid: String = uid.chars().take(8).collect();
-        let why = match &spec.overriding {
-            Some(instead) => instead.reason.clone(),
-            None => format!("{} is asked for", spec.version),
-        };
-        let object = format!("[{namespace}/{name} ");
-        let rendered = annotations.get(GATES).map_or("", String::as_str);
+        let overriding = spec.overriding.as_ref().map(|one| (&*one.version, &*one.reason));
+        let rendered = self.metadata.annotations.get(GATES).map_or("", String::as_str);
         Request {
-            version: spec.wanted().to_owned(),
-            // Directives store this text, and bridges of every release compare it.
-            reason: format!("{why} {object}{generation} of {uid}]"),
-            object,
-            is_override: spec.overriding.is_some(),
             pace: spec.rollout.as_ref().map(|strategy| strategy.pace(policy, rendered)),
+            ..Request::new(self.origin(), &spec.version, overriding)
         }
+    }
+
+    pub(super) fn origin(&self) -> Origin {
+        let Metadata { name, namespace, uid, generation, .. } = &self.metadata;
+        Origin::new(namespace, name, *generation, uid)
+    }
+
+    /// The channel and version that it names, even if only a newer bridge can parse the rest. An object whose
+    /// deletion waits for someone's finalizer names none.
+    pub(super) fn asked(&self) -> Option<(&str, &str)> {
+        match &self.spec {
+            _ if self.is_deleted() => None,
+            Ok(spec) => Some((spec.channel.as_str(), spec.wanted())),
+            Err(Unreadable { spec, .. }) => {
+                let version = spec["override"]["version"].as_str().or(spec["version"].as_str());
+                spec["channel"].as_str().zip(version)
+            }
+        }
+    }
+
+    /// Whether only a finalizer keeps it.
+    pub(super) fn is_deleted(&self) -> bool {
+        self.metadata.deletion_timestamp.is_some()
     }
 
     /// The program that changed it last.
@@ -187,7 +209,7 @@ pub(super) mod tests {
             let object = object(overriding);
             let request = object.request(object.spec.as_ref().unwrap(), None);
             assert_eq!((&*request.version, &*request.reason), (version, reason));
-            assert_eq!((&*request.object, object.actor()), ("[games/rules ", "kubectl-patch"));
+            assert_eq!((object.asked(), object.actor()), (Some(("h/p", version)), "kubectl-patch"));
         }
     }
 
@@ -205,5 +227,7 @@ pub(super) mod tests {
     #[test]
     fn an_object_with_an_invalid_spec_still_parses() {
         assert!(object("7").spec.is_err());
+        assert_eq!(object("7").asked(), Some(("h/p", "1.4.2")));
+        assert_eq!(object(r#"{"version":"1.4.1"}"#).asked(), Some(("h/p", "1.4.1")));
     }
 }

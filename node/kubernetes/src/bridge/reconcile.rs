@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use cairn_client::signer::Signer;
 use cairn_client::{channel, directive};
 use cairn_control::bridge::{Attempt, Report, report};
-use cairn_control::command::Author;
 use cairn_gossip::BundleRef;
 use cairn_types::channels::Channel;
 use cairn_types::clock::wall_ms;
@@ -16,22 +15,20 @@ use cairn_types::versions::Versions;
 use tokio::sync::watch::Receiver;
 use tokio::time::sleep;
 
-use super::Bridge;
 use super::breaks::Breaks;
 use super::object::{RulesetRelease, Spec};
-use super::retry::Throttle;
+use super::retry::{Throttle, WARNING_GRACE};
 use super::status::{StatusWriter, queued_ms};
+use super::{Bridge, Shared};
 
 /// The agent is polled after a quarter of the time since the change or its release, within these limits.
 const POLL_MIN: Duration = Duration::from_millis(20);
 const POLL_MAX: Duration = Duration::from_secs(1);
 /// The upper limit when nothing is expected to change.
 const SETTLED_MAX: Duration = Duration::from_secs(5);
-/// The time in which a starting agent, or a lost race with another bridge, causes no warning.
-const WARNING_GRACE: Duration = Duration::from_secs(15);
 
 struct Reconciliation {
-    bridge: Arc<Bridge>,
+    shared: Arc<Shared>,
     attempt: Attempt,
     breaks: Breaks,
     changed: Instant,
@@ -40,10 +37,10 @@ struct Reconciliation {
 }
 
 /// Runs until it is cancelled. `updates` carries the changes of the object's status and metadata.
-pub(super) async fn run(bridge: Arc<Bridge>, updates: Receiver<RulesetRelease>) {
+pub(super) async fn run(shared: Arc<Shared>, updates: Receiver<RulesetRelease>) {
     let attempt = Attempt::new(queued_ms(&updates.borrow()).unwrap_or_else(wall_ms));
     let mut this = Reconciliation {
-        bridge,
+        shared,
         attempt,
         breaks: Breaks::default(),
         changed: Instant::now(),
@@ -54,6 +51,7 @@ pub(super) async fn run(bridge: Arc<Bridge>, updates: Receiver<RulesetRelease>) 
         let mut object = updates.borrow().clone();
         this.restore_pruned_gates(&mut object).await;
         let report = this.poll(&object).await.unwrap_or_else(|report| report);
+        this.shared.attempted(&object.metadata.name);
         // The status may never show a tentative report, so the log must.
         if report.is_tentative && warnings.failed() {
             let (object, reason, error) = (&object.metadata.name, report.reason, &report.message);
@@ -61,7 +59,7 @@ pub(super) async fn run(bridge: Arc<Bridge>, updates: Receiver<RulesetRelease>) 
         }
         let newest = updates.borrow().clone();
         let queued_ms = this.attempt.queued_ms();
-        writer.update(&this.bridge.server, &newest, &report, queued_ms, this.leads).await;
+        writer.update(&this.shared.bridge.server, &newest, &report, queued_ms, this.leads).await;
         let is_idle = report.is_settled() && !writer.is_waiting();
         let limit = if is_idle { SETTLED_MAX } else { POLL_MAX };
         sleep((this.changed.elapsed() / 4).clamp(POLL_MIN, limit)).await;
@@ -74,7 +72,7 @@ impl Reconciliation {
     async fn restore_pruned_gates(&self, object: &mut RulesetRelease) {
         if let Ok(spec) = &object.spec
             && matches!(object.request(spec, None).pace, Some(Err(_)))
-            && let Ok(Some(stored)) = self.bridge.server.object(&object.metadata.name).await
+            && let Ok(Some(stored)) = self.shared.bridge.server.object(&object.metadata.name).await
             && stored.change() == object.change()
         {
             object.spec = stored.spec;
@@ -83,16 +81,21 @@ impl Reconciliation {
 
     /// Releases the object's version if that is due, and reports the fleet's progress or the obstacle.
     async fn poll(&mut self, object: &RulesetRelease) -> Result<Report, Report> {
-        let spec = object.spec.as_ref().map_err(|why| Report::unreadable(why))?;
+        // The deletion raises the generation, which must not release the version again.
+        if object.is_deleted() {
+            return Err(Report::waits("Deleting", "the object's deletion waits for a finalizer"));
+        }
+        let spec = object.spec.as_ref().map_err(|spec| Report::unreadable(&spec.why))?;
         if object.is_handled() {
             self.attempt.handled_elsewhere();
         }
         let blind = |failure: Failure| Report { is_tentative: true, ..failure.into() };
-        let status: Status = self.bridge.agent.read("/v1/status").await.map_err(blind)?;
-        let now = channel::read(&self.bridge.agent, &spec.channel).await.map_err(blind)?;
+        let status: Status = self.shared.bridge.agent.read("/v1/status").await.map_err(blind)?;
+        let now = channel::read(&self.shared.bridge.agent, &spec.channel).await.map_err(blind)?;
         self.leads = status.coordinator.leader.as_ref() == Some(&status.node);
-        let progress = report(&now, &status, spec.wanted());
-        if !self.attempt.is_due(&object.request(spec, None), &now, &status, wall_ms())? {
+        let request = object.request(spec, None);
+        let progress = request.explain(report(&now, &status, spec.wanted()), &now);
+        if !self.attempt.is_due(&request, &self.shared.site(), &now, &status, wall_ms())? {
             return Ok(progress);
         }
         match self.release(object, spec, &now, &status).await {
@@ -107,6 +110,7 @@ impl Reconciliation {
             }
             Err(refusal) => {
                 self.attempt.not_released(Some(&refusal), &status);
+                let refusal = request.explain(refusal, &now);
                 Ok(Report { nodes: progress.nodes.filter(|_| refusal.is_stalled), ..refusal })
             }
         }
@@ -120,7 +124,7 @@ impl Reconciliation {
         now: &Channel,
         status: &Status,
     ) -> Result<Option<u64>, Report> {
-        let Bridge { server, agent, keys } = &*self.bridge;
+        let Bridge { server, agent, keys } = &self.shared.bridge;
         let target = self.target(now, spec.wanted()).await?;
         let policy = Signer::open(keys)?.pace();
         let request = object.request(spec, policy.as_ref());
@@ -135,8 +139,7 @@ impl Reconciliation {
         if newest.is_none_or(|newest| newest.change() != object.change()) {
             return Err(Report::tentative("Outdated", "the object was changed in the meantime"));
         }
-        let author =
-            Author { actor: object.actor().to_owned(), reason: request.reason, time_ms: wall_ms() };
+        let author = self.shared.site().author(&change, object.actor(), &request, wall_ms());
         let prepared = directive::prepare(agent, Some(keys), now, &change, &author).await?;
         let generation = prepared.submit(agent).await?.generation;
         let (channel, version) = (&now.channel, change.target.version);
@@ -146,11 +149,13 @@ impl Reconciliation {
 
     /// Looks up a published version. One in the channel's own record needs no coordinator.
     async fn target(&self, now: &Channel, wanted: &str) -> Result<BundleRef, Report> {
-        if let Some(known) = now.versions.iter().find(|known| known.version == wanted) {
+        if let Some(known) =
+            now.versions.iter().chain(now.line()).find(|known| known.version == wanted)
+        {
             return Ok(known.clone());
         }
         let path = format!("/v1/versions?channel={}", now.channel);
-        let published: Versions = self.bridge.agent.read(&path).await?;
+        let published: Versions = self.shared.bridge.agent.read(&path).await?;
         let found = published.versions.into_iter().find(|known| known.version == wanted);
         found
             .map(|found| BundleRef {

@@ -7,6 +7,8 @@ const BACKOFF_MIN: Duration = Duration::from_millis(200);
 const BACKOFF_MAX: Duration = Duration::from_secs(10);
 /// The minimum time between two warnings about the same operation.
 const WARNING_PERIOD: Duration = Duration::from_secs(60);
+/// The time in which a starting agent, or a lost race with another bridge, causes no warning.
+pub(super) const WARNING_GRACE: Duration = Duration::from_secs(15);
 
 /// Exponential backoff with jitter.
 #[derive(Debug, Default)]

@@ -6,6 +6,8 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_control::bridge::Site;
+use cairn_merkle::Digest;
 use cairn_trust::tls::HttpsClient;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
@@ -124,6 +126,16 @@ impl Server {
     /// A client of the API server at `host`, which is `HOST:PORT`.
     pub fn new(host: String, namespace: String, account: Account) -> Server {
         Server { host, namespace, account, not_before: Mutex::new(Instant::now()) }
+    }
+
+    /// Identifies the cluster by its API server's address and CA, which takes no permission. Without a readable CA
+    /// the fingerprint is random, because many clusters have the same address.
+    pub(super) fn site(&self) -> Site {
+        let authority = fs::read(&self.account.authority)
+            .unwrap_or_else(|_| rand::random::<[u8; 16]>().to_vec());
+        let parts = [self.host.as_bytes(), authority.trim_ascii()];
+        let [a, b, c, d, ..] = Digest::derive("cairn 2026 kubernetes cluster v1", &parts).0;
+        Site::new(&format!("{:08x}", u32::from_be_bytes([a, b, c, d])), &self.namespace)
     }
 
     /// Reads an object from the API server's storage; `None` if it is deleted.

@@ -123,10 +123,12 @@ fn status(object: &RulesetRelease, report: &Report, queued_ms: Option<u64>) -> S
         let since = known.conditions.iter().find(|one| one.kind == kind && one.status == status);
         condition(kind, status, since, wall_ms())
     };
+    let held_back = object.spec.as_ref().ok().and_then(|spec| object.request(spec, None).held_back);
     let conditions = [
         Some(lasting("Ready", report.ready)),
         report.is_stalled.then(|| lasting("Stalled", "True")),
         report.is_paused.then(|| lasting("Paused", "True")),
+        held_back.map(|_| lasting("Overridden", "True")),
         queued_ms.map(|time_ms| condition(QUEUED, "True", holds(object, QUEUED), time_ms)),
     ];
     let desired = object.spec.as_ref().ok().map(|spec| spec.wanted().to_owned());

@@ -33,9 +33,9 @@ pub(super) enum Event {
 }
 
 #[derive(Deserialize)]
-struct List {
+pub(super) struct List {
     metadata: Position,
-    items: Vec<RulesetRelease>,
+    pub(super) items: Vec<RulesetRelease>,
 }
 
 #[derive(Deserialize)]
@@ -57,6 +57,11 @@ struct Watch<'a, F> {
     /// The resource version to resume from; `None` if a list is needed.
     version: Option<String>,
     warnings: Throttle,
+}
+
+/// Reads all objects.
+pub(super) async fn list(server: &Server) -> Result<List, ServerError> {
+    server.read(Method::GET, "", Bytes::new()).await
 }
 
 /// Passes every event to `handle`, for as long as it is polled.
@@ -93,7 +98,7 @@ impl<F: FnMut(Event)> Watch<'_, F> {
         let version = match &self.version {
             Some(version) => version,
             None => {
-                let list: List = self.server.read(Method::GET, "", Bytes::new()).await?;
+                let list = list(self.server).await?;
                 (self.handle)(Event::Listed(list.items));
                 self.version.insert(list.metadata.resource_version)
             }

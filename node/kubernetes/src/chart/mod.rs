@@ -121,6 +121,7 @@ mod tests {
     #[test]
     fn a_chart_names_its_version_and_channel_and_nothing_else_differs() {
         let version = Version {
+            content: None,
             version: "1.4.2-rc.1+7".to_owned(),
             digest: Digest([7; 32]),
             envelope_bytes: 1,

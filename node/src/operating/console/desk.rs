@@ -8,14 +8,16 @@ use std::time::Duration;
 use cairn_client::directive;
 use cairn_client::signer::Signer;
 use cairn_console::actions::Act;
+use cairn_console::arguments::shown;
 use cairn_console::page::{self, Deed, Outcome};
+use cairn_control::command::guard::Snapshot;
 use cairn_merkle::Digest;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use tokio::sync::mpsc::Sender;
 
 use super::super::console::change::Change;
-use super::words::shown;
+use super::issued::{Forms, Issued};
 use crate::flags::{KeyArgs, NodeArgs};
 
 /// What was asked for and is still shown; the oldest goes first.
@@ -28,6 +30,7 @@ pub(super) struct Desk {
     keys: KeyArgs,
     node: NodeArgs,
     port: u16,
+    forms: Mutex<Forms>,
     deeds: Mutex<VecDeque<(u64, Deed)>>,
     asked: Sender<(u64, Change)>,
 }
@@ -40,7 +43,15 @@ impl Desk {
         port: u16,
         asked: Sender<(u64, Change)>,
     ) -> Desk {
-        Desk { secret: rand::random(), keys, node, port, deeds: Mutex::default(), asked }
+        Desk {
+            secret: rand::random(),
+            keys,
+            node,
+            port,
+            forms: Mutex::default(),
+            deeds: Mutex::default(),
+            asked,
+        }
     }
 
     /// Opens the page.
@@ -53,9 +64,24 @@ impl Desk {
         format!("cairn-{}", self.port)
     }
 
-    /// Shows that a form came from this page, and for what.
-    pub(super) fn token(&self, act: Act, channel: &str) -> String {
-        self.derived(&["form", act.slug(), channel])
+    /// Registers a form that shows `seen`, and returns its token.
+    pub(super) fn issue(&self, act: Act, channel: &str, seen: Snapshot) -> String {
+        let token = self.derived(&["form", &rand::random::<u128>().to_string()]);
+        let form = Issued {
+            token: token.clone(),
+            act,
+            channel: channel.to_owned(),
+            seen,
+            submitted: None,
+        };
+        self.forms.lock().unwrap_or_else(PoisonError::into_inner).add(form);
+        token
+    }
+
+    /// The form that has this token, if it is for this action and channel.
+    pub(super) fn issued(&self, token: &str, act: Act, channel: &str) -> Option<Issued> {
+        let mut forms = self.forms.lock().unwrap_or_else(PoisonError::into_inner);
+        forms.find(token).filter(|form| form.act == act && form.channel == channel).cloned()
     }
 
     fn derived(&self, parts: &[&str]) -> String {
@@ -80,11 +106,12 @@ impl Desk {
         Some(format!("This console is read-only: {}.", failure.message))
     }
 
-    /// Hands over what a form asked for. It goes on when the browser is closed.
+    /// Hands over what a form asked for. It goes on when the browser is closed. A concurrent
+    /// duplicate is dropped.
     ///
     /// # Errors
     /// What the command line says to these words; or that too many changes wait.
-    pub(super) fn begin(&self, words: &[String]) -> Result<(), Failure> {
+    pub(super) fn begin(&self, form: &Issued, words: &[String]) -> Result<(), Failure> {
         let program = [OsString::from("cairn")].into_iter();
         let mut all: Vec<OsString> = program.chain(words.iter().map(OsString::from)).collect();
         all.extend(self.node.words());
@@ -93,7 +120,8 @@ impl Desk {
             word.push(dir);
             all.push(word);
         }
-        let change = Change::parse(all)?;
+        let mut change = Change::parse(all)?;
+        change.bind(form.seen.clone());
         let place = self.asked.try_reserve().map_err(|_| {
             let waiting = self.asked.max_capacity();
             Failure::new(
@@ -102,7 +130,13 @@ impl Desk {
             )
             .hint("nothing was changed; try again when they are done")
         })?;
-        place.send((self.note(shown(words)), change));
+        let mut forms = self.forms.lock().unwrap_or_else(PoisonError::into_inner);
+        let earlier =
+            forms.find(&form.token).and_then(|form| form.submitted.replace(words.to_vec()));
+        drop(forms);
+        if earlier.as_deref() != Some(words) {
+            place.send((self.note(shown(words)), change));
+        }
         Ok(())
     }
 

@@ -13,10 +13,14 @@ use axum::routing::get;
 use cairn_client::compare::{self, SMALL_ENVELOPE_BYTES};
 use cairn_client::{Client, channel, escape};
 use cairn_console::actions::Act;
+use cairn_console::arguments::{Fields, words};
+use cairn_console::forms::{self, Form};
 use cairn_console::page::beside;
 use cairn_console::poller::{Lookout, Seen};
 use cairn_console::site::{self, Site, guarded, refused};
+use cairn_control::command::guard::Snapshot;
 use cairn_types::channels::{Channel, History};
+use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::host;
 use cairn_types::query::{Path, Query};
@@ -25,10 +29,9 @@ use futures::future::OptionFuture;
 use maud::{Markup, html};
 use serde::Deserialize;
 
-use super::super::history;
+use super::super::{history, kill};
 use super::desk::Desk;
-use super::forms::{self, Form};
-use super::words::{Fields, words};
+use super::issued::{Issued, scope};
 use crate::authoring::plan;
 use crate::authoring::version::Version;
 
@@ -126,14 +129,20 @@ async fn act(
 ) -> Response {
     let channel = query.get("channel").cloned().unwrap_or_default();
     let Some(act) = Act::of(&slug) else { return refused(&unknown(&slug), "") };
-    if fields.remove("token") != Some(console.desk.token(act, &channel)) {
+    let token = fields.remove("token").unwrap_or_default();
+    let Some(form) = console.desk.issued(&token, act, &channel) else {
         let failed = Failure::usage(
-            "this form comes from another page, or from an earlier run of `cairn console`",
+            "this form has expired, or comes from another page or an earlier run of `cairn console`",
         )
         .hint("nothing was changed; open the page again");
         return (StatusCode::FORBIDDEN, refused(&failed, "")).into_response();
+    };
+    let words = words(act, &channel, &form.seen, &fields);
+    if let Err(failed) = console.check_current(&form, words.as_deref().ok()).await {
+        let page = beside("Out of date – Cairn", "", false, &forms::outdated(&channel, &failed));
+        return (StatusCode::CONFLICT, Html(page)).into_response();
     }
-    let begun = words(act, &channel, &fields).and_then(|words| console.desk.begin(&words));
+    let begun = words.and_then(|words| console.desk.begin(&form, &words));
     match begun {
         Ok(()) => (StatusCode::SEE_OTHER, [(LOCATION, forms::back(&channel, act))]).into_response(),
         Err(failed) => {
@@ -149,6 +158,17 @@ fn unknown(slug: &str) -> Failure {
 }
 
 impl Console {
+    /// Refuses a repeated or stale form at once. The command checks again, against the record that it changes,
+    /// and reports an agent that does not respond.
+    async fn check_current(&self, form: &Issued, words: Option<&[String]>) -> Result<(), Failure> {
+        if words.is_some() && form.submitted.as_deref() == words {
+            return Err(Failure::new(Exit::Conflict, "this form was already submitted")
+                .hint("it was not run again; the channel's page shows the result"));
+        }
+        let now = channel::read(&self.client.within(PREVIEW.timeout), &form.channel).await;
+        now.map_or(Ok(()), |now| form.seen.check(&now))
+    }
+
     async fn form(
         &self,
         slug: &str,
@@ -160,30 +180,47 @@ impl Console {
         let seen: Arc<Seen> = self.site.lookout.look(name.as_deref(), true).await?;
         let view = &seen.view;
         let now = channel::read(&self.client, &view.channel).await?;
-        if let (Act::Back, Some(before)) = (act, &view.before) {
-            fields.entry("version".to_owned()).or_insert_with(|| before.clone());
+        let baseline = now.rollout.as_ref().map(|rollout| &rollout.from);
+        if let (Act::Back, Some(before)) = (act, now.before().or(baseline)) {
+            fields.entry("version".to_owned()).or_insert_with(|| before.version.clone());
         }
         let wanted = fields.get("version").filter(|_| matches!(act, Act::Back | Act::Release));
         let body = match (act, wanted) {
+            (Act::Back, None) => {
+                return Err(Failure::usage(format!("{} has no earlier version", now.channel)));
+            }
             (Act::Release, None) => {
                 let path = format!("/v1/versions?channel={}", escape(&view.channel));
                 let known: Versions = self.client.read(&path).await?;
                 forms::versions(view, &known.versions, &now.quarantined)
             }
             _ => {
-                let live = view.version.as_ref().zip(wanted).filter(|(live, new)| live != new);
+                let live = now.version.as_ref().zip(wanted).filter(|(live, new)| live != new);
                 let changes =
                     live.map(|(live, new)| self.compared(&view.channel, live, new, PREVIEW));
                 let released = live.filter(|_| act == Act::Release);
                 let preview = released.map(|(_, new)| self.previewed(&now, new));
-                let (changes, preview) =
-                    tokio::join!(OptionFuture::from(changes), OptionFuture::from(preview));
+                let warnings =
+                    wanted.filter(|_| act == Act::Release).map(|new| self.warnings(&now, new));
+                let (changes, preview, warnings) = tokio::join!(
+                    OptionFuture::from(changes),
+                    OptionFuture::from(preview),
+                    OptionFuture::from(warnings)
+                );
+                let mut snapshot = Snapshot::of(&now, scope(act));
+                if act == Act::Unkill {
+                    snapshot =
+                        snapshot.with_kills(&kill::read(&self.client, Some(&now.channel)).await?);
+                }
                 let left = now.quarantined.iter().find(|left| Some(&left.version) == wanted);
                 let form = Form {
                     act,
                     view,
+                    now: &now,
+                    seen: &snapshot,
+                    warnings: warnings.unwrap_or_default(),
                     fields: &fields,
-                    token: self.desk.token(act, &view.channel),
+                    token: self.desk.issue(act, &view.channel, snapshot.clone()),
                     quarantined: left,
                     changes,
                     preview,
@@ -193,7 +230,17 @@ impl Console {
             }
         };
         let status = if failed.is_some() { StatusCode::BAD_REQUEST } else { StatusCode::OK };
-        Ok((status, Html(beside(&format!("{slug} – Cairn"), "", false, &body))).into_response())
+        let title = format!("{}: {slug} – Cairn", view.channel);
+        Ok((status, Html(beside(&title, "", false, &body))).into_response())
+    }
+
+    /// Earlier rollbacks of a version's content. The comparison reports a version that does not exist.
+    async fn warnings(&self, now: &Channel, wanted: &str) -> Vec<String> {
+        let client = self.client.within(PREVIEW.timeout);
+        match channel::version(&client, now, wanted).await {
+            Ok(version) => channel::earlier_rollbacks(&client, &now.channel, &version).await,
+            Err(_) => Vec::new(),
+        }
     }
 
     /// What a version would decide on the games' recent inputs, or why that is not shown.

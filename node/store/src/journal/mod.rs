@@ -327,8 +327,16 @@ impl Writing<'_> {
             }
             newest = newest.max(generation);
         }
-        let kept = newest.saturating_sub(HISTORY_MAX) + 1;
-        let dropped = table.retain_in((name, 0)..(name, kept), |_, _| false);
+        if newest <= HISTORY_MAX {
+            return Ok(());
+        }
+        // Entries are counted, because generations skip far ahead after a restore.
+        let expired = table
+            .range((name, 0)..=(name, newest))
+            .and_then(|mut rows| rows.nth_back(HISTORY_MAX as usize).transpose())
+            .map_err(StoreError::database("read history"))?
+            .map_or(0, |(key, _)| key.value().1);
+        let dropped = table.retain_in((name, 0)..=(name, expired), |_, _| false);
         dropped.map_err(StoreError::database("write history"))?;
         Ok(())
     }

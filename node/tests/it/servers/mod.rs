@@ -8,6 +8,7 @@ mod dev;
 mod doctor;
 mod evaluate;
 mod games;
+mod guards;
 mod host;
 mod init;
 mod keys;

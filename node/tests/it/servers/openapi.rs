@@ -95,9 +95,11 @@ fn every_route_and_every_answer_is_in_the_document() {
         ("GET", "/v1/bundle", "/v1/bundle?rules_only=true", "", 200),
         ("POST", "/v1/signals", "/v1/signals", r#"{"ok":true}"#, 200),
         ("GET", "/v1/versions", "/v1/versions", "", 200),
+        ("GET", "/v1/versions", "/v1/versions?content=true", "", 200),
         ("GET", "/v1/heads/{digest}", &format!("/v1/heads/{digest}"), "", 200),
         ("GET", "/v1/kills", "/v1/kills?channel=treasure_hunt/dev", "", 200),
         ("POST", "/v1/kills", "/v1/kills", "", 400),
+        ("POST", "/v1/receipts", "/v1/receipts", "", 400),
         ("GET", "/v1/status", "/v1/status", "", 200),
         ("POST", "/ofrep/v1/evaluate/flags", "/ofrep/v1/evaluate/flags", &flags, 200),
         (

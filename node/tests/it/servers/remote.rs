@@ -115,6 +115,7 @@ async fn each_role_reaches_its_routes_and_no_other() {
         ("POST", "/v1/signals", "publisher"),
         ("GET", "/v1/kills", "reader"),
         ("POST", "/v1/kills", "reader"),
+        ("POST", "/v1/receipts", "reader"),
         ("POST", "/v1/keys", "reader"),
         ("GET", "/v1/versions", "reader"),
         ("GET", "/v1/status", "reader"),
@@ -130,7 +131,7 @@ async fn each_role_reaches_its_routes_and_no_other() {
         }
     }
     let figures = ask("GET", "/metrics", Some(&reader)).await.text();
-    assert!(figures.contains("cairn_api_refused_total{reason=\"token-missing\"} 38"), "{figures}");
+    assert!(figures.contains("cairn_api_refused_total{reason=\"token-missing\"} 39"), "{figures}");
 
     // The command line needs the cluster's secret and a token, and nothing else.
     let [dir, other] = [dir, home.path().join("other")];

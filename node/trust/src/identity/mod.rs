@@ -38,6 +38,7 @@ const EPOCH_DOMAIN: &str = "cairn 2026 epoch signature v1";
 const HEAD_DOMAIN: &str = "cairn 2026 bundle head signature v1";
 const DIRECTIVE_DOMAIN: &str = "cairn 2026 directive signature v1";
 pub(crate) const KILL_DOMAIN: &str = "cairn 2026 kill signature v1";
+pub(crate) const RECEIPT_DOMAIN: &str = "cairn 2026 receipt signature v1";
 const POLICY_DOMAIN: &str = "cairn 2026 policy signature v1";
 
 /// The key that is this node, kept in `STATE/origin.key`. Clones share it.
@@ -317,6 +318,7 @@ mod tests {
             plan: None,
             mandate: None,
             deleted: false,
+            lineage: Default::default(),
         };
         let signed = sign_directive(&plan, &operator).unwrap();
         assert_eq!(verifier.directive(&signed), Ok(plan.clone()));
@@ -378,6 +380,7 @@ mod tests {
             plan: None,
             mandate: Some(Box::new(Mandate { policy: sign_policy(policy, by).unwrap(), head })),
             deleted: false,
+            lineage: Default::default(),
         };
         let allowed = directive(&policy, operator, head(publisher));
         let signed = sign_directive(&allowed, bridge).unwrap();

@@ -23,7 +23,7 @@ use cairn_types::keys::Renewed;
 use super::signature_cache::{self, Believed};
 use super::{
     BATCH_DOMAIN, BATCH_DOMAIN_1, DIRECTIVE_DOMAIN, EPOCH_DOMAIN, EPOCHS_KEPT, HEAD_DOMAIN,
-    KILL_DOMAIN, POLICY_DOMAIN,
+    KILL_DOMAIN, POLICY_DOMAIN, RECEIPT_DOMAIN,
 };
 
 /// Whom this node believes. Clones share it: all of them see a new key list at once. Reading it
@@ -232,6 +232,7 @@ impl Keys for Verifier {
             Document::Directive => DIRECTIVE_DOMAIN,
             Document::Policy => POLICY_DOMAIN,
             Document::Kill => KILL_DOMAIN,
+            Document::Receipt => RECEIPT_DOMAIN,
         };
         let notice::Signed { body, key, signature } = signed;
         self.role(
@@ -341,6 +342,7 @@ impl Verify for Verifier {
             }
             Notice::KILL => self.kill(notice).map(|register| Noted::from(&register)),
             Notice::TIMERS => self.handled(notice).map(|handled| Noted::from(&handled)),
+            Notice::RECEIPT => authority::receipt(self, notice),
             kind => Err(Fault::Malformed { what, reason: format!("unknown kind {kind}") }),
         }
     }

@@ -51,6 +51,24 @@ async fn bridge_rolls_back_after_completed_staged_releases() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn bridge_rolls_back_ten_versions_at_once_despite_a_freeze_and_its_policy() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = Cluster::embedded().await?;
+    cluster.add_key("bridge", "bridge", "").await?;
+    let allow = "keys allow keys bridge --channel hunt/* --out bridge/bridge.policy";
+    cluster.offline_cli().ok(&format!("{allow} {LONG_CANARY}")).await?;
+    cluster.add_agent(&[PROD], &[]).await?;
+    cluster.publish(11).await?;
+    for major in 1..=11 {
+        cluster.release(PROD, &format!("{major}.0.0")).await?;
+    }
+    cluster.cli(0)?.ok("rollout freeze --reason test").await?;
+
+    cluster.cli(0)?.keys("bridge").ok("rollback --to 1.0.0 --reason test").await?;
+    cluster.assert_live(PROD, "1.0.0").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bridge_rolls_back_without_a_controller_key() -> Result<()> {
     let _serial = deadline::lock();
     let mut cluster = Cluster::embedded().await?;

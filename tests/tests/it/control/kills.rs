@@ -23,6 +23,7 @@ async fn kill_wins_over_an_unkill_that_never_saw_it() -> Result<()> {
     cluster.cli(0)?.ok("kill pay --reason suspected").await?;
     cluster.cli(0)?.ok("unkill pay --reason cleared").await?;
     cluster.stop(0).await?;
+    cluster.forget_members(1)?;
     cluster.start(1).await?;
     cluster.await_version(1, PROD, "1.0.0").await?;
     cluster.cli(1)?.ok("kill pay --reason confirmed").await?;

@@ -1,16 +1,18 @@
 //! `cairn rollback` reaches the intended version and never goes one too far.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use cairn_harness::deadline;
+use cairn_harness::signal::{self, Signal};
 
-use super::fixture::{Cluster, PROD, exit, find};
+use super::fixture::{Cluster, PROD, assert_contains, eventually, exit, find};
 
-/// A cluster on which 2.0.0 has replaced 1.0.0, and 3.0.0 is published.
-async fn two_releases(agents: usize) -> Result<Cluster> {
+/// A cluster on which `count` major versions were released in order, and one more is published.
+async fn releases(agents: usize, count: usize) -> Result<Cluster> {
     let cluster = Cluster::of(agents).await?;
-    cluster.publish(3).await?;
-    cluster.release(PROD, "1.0.0").await?;
-    cluster.release(PROD, "2.0.0").await?;
+    cluster.publish(count + 1).await?;
+    for major in 1..=count {
+        cluster.release(PROD, &format!("{major}.0.0")).await?;
+    }
     Ok(cluster)
 }
 
@@ -26,14 +28,14 @@ async fn assert_no_change(cluster: &Cluster, code: i32, command: &str) -> Result
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rollback_to_the_live_version_succeeds_and_changes_nothing() -> Result<()> {
     let _serial = deadline::lock();
-    let cluster = two_releases(1).await?;
+    let cluster = releases(1, 2).await?;
     assert_no_change(&cluster, exit::OK, "rollback --to 2.0.0 --reason test").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rollback_after_an_automatic_rollback_keeps_the_good_version() -> Result<()> {
     let _serial = deadline::lock();
-    let cluster = two_releases(1).await?;
+    let cluster = releases(1, 2).await?;
     cluster.start_canary(0, "3.0.0").await?;
     cluster.signal_failure(0, PROD).await?;
     cluster.await_live(PROD, "2.0.0").await?;
@@ -49,11 +51,72 @@ async fn rollback_after_an_automatic_rollback_keeps_the_good_version() -> Result
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rollback_to_the_baseline_aborts_a_running_rollout() -> Result<()> {
     let _serial = deadline::lock();
-    let cluster = two_releases(2).await?;
+    let cluster = releases(2, 2).await?;
     cluster.start_canary(1, "3.0.0").await?;
 
     // Agent 0 serves 2.0.0 already, which must not be mistaken for "nothing to do".
     cluster.cli(0)?.ok("rollback --to 2.0.0 --reason test").await?;
     cluster.assert_live(PROD, "2.0.0").await?;
     find(&cluster.record(PROD).await?["quarantined"], "version", "3.0.0").map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rollback_abandons_later_versions_and_a_frozen_channel_only_moves_back() -> Result<()> {
+    let _serial = deadline::lock();
+    let cluster = releases(1, 4).await?;
+    let cli = cluster.cli(0)?;
+    cli.ok("rollback --from 4.0.0 --to 2.0.0 --reason test").await?;
+    assert_no_change(&cluster, exit::OK, "rollback --from 4.0.0 --reason test").await?;
+    assert_no_change(&cluster, exit::CONFLICT, "rollback --from 1.0.0 --reason test").await?;
+    cli.ok("rollback --from 3.0.0 --reason test").await?;
+    find(&cluster.record(PROD).await?["quarantined"], "version", "3.0.0")?;
+
+    cli.ok("rollout freeze --reason test").await?;
+    assert_no_change(&cluster, exit::CONFLICT, "rollback --to 3.0.0 --reason test").await?;
+    cli.ok("rollback --reason test").await?;
+    cluster.assert_live(PROD, "1.0.0").await?;
+
+    cli.ok("rollout unfreeze --reason test").await?;
+    let forward = cli.run("rollback --to 3.0.0 --reason test").await?.try_exits(exit::OK)?;
+    assert_contains(&forward.stderr, &["warning", "forward"])?;
+    cluster.assert_live(PROD, "3.0.0").await
+}
+
+/// Runs `command` while agent 1 is suspended, so that it cannot report success.
+async fn interrupt(cluster: &Cluster, command: &str, target: &str) -> Result<()> {
+    let (cli, host) = (cluster.cli(0)?, cluster.agents[1].process().context("no process")?);
+    signal::send(host, Signal::STOP)?;
+    let first = cli.exits(exit::TIMEOUT, &format!("{command} --timeout 2s")).await;
+    signal::send(host, Signal::CONT)?;
+    first?;
+    cluster.await_live(PROD, target).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_retry_completes_a_rollback_but_a_second_rollback_goes_further() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = releases(2, 4).await?;
+    cluster.start_canary(1, "5.0.0").await?;
+    for (command, retried_at, target) in [
+        ("rollout abort --reason test", 0, "4.0.0"),
+        ("rollback --reason test", 0, "3.0.0"),
+        ("rollback --break-glass --reason test", 1, "2.0.0"),
+    ] {
+        interrupt(&cluster, command, target).await?;
+        cluster.cli(retried_at)?.ok(command).await?;
+        cluster.assert_live(PROD, target).await?;
+    }
+
+    // The receipt reaches the other node, and its disk.
+    eventually(async || {
+        let record = cluster.record(PROD).await?;
+        ensure!(record["rollbacks"][0]["reported"] == true, "{record}");
+        Ok(())
+    })
+    .await?;
+    cluster.stop(1).await?;
+    cluster.stop(0).await?;
+    cluster.start(0).await?;
+    ensure!(cluster.record(PROD).await?["rollbacks"][0]["reported"] == true);
+    Ok(())
 }

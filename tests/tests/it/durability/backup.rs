@@ -5,7 +5,7 @@ use cairn_harness::deadline;
 use tokio::process::Command;
 
 use super::decisions::{self, Decisions};
-use crate::control::fixture::{Cluster, PROD, eventually};
+use crate::control::fixture::{Cluster, PROD, Role, eventually, items};
 
 /// Runs the `etcdctl` that is beside the etcd binary, in the cluster's directory.
 async fn etcdctl(cluster: &Cluster, line: &str) -> Result<()> {
@@ -80,4 +80,76 @@ async fn copy_of_an_embedded_controller_restores_a_fleet() -> Result<()> {
     backed_up.await_restored(&cluster).await?;
     decisions::roll_back(&cluster, "5.0.0").await?;
     cluster.release(PROD, "2.0.0").await
+}
+
+/// Stops a node, and starts it with a copy of `backup` or with an empty disk.
+async fn replace(cluster: &mut Cluster, node: usize, backup: Option<&str>) -> Result<()> {
+    cluster.stop(node).await?;
+    match backup {
+        Some(backup) => cluster.copy(&cluster.path(backup), &format!("node-{node}")).await?,
+        None => std::fs::remove_dir_all(cluster.state(node))?,
+    }
+    cluster.start(node).await
+}
+
+/// Node 1 misses two restores of a backup of 1.0.0, each followed by a release, and a third without one.
+async fn host_returns(
+    cluster: &mut Cluster,
+    restore: impl AsyncFn(&mut Cluster) -> Result<()>,
+) -> Result<()> {
+    decisions::release(cluster, "2.0.0").await?;
+    decisions::release(cluster, "3.0.0").await?;
+    let record = cluster.record(PROD).await?;
+    ensure!(record["generation"] == 3, "generations were skipped without a restore: {record}");
+    cluster.cli(0)?.ok("rollback --break-glass --reason test").await?;
+    for fix in [Some("4.0.0"), Some("5.0.0"), None] {
+        cluster.stop(1).await?;
+        restore(cluster).await?;
+        cluster.await_version(0, PROD, "1.0.0").await?;
+        cluster.stop(0).await?;
+        cluster.start(0).await?;
+        if let Some(fix) = fix {
+            decisions::release(cluster, fix).await?;
+        }
+        cluster.start(1).await?;
+        let expected = fix.unwrap_or("5.0.0");
+        cluster.await_live(PROD, expected).await?;
+        // Even a brief switch would be in the history.
+        let history = cluster.cli(0)?.json("history").await?;
+        let versions = items(&history["generations"]).iter().map(|one| &one["version"]);
+        ensure!(versions.collect::<Vec<_>>() == [expected, "1.0.0"], "{history}");
+    }
+    cluster.await_unblocked(0).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd and etcdctl"]
+async fn returning_host_undoes_no_release_after_an_etcd_restore() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = decisions::start(Cluster::with_etcd(&[]).await?, 1, 0).await?;
+    decisions::release(&cluster, "1.0.0").await?;
+    cluster.await_durable().await?;
+    etcdctl(&cluster, "snapshot save snapshot.db").await?;
+    cluster.add(Role::SeedsOnly, &[PROD], &[]).await?;
+    cluster.await_durable().await?;
+    replace(&mut cluster, 0, None).await?;
+    host_returns(&mut cluster, async |cluster| {
+        cluster.stop(0).await?;
+        std::fs::remove_dir_all(cluster.state(0))?;
+        restore_snapshot(cluster).await?;
+        cluster.start(0).await
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn returning_host_undoes_no_release_after_an_embedded_restore() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = decisions::start(Cluster::embedded().await?, 1, 0).await?;
+    decisions::release(&cluster, "1.0.0").await?;
+    cluster.stop(0).await?;
+    cluster.copy(cluster.state(0), "backup").await?;
+    cluster.start(0).await?;
+    cluster.add(Role::SeedsOnly, &[PROD], &[]).await?;
+    host_returns(&mut cluster, async |cluster| replace(cluster, 0, Some("backup")).await).await
 }

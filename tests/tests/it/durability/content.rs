@@ -92,3 +92,27 @@ async fn version_over_budget_needs_two_controllers_or_the_only_one() -> Result<(
     cluster.start(2).await?;
     assert_contains(&cli.stderr(exit::OK, &publish).await?, &["the disks of node-0 and node-2"])
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn switching_between_two_large_versions_keeps_both_in_etcd() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = Cluster::with_etcd(&[]).await?;
+    cluster.add(Role::Controller, &[PROD], &["CAIRN_ETCD_BUDGET=64KiB"]).await?;
+    let cli = cluster.cli(0)?;
+    let old = ("1.0.0", cluster.write_large("1.0.0", 40)?);
+    let new = ("2.0.0", cluster.write_large("2.0.0", 41)?);
+    for (version, publish) in [&old, &new] {
+        cli.ok(publish).await?;
+        cluster.release(PROD, version).await?;
+        ensure!(cli.json(publish).await?["storage"]["etcd"] == true, "{version} is not stored");
+    }
+    await_usage(&cluster, 0, 1, 1).await?;
+    for (version, publish) in [&old, &new, &old] {
+        cli.ok(&format!("rollback --to {version} --reason test")).await?;
+        // Publishing waits for a pass over the content.
+        cli.ok(publish).await?;
+        ensure!(cluster.etcd_entries("/cairn/v2/bundle/").await?.len() == 2, "one was evicted");
+    }
+    Ok(())
+}

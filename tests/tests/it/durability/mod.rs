@@ -8,6 +8,7 @@ mod decisions;
 mod fleets;
 mod golden;
 mod loss;
+mod membership;
 mod records;
 mod retention;
 mod roles;

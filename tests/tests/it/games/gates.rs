@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use cairn_harness::{Output, deadline, http};
 use serde_json::json;
 
-use super::{await_progress, ADD_FIELD, Game, await_users, baseline, publish};
+use super::{ADD_FIELD, Game, await_progress, await_users, baseline, publish};
 use crate::control::fixture::{PROD, assert_contains, exit};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

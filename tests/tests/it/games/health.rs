@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use cairn_harness::deadline;
 
-use super::{await_progress, Game, await_evaluations, baseline, publish};
+use super::{Game, await_evaluations, await_progress, baseline, publish};
 use crate::control::fixture::{Cluster, PROD, assert_contains, eventually, exit};
 
 const STAGED: &str = "rollout 2.0.0 --steps label=node-1,100% --reason test";

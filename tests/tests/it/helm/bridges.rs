@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use cairn_harness::deadline;
-use cairn_tests::fleet::example;
+use cairn_tests::fleet::{CHANNEL, example};
 
 use super::Helm;
 use super::scene::{OBJECT, Scene, VERSIONS, condition, current_reason};
@@ -93,6 +93,41 @@ async fn a_queued_release_survives_a_restart_unless_a_person_released_meanwhile(
     }
     let versions = scene.history("version").await?;
     ensure!(versions == [new, "2.0.0", old], "{versions:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs helm, kubectl, kube-apiserver and etcd"]
+async fn a_rollout_returns_to_its_baseline_when_its_object_changes_or_is_deleted() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut scene = Scene::start(Helm::Four, true).await?;
+    let [old, new] = VERSIONS;
+    scene.brings("helm install", scene.release(old), old).await?;
+    let stage = async |scene: &Scene| {
+        let rollout = r#""rollout":{"steps":["30%","60%"],"bake":"1h"}"#;
+        let spec = format!(r#"{{"spec":{{"channel":"{CHANNEL}","version":"{new}",{rollout}}}}}"#);
+        scene.patch(&spec).await?;
+        scene.reaches(OBJECT, "InSteps").await
+    };
+    for patch in [r#"{"spec":{"version":"9.0.0"}}"#, r#"{"spec":{"channel":"other/prod"}}"#] {
+        stage(&scene).await?;
+        scene.patch(patch).await?;
+        scene.serves(old).await?;
+    }
+
+    stage(&scene).await?;
+    scene.kill_bridges().await?;
+    // These push the bridge's directive out of the channel's record.
+    for verb in ["pause", "resume", "promote", "freeze"] {
+        scene.fleet.cli(0)?.ok(&["rollout", verb, "--reason", "by hand"]).await?;
+    }
+    scene.helm(&["uninstall", "rules", "--wait"]).await?;
+    scene.start_bridge(1)?;
+    scene.serves(old).await?;
+    let is_withdrawn = async || Ok(scene.fleet.record(CHANNEL).await?["rollout"].is_null());
+    scene.until("the rollout ends", is_withdrawn).await?;
+    let channel = scene.fleet.record(CHANNEL).await?;
+    ensure!(channel["frozen"] == true && channel["quarantined"][0].is_null(), "{channel}");
     Ok(())
 }
 

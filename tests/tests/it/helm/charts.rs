@@ -88,6 +88,7 @@ fn every_variable_of_a_container_is_a_setting() {
         "etcd.secret=etcd",
         "etcd.clientCertificate=true",
         "certificates.issuer.name=ca",
+        "fleet=0123456789abcdef0123456789abcdef",
         "agents.zone=eu",
         "agents.health.url=tcp://127.0.0.1:7654",
         "agents.shard=s1",
@@ -123,7 +124,8 @@ fn a_rule_set_is_one_object_whose_version_is_that_of_the_chart() {
 #[test]
 #[ignore = "needs helm"]
 fn values_that_are_wrong_or_missing_are_refused_by_name() {
-    let cairn: [(&str, &str); 18] = [
+    let cairn: [(&str, &str); 19] = [
+        ("fleet=prod", "/fleet"),
         ("channels=null", "channels"),
         ("channels={treasure_hunt}", "/channels/0"),
         ("trust.secret=", "/trust/secret"),

@@ -15,6 +15,9 @@ const PAGE: &str = include_str!("../../../../docs/kubernetes.md");
 const SIDECAR: &str = "deployment/lobby --namespace games";
 const ON_NODE: &str = "deployment/arena";
 
+/// The version that ends the incident.
+const FIXED: &str = "1.1.2";
+
 /// Stands in for Agones, so that kubectl can extract a Fleet's pod template.
 const FLEET_CRD: &str = "{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition,
     metadata: {name: fleets.agones.dev}, spec: {group: agones.dev, scope: Namespaced,
@@ -59,6 +62,18 @@ impl Reader<'_> {
         self.games_read(&[SIDECAR, ON_NODE], version, kills)
     }
 
+    /// Waits until the object's current generation has this reason, and returns the message.
+    fn reports(&self, reason: &str) -> Result<String> {
+        let get = |path: &str| {
+            format!("kubectl get rulesetrelease/rules --namespace cairn --output 'jsonpath={path}'")
+        };
+        let ready = r#".status.conditions[?(@.type=="Ready")]"#;
+        let generation = self.nodes.run(&get("{.metadata.generation}"))?;
+        let observed = get(&format!("{{.status.observedGeneration}} {{{ready}.reason}}"));
+        self.nodes.until(&observed, &format!("{generation} {reason}"))?;
+        self.nodes.run(&get(&format!("{{{ready}.message}}")))
+    }
+
     /// Runs a command in a controller's pod, with the bridge's key.
     fn as_bridge(&self, arguments: &str) -> Result<String> {
         let exec =
@@ -100,6 +115,7 @@ fn install(reader: &mut Reader<'_>) -> Result<&'static str> {
     reader.follow("helm install cairn")?;
     let forward = reader.next("kubectl port-forward")?;
     let _forward = Forward::start(nodes, forward)?;
+    nodes.until("cairn status -o json | grep treasure_hunt/prod >&2 && echo joined", "joined")?;
     reader.follow("--version 1.0.0")?;
     reader.follow("helm install lobby")?;
     reader.follow("game-on-daemonset.yaml")?;
@@ -155,16 +171,37 @@ fn failing_canary(reader: &mut Reader<'_>) -> Result<()> {
     let status = "kubectl exec statefulset/cairn-controllers --namespace cairn --container bridge -- cairn status";
     nodes.until(&format!("{status} | grep -c ' rust .* live$'"), "2")?;
     reader.follow("--steps label=canary,100%")?;
-    let reason = r#"kubectl get rulesetrelease/rules --namespace cairn \
-        --output 'jsonpath={.status.conditions[?(@.type=="Ready")].reason}'"#;
-    nodes.until(reason, "WentBack")?;
+    reader.reports("WentBack")?;
+    reader.both_read("1.0.0", "")
+}
+
+/// Continues after the failed canary: a bad fix, `helm rollback`, a freeze, CI applies again, and a good fix.
+fn incident(reader: &mut Reader<'_>) -> Result<()> {
+    let nodes = reader.nodes;
+    reader.follow("--version 1.1.1")?;
+    reader.games_read(&[SIDECAR], "1.1.1", "")?;
+    reader.follow("helm rollback")?;
+    let message = reader.reports("WentBack")?;
+    ensure!(message.contains("1.0.0 is live") && message.contains("--version 1.0.0"), "{message}");
     reader.both_read("1.0.0", "")?;
-    let saw_it = |game: &str| {
-        let log = nodes.run(&format!("kubectl logs {game} --container game"));
-        log.map(|log| log.contains("1.1.0"))
-    };
-    ensure!(saw_it(SIDECAR)? && !saw_it(ON_NODE)?, "only the canary may read the bad version");
-    reader.follow("helm rollback").map(drop)
+
+    reader.follow("rollout freeze")?;
+    // 1.0.1 was live on every node until a rollback abandoned it. A quarantined version would be `WentBack`.
+    for version in ["1.0.1", "1.1.1"] {
+        let chart = format!("treasure_hunt-{version}.tgz");
+        nodes.run(&format!("helm upgrade rules {chart} --namespace cairn --reset-values"))?;
+        reader.reports("Frozen")?;
+    }
+    reader.follow("rollout unfreeze")?;
+    reader.both_read(FIXED, "")?;
+
+    for (game, last) in [(SIDECAR, "1.1.0 1.0.0 1.1.1 1.0.0 1.1.2"), (ON_NODE, "1.1.2")] {
+        let read = nodes.run(&format!(
+            "kubectl logs {game} --container game | grep kills= | cut -d ' ' -f 1 | uniq | xargs"
+        ))?;
+        ensure!(read == format!("1.0.0 1.0.1 1.0.0 1.0.1 1.0.0 {last}"), "{game} read {read}");
+    }
+    Ok(())
 }
 
 /// Replaces every pod of the chart under the running games.
@@ -183,8 +220,8 @@ fn move_to_etcd_and_upgrade(reader: &mut Reader<'_>) -> Result<()> {
             --patch '{"spec":{"override":{"version":"1.0.1","reason":"after the upgrade"}}}'"#,
     )?;
     reader.both_read("1.0.1", "crypt_drop")?;
-    reader.as_bridge("rollback --reason 'drops twice'")?;
-    reader.both_read("1.0.0", "crypt_drop")
+    reader.as_bridge("rollback --from 1.0.1 --reason 'drops twice'")?;
+    reader.both_read(FIXED, "crypt_drop")
 }
 
 /// Starts [`WEB_SERVER`] in the stock BusyBox image, beside a sidecar that has the label `name`.
@@ -254,8 +291,9 @@ fn follow_the_page(nodes: &Nodes) -> Result<()> {
 
     let forwarding = Forward::start(nodes, forward)?;
     failing_canary(&mut reader)?;
+    incident(&mut reader)?;
     nodes.run("cairn kill crypt_drop --reason 'drops twice'")?;
-    reader.both_read("1.0.0", "crypt_drop")?;
+    reader.both_read(FIXED, "crypt_drop")?;
     drop(forwarding);
     move_to_etcd_and_upgrade(&mut reader)?;
     ensure!(reader.blocks.len() == 0, "these blocks did not run: {:?}", reader.blocks);

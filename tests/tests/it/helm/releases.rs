@@ -21,6 +21,8 @@ async fn every_way_back(with: Helm) -> Result<()> {
     // Helm does not know of it, and leaves it alone.
     scene.release(new).await?;
     ensure!(scene.status("{.status.desired}").await? == old, "Helm overruled the override");
+    let held = scene.status(r#"{.status.conditions[?(@.type=="Overridden")].message}"#).await?;
+    ensure!(held.contains("spec.override holds back 1.1.0"), "{held}");
     scene.brings("kubectl patch back", scene.patch(r#"{"spec":{"override":null}}"#), new).await?;
 
     let counts = scene.status("{.status.active} {.status.rejected} {.status.nodes}").await?;

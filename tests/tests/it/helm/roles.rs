@@ -64,6 +64,19 @@ fn only_controllers_get_the_controller_key_and_etcd() {
 
 #[test]
 #[ignore = "needs helm"]
+fn controllers_serve_the_channels_unless_that_is_turned_off() {
+    for (value, serves) in [("true", true), ("null", true), ("false", false)] {
+        let setting = format!("controllers.serveChannels={value}");
+        let all = rendered(Helm::Four, "cairn", &[REQUIRED, &setting]);
+        assert_eq!(object(&all, "StatefulSet").contains("CAIRN_CHANNELS"), serves);
+        assert!(
+            object(&all, "DaemonSet").contains("CAIRN_CHANNELS") && !all.contains("CAIRN_FLEET")
+        );
+    }
+}
+
+#[test]
+#[ignore = "needs helm"]
 fn files_and_health_probes_reach_only_the_agents_of_games() {
     let env = "env[0].name=CAIRN_FILES,env[0].value=/run/cairn/files,\
                env[1].name=CAIRN_ON_ACTIVATE,env[1].value=reload,env[2].name=TZ,env[2].value=UTC";

@@ -9,6 +9,7 @@ mod records;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use cairn_control::archive::census;
 use cairn_control::archive::identity::{self, Claim, Foreign};
 use cairn_control::{Snapshot, durability, election};
 use cairn_gossip::{FleetId, Time};
@@ -46,6 +47,8 @@ pub(super) struct Archiver {
     unretained: BTreeMap<Digest, Time>,
     /// Whether the last pass over the content left nothing to do.
     is_settled: bool,
+    /// Whether the control plane has been given the stored census.
+    has_recalled: bool,
 }
 
 /// Why a controller cannot use etcd.
@@ -139,6 +142,11 @@ impl Cluster {
         };
         let reason = claimed.as_ref().err().map(Foreign::to_string);
         let Some(process) = self.processes[slot].as_mut() else { return Ok(()) };
+        if !std::mem::replace(&mut process.archiver.has_recalled, true) {
+            let stored = self.etcd.get(census::KEY.to_owned()).filter(|_| reason.is_none());
+            let now = self.world.nodes[slot].clock(self.world.now);
+            process.control.recall_census(&stored.unwrap_or_default().1, now);
+        }
         if reason.is_some() {
             process.watch.iter_mut().for_each(|watch| *watch = Watch::default());
         }

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use cairn_control::archive::{Entry, Verifiers, history, notices};
+use bytes::Bytes;
+use cairn_control::Snapshot;
+use cairn_control::archive::{Entry, Verifiers, census, history, notices};
 use cairn_control::durability::{Event, Marks};
 use cairn_gossip::{Input, SignedDirective};
 
@@ -17,12 +19,21 @@ const PERIOD: Duration = Duration::from_secs(5);
 impl Cluster {
     /// Runs a watcher's pass, and returns the time until the next one.
     pub(super) fn maintain_records(&mut self, slot: usize) -> Duration {
-        let channels = self.snapshot(slot).map(|snapshot| snapshot.channels).unwrap_or_default();
+        let Some(Snapshot { channels, census, .. }) = self.snapshot(slot) else { return PERIOD };
         if self.identify(slot, !channels.is_empty()).is_ok() {
             self.reconcile_notices(slot);
+            self.store_census(slot, census);
             channels.iter().for_each(|channel| self.reconcile_history(slot, channel));
         }
         PERIOD
+    }
+
+    fn store_census(&mut self, slot: usize, census: Option<Bytes>) {
+        let stored = self.etcd.get(census::KEY.to_owned()).map(|(_, value)| value);
+        let write =
+            (census.is_some() && census != stored).then(|| (census::KEY.to_owned(), census));
+        let written = self.etcd.write(write.as_slice());
+        self.checked(slot, "census", written.map(|()| Vec::new()));
     }
 
     /// Preconditions of an ordered change: the prefix is this fleet's, and the node has the newest key list.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cairn_bundle::trust::Role;
 use cairn_control::bridge;
-use cairn_control::command::{self, Author, Change, Goal, Strategy, plan};
+use cairn_control::command::{self, Author, Change, Goal, Strategy, breaking, plan};
 use cairn_gossip::directive::MANDATED_FORMAT;
 use cairn_gossip::policy::POLICY_FORMAT;
 use cairn_gossip::{BundleRef, Mandate, Pace, Policy, Step};
@@ -20,7 +20,7 @@ use crate::sim::control::keys::Holder;
 use crate::timeline::{Claim, Command, Rollback, Writer};
 
 /// The steps that a bridge's policy prescribes.
-fn policy_pace(holder: Holder) -> Option<Pace> {
+pub(in crate::sim::control) fn policy_pace(holder: Holder) -> Option<Pace> {
     let pace = plan::pace(vec![Step::Part(2_000)], Duration::from_secs(4));
     pace.ok().filter(|_| holder == Holder::StagedBridge)
 }
@@ -35,29 +35,40 @@ impl Cluster {
     ) -> Next {
         let seed = self.chance.next() as u32;
         let mut node = self.node(slot).ok_or_else(|| Failure::internal("no agent"))?;
-        let (status, now) = (node.status(), node.channel(request.channel)?);
-        let target = match &request.intent {
-            Intent::Release { target, .. }
-            | Intent::Reconcile { target, .. }
-            | Intent::Rollback { to: Some(target), .. } => target.clone(),
-            Intent::Rollback { to: None, .. } => command::previous(&now)?,
-            Intent::Abort => command::abort(&now)?,
-            _ => now.versions.first().cloned().ok_or_else(|| Failure::usage("no version"))?,
+        let (status, mut now) = (node.status(), node.channel(request.channel)?);
+        if self.has(Bug::AbandonedStayOnLine) {
+            now.line = Some(now.versions.iter().skip(1).cloned().collect());
+        }
+        let target = self.target(request, author, &now)?;
+        let waits = match request.intent {
+            Intent::Release { .. } | Intent::Reconcile { .. } => {
+                breaking::must_wait(&now, &target, &status)
+            }
+            Intent::Freeze(_) | Intent::Pause(_) | Intent::Promote { .. } => {
+                breaking::is_unconfirmed(&now, &status)
+            }
+            _ => false,
         };
+        if waits {
+            return Ok(Some(Phase::Discovering));
+        }
         entry.must_fetch = !self.is_on_disk(slot, &target.digest);
         entry.rollback = self.entitled_rollback(slot, request, &target);
-        let change = decide(request, target.clone(), (&now, &status), author, seed)?;
+        let change = decide(request, target.clone(), (&now, &status), seed)?;
         let step = match &change {
             Some(change) => change.rollout.clone(),
             None => now.rollout.as_ref().and_then(|rollout| rollout.planned().ok()),
         };
         let step = step.filter(|_| !request.intent.follows_rollout());
         entry.claim = Some(Claim::Version { digest: target.digest, step });
-        let Some(change) = change else {
+        let Some(mut change) = change else {
             self.observer.coverage.count(format!("{} already on record", request.intent.name()));
             let goal = Goal::current(&now).ok_or_else(|| Failure::internal("no goal"))?;
             return Ok(Some(request.wait_for(goal)));
         };
+        if self.has(Bug::ReleasePassesFreeze) {
+            change.freeze.get_or_insert(now.frozen);
+        }
         let mut directive =
             change.directive(&now, author, self.mandate(request.holder, &target)?)?;
         if self.has(Bug::BridgeWritesFormat3) && directive.format_min() == MANDATED_FORMAT {
@@ -65,8 +76,39 @@ impl Cluster {
         }
         let signed = self.keys.key(request.holder).sign_directive(&directive);
         let signed = signed.map_err(|fault| Failure::usage(fault.to_string()))?;
-        self.propose(slot, Writer::Command(entry.number), None, signed, now.generation);
+        self.propose(
+            slot,
+            (Writer::Command(entry.number), entry.purpose),
+            None,
+            signed,
+            now.generation,
+        );
         Ok(Some(Phase::Proposed(Goal::of(request.channel, &change, directive.generation))))
+    }
+
+    fn target(
+        &self,
+        request: &Request,
+        author: &Author,
+        now: &Channel,
+    ) -> Result<BundleRef, Failure> {
+        let caller = self.caller(request, author);
+        match &request.intent {
+            Intent::Release { target, .. } | Intent::Reconcile { target, .. } => Ok(target.clone()),
+            Intent::Apply(change, _) | Intent::Withdraw(change, _) => Ok(change.target.clone()),
+            Intent::Rollback { from: None, to: None, .. } if self.has(Bug::RetryGoesFurther) => {
+                command::previous(now)
+            }
+            Intent::Rollback { from: Some(_), to: None, .. } if self.has(Bug::FromIgnored) => {
+                command::previous(now)
+            }
+            Intent::Rollback { from, to, .. } => {
+                let from = from.as_ref().map(|one| one.version.as_str());
+                command::rollback_target(now, &caller, from, to.clone())
+            }
+            Intent::Abort => command::abort(now, &caller),
+            _ => now.versions.first().cloned().ok_or_else(|| Failure::usage("no version")),
+        }
     }
 
     /// The delegation proof that a bridge needs to make `target` live.
@@ -91,14 +133,24 @@ impl Cluster {
         request: &Request,
         target: &BundleRef,
     ) -> Option<Rollback> {
-        let kind = match request.intent {
+        let kind = match &request.intent {
             Intent::Rollback { break_glass: true, .. } => Rollback::BreakGlass,
             Intent::Rollback { .. } | Intent::Abort | Intent::Reconcile { .. } => Rollback::Ordered,
+            Intent::Apply(change, _) | Intent::Withdraw(change, _) if change.rollout.is_none() => {
+                Rollback::Ordered
+            }
             _ => return None,
         };
         let current = self.processes[slot].as_ref()?.truth.directive(request.channel)?;
         let mut holders = self.controllers().into_iter().chain([slot]);
-        let is_retained = current.standing().any(|version| version == target)
+        let is_on_line = self.observer.timeline.write_of(current)?.line.contains(&target.digest);
+        // Any other move is a release, which neither passes a freeze nor skips a policy's steps (C10).
+        if !is_on_line && (current.freeze || policy_pace(request.holder).is_some()) {
+            return None;
+        }
+        let held = self.world.nodes[slot].agent.as_ref()?.replica().bundle(&target.digest);
+        let is_retained = (current.standing().any(|version| version == target)
+            || (is_on_line && held.is_some_and(|held| held.complete)))
             && holders.any(|holder| self.is_on_disk(holder, &target.digest));
         // Only an operator may release a version again that was itself rolled back.
         let is_forbidden = request.holder.role() == Role::Bridge
@@ -117,7 +169,6 @@ fn decide(
     request: &Request,
     target: BundleRef,
     (now, status): (&Channel, &Status),
-    author: &Author,
     seed: u32,
 ) -> Result<Option<Change>, Failure> {
     match request.intent.clone() {
@@ -130,17 +181,16 @@ fn decide(
         Intent::Pause(paused) => command::pause(now, paused).map(Some),
         Intent::Freeze(frozen) => command::freeze(now, frozen).map(Some),
         Intent::Reconcile { pace, .. } => {
-            let object = format!("[{:?}]", request.holder);
+            // Each request is an object of its own, outside the Helm release's namespace.
+            let origin = bridge::Origin::new("other", &format!("rules-{seed}"), 1, "0");
             let asked = bridge::Request {
-                version: target.version.clone(),
-                reason: author.reason.clone(),
-                object,
-                is_override: false,
                 pace: pace.map(Ok),
+                ..bridge::Request::new(origin, &target.version, None)
             };
             let change = asked.change(now, status, target, policy_pace(request.holder), seed);
             change.map_err(|report| wait::failure(&report))
         }
+        Intent::Apply(change, _) | Intent::Withdraw(change, _) => Ok(Some(*change)),
         Intent::Kill { .. } | Intent::Unkill { .. } => {
             Err(Failure::new(Exit::Internal, "not a change"))
         }

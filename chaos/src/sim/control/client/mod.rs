@@ -5,6 +5,7 @@ mod durable;
 mod kill;
 mod publish;
 mod request;
+mod retry;
 mod wait;
 
 use std::time::Duration;
@@ -15,11 +16,12 @@ use cairn_gossip::Time;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
+pub(super) use self::change::policy_pace;
 pub(super) use self::kill::RULES;
 pub(super) use self::publish::Publish;
 pub(super) use self::request::{Intent, Request};
 use super::cluster::{Cluster, Event};
-use crate::timeline::Command;
+use crate::timeline::{Command, ProcessId, Purpose, wall_ms};
 
 /// The period at which a command polls its agent.
 const POLL_PERIOD: Duration = Duration::from_millis(300);
@@ -31,6 +33,8 @@ const WATCH_TIMEOUT: Duration = Duration::from_secs(90);
 /// What a command is waiting for.
 #[derive(Debug)]
 enum Phase {
+    /// Its agent to hear from the fleet. Rollbacks do not wait for that.
+    Discovering,
     /// The answer to its proposal.
     Proposed(Goal),
     /// The nodes.
@@ -61,14 +65,18 @@ pub(super) struct Client {
 }
 
 impl Cluster {
-    /// Starts a command at the agent in a slot.
-    pub(super) fn run_command(&mut self, slot: usize, request: Request) {
+    /// Starts a command at the agent in a slot. It may repeat the actor and reason of the command `series`.
+    pub(super) fn run_command(&mut self, slot: usize, request: Request, series: Option<u32>) {
         let Some(agent) = self.processes[slot].as_ref().map(|process| &process.truth) else {
             return;
         };
         let now = self.world.now;
+        let number = (self.observer.timeline.commands.len() + self.clients.len() + 1) as u32;
+        let series = series.unwrap_or(number);
         let mut command = Command {
-            number: (self.observer.timeline.commands.len() + self.clients.len() + 1) as u32,
+            number,
+            series,
+            purpose: self.purpose(&request, series),
             line: format!("{request} at {}", agent.name),
             channel: request.channel,
             agent: agent.process,
@@ -85,18 +93,49 @@ impl Cluster {
             "command {} starts: {}, {}",
             command.number, command.line, command.channel
         ));
-        let (actor, reason) =
-            (format!("{:?}", request.holder), format!("command {}", command.number));
-        let author = Author { actor, reason, time_ms: now.as_millis() };
+        let author = self.author(&request, series);
         let next = match request.intent {
             Intent::Kill { .. } | Intent::Unkill { .. } => {
                 self.start_kill(slot, &request, &author, &mut command)
             }
             _ => self.start_change(slot, &request, &author, &mut command),
         };
-        let deadline =
-            now.plus(if request.intent.follows_rollout() { WATCH_TIMEOUT } else { TIMEOUT });
-        self.proceed(request, deadline, command, next);
+        let timeout = match () {
+            () if self.is_cut_short(&request) => POLL_PERIOD,
+            () if request.intent.follows_rollout() => WATCH_TIMEOUT,
+            () => TIMEOUT,
+        };
+        self.proceed(request, now.plus(timeout), command, next);
+    }
+
+    fn author(&self, request: &Request, series: u32) -> Author {
+        match &request.intent {
+            Intent::Apply(_, author) | Intent::Withdraw(_, author) => author.clone(),
+            _ => Author {
+                actor: format!("{:?}", request.holder),
+                reason: format!("command {series}"),
+                time_ms: wall_ms(self.world.now),
+            },
+        }
+    }
+
+    fn purpose(&self, request: &Request, series: u32) -> Purpose {
+        let back = |from| Purpose::Back { series, key: self.keys.key(request.holder).0, from };
+        match &request.intent {
+            Intent::Rollback { from, to: None, .. } => back(from.as_ref().map(|one| one.digest)),
+            Intent::Abort => back(None),
+            Intent::Apply(..) => Purpose::Apply,
+            Intent::Withdraw(..) => Purpose::Withdraw,
+            _ => Purpose::Other,
+        }
+    }
+
+    /// Whether a command with this purpose awaits the answer to its proposal at an agent.
+    pub(super) fn is_proposing(&self, agent: ProcessId, purpose: Purpose) -> bool {
+        self.clients.values().any(|Client { phase, command, .. }| {
+            matches!(phase, Phase::Proposed(_))
+                && (command.agent, command.purpose) == (agent, purpose)
+        })
     }
 
     /// Receives the answer to a command's proposal.
@@ -107,7 +146,15 @@ impl Cluster {
         };
         match (result, phase) {
             (Err(failure), _) => self.finish(&request, command, Some(failure)),
+            (Ok(()), _) if self.is_cut_short(&request) => {
+                let lost = Failure::new(Exit::Unreachable, "the answer was lost");
+                self.finish(&request, Command { rollback: None, ..command }, Some(lost));
+            }
             (Ok(()), phase) => {
+                if let (Intent::Apply(_, author), Phase::Proposed(goal)) = (&request.intent, &phase)
+                {
+                    self.released(command.agent, &author.reason, goal.generation);
+                }
                 let phase =
                     if let Phase::Proposed(goal) = phase { request.wait_for(goal) } else { phase };
                 self.clients.insert(number, Client { request, phase, deadline, command });
@@ -124,12 +171,20 @@ impl Cluster {
         let slot = self.slot_of(command.agent);
         let node =
             slot.and_then(|slot| self.node(slot)).filter(|node| !node.process.host.is_leaving);
-        let next = match node {
+        let next = match slot.zip(node) {
             None => Err(Failure::new(Exit::Unreachable, "the agent is gone")),
-            Some(mut node) => wait::poll(&mut node, &request, phase, &mut command, bug),
+            Some((slot, _)) if matches!(phase, Phase::Discovering) => {
+                let author = self.author(&request, command.series);
+                self.start_change(slot, &request, &author, &mut command)
+            }
+            Some((_, mut node)) => wait::poll(&mut node, &request, phase, &mut command, bug),
         };
         let next = match next {
-            Ok(Some(_)) if is_late => Err(Failure::new(Exit::Timeout, command.message.clone())),
+            Ok(Some(_)) if is_late => {
+                // C2 promises nothing within a shortened timeout.
+                command.rollback.take_if(|_| deadline < command.started.plus(TIMEOUT));
+                Err(Failure::new(Exit::Timeout, command.message.clone()))
+            }
             next => next,
         };
         self.proceed(request, deadline, command, next);
@@ -152,6 +207,9 @@ impl Cluster {
         self.log(command.to_string());
         if exit == Exit::Ok {
             self.acknowledge_command(&command);
+        }
+        if request.intent.is_rollback() {
+            self.rollback_ended(request, &command);
         }
         let coverage = &mut self.observer.coverage;
         coverage.count(format!("{} exit {}", request.intent.name(), exit as u8));

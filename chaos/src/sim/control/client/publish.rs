@@ -118,7 +118,7 @@ impl Cluster {
         let operated = self.operated_controllers();
         let slot = same.filter(|slot| operated.contains(slot)).or_else(|| self.pick(&operated));
         if let Some((slot, request)) = slot.zip(then) {
-            self.run_command(slot, request);
+            self.run_command(slot, request, None);
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use cairn_control::command::Goal;
+use cairn_control::command::{Author, Change, Goal};
 use cairn_gossip::{BundleRef, Pace};
 
 use super::Phase;
@@ -25,6 +25,7 @@ pub(in crate::sim::control) enum Intent {
         watch: bool,
     },
     Rollback {
+        from: Option<BundleRef>,
         to: Option<BundleRef>,
         break_glass: bool,
     },
@@ -39,6 +40,10 @@ pub(in crate::sim::control) enum Intent {
         target: BundleRef,
         pace: Option<Pace>,
     },
+    /// The change that a bridge has decided on for the Helm release's object.
+    Apply(Box<Change>, Author),
+    /// The same for a rollout that the object no longer asks for.
+    Withdraw(Box<Change>, Author),
     Kill {
         rule: &'static str,
         lasts_ms: Option<u64>,
@@ -56,6 +61,7 @@ impl Intent {
             Intent::Release { pace: Some(_), .. } => "rollout --steps",
             Intent::Release { .. } => "rollout",
             Intent::Rollback { break_glass: true, .. } => "rollback --break-glass",
+            Intent::Rollback { from: Some(_), .. } => "rollback --from",
             Intent::Rollback { .. } => "rollback",
             Intent::Promote { .. } => "promote",
             Intent::Pause(true) => "pause",
@@ -64,6 +70,8 @@ impl Intent {
             Intent::Freeze(true) => "freeze",
             Intent::Freeze(false) => "unfreeze",
             Intent::Reconcile { .. } => "bridge",
+            Intent::Apply(..) => "apply",
+            Intent::Withdraw(..) => "withdraw",
             Intent::Kill { .. } => "kill",
             Intent::Unkill { .. } => "unkill",
         }
@@ -81,7 +89,15 @@ impl Intent {
 
     /// Whether it waits for the end of a staged rollout.
     pub(super) fn follows_rollout(&self) -> bool {
-        matches!(self, Intent::Release { watch: true, .. } | Intent::Reconcile { .. })
+        matches!(
+            self,
+            Intent::Release { watch: true, .. } | Intent::Reconcile { .. } | Intent::Apply(..)
+        )
+    }
+
+    /// Whether it is `cairn rollback` or `cairn rollout abort`.
+    pub(super) fn is_rollback(&self) -> bool {
+        matches!(self, Intent::Rollback { .. } | Intent::Abort)
     }
 }
 
@@ -89,7 +105,7 @@ impl Request {
     /// The phase after its change is on record.
     pub(super) fn wait_for(&self, goal: Goal) -> Phase {
         match self.intent {
-            Intent::Reconcile { .. } => Phase::Reconciling(goal.version),
+            Intent::Reconcile { .. } | Intent::Apply(..) => Phase::Reconciling(goal.version),
             _ => Phase::Converging(goal),
         }
     }
@@ -103,6 +119,9 @@ impl fmt::Display for Request {
             | Intent::Reconcile { target, .. }
             | Intent::Rollback { to: Some(target), .. } => write!(f, " {}", target.version),
             Intent::Kill { rule, .. } | Intent::Unkill { rule } => write!(f, " {rule}"),
+            Intent::Apply(change, _) | Intent::Withdraw(change, _) => {
+                write!(f, " {}", change.target.version)
+            }
             _ => Ok(()),
         }
     }

@@ -22,7 +22,7 @@ pub(super) fn poll(
 ) -> Next {
     let channel = request.channel;
     Ok(match phase {
-        Phase::Proposed(_) => Some(phase),
+        Phase::Discovering | Phase::Proposed(_) => Some(phase),
         Phase::Converging(goal) => match is_reached(node, &goal, entry, bug)? {
             false => Some(Phase::Converging(goal)),
             true => (goal.is_staged && request.intent.follows_rollout())

@@ -3,6 +3,7 @@
 //! Every pass reads etcd, compares, and applies the difference, so it can be interrupted and repeated at any
 //! time. Watchers run the passes after each change and periodically; other controllers only for a request.
 
+mod census;
 mod content;
 mod records;
 mod rollouts;
@@ -12,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use cairn_control::Snapshot;
-use cairn_control::archive::identity::{self, Claim, Foreign};
+use cairn_control::archive::identity::{self, Claim, Foreign, Pin};
 use cairn_control::durability;
 use cairn_coordinator::etcd::{Archive, Mirror};
 use cairn_coordinator::{Coordinator, CoordinatorError};
@@ -50,6 +51,7 @@ pub(crate) struct Archiver {
     verifier: Arc<Verifier>,
     historic: Verifier,
     budget_bytes: u64,
+    fleet_pin: Pin,
     work: Mutex<Work>,
     records_changed: Notify,
     content_changed: Notify,
@@ -61,6 +63,10 @@ pub(crate) struct Archiver {
 
 #[derive(Default)]
 struct Work {
+    /// Whether the control plane has been given the stored census.
+    has_recalled: bool,
+    /// The census that etcd is known to have.
+    census: Option<bytes::Bytes>,
     /// The channels whose history has been reconciled since it last changed.
     histories: BTreeSet<String>,
     /// The versions to read from etcd.
@@ -77,6 +83,7 @@ impl Archiver {
         store: Store,
         verifier: Arc<Verifier>,
         budget_bytes: u64,
+        fleet_pin: Pin,
     ) -> Option<Arc<Archiver>> {
         Some(Arc::new(Archiver {
             archive: coordinator.archive()?,
@@ -86,6 +93,7 @@ impl Archiver {
             historic: verifier.historic(),
             verifier,
             budget_bytes,
+            fleet_pin,
             work: Mutex::default(),
             records_changed: Notify::new(),
             content_changed: Notify::new(),
@@ -111,6 +119,7 @@ impl Archiver {
     /// Anything may differ: etcd is back or was emptied, or this node has become the leader.
     pub(super) fn all_changed(&self) {
         self.work().histories.clear();
+        self.work().census = None;
         self.notices_changed();
         self.bundles_changed();
     }
@@ -152,9 +161,11 @@ impl Archiver {
         let claimed = self.claim(has_release).await;
         match &claimed {
             Err(ArchiveError::Foreign(foreign)) => {
+                self.recall_census(false).await?;
                 self.send(Request::Foreign(Some(foreign.to_string()))).await?
             }
             Ok(_) | Err(ArchiveError::Coordinator(CoordinatorError::Refused { .. })) => {
+                self.recall_census(claimed.is_ok()).await?;
                 self.send(Request::Foreign(None)).await?
             }
             Err(_) => {}
@@ -166,7 +177,8 @@ impl Archiver {
     }
 
     async fn claim(&self, has_release: bool) -> Outcome {
-        let founding = has_release.then(|| self.coordinator.new_fleet_id());
+        let founding =
+            self.fleet_pin.founding(self.coordinator.new_fleet_id()).filter(|_| has_release);
         loop {
             let values =
                 futures::future::try_join_all(identity::KEYS.map(|key| self.archive.get(key)))

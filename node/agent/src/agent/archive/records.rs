@@ -29,12 +29,13 @@ impl Archiver {
     }
 
     async fn reconcile_records(&self) -> Result<(), ArchiveError> {
-        let Snapshot { channels, is_archivist, .. } = self.snapshot().await?;
+        let Snapshot { channels, is_archivist, census, .. } = self.snapshot().await?;
         if !is_archivist {
             tokio::time::sleep(HEAD_START).await;
         }
         self.identify(!channels.is_empty()).await?;
         let notices = self.reconcile_notices().await;
+        let census = self.report("census", self.store_census(census).await).await;
         for channel in channels {
             if !self.work().histories.insert(channel.clone()) {
                 continue;
@@ -44,7 +45,7 @@ impl Archiver {
                 return Err(error);
             }
         }
-        notices
+        notices.and(census)
     }
 
     async fn stored_notices(&self, prefix: &str) -> Result<Vec<Entry>, CoordinatorError> {
@@ -70,7 +71,7 @@ impl Archiver {
         }
     }
 
-    /// Restores and stores the key list, the epoch and the kill switches. The prefix must be identified.
+    /// Restores and stores the key list, the epoch, kill switches and receipts. The prefix must be identified.
     pub(in crate::agent) async fn reconcile_notices(&self) -> Result<(), ArchiveError> {
         self.report("notices", self.notices().await).await
     }

@@ -10,7 +10,7 @@ use cairn_runtime::live::LiveTable;
 use cairn_types::clock::wall_ms;
 use cairn_types::error_rate::ErrorCounts;
 use cairn_types::liveness::Liveness;
-use cairn_types::status::Rejection;
+use cairn_types::status::{LockedOut, Rejection};
 use cairn_types::traffic::Usage;
 
 use crate::agent::activation::Activator;
@@ -95,6 +95,10 @@ impl Host for Components {
 
     fn key_list(&self) -> Notice {
         self.keys.list()
+    }
+
+    fn locked_out(&self) -> Vec<LockedOut> {
+        self.peers.locked_out()
     }
 
     fn facts(&self) -> Facts {

@@ -87,6 +87,7 @@ impl EventLoop {
                 io.uploads.add(*upload, reply, replica, &mut io.disk, fx)
             }
             Request::Propose { record, channel, trace, reply } => {
+                control.proposed(&record);
                 io.proposals.wait_for(&channel, &record, reply);
                 self.input(Input::Propose { record, trace });
                 // The coordinator's watch may have delivered it first. Then the core says no more about it.
@@ -126,6 +127,12 @@ impl EventLoop {
                 self.restore(notices, heads);
                 drop(reply.send(self.control.snapshot(&self.core, &self.io, now)));
             }
+            Request::Receipt { notice, reply } => {
+                fx.input(Input::Notice(notice.clone()));
+                self.receipts.push((notice, reply));
+                self.answer_receipts();
+            }
+            Request::Census(value) => control.recall_census(&value, now),
             Request::Stored(event) => control.stored(event),
             Request::ContentLost(digest) => fx.input(Input::ContentLost { digest }),
             Request::Copies { digest, reply } => {
@@ -166,6 +173,14 @@ impl EventLoop {
             Request::Status { reply } => drop(reply.send(self.status())),
             Request::Readiness { reply } => drop(reply.send(self.readiness())),
         }
+    }
+
+    pub(super) fn answer_receipts(&mut self) {
+        let stored = || self.core.replica().notices(Notice::RECEIPT);
+        let done = self.receipts.extract_if(.., |(notice, reply)| {
+            reply.is_closed() || stored().any(|one| one == notice)
+        });
+        done.for_each(|(_, reply)| _ = reply.send(()));
     }
 
     fn restore(&mut self, notices: Vec<Notice>, heads: Vec<BundleHead>) {

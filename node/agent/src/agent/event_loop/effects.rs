@@ -15,6 +15,7 @@ use super::EventLoop;
 use crate::agent::archive::Archiver;
 use crate::agent::completion::Completion;
 use crate::agent::error::{AddBundleError, Ended, RenewKeysError};
+use crate::agent::floor_file;
 use crate::telemetry::of_release;
 
 impl EventLoop {
@@ -38,9 +39,16 @@ impl EventLoop {
                 io.coordination.archiver().into_iter().for_each(|archiver| archiver.needs(digest))
             }
             Effect::FallBack(channel) => fx.input(cairn_core::Input::Unavailable { channel }),
+            Effect::SaveFloor(floor) => floor_file::save(self.shared.store.dir(), floor),
+            Effect::SaveCensus(census) => {
+                crate::agent::census_file::save(&self.shared.store, &census)
+            }
             Effect::FoundFleet => {
-                let fleet =
-                    self.shared.coordinator.as_ref().map(|coordinator| coordinator.new_fleet_id());
+                let fleet = self
+                    .shared
+                    .coordinator
+                    .as_ref()
+                    .and_then(|one| self.shared.fleet_pin.founding(one.new_fleet_id()));
                 drop(io.peers.join(fleet, fx));
             }
         }
@@ -228,6 +236,7 @@ impl EventLoop {
                 tracing::info!(epoch.number, epoch.floor, "new epoch started");
                 self.io.keys.epoch_began(notice);
             }
+            Notice::RECEIPT => self.answer_receipts(),
             Notice::KEYS => {
                 if let Err(error) = self.renew_keys(&notice.body) {
                     tracing::error!(%error, "cannot apply the key list received from peers");

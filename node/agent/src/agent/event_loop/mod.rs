@@ -14,9 +14,9 @@ use cairn_control::election::Standing;
 use cairn_control::kill::Barrier;
 use cairn_control::survey::{Question, Reply};
 use cairn_core::{Agent, Input, Output};
-use cairn_gossip::{Body, Frame, Peer, Time};
+use cairn_gossip::{Body, Frame, Notice, Peer, Time};
 use cairn_store::TicketId;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use self::components::Components;
 pub(super) use self::setup::launch;
@@ -46,6 +46,8 @@ struct EventLoop {
     timers: Timers,
     /// Holds staged versions until a peer has sent its kill switches.
     barrier: Barrier<Input>,
+    /// The requests that wait for their receipts to reach the disk.
+    receipts: Vec<(Notice, oneshot::Sender<()>)>,
     drain: Option<Drain>,
     drain_timeout: Option<Duration>,
     /// Buffers that are reused for the core's outputs and for the inputs from one link event.

@@ -8,6 +8,7 @@ use crate::agent::archive::Archiver;
 use crate::agent::fleet_file::FleetFile;
 use cairn_control::election::Standing;
 use cairn_control::kill::Barrier;
+use cairn_control::recovery::Start;
 use cairn_control::{Control, NodeRole, Profile};
 use cairn_coordinator::NodeRecord;
 use cairn_gossip::Verify as _;
@@ -25,14 +26,16 @@ use tokio::sync::{mpsc, watch};
 use super::components::Components;
 use super::{EventLoop, Queues};
 use crate::agent::activation::Activator;
+use crate::agent::census_file;
 use crate::agent::completion::Completion;
-use crate::agent::config::{AgentConfig, Limits};
+use crate::agent::config::AgentConfig;
 use crate::agent::consumers::Consumers;
 use crate::agent::coordination::Coordination;
 use crate::agent::deadlines::{Clock, Timers};
 use crate::agent::disk::Disk;
 use crate::agent::error::StartError;
 use crate::agent::files::Files;
+use crate::agent::floor_file;
 use crate::agent::fx::Fx;
 use crate::agent::games::{self, Games};
 use crate::agent::handle::{AgentHandle, Shared};
@@ -70,6 +73,8 @@ pub(in crate::agent) fn launch(
     let files = files.transpose()?.unwrap_or_default();
     let verifier = Arc::new(Verifier::new(config.trust.clone()));
     let Opened { identity, store, recovered } = recovery::open(&dir, &verifier, &config.channels)?;
+    let fleet = FleetFile::open(store.clone());
+    config.fleet.check(fleet.id()).map_err(StartError::Fleet)?;
     let (node, boot, notices) =
         (identity.node(), recovered.replica.boot, &recovered.replica.notices);
     let keys = Keys::recover(
@@ -101,6 +106,7 @@ pub(in crate::agent) fn launch(
             store.clone(),
             verifier.clone(),
             limits.etcd_budget_bytes,
+            config.fleet.clone(),
         )
     });
     let role = match (&config.coordinator, &archiver) {
@@ -108,10 +114,17 @@ pub(in crate::agent) fn launch(
         (Some(_), None) => NodeRole::Embedded,
         (Some(_), Some(_)) => NodeRole::Controller,
     };
-    let (fleet, api) =
-        (FleetFile::open(store.clone()), config.api.map(|api| api_url(api, &advertised)));
+    let start = match floor_file::open(&dir, role, !recovered.replica.channels.is_empty()) {
+        Start::Blank if role != NodeRole::Agent && config.fleet.is_complete() => Start::Rebuilt,
+        start => start,
+    };
+    // Only a controller with a new disk depends on etcd for its census.
+    let is_local = role == NodeRole::Embedded || fleet.id().is_some();
+    let census = census_file::read(&store).or_else(|| is_local.then(Vec::new));
+    let api = config.api.map(|api| api_url(api, &advertised));
     let hello = Hello {
         fleet: fleet.id(),
+        game_channels: Some(if config.has_games { config.channels.clone() } else { Vec::new() }),
         cluster: config.trust.cluster(),
         protocol_min: PROTOCOL_MIN,
         protocol_max: PROTOCOL_MAX,
@@ -126,7 +139,7 @@ pub(in crate::agent) fn launch(
         hello,
         identity.clone(),
         credentials.clone(),
-        link_limits(limits, role),
+        link_limits(&config, role),
         link_events,
         metrics.clone(),
     );
@@ -179,7 +192,7 @@ pub(in crate::agent) fn launch(
         is_leaving: false,
     };
 
-    let AgentConfig { name, channels, coordinator, games, .. } = config;
+    let AgentConfig { name, channels, coordinator, games, fleet: fleet_pin, .. } = config;
     let profile = Profile {
         node,
         name: name.clone(),
@@ -187,6 +200,7 @@ pub(in crate::agent) fn launch(
         role,
         api,
         follows_crash: dir.mark_running(),
+        start,
         defects: Default::default(),
     };
     let games =
@@ -208,6 +222,7 @@ pub(in crate::agent) fn launch(
         verifier,
         store,
         archiver,
+        fleet_pin,
     });
     let mut running = EventLoop {
         core,
@@ -218,11 +233,15 @@ pub(in crate::agent) fn launch(
         standing: standing_tx,
         timers: Timers::default(),
         barrier: Barrier::default(),
+        receipts: Vec::new(),
         drain: None,
         drain_timeout: limits.hand_over_timeout,
         outputs: Vec::new(),
         link_inputs: Vec::new(),
     };
+    if let Some(census) = census.filter(|_| role != NodeRole::Agent) {
+        running.control.recall_census(&census, clock.now());
+    }
     running.start(games);
     let starts = cairn_gossip::id::starts(boot);
     tracing::info!(%node, name = shared.name, %gossip, starts, "agent started");
@@ -289,6 +308,7 @@ fn core_config(config: &AgentConfig, advertised: Address) -> cairn_core::Config 
         cairn_core::Config::new(if config.is_ephemeral { gossip.ephemeral() } else { gossip });
     core.consumer_idle_max = config.limits.consumer_idle_max;
     core.channels = config.channels.clone();
+    core.is_serving = !config.channels.is_empty();
     core.zone = config.scope.zone.clone();
     core.labels = config.labels.clone();
     core.has_games = config.has_games;
@@ -297,8 +317,10 @@ fn core_config(config: &AgentConfig, advertised: Address) -> cairn_core::Config 
     core
 }
 
-fn link_limits(limits: &Limits, role: NodeRole) -> LinkLimits {
+fn link_limits(config: &AgentConfig, role: NodeRole) -> LinkLimits {
+    let limits = &config.limits;
     LinkLimits {
+        fleet_pin: config.fleet.clone(),
         peer_queue_bytes_max: limits.peer_queue_bytes_max,
         queue_bytes_max: limits.queue_bytes_max,
         links_count_max: crate::descriptors::share(limits.links_count_max),

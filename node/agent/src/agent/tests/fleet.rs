@@ -209,6 +209,7 @@ impl Fleet {
             plan: None,
             mandate: None,
             deleted: false,
+            lineage: Default::default(),
         };
         (sign_directive(&directive, &self.keys.operator).unwrap(), expected)
     }

@@ -1,43 +1,46 @@
 //! Renders the form of each action: its effect, its scope and the reason field. Pure.
 
 use cairn_client::escape;
-use cairn_console::actions::Act;
-use cairn_console::memory::when;
-use cairn_console::parts::sentence;
-use cairn_console::view::{View, ago, grouped};
-use cairn_types::channels::Quarantined;
+use cairn_control::command::guard::Snapshot;
+use cairn_types::channels::{Channel, Quarantined};
 use cairn_types::failure::Failure;
 use cairn_types::versions::Version;
 use maud::{Markup, html};
 
-use super::words::{Fields, shown, words};
-
-/// What a release goes through unless somebody says otherwise.
-const STEPS: &str = "10%,50%,100%";
-const BAKE: &str = "5m";
+use crate::actions::Act;
+use crate::arguments::{BAKE, Fields, STEPS, shown, words};
+use crate::memory::when;
+use crate::parts::sentence;
+use crate::view::{View, ago, grouped};
 
 /// Everything that a form is made of.
-pub(super) struct Form<'a> {
+pub struct Form<'a> {
     /// What it does.
-    pub(super) act: Act,
-    /// The channel as it is.
-    pub(super) view: &'a View,
+    pub act: Act,
+    /// The channel's nodes and rules. It is cached, so versions and steps come from `now`.
+    pub view: &'a View,
+    /// The record that the form describes.
+    pub now: &'a Channel,
+    /// The snapshot of that record, which the form is bound to.
+    pub seen: &'a Snapshot,
+    /// Earlier rollbacks of the content that it releases.
+    pub warnings: Vec<String>,
     /// What the address or the last try said.
-    pub(super) fields: &'a Fields,
+    pub fields: &'a Fields,
     /// Shows that it came from here.
-    pub(super) token: String,
+    pub token: String,
     /// What the version that it leads to was gone back from for.
-    pub(super) quarantined: Option<&'a Quarantined>,
+    pub quarantined: Option<&'a Quarantined>,
     /// What it changes.
-    pub(super) changes: Option<Markup>,
+    pub changes: Option<Markup>,
     /// What it would do to the recent inputs of games.
-    pub(super) preview: Option<Markup>,
+    pub preview: Option<Markup>,
     /// Why the last try was refused.
-    pub(super) refused: Option<Failure>,
+    pub refused: Option<Failure>,
 }
 
 /// The address of the channel's page, at the button that led away from it.
-pub(super) fn back(channel: &str, act: Act) -> String {
+pub fn back(channel: &str, act: Act) -> String {
     format!("/?channel={}#do-{}", escape(channel), act.slug())
 }
 
@@ -46,16 +49,31 @@ fn cancel(view: &View, act: Act) -> Markup {
     html! { p { a class="button" id="cancel" autofocus href=(back(&view.channel, act)) { "Cancel" } } }
 }
 
+fn alert(failure: &Failure) -> Markup {
+    html! { li class="act" { (failure.message) @if let Some(hint) = &failure.hint { br; (sentence(hint)) } } }
+}
+
+/// The response to a stale or repeated form. It has no form, which a second key press would submit unread.
+pub fn outdated(channel: &str, failure: &Failure) -> Markup {
+    html! {
+        h1 { (channel) ": This form is out of date" }
+        div id="deeds" role="alert" { ul { (alert(failure)) } }
+        p { a class="button" autofocus href=(format!("/?channel={}", escape(channel))) { "Show the channel" } }
+    }
+}
+
 impl Form<'_> {
     fn field(&self, name: &str) -> &str {
         self.fields.get(name).map_or("", String::as_str)
     }
 
     /// What the button says, and what happens then.
-    pub(super) fn title(&self) -> (String, String) {
-        let View { version, fleet, release, .. } = self.view;
-        let (nodes, now) = (grouped(fleet.nodes), version.as_deref().unwrap_or("nothing"));
-        let next = release.as_ref().and_then(|release| release.steps.get(release.step));
+    pub fn title(&self) -> (String, String) {
+        let Channel { version, rollout, .. } = self.now;
+        let (nodes, now) =
+            (grouped(self.view.fleet.nodes), version.as_deref().unwrap_or("nothing"));
+        let next =
+            rollout.as_ref().and_then(|rollout| rollout.steps.get(usize::from(rollout.step)));
         match self.act {
             Act::Back => (
                 format!("Roll back to {}", self.field("version")),
@@ -114,18 +132,20 @@ impl Form<'_> {
     }
 
     /// The whole form.
-    pub(super) fn markup(&self) -> Markup {
+    pub fn markup(&self) -> Markup {
         let (title, what) = self.title();
         let query = format!("/do/{}?channel={}", self.act.slug(), escape(&self.view.channel));
         html! {
             (cancel(self.view, self.act))
-            h1 { (title) }
+            h1 { (self.view.channel) ": " (title) }
             p { (what) }
-            @if let Some(refused) = &self.refused {
-                div id="deeds" role="alert" { ul { li class="act" {
-                    (refused.message) @if let Some(hint) = &refused.hint { br; (sentence(hint)) }
-                } } }
+            @if self.refused.is_some() || !self.warnings.is_empty() {
+                div id="deeds" role="alert" { ul {
+                    @if let Some(refused) = &self.refused { (alert(refused)) }
+                    @for warning in &self.warnings { li class="act" { "Warning: " (warning) } }
+                } }
             }
+            @if let Some(changes) = &self.changes { section id="changes" { h2 { "Changes" } (changes) } }
             @if let Some(preview) = &self.preview { section id="preview" { h2 { "Preview on recent inputs" } (preview) } }
             form method="post" action=(query) {
                 input type="hidden" name="token" value=(self.token);
@@ -136,7 +156,6 @@ impl Form<'_> {
                 }
                 button class="main" { (title) }
             }
-            @if let Some(changes) = &self.changes { section id="changes" { h2 { "Changes" } (changes) } }
             @if let Some(command) = self.command() {
                 h2 { "Equivalent command" }
                 pre { (command) }
@@ -188,7 +207,7 @@ impl Form<'_> {
             given => given.to_owned(),
         };
         // The first version has nothing to go back to.
-        let has_steps = self.view.version.is_some();
+        let has_steps = self.now.version.is_some();
         let in_steps = has_steps && self.field("how") != "once";
         html! {
             input type="hidden" name="version" value=(self.field("version"));
@@ -234,21 +253,16 @@ impl Form<'_> {
         if self.act == Act::Kill {
             fields.entry("rule".to_owned()).or_insert_with(|| "RULE".to_owned());
         }
-        if self.act == Act::Release && self.view.version.is_some() {
-            for (name, usual) in [("how", "steps"), ("steps", STEPS), ("bake", BAKE)] {
-                fields.entry(name.to_owned()).or_insert_with(|| usual.to_owned());
-            }
-        }
-        words(self.act, &self.view.channel, &fields).ok().map(|words| shown(&words))
+        words(self.act, &self.view.channel, self.seen, &fields).ok().map(|words| shown(&words))
     }
 }
 
 /// Which version to release: the newest first.
-pub(super) fn versions(view: &View, versions: &[Version], quarantined: &[Quarantined]) -> Markup {
+pub fn versions(view: &View, versions: &[Version], quarantined: &[Quarantined]) -> Markup {
     let left = |version: &Version| quarantined.iter().find(|left| left.digest == version.digest);
     html! {
         (cancel(view, Act::Release))
-        h1 { "Roll out a version" }
+        h1 { (view.channel) ": Roll out a version" }
         @if versions.is_empty() { p { "No version has been published yet: " code { "cairn publish RULES --version 1.0.0" } } }
         ul class="changes" {
             @for version in versions.iter().rev() {

@@ -1,0 +1,150 @@
+//! A bridge's loops around `cairn_control::bridge`. Each change that it submits is a command in the timeline.
+
+use std::time::Duration;
+
+use cairn_control::bridge::{Attempt, Report, Site};
+use cairn_control::command::{ROLLBACK, breaking};
+use cairn_types::channels::Step;
+
+use super::{CHANNEL, NAMESPACE};
+use crate::sim::control::Bug;
+use crate::sim::control::client::{Intent, Request, policy_pace};
+use crate::sim::control::cluster::{Cluster, Local};
+use crate::timeline::{ProcessId, Purpose, wall_ms};
+
+const POLL_PERIOD: Duration = Duration::from_secs(1);
+
+/// The memory of a bridge. It starts and stops with its controller.
+#[derive(Debug)]
+pub(in crate::sim::control) struct Bridge {
+    site: Site,
+    task: Option<Task>,
+}
+
+/// The reconciliation of one generation of the object.
+#[derive(Debug)]
+struct Task {
+    reason: String,
+    attempt: Attempt,
+    /// The channel's generation at which nothing was left to do. Polls are skipped until it changes.
+    idle_at: Option<u64>,
+}
+
+impl Bridge {
+    pub(in crate::sim::control) fn new() -> Bridge {
+        Bridge { site: Site::new("east", NAMESPACE), task: None }
+    }
+}
+
+impl Cluster {
+    /// With a Helm release, about half of the controllers have a bridge.
+    pub(in crate::sim::control) fn has_bridge(&self, slot: usize) -> bool {
+        self.helm.is_some()
+            && self.is_controller(slot)
+            && slot != self.foreign_slot()
+            && slot.is_multiple_of(2)
+    }
+
+    pub(in crate::sim::control) fn tick_bridge(&mut self, slot: usize) {
+        let release = self.helm.as_ref().filter(|_| self.has_bridge(slot));
+        let Some(holder) = release.map(|release| release.holder) else { return };
+        self.after_at(POLL_PERIOD, slot, Local::Bridge);
+        if self.operated().contains(&slot) {
+            for intent in [self.reconcile(slot), self.withdraw(slot)].into_iter().flatten() {
+                self.run_command(slot, Request { holder, channel: CHANNEL, intent }, None);
+            }
+        }
+    }
+
+    /// The change that the object needs now.
+    fn reconcile(&mut self, slot: usize) -> Option<Intent> {
+        self.has_work(slot)?.then_some(())?;
+        let digest = self.helm.as_ref()?.object.as_ref()?.target.digest;
+        let mut node = self.node(slot)?;
+        let (status, now) = (node.status(), node.channel(CHANNEL).ok()?);
+        let is_published = node.core.replica().head(&digest).is_some()
+            || now.versions.iter().chain(now.line()).any(|one| one.digest == digest);
+        let (release, time_ms) = (self.helm.as_mut()?, wall_ms(self.world.now));
+        let Bridge { site, task } = self.processes[slot].as_mut()?.bridge.as_mut()?;
+        let (object, task) = (release.object.as_mut()?, task.as_mut()?);
+        let request = &object.request;
+        if !task.attempt.is_due(request, site, &now, &status, time_ms).ok()? {
+            task.idle_at = Some(now.generation);
+            return None;
+        }
+        let (policy, seed) = (policy_pace(release.holder), self.chance.next() as u32);
+        let change = match is_published {
+            true => request.change(&now, &status, object.target.clone(), policy, seed),
+            false => Err(Report::waits("NotPublished", "it is not published")),
+        };
+        if let Ok(Some(change)) = change {
+            let author = site.author(&change, "helm", request, time_ms);
+            return Some(Intent::Apply(Box::new(change), author));
+        }
+        let refusal = change.err();
+        task.attempt.not_released(refusal.as_ref(), &status);
+        self.observer.coverage.count(format!("object {}", refusal?.reason));
+        None
+    }
+
+    /// Exchanges the state of the queue with the object's status, and returns whether the agent must be polled.
+    fn has_work(&mut self, slot: usize) -> Option<bool> {
+        let (object, process) =
+            (self.helm.as_mut()?.object.as_mut()?, self.processes[slot].as_mut()?);
+        let generation = process.truth.directive(CHANNEL).map_or(0, |one| one.generation);
+        let (agent, Bridge { site, task }) = (process.id(), process.bridge.as_mut()?);
+        site.saw(&object.request.origin);
+        task.take_if(|task| task.reason != object.request.reason);
+        let task = task.get_or_insert_with(|| Task {
+            reason: object.request.reason.clone(),
+            attempt: Attempt::new(*object.queued_ms.get_or_insert(wall_ms(self.world.now))),
+            idle_at: None,
+        });
+        object.is_handled |= task.attempt.queued_ms().is_none();
+        if object.is_handled {
+            task.attempt.handled_elsewhere();
+        }
+        Some(task.idle_at != Some(generation) && !self.is_proposing(agent, Purpose::Apply))
+    }
+
+    /// Tells the bridge at an agent that its request with this reason is on record.
+    pub(in crate::sim::control) fn released(
+        &mut self,
+        agent: ProcessId,
+        reason: &str,
+        generation: u64,
+    ) {
+        let process = self.slot_of(agent).and_then(|slot| self.processes[slot].as_mut());
+        let task = process.and_then(|process| process.bridge.as_mut()?.task.as_mut());
+        if let Some(task) = task.filter(|task| task.reason == reason) {
+            task.attempt.released(generation);
+        }
+    }
+
+    /// The return to the baseline of a rollout that the object no longer asks for.
+    fn withdraw(&mut self, slot: usize) -> Option<Intent> {
+        let truth = &self.processes[slot].as_ref()?.truth;
+        truth.directive(CHANNEL)?.rollout.as_ref()?;
+        if self.has(Bug::RolloutNotWithdrawn) || self.is_proposing(truth.process, Purpose::Withdraw)
+        {
+            return None;
+        }
+        let now = self.node(slot)?.channel(CHANNEL).ok()?;
+        // Decoding the whole history at every poll would dominate the run.
+        let history = self.machines[slot].as_ref()?.history(CHANNEL).flat_map(Step::of);
+        let is_recent = |step: &Step| step.generation > now.generation || step.step.is_some();
+        let history: Vec<Step> = history.take_while(is_recent).collect();
+        let site = &self.processes[slot].as_ref()?.bridge.as_ref()?.site;
+        let starter = site.starter(&now, &history)?;
+        let asked = self.helm.as_ref()?.object.as_ref().map(|one| (CHANNEL, &*one.request.version));
+        let (mut change, author) =
+            site.withdrawal(&now, &starter, asked, wall_ms(self.world.now))?;
+        if breaking::is_unconfirmed(&now, &self.node(slot)?.status()) {
+            return None;
+        }
+        if self.has(Bug::WithdrawalQuarantines) {
+            change.writer = ROLLBACK;
+        }
+        Some(Intent::Withdraw(Box::new(change), author))
+    }
+}

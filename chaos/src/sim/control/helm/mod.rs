@@ -1,0 +1,142 @@
+//! A Helm release: its revision history, and the `RulesetRelease` that the newest revision renders.
+
+mod bridge;
+
+use std::time::Duration;
+
+use cairn_control::bridge::{Origin, Request};
+use cairn_gossip::{BundleRef, Pace, Time};
+
+pub(super) use self::bridge::Bridge;
+use super::CHANNELS;
+use super::cluster::{Cluster, Event};
+use super::keys::Holder;
+use super::workload::BRIDGES;
+use crate::sim::chance::Chance;
+use crate::timeline::Revision;
+
+const CHANNEL: &str = CHANNELS[2];
+const NAMESPACE: &str = "games";
+/// Helm's default for `--history-max`.
+const REVISIONS_MAX: usize = 10;
+
+/// The chart version and the values of a revision.
+#[derive(Clone, Debug, PartialEq)]
+struct Spec {
+    version: BundleRef,
+    overriding: Option<BundleRef>,
+    pace: Option<Pace>,
+}
+
+/// One generation of the object in the API server.
+#[derive(Clone, Debug)]
+struct Object {
+    request: Request,
+    target: BundleRef,
+    /// From its status: when a bridge first saw it.
+    queued_ms: Option<u64>,
+    /// From its status: whether it has left the queue.
+    is_handled: bool,
+}
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(super) struct Release {
+    /// The key of its bridges.
+    holder: Holder,
+    /// The mean time between two runs of `helm`.
+    period: Duration,
+    /// Newest first.
+    revisions: Vec<Spec>,
+    /// The spec in version control, which CI or self-heal applies again.
+    committed: Option<Spec>,
+    object: Option<Object>,
+    installs_count: u32,
+}
+
+impl Release {
+    pub(super) fn draw(chance: &mut Chance) -> Release {
+        Release {
+            holder: BRIDGES[chance.below(BRIDGES.len())],
+            period: Duration::from_millis(chance.between(4_000, 10_000)),
+            revisions: Vec::new(),
+            committed: None,
+            object: None,
+            installs_count: 0,
+        }
+    }
+
+    /// Adds a revision, or uninstalls. An unchanged spec keeps the object's generation.
+    fn apply(&mut self, spec: Option<Spec>) {
+        let Some(spec) = spec else {
+            (self.object, self.revisions) = (None, Vec::new());
+            return;
+        };
+        if self.revisions.first() != Some(&spec) {
+            self.installs_count += u32::from(self.object.is_none());
+            let generation =
+                self.object.as_ref().map_or(1, |one| one.request.origin.generation + 1);
+            let origin =
+                Origin::new(NAMESPACE, "rules", generation, &self.installs_count.to_string());
+            let overriding =
+                spec.overriding.as_ref().map(|one| (one.version.as_str(), "emergency"));
+            let request = Request::new(origin, &spec.version.version, overriding);
+            self.object = Some(Object {
+                request: Request { pace: spec.pace.clone().map(Ok), ..request },
+                target: spec.overriding.as_ref().unwrap_or(&spec.version).clone(),
+                queued_ms: None,
+                is_handled: false,
+            });
+        }
+        self.revisions.insert(0, spec);
+        self.revisions.truncate(REVISIONS_MAX);
+    }
+}
+
+impl Cluster {
+    /// Runs a random `helm` command, and schedules the next one.
+    pub(super) fn run_helm(&mut self) {
+        let at = self.world.now;
+        let is_over = at > Time::ZERO.plus(self.config.duration);
+        let Some(mut release) = self.helm.take_if(|_| !is_over) else { return };
+        let delay = self.chance.duration((Duration::ZERO, release.period * 2));
+        self.after(delay, Event::Helm);
+        if !self.workload.is_paused(at) {
+            let (name, spec) = self.draw_helm_command(&mut release);
+            release.apply(spec);
+            let object = release.object.as_ref();
+            self.log(format!("helm {name}: {:?}", object.map(|one| &one.request.reason)));
+            self.observer.coverage.count(format!("helm {name}"));
+            let version = object.map(|one| one.target.digest);
+            self.observer.timeline.revisions.push(Revision { at, channel: CHANNEL, version });
+        }
+        self.helm = Some(release);
+    }
+
+    fn draw_helm_command(&mut self, release: &mut Release) -> (&'static str, Option<Spec>) {
+        match (self.chance.below(16), &release.revisions[..]) {
+            (0..=2, [_, previous, ..]) => ("rollback", Some(previous.clone())),
+            (3 | 4, [_, _, older @ ..]) if !older.is_empty() => {
+                ("rollback REVISION", self.pick(older))
+            }
+            (5, [newest, previous, ..]) => {
+                let overriding = Some(previous.version.clone());
+                ("override", Some(Spec { overriding, ..newest.clone() }))
+            }
+            (6 | 7, [_, ..]) => ("uninstall", None),
+            (8..=11, all) if all.first() != release.committed.as_ref() => {
+                ("self-heal", release.committed.clone())
+            }
+            _ => {
+                let version = self.build_any(CHANNEL);
+                if let Some(slot) = self.pick(&self.operated_controllers()) {
+                    self.publish(slot, version.clone(), None);
+                }
+                let has_steps = release.holder == Holder::DirectBridge && self.chance.percent(65);
+                let pace = self.pace().filter(|_| has_steps);
+                release.committed = Some(Spec { version, overriding: None, pace });
+                ("upgrade", release.committed.clone())
+            }
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! The search for a planted bug.
+//!
+//! Any change of a core changes every run, so no seed catches a bug for long. A search therefore has only the faults
+//! and the workload that expose its bug, so that most seeds catch it, and it ends at the first violation.
+
+use std::time::Duration;
+
+use super::cluster::Cluster;
+use super::faults::Fault;
+use super::helm::Release;
+use super::{Bug, Config, Planted, Report, run, run_to};
+use crate::invariant::{self, Violation};
+
+/// The virtual time between two checks.
+const CHECK_PERIOD: Duration = Duration::from_secs(20);
+
+/// Simulates one seed with a planted bug, and keeps the violations of the invariant that must catch it.
+#[must_use]
+pub fn hunt(seed: u64, planted: &Planted, config: &Config) -> Report {
+    let has_games = config.has_games || planted.needs_games();
+    let config = Config { bug: Some(planted.bug), has_games, ..config.clone() };
+    let catches = |violation: &Violation| violation.invariant == planted.breaks;
+    let mut report = if has_games {
+        run(seed, &config)
+    } else {
+        let (mut cluster, mut found) = (Cluster::new(seed, &config, config.bug), Vec::new());
+        while !found.iter().any(catches) && !cluster.world.done && cluster.world.now < config.end()
+        {
+            cluster.run_to(cluster.world.now.plus(CHECK_PERIOD));
+            found = invariant::check_control(&cluster.observer.timeline);
+        }
+        cluster.world.violations.extend(found);
+        cluster.into_report()
+    };
+    report.violations.retain(catches);
+    report
+}
+
+/// Repeats a [`hunt`] without its bug. A violation there means that the hunt has proved nothing.
+#[must_use]
+pub fn without_bug(hunted: &Report, planted: &Planted, config: &Config) -> Report {
+    let has_games = config.has_games || planted.needs_games();
+    let config = Config { bug: None, has_games, ..config.clone() };
+    run_to(hunted.ended, hunted.seed, &config, Some(planted.bug))
+}
+
+/// The faults that expose a bug.
+pub(super) fn faults(bug: Bug) -> &'static [Fault] {
+    match bug {
+        Bug::UnkillSupersedesAll => &[Fault::Partition],
+        Bug::ExtendRevokedChain
+        | Bug::BridgeWritesFormat3
+        | Bug::NoCountersignature
+        | Bug::RevokedKeyCountsAsUsable => &[Fault::Revoke],
+        Bug::BreakGlassNeedsEtcd | Bug::DurableWhenRefused | Bug::NoWriteProbe => {
+            &[Fault::EtcdOutOfSpace]
+        }
+        Bug::WaitForever | Bug::CanaryNotReplaced | Bug::BakeWithoutCanary => &[Fault::ScaleIn],
+        Bug::EmptiedEtcdNotRefilled => &[Fault::EtcdEmptied],
+        Bug::KeysNotRestored => &[Fault::RevokeKeepingLive, Fault::LoseDisks],
+        Bug::KillsNotRestored
+        | Bug::ContentNotRestored
+        | Bug::AdmitWithoutContent
+        | Bug::LossNotReported => &[Fault::LoseDisks],
+        Bug::HandshakeIgnoresFleet => &[Fault::ForeignAgent],
+        Bug::PrefixNotChecked => &[Fault::ForeignController],
+        Bug::NewControllerFounds => &[Fault::NewControllerOnEmptiedEtcd],
+        Bug::MembersForgotten => &[Fault::ReplaceControllers],
+        Bug::ReuseGenerations => &[Fault::Rebuild],
+        _ => &[],
+    }
+}
+
+impl Cluster {
+    /// Chooses the workload and the settings that expose a bug.
+    pub(super) fn focus_on(&mut self, bug: Bug) {
+        let workload = &mut self.workload;
+        (workload.period, workload.kills_percent) = (Duration::from_secs(2), 0);
+        self.helm = None;
+        match bug {
+            Bug::UnkillSupersedesAll | Bug::DurableWhenRefused | Bug::KillsNotRestored => {
+                workload.kills_percent = 90
+            }
+            Bug::BridgeWritesFormat3 => workload.bridges_percent = 80,
+            Bug::WaitForever | Bug::CanaryNotReplaced | Bug::PassWithoutTraffic => {
+                (workload.interference_percent, workload.bridges_percent) = (0, 0);
+            }
+            Bug::OverBudgetNotReported | Bug::PublishWithoutCopy | Bug::LossNotReported => {
+                self.budget_bytes = 700
+            }
+            Bug::AbandonedStayOnLine
+            | Bug::RetryGoesFurther
+            | Bug::NoReceipt
+            | Bug::FromIgnored
+            | Bug::ReuseGenerations => {
+                (workload.period, workload.interference_percent) = (Duration::from_secs(1), 100);
+            }
+            Bug::MembersForgotten => self.controllers_percent = 0,
+            Bug::RolloutNotWithdrawn | Bug::WithdrawalQuarantines => {
+                workload.period *= 10;
+                self.helm = Some(Release::draw(&mut self.chance));
+            }
+            _ => (workload.interference_percent, workload.bridges_percent) = (50, 10),
+        }
+    }
+}

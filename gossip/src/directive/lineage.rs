@@ -1,0 +1,35 @@
+//! A channel's line: the earlier versions to which a rollback can move.
+//!
+//! [`Directive::before`] cannot serve as the line. It decides retention, on which all releases must agree, so it also
+//! has the versions that rollbacks abandoned, and only eight in all.
+
+use crate::directive::Directive;
+use crate::head::BundleRef;
+
+/// Most versions in a line: more than Helm keeps revisions, or controllers retain releases.
+pub const LINE_MAX: usize = 24;
+
+/// The extension fields for rollbacks. Agents before 0.6 skip them. In a leader's directive, those of its plan apply.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Lineage {
+    /// The line, unless it is [`Directive::before`] without the quarantined versions.
+    pub line: Option<Vec<BundleRef>>,
+    /// This is a rollback whose command sends a receipt once it has reported success.
+    pub expects_receipt: bool,
+}
+
+impl Directive {
+    /// The versions of the line before the target, latest first.
+    pub fn line(&self) -> Vec<BundleRef> {
+        let plan = self.plan.as_ref().and_then(|plan| Directive::decode(&plan.body).ok());
+        let source = plan.as_ref().filter(|plan| plan.format > 1).unwrap_or(self);
+        let mut line = source.lineage.line.clone().unwrap_or_else(|| {
+            let is_good = |version: &&BundleRef| {
+                source.quarantined.iter().all(|one| one.version.digest != version.digest)
+            };
+            source.before.iter().filter(is_good).cloned().collect()
+        });
+        line.retain(|version| version.digest != self.target.digest);
+        line
+    }
+}

@@ -1,0 +1,99 @@
+//! `STATE/floor`: a controller's [recovery floor](cairn_control::recovery), and the detection of a restored directory.
+//!
+//! The file has one line: the directory's [stamp](StateDir::stamp), then the floor, or `-` until it is settled.
+//! Further words are skipped. Operators create `STATE/restored` to declare a restore that keeps the stamp.
+
+use cairn_control::NodeRole;
+use cairn_control::recovery::Start;
+use cairn_store::StateDir;
+use cairn_types::text::with_sources;
+
+const FILE: &str = "floor";
+const MARKER: &str = "restored";
+
+/// Determines where a node's state comes from. `has_records` is whether its store has any channel record.
+pub(super) fn open(dir: &StateDir, role: NodeRole, has_records: bool) -> Start {
+    if role == NodeRole::Agent {
+        return Start::Blank;
+    }
+    let text = std::fs::read_to_string(dir.path(FILE)).unwrap_or_default();
+    let mut words = text.split_whitespace();
+    let saved = words.next().zip(words.next());
+    let is_copy = saved.is_some_and(|(stamp, _)| stamp != dir.stamp());
+    if (is_copy && has_records) || dir.path(MARKER).exists() {
+        return Start::Restored;
+    }
+    let floor = match saved {
+        // A directory of a release before 0.6.
+        None => has_records.then_some(0),
+        Some(_) if !has_records && role == NodeRole::Controller => None,
+        Some((_, floor)) => floor.parse().ok(),
+    };
+    if text != line(dir, floor) {
+        write(dir, floor);
+    }
+    floor.map_or(Start::Blank, |floor| Start::Resumed { floor })
+}
+
+/// Stores a settled floor. Blocks on the disk, once per state directory and restore.
+pub(super) fn save(dir: &StateDir, floor: u64) {
+    if floor > 0 {
+        tracing::info!(
+            floor,
+            "the fleet was restored; new decisions get generations above the floor"
+        );
+    }
+    if write(dir, Some(floor)) {
+        // If the marker stays, the next start only raises the floor again.
+        let _ = std::fs::remove_file(dir.path(MARKER));
+    }
+}
+
+fn line(dir: &StateDir, floor: Option<u64>) -> String {
+    format!("{} {}\n", dir.stamp(), floor.map_or("-".to_owned(), |floor| floor.to_string()))
+}
+
+/// A failure is only logged, so that a controller can start on a full disk.
+fn write(dir: &StateDir, floor: Option<u64>) -> bool {
+    let written = dir.write_durable(&dir.path(FILE), line(dir, floor).as_bytes());
+    if let Err(error) = &written {
+        tracing::warn!(reason = with_sources(error), "cannot save the recovery floor");
+    }
+    written.is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restart_resumes_only_a_settled_floor() {
+        let home = tempfile::tempdir().unwrap();
+        let dir = StateDir::open(&home.path().join("state")).unwrap();
+        let text =
+            || std::fs::read_to_string(dir.path(FILE)).unwrap().replace(&dir.stamp(), "STAMP");
+        for has_records in [false, true] {
+            assert_eq!(open(&dir, NodeRole::Controller, has_records), Start::Blank);
+            assert_eq!(text(), "STAMP -\n");
+        }
+        save(&dir, 7);
+        assert_eq!(text(), "STAMP 7\n");
+        assert_eq!(open(&dir, NodeRole::Controller, true), Start::Resumed { floor: 7 });
+        assert_eq!(open(&dir, NodeRole::Agent, true), Start::Blank);
+    }
+
+    #[test]
+    fn a_copy_and_a_marked_directory_are_restored_and_an_upgraded_one_is_not() {
+        let home = tempfile::tempdir().unwrap();
+        let [first, copy] = ["a", "b"].map(|name| StateDir::open(&home.path().join(name)).unwrap());
+        let start = |dir: &StateDir| open(dir, NodeRole::Embedded, true);
+        assert_eq!(start(&first), Start::Resumed { floor: 0 });
+        std::fs::copy(first.path(FILE), copy.path(FILE)).unwrap();
+        std::fs::write(first.path(MARKER), "").unwrap();
+        for dir in [&first, &copy] {
+            assert_eq!([start(dir), start(dir)], [Start::Restored; 2]);
+            save(dir, 9);
+            assert_eq!(start(dir), Start::Resumed { floor: 9 });
+        }
+    }
+}

@@ -1,0 +1,43 @@
+//! `/v1/receipts`: accepts the signed record that a rollback was reported as done.
+
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode};
+use cairn_control::receipt::BYTES_MAX;
+use cairn_gossip::{Fault, Notice, Verify as _};
+use cairn_types::problem::Problem;
+
+use crate::{Api, body};
+
+/// The longest wait for the disk.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Answers with 204 once the receipt is on this node's disk, and on its way to the others.
+///
+/// # Errors
+/// 400 for a malformed receipt, 403 for a wrong signature, 409 if it was not stored.
+pub async fn store(
+    State(api): State<Api>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<StatusCode, Problem> {
+    let notice =
+        Notice { kind: Notice::RECEIPT, body: body::read(&headers, body, BYTES_MAX).await? };
+    let refused = |status, code| Problem::of(status, code, "the receipt was not stored");
+    api.agent.verifier().notice(&notice).map_err(|fault| {
+        let problem = match fault {
+            Fault::KeyNotAllowed { .. } | Fault::BadSignature { .. } => {
+                refused(StatusCode::FORBIDDEN, "directive-refused")
+            }
+            _ => refused(StatusCode::BAD_REQUEST, "bad-directive"),
+        };
+        problem.detail(fault.to_string()).hint("only `cairn rollback` sends receipts")
+    })?;
+    match tokio::time::timeout(TIMEOUT, api.agent.store_receipt(notice)).await {
+        Ok(stored) => stored.map(|()| StatusCode::NO_CONTENT).map_err(Problem::stopped),
+        Err(_) => Err(refused(StatusCode::CONFLICT, "conflict")
+            .detail("a later receipt has replaced it, or the disk does not respond")),
+    }
+}

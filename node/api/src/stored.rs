@@ -1,0 +1,52 @@
+//! Reads facts about bundles that a controller stores but need not serve. Every function waits for the disk.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Mutex, PoisonError};
+
+use cairn_bundle::content::chunk;
+use cairn_bundle::envelope::Envelope;
+use cairn_bundle::manifest::{FragmentKind, Manifest, Provenance};
+use cairn_bundle::whitelist;
+use cairn_merkle::Digest;
+use cairn_store::Store;
+
+/// Most versions whose rule names are cached. The oldest entry is evicted first.
+const CACHED_MAX: usize = 16;
+
+/// The names of each fragment's rules.
+pub(crate) type Rules = BTreeMap<String, Vec<String>>;
+
+/// A cache of rule names, which a console polls several times per second.
+#[derive(Default)]
+pub(crate) struct RuleNames(Mutex<VecDeque<(Digest, Rules)>>);
+
+impl RuleNames {
+    /// The rules of a version; `None` unless all of its code is stored.
+    pub(crate) fn of(&self, store: &Store, digest: Digest) -> Option<Rules> {
+        let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, rules)) = cached.iter().find(|(known, _)| *known == digest) {
+            return Some(rules.clone());
+        }
+        let mut rules = Rules::new();
+        for entry in manifest(store, digest)?.fragments {
+            if entry.kind == FragmentKind::Code && !chunk::is_chunk(&entry) {
+                let meta = whitelist::prove(&store.fragment(&entry.digest).ok()??).ok()?;
+                rules.insert(meta.name, meta.rules.into_iter().map(|rule| rule.name).collect());
+            }
+        }
+        cached.push_front((digest, rules.clone()));
+        cached.truncate(CACHED_MAX);
+        Some(rules)
+    }
+}
+
+/// The digest of a stored version without its number and provenance.
+pub(crate) fn content(store: &Store, digest: Digest) -> Option<Digest> {
+    let (version, provenance) = (String::new(), Provenance::default());
+    Some(Digest::of(&Manifest { version, provenance, ..manifest(store, digest)? }.encode()))
+}
+
+fn manifest(store: &Store, digest: Digest) -> Option<Manifest> {
+    let envelope = Envelope::decode(&store.envelope(&digest).ok()??).ok()?;
+    Manifest::decode(&envelope.manifest).ok()
+}

@@ -1,0 +1,96 @@
+//! The census: the members that a controller expects to hear from after it starts.
+//!
+//! Controllers keep it on their disks and in the archive. It has no identities of ephemeral members, so their churn
+//! does not change it. Like status reports it is unsigned: a false one can only delay commands and misreport nodes.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use cairn_gossip::NodeId;
+use serde::{Deserialize, Serialize};
+
+/// Its key. Releases before 0.6 do not read it.
+pub const KEY: &str = "census";
+
+/// Most bytes of named members, which is about a hundred. Of the others, only the channels are recorded.
+const NAMED_BYTES_MAX: usize = 8 * 1024;
+/// Most channels of unnamed members. Further ones are omitted.
+const UNNAMED_MAX: usize = 64;
+const VALUE_BYTES_MAX: usize = 64 * 1024;
+
+/// See the [module](self).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Census {
+    /// Long-lived members, in order of ids.
+    pub(crate) named: Vec<Resident>,
+    /// The channels of all other members.
+    pub(crate) unnamed: BTreeSet<String>,
+}
+
+/// A long-lived member.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Resident {
+    pub(crate) node: NodeId,
+    pub(crate) name: String,
+    pub(crate) addr: String,
+    pub(crate) is_controller: bool,
+    pub(crate) has_games: bool,
+    pub(crate) channels: Vec<String>,
+}
+
+impl Census {
+    /// A census within the size limits.
+    pub(crate) fn new(mut named: Vec<Resident>, mut unnamed: BTreeSet<String>) -> Census {
+        named.sort_by_key(|one| one.node);
+        let mut bytes = 0;
+        let fitting = named.iter().take_while(|one| {
+            bytes += super::encode(one).len();
+            bytes <= NAMED_BYTES_MAX
+        });
+        let count = fitting.count();
+        unnamed.extend(named.drain(count..).flat_map(|one| one.channels));
+        Census { named, unnamed: unnamed.into_iter().take(UNNAMED_MAX).collect() }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.named.is_empty() && self.unnamed.is_empty()
+    }
+
+    pub(crate) fn encode(&self) -> Bytes {
+        super::encode(self)
+    }
+
+    /// An invalid record counts as empty, and the next census replaces it.
+    pub(crate) fn decode(value: &[u8]) -> Census {
+        super::decode(value, VALUE_BYTES_MAX).unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn resident(number: u8) -> Resident {
+        Resident {
+            node: NodeId([number; 16]),
+            name: "game-1".into(),
+            addr: "game-1:7601".into(),
+            is_controller: false,
+            has_games: true,
+            channels: vec!["hunt/prod".into()],
+        }
+    }
+
+    #[test]
+    fn the_format_is_stable() {
+        let census = Census::new(vec![resident(1)], ["hunt/beta".into()].into());
+        assert_eq!(Census::decode(&crate::golden::golden("census.bin", &census.encode())), census);
+        assert!(Census::decode(b"junk").is_empty());
+    }
+
+    #[test]
+    fn a_large_fleet_has_a_small_census() {
+        let census = Census::new((0..=255).map(resident).collect(), BTreeSet::new());
+        assert!(census.encode().len() <= NAMED_BYTES_MAX && census.unnamed.contains("hunt/prod"));
+    }
+}

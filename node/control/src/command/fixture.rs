@@ -1,0 +1,80 @@
+//! A channel's record for tests, with numbered versions.
+
+use cairn_gossip::rollout::Move;
+use cairn_gossip::{
+    BundleRef, ChannelRecord, Directive, Gates, Limits, Rollout, Signature, SignedDirective, Step,
+};
+use cairn_merkle::Digest;
+use cairn_types::channels::Channel;
+use cairn_types::failure::Failure;
+
+use super::{Author, Caller, Change, ROLLOUT};
+use crate::receipt::{self, Receipt};
+
+/// The author of every change.
+pub(crate) const CALLER: Caller<'static> = Caller { key: [1; 32], actor: "ci", reason: "job 41" };
+
+pub(crate) fn version(number: u8) -> BundleRef {
+    BundleRef { digest: Digest([number; 32]), version: number.to_string(), envelope_bytes: 1 }
+}
+
+#[derive(Default)]
+pub(crate) struct History {
+    pub(crate) record: Option<ChannelRecord>,
+    pub(crate) receipt: Option<Receipt>,
+}
+
+impl History {
+    pub(crate) fn released(count: u8) -> History {
+        let mut history = History::default();
+        (1..=count).for_each(|number| history.set(number, ROLLOUT));
+        history
+    }
+
+    pub(crate) fn now(&self) -> Channel {
+        let rollbacks = receipt::listed(self.record.as_ref(), |_| self.receipt.clone());
+        Channel { rollbacks, ..Channel::of("hunt/prod", self.record.as_ref()).unwrap() }
+    }
+
+    pub(crate) fn line(&self) -> Vec<u8> {
+        self.now().line().iter().map(|version| version.digest.0[0]).collect()
+    }
+
+    pub(crate) fn apply(&mut self, change: &Change) -> Result<(), Failure> {
+        let author =
+            Author { actor: CALLER.actor.into(), reason: CALLER.reason.into(), time_ms: 0 };
+        change.directive(&self.now(), &author, None).map(|next| self.push(&next))
+    }
+
+    pub(crate) fn set(&mut self, number: u8, writer: &'static str) {
+        self.apply(&Change::to(version(number), writer)).unwrap();
+    }
+
+    /// Starts a rollout with two steps.
+    pub(crate) fn stage(&mut self, number: u8, writer: &'static str) {
+        let rollout = Some(Rollout {
+            from: self.now().standing().remove(0),
+            steps: vec![Step::Part(1), Step::Part(10_000)],
+            step: 0,
+            salt: 0,
+            bake_ms: 0,
+            gates: Gates { failing_max: 0, refused_max: 0, p99_us_max: None },
+            paused: false,
+            limits: Limits::default(),
+            widened: 0,
+        });
+        self.apply(&Change { rollout, ..Change::to(version(number), writer) }).unwrap();
+    }
+
+    pub(crate) fn lead(&mut self, way: Move) {
+        let signed = self.record.as_ref().unwrap().newest().unwrap();
+        let next = Directive::decode(&signed.body).unwrap().moved(signed, way, String::new(), 0);
+        self.push(&next.unwrap());
+    }
+
+    pub(crate) fn push(&mut self, directive: &Directive) {
+        let body = directive.encode().unwrap();
+        let signed = SignedDirective { body, key: CALLER.key, signature: Signature::default() };
+        self.record = Some(ChannelRecord::following(self.record.as_ref(), signed));
+    }
+}

@@ -1,0 +1,336 @@
+//! Preconditions that bind a command to the state that its operator saw: `--from`, and the console's forms.
+//!
+//! Callers check them against the record that the change is based on. The coordinator accepts the change only on
+//! top of that record, so nothing can come between the check and the change.
+
+use cairn_gossip::BundleRef;
+use cairn_gossip::rollout::CONTROLLER;
+use cairn_types::channels::{Channel, Rollout};
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::kills::Kills;
+use cairn_types::text::words;
+
+use super::change::Change;
+use super::release;
+
+/// The part of a channel's state that an action depends on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// The rollout and its step.
+    Step,
+    /// The rollout, at any step.
+    Rollout,
+    /// The live version. Its rollout may advance or complete, but not start again.
+    Version,
+    /// As [`Scope::Version`], but the leader may also have rolled it back.
+    Rollback,
+}
+
+/// The state of a channel when an operator was shown an action.
+#[derive(Clone, Debug)]
+pub struct Snapshot {
+    scope: Scope,
+    version: Option<String>,
+    rollout: Option<Rollout>,
+    /// The counter of each kill switch, by rule.
+    kills: Vec<(String, u32)>,
+}
+
+impl Snapshot {
+    /// Captures `now`.
+    pub fn of(now: &Channel, scope: Scope) -> Snapshot {
+        let (version, rollout) = (now.version.clone(), now.rollout.clone());
+        Snapshot { scope, version, rollout, kills: Vec::new() }
+    }
+
+    /// Also captures the channel's kill switches.
+    #[must_use]
+    pub fn with_kills(self, known: &Kills) -> Snapshot {
+        let kills = known.kills.iter().map(|kill| (kill.rule.clone(), kill.counter)).collect();
+        Snapshot { kills, ..self }
+    }
+
+    /// The live version, which during a rollout is the new one.
+    pub fn version(&self) -> Option<&str> {
+        self.version.as_deref()
+    }
+
+    /// The step of the running rollout, from 1.
+    pub fn step(&self) -> Option<u8> {
+        self.rollout.as_ref().map(|rollout| rollout.step)
+    }
+
+    /// Checks that the action still means what it did.
+    ///
+    /// # Errors
+    /// Exit code 7, with the difference.
+    pub fn check(&self, now: &Channel) -> Result<(), Failure> {
+        if self.scope == Scope::Rollback && self.was_rolled_back_by_leader(now) {
+            return Ok(());
+        }
+        let version = self.version().unwrap_or("no version");
+        if self.version != now.version {
+            return Err(other_version(now, version));
+        }
+        let identity = |rollout: &Rollout| (rollout.from.digest, rollout.salt);
+        let difference = match (&self.rollout, &now.rollout) {
+            (seen, Some(running)) if seen.as_ref().map(identity) != Some(identity(running)) => {
+                "was started again".to_owned()
+            }
+            (Some(seen), Some(running))
+                if self.scope == Scope::Step && seen.step != running.step =>
+            {
+                format!("has advanced to {}", running.shown())
+            }
+            (Some(_), None) if matches!(self.scope, Scope::Step | Scope::Rollout) => {
+                "has completed".to_owned()
+            }
+            _ => return Ok(()),
+        };
+        Err(conflict(now, format!("the rollout of {version} on {} {difference}", now.channel)))
+    }
+
+    /// Checks that nobody has disabled `rule` since the snapshot.
+    ///
+    /// # Errors
+    /// Exit code 7, with the later kill.
+    pub fn check_kill(&self, known: &Kills, rule: &str) -> Result<(), Failure> {
+        let kill = known.kills.iter().find(|kill| kill.rule == rule && kill.off);
+        let Some(later) =
+            kill.filter(|kill| !self.kills.contains(&(rule.to_owned(), kill.counter)))
+        else {
+            return Ok(());
+        };
+        let (actor, reason) = (words(&later.actor), words(&later.reason));
+        Err(Failure::new(
+            Exit::Conflict,
+            format!("`{rule}` was disabled again by {actor}: {reason}"),
+        )
+        .hint("nothing was changed"))
+    }
+
+    fn was_rolled_back_by_leader(&self, now: &Channel) -> bool {
+        now.rollout.is_none()
+            && self.rollout.as_ref().is_some_and(|seen| Some(seen.from.digest) == now.digest)
+            && now.chain.first().is_some_and(|step| step.writer == CONTROLLER)
+    }
+}
+
+/// `cairn rollout VERSION --from LIVE`. A repetition passes, because it only waits for the nodes.
+///
+/// # Errors
+/// Exit code 7 if another version is live or is being rolled out.
+pub fn check_release(
+    now: &Channel,
+    from: Option<&str>,
+    target: &BundleRef,
+    is_staged: bool,
+) -> Result<(), Failure> {
+    // Without steps, the command would complete a canary that somebody else started.
+    let is_repeated = now.digest == Some(target.digest) && (is_staged || now.rollout.is_none());
+    if is_repeated { Ok(()) } else { check_live(now, from) }
+}
+
+/// `cairn rollout promote`. With `from`, there is no change once the rollout is past `step` or has completed.
+///
+/// # Errors
+/// Exit code 7 for another version or an earlier step, and as [`release::promote`].
+pub fn promote(
+    now: &Channel,
+    from: Option<&str>,
+    step: Option<u8>,
+    all: bool,
+) -> Result<Option<Change>, Failure> {
+    check_live(now, from)?;
+    match (&now.rollout, step) {
+        (None, _) if from.is_some() => Ok(None),
+        (Some(running), Some(step)) if running.step > step => Ok(None),
+        (Some(running), Some(step)) if running.step < step => {
+            let (channel, at) = (&now.channel, running.shown());
+            Err(conflict(now, format!("the rollout on {channel} is at {at}, not at step {step}")))
+        }
+        _ => release::promote(now, all).map(Some),
+    }
+}
+
+/// `cairn rollout pause` and `resume`. With `from`, there is no change if the rollout is in that state, or has
+/// completed since it was resumed.
+///
+/// # Errors
+/// Exit code 7 for another version, and as [`release::pause`].
+pub fn pause(now: &Channel, from: Option<&str>, paused: bool) -> Result<Option<Change>, Failure> {
+    check_live(now, from)?;
+    if from.is_some() && now.rollout.as_ref().is_some_and(|running| running.paused) == paused {
+        return Ok(None);
+    }
+    release::pause(now, paused).map(Some)
+}
+
+/// `cairn rollout abort --from VERSION`: whether that rollout is still running. If none is, the command is
+/// `cairn rollback --from VERSION`, so that neither a repetition nor the leader's last step makes it fail.
+///
+/// # Errors
+/// Exit code 7 if another version is being rolled out. Exit code 2 if `from` is live for any other reason than the
+/// leader's last step: it may be the good version that a rollback restored.
+pub fn is_running(now: &Channel, from: &str) -> Result<bool, Failure> {
+    if now.rollout.is_some() {
+        return check_live(now, Some(from)).map(|()| true);
+    }
+    // In the chain, the entry of an ended rollout names its baseline.
+    let was_completed = matches!(&now.chain[..], [newest, ended, ..]
+        if newest.writer == CONTROLLER
+            && ended.step.is_some()
+            && now.before().is_some_and(|before| before.digest == ended.digest));
+    if now.version.as_deref() == Some(from) && !was_completed {
+        return Err(Failure::usage(format!("no staged rollout is running on {}", now.channel))
+            .hint(format!("`cairn rollback --from {from}` leaves the live version")));
+    }
+    Ok(false)
+}
+
+fn check_live(now: &Channel, from: Option<&str>) -> Result<(), Failure> {
+    match from {
+        Some(from) if now.version.as_deref() != Some(from) => Err(other_version(now, from)),
+        _ => Ok(()),
+    }
+}
+
+fn other_version(now: &Channel, expected: &str) -> Failure {
+    let actual = now.version.as_deref().unwrap_or("nothing");
+    let state = if now.rollout.is_some() { "being rolled out" } else { "live" };
+    conflict(
+        now,
+        format!("expected {} on {}, but {actual} is {state}", words(expected), now.channel),
+    )
+}
+
+fn conflict(now: &Channel, message: String) -> Failure {
+    let last = now.chain.first().map(|step| {
+        let author = if step.writer == CONTROLLER { "the leader" } else { step.actor.as_str() };
+        format!("; the last change was by {}: {}", words(author), words(&step.reason))
+    });
+    Failure::new(Exit::Conflict, message)
+        .hint(format!("nothing was changed{}", last.unwrap_or_default()))
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_gossip::{ChannelRecord, Gates, Signature, SignedDirective, Step};
+    use cairn_merkle::Digest;
+
+    use super::super::change::{Author, ROLLOUT};
+    use super::*;
+
+    fn version(name: &str) -> BundleRef {
+        BundleRef {
+            digest: Digest::of(name.as_bytes()),
+            version: name.to_owned(),
+            envelope_bytes: 1,
+        }
+    }
+
+    fn live(name: &str) -> Channel {
+        let author = Author { actor: "bob".to_owned(), reason: "a fix".to_owned(), time_ms: 0 };
+        let empty = Channel::of("hunt/prod", None).unwrap();
+        let directive = Change::to(version(name), ROLLOUT).directive(&empty, &author, None);
+        let body = directive.unwrap().encode().unwrap();
+        let signed = SignedDirective { body, key: [0; 32], signature: Signature::default() };
+        Channel::of("hunt/prod", Some(&ChannelRecord::following(None, signed))).unwrap()
+    }
+
+    /// A rollout from version 1, in three steps.
+    fn rolling(name: &str, salt: u64, step: u8) -> Channel {
+        let rollout = cairn_gossip::Rollout {
+            from: version("1"),
+            steps: vec![Step::Part(100), Step::Part(5_000), Step::Part(10_000)],
+            step: step - 1,
+            salt,
+            bake_ms: 0,
+            gates: Gates { failing_max: 0, refused_max: 0, p99_us_max: None },
+            paused: false,
+            limits: Default::default(),
+            widened: 0,
+        };
+        Channel { rollout: Some(Rollout::from(&rollout)), ..live(name) }
+    }
+
+    #[test]
+    fn a_snapshot_outlives_only_the_changes_that_its_scope_allows() {
+        const SCOPES: [Scope; 4] = [Scope::Step, Scope::Rollout, Scope::Version, Scope::Rollback];
+        let check =
+            |seen: &Channel, now: &Channel, stale_count: usize, reason: &str| {
+                for (index, scope) in SCOPES.into_iter().enumerate() {
+                    let failure = Snapshot::of(seen, scope).check(now).err();
+                    assert_eq!(failure.is_some(), index < stale_count, "{scope:?}: {reason}");
+                    assert!(failure.is_none_or(
+                        |one| one.exit == Exit::Conflict && one.message.contains(reason)
+                    ));
+                }
+            };
+        let (seen, mut failed) = (rolling("2", 7, 1), live("1"));
+        failed.chain[0].writer = CONTROLLER.to_owned();
+        check(&seen, &seen, 0, "");
+        check(&seen, &rolling("2", 7, 2), 1, "has advanced to step 2 of 3");
+        check(&seen, &live("2"), 2, "has completed");
+        check(&seen, &failed, 3, "expected 2 on hunt/prod, but 1 is live");
+        check(&seen, &live("1"), 4, "but 1 is live");
+        check(&seen, &rolling("2", 8, 1), 4, "was started again");
+        check(&seen, &rolling("3", 7, 1), 4, "but 3 is being rolled out");
+        check(&live("2"), &live("2"), 0, "");
+        check(&live("2"), &seen, 4, "was started again");
+        check(&live("2"), &failed, 4, "but 1 is live");
+        check(&Channel::of("hunt/prod", None).unwrap(), &live("1"), 4, "expected no version");
+    }
+
+    #[test]
+    fn a_release_needs_the_named_version_or_is_a_repetition() {
+        let passes = |now: Channel, is_staged| {
+            check_release(&now, Some("1"), &version("2"), is_staged).is_ok()
+        };
+        for is_staged in [false, true] {
+            assert!(passes(live("1"), is_staged) && passes(live("2"), is_staged));
+            assert!(!passes(live("3"), is_staged) && !passes(rolling("3", 7, 1), is_staged));
+            assert_eq!(passes(rolling("2", 7, 1), is_staged), is_staged);
+        }
+        let hint = check_release(&live("3"), Some("1"), &version("2"), false).unwrap_err().hint;
+        assert_eq!(hint.unwrap(), "nothing was changed; the last change was by bob: a fix");
+    }
+
+    #[test]
+    fn guarded_actions_refuse_another_rollout_and_are_safe_to_repeat() {
+        let changes = |result: Result<Option<Change>, Failure>| {
+            result.map(|change| change.is_some()).map_err(|failure| failure.exit)
+        };
+        let (now, done, from) = (rolling("2", 7, 2), live("2"), Some("2"));
+        assert_eq!(changes(promote(&now, from, Some(1), false)), Ok(false));
+        assert_eq!(changes(promote(&now, from, Some(2), false)), Ok(true));
+        assert_eq!(changes(promote(&now, from, Some(3), false)), Err(Exit::Conflict));
+        assert_eq!(changes(promote(&now, Some("1"), None, true)), Err(Exit::Conflict));
+        assert_eq!(changes(promote(&done, from, None, true)), Ok(false));
+        assert_eq!(changes(promote(&done, None, None, true)), Err(Exit::Usage));
+        assert_eq!(changes(pause(&now, from, true)), Ok(true));
+        assert_eq!(changes(pause(&now, from, false)), Ok(false));
+        assert_eq!(changes(pause(&now, None, false)), Err(Exit::Usage));
+        assert_eq!(changes(pause(&now, Some("3"), true)), Err(Exit::Conflict));
+        assert_eq!(changes(pause(&done, from, true)), Err(Exit::Usage));
+    }
+
+    #[test]
+    fn an_abort_outlives_the_leaders_last_step_but_never_leaves_a_restored_version() {
+        let now = rolling("2", 7, 2);
+        assert!(is_running(&now, "2").unwrap());
+        let ended_with = |versions: &[&str]| {
+            let mut ended = Channel { line: None, ..live(versions[0]) };
+            ended.versions = versions.iter().copied().map(version).collect();
+            ended.chain.extend(live("1").chain);
+            ended.chain[0].writer = CONTROLLER.to_owned();
+            ended.chain[1].step = Some("step 3 of 3 (100%)".to_owned());
+            ended
+        };
+        assert!(!is_running(&ended_with(&["2", "1"]), "2").unwrap());
+        assert!(!is_running(&ended_with(&["1", "0"]), "2").unwrap());
+        assert_eq!(is_running(&ended_with(&["1", "0"]), "1").unwrap_err().exit, Exit::Usage);
+        assert_eq!(is_running(&now, "3").unwrap_err().exit, Exit::Conflict);
+    }
+}

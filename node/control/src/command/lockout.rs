@@ -1,0 +1,55 @@
+//! Game hosts that a change cannot reach, because they belong to another fleet.
+
+use cairn_types::blocker::BlockerKind;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::status::{LockedOut, Status};
+use cairn_types::text::words;
+
+use crate::report::names;
+
+/// Checks that a change to `channel` can reach a game.
+///
+/// # Errors
+/// Exit code 6 if all its game hosts are locked out.
+pub fn check(status: &Status, channel: &str) -> Result<(), Failure> {
+    let mut foreign = status.blockers.iter().filter(|one| one.kind == BlockerKind::ForeignFleet);
+    match foreign.find(|one| one.channel.as_deref() == Some(channel)) {
+        Some(one) => Err(Failure::new(Exit::Unreachable, words(&one.cause).into_owned())
+            .hint(words(&one.fix).into_owned())),
+        None => Ok(()),
+    }
+}
+
+/// The warning for a change to `channel`, if some of its game hosts are locked out.
+pub fn warning(status: &Status, channel: &str) -> Option<String> {
+    let hosts = hosts(&status.locked_out, channel)?;
+    Some(format!("the change does not reach hosts that are locked out as another fleet: {hosts}"))
+}
+
+/// The names and fleets of those that have games on `channel`, or may.
+pub(crate) fn hosts(all: &[LockedOut], channel: &str) -> Option<String> {
+    let serving = all.iter().filter(|one| {
+        one.game_channels.as_ref().is_none_or(|served| served.iter().any(|name| name == channel))
+    });
+    let shown: Vec<_> = serving.map(|one| format!("{} (fleet {})", one.name, one.fleet)).collect();
+    (!shown.is_empty()).then(|| words(&names(&shown)).into_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_hosts_that_may_have_games_on_the_channel_count() {
+        let host = |name: &str, game_channels| LockedOut {
+            name: name.into(),
+            addr: String::new(),
+            fleet: "f".into(),
+            game_channels,
+        };
+        let all = [host("a", Some(vec!["h/p".into()])), host("b", Some(vec![])), host("old", None)];
+        assert_eq!(hosts(&all, "h/p").as_deref(), Some("a (fleet f), old (fleet f)"));
+        assert_eq!(hosts(&all[..2], "h/q"), None);
+    }
+}

@@ -1,0 +1,303 @@
+//! The target of a rollback, chosen so that a repeated command moves no further.
+
+use cairn_gossip::BundleRef;
+use cairn_gossip::rollout::CONTROLLER;
+use cairn_types::channels::{Channel, Rollback, Step};
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::text::words;
+
+use super::change::{BRIDGE, WITHDRAWN};
+use super::line;
+use super::release::{is_rolling_back, live, running, started_by};
+use crate::receipt::Receipt;
+
+/// The properties that a retry shares with the first attempt.
+#[derive(Clone, Copy, Debug)]
+pub struct Caller<'a> {
+    /// The public key that signs.
+    pub key: [u8; 32],
+    /// The actor.
+    pub actor: &'a str,
+    /// The reason.
+    pub reason: &'a str,
+}
+
+impl Caller<'_> {
+    /// Whether its earlier rollback is in effect, and was never reported as done.
+    pub fn is_retry(&self, now: &Channel) -> bool {
+        !is_releasing(now)
+            && now.rollbacks.iter().any(|one| self.made(one) && one.in_effect && !one.reported)
+    }
+
+    fn made(&self, rollback: &Rollback) -> bool {
+        (rollback.key.0, &*rollback.actor, &*rollback.reason) == (self.key, self.actor, self.reason)
+    }
+}
+
+fn is_quarantined(now: &Channel, version: &str) -> bool {
+    now.quarantined.iter().any(|one| one.version == version)
+}
+
+/// The version named `from`, if a rollback has left it without quarantine, as Helm's does. `cairn rollback --from`
+/// then only quarantines it.
+pub fn abandoned(now: &Channel, from: &str) -> Option<BundleRef> {
+    let named =
+        now.versions.iter().skip(1).chain(&now.withdrawn).find(|one| one.version == from)?;
+    (!line::is_back(now, &named.digest) && !is_quarantined(now, from)).then(|| named.clone())
+}
+
+/// The directive with which the leader or a bridge has just returned a rollout to its baseline.
+fn automatic(now: &Channel) -> Option<&Step> {
+    let is_withdrawal = |step: &&Step| step.writer == BRIDGE && step.reason.contains(WITHDRAWN);
+    if now.withdrawn.is_some() {
+        return now.chain.iter().take_while(|step| step.step.is_none()).find(is_withdrawal);
+    }
+    // In the chain, the entry of an ended rollout names its baseline.
+    let [newest, ended, ..] = &now.chain[..] else { return None };
+    let is_back = now.rollout.is_none() && ended.step.is_some() && ended.digest == newest.digest;
+    (is_back && newest.writer == CONTROLLER && !now.frozen).then_some(newest)
+}
+
+fn is_releasing(now: &Channel) -> bool {
+    now.rollout.is_some() && !is_rolling_back(now)
+}
+
+/// The target of `cairn rollback`. It is the live version if the rollback has already happened.
+///
+/// # Errors
+/// Exit code 7 if `from` is neither live nor rolled back, and as [`previous`].
+pub fn rollback_target(
+    now: &Channel,
+    caller: &Caller<'_>,
+    from: Option<&str>,
+    to: Option<BundleRef>,
+) -> Result<BundleRef, Failure> {
+    let Some(from) = from else {
+        return match to {
+            Some(target) => Ok(target),
+            None if caller.is_retry(now) => live(now),
+            None => previous(now),
+        };
+    };
+    let live = live(now)?;
+    if live.version == from && is_quarantined(now, from) {
+        let message =
+            format!("{from} was already rolled back, to other content with the same number");
+        return Err(
+            Failure::new(Exit::Conflict, message).hint("to go further, use --to without --from")
+        );
+    }
+    if live.version == from {
+        return to.map_or_else(|| earlier(now, &live), Ok);
+    }
+    let is_gone = is_quarantined(now, from) || abandoned(now, from).is_some();
+    if is_gone && !is_releasing(now) && to.is_none_or(|target| target.digest == live.digest) {
+        return Ok(live);
+    }
+    let state = if now.rollout.is_some() { "is rolling out" } else { "is at" };
+    let gone = if is_gone { ", which was already rolled back" } else { "" };
+    let message = format!("{} {state} {}, not {}{gone}", now.channel, live.version, words(from));
+    Err(Failure::new(Exit::Conflict, message).hint(format!(
+        "nothing was changed; check `cairn history`, then use --from {} if necessary",
+        live.version
+    )))
+}
+
+/// The target of `cairn rollout abort`: the baseline.
+///
+/// # Errors
+/// Exit code 2 without a running rollout, unless it is a retry.
+pub fn abort(now: &Channel, caller: &Caller<'_>) -> Result<BundleRef, Failure> {
+    match now.rollout.is_none() && caller.is_retry(now) {
+        true => live(now),
+        false => Ok(running(now)?.0.from),
+    }
+}
+
+/// The receipt that a command sends after it has reported success, if one is due. `now` must include its rollback.
+pub fn receipt(now: &Channel, caller: &Caller<'_>, time_ms: u64) -> Option<Receipt> {
+    let due = now.rollbacks.iter().find(|one| caller.made(one) && !one.reported)?;
+    let own = now.rollbacks.iter().filter(|one| one.key.0 == caller.key);
+    let reported = own.filter(|one| one.reported || caller.made(one));
+    Some(Receipt {
+        channel: now.channel.clone(),
+        // The time also outranks an older receipt that this agent has not received.
+        order: due.receipt_order.saturating_add(1).max(time_ms),
+        directives: reported.map(|one| one.directive).collect(),
+    })
+}
+
+/// The target of `cairn rollback` without `--to` and `--from`, if it is no retry.
+///
+/// # Errors
+/// Exit code 2 if there is none. Exit code 7 after an automatic rollback: the caller most likely means the
+/// version that has just been rolled back, and would leave the good one.
+pub fn previous(now: &Channel) -> Result<BundleRef, Failure> {
+    let Some(live) = now.versions.first() else {
+        return Err(Failure::usage(format!(
+            "this agent knows no version of {} to roll back from",
+            now.channel
+        ))
+        .hint("specify one with --to"));
+    };
+    if is_rolling_back(now) {
+        return Ok(live.clone());
+    }
+    let baseline = now.rollout.as_ref().map(|rollout| rollout.from.digest);
+    if started_by(now).is_none() && now.quarantined.iter().any(|one| Some(one.digest) == baseline) {
+        let message = format!(
+            "{} may be the target of a staged rollback that is still running",
+            live.version
+        );
+        return Err(Failure::usage(message).hint(
+            "`cairn rollout promote --all` completes it; specify any other version with --to",
+        ));
+    }
+    if let Some(newest) = automatic(now) {
+        let further =
+            now.before().map(|older| format!("; --to {} rolls back further", older.version));
+        let message = format!(
+            "{} was already rolled back to {} automatically: {}",
+            now.channel,
+            live.version,
+            words(&newest.reason)
+        );
+        return Err(Failure::new(Exit::Conflict, message).hint(format!(
+            "nothing was changed; --to {} waits until it is live everywhere{}",
+            live.version,
+            further.unwrap_or_default()
+        )));
+    }
+    earlier(now, live)
+}
+
+fn earlier(now: &Channel, live: &BundleRef) -> Result<BundleRef, Failure> {
+    now.before().cloned().ok_or_else(|| match now.quarantined.first() {
+        Some(one) => Failure::usage(format!(
+            "every version before {} was rolled back itself; the last one was {} ({})",
+            live.version,
+            one.version,
+            words(&one.reason)
+        ))
+        .hint(format!("to make it live again, specify it: --to {}", one.version)),
+        None if now.versions.len() > 1 => {
+            Failure::usage(format!("{} has no version before {}", now.channel, live.version))
+                .hint("`cairn history` lists the later ones; specify one with --to")
+        }
+        None => Failure::usage(format!(
+            "{} has had only {}: there is no version before it",
+            now.channel, live.version
+        ))
+        .hint("specify one with --to"),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_gossip::rollout::Move;
+
+    use super::super::fixture::{CALLER, History, version};
+    use super::super::{Author, Change, ROLLBACK, ROLLOUT, freeze, rollback};
+    use super::*;
+
+    fn plain(history: &History, caller: Caller<'_>) -> u8 {
+        rollback_target(&history.now(), &caller, None, None).unwrap().digest.0[0]
+    }
+
+    fn from(history: &History, from: &str, to: Option<u8>) -> Result<u8, Exit> {
+        let target = rollback_target(&history.now(), &CALLER, Some(from), to.map(version));
+        target.map(|target| target.digest.0[0]).map_err(|failure| failure.exit)
+    }
+
+    #[test]
+    fn only_an_identical_command_after_an_unreported_rollback_is_a_retry() {
+        let mut history = History::released(3);
+        history.set(2, ROLLBACK);
+        history.apply(&freeze(&history.now(), true).unwrap()).unwrap();
+        assert_eq!(plain(&history, CALLER), 2);
+        for other in [
+            Caller { key: [2; 32], ..CALLER },
+            Caller { actor: "ops", ..CALLER },
+            Caller { reason: "job 42", ..CALLER },
+        ] {
+            assert_eq!((plain(&history, other), receipt(&history.now(), &other, 0)), (1, None));
+        }
+        history.receipt = receipt(&history.now(), &CALLER, 0);
+        assert_eq!(plain(&history, CALLER), 1);
+    }
+
+    #[test]
+    fn a_release_ends_a_retry_but_a_further_rollback_does_not() {
+        for (next, writer, expected) in [(2, BRIDGE, 2), (2, ROLLOUT, 3), (5, ROLLOUT, 3)] {
+            let mut history = History::released(4);
+            history.set(3, ROLLBACK);
+            history.set(next, writer);
+            assert_eq!(plain(&history, CALLER), expected, "{next} by {writer}");
+        }
+    }
+
+    #[test]
+    fn a_retry_completes_an_abort_or_a_staged_rollback() {
+        let mut history = History::released(3);
+        history.stage(4, ROLLOUT);
+        history.set(3, ROLLBACK);
+        assert_eq!(abort(&history.now(), &CALLER).unwrap(), version(3));
+        history.receipt = receipt(&history.now(), &CALLER, 0);
+        assert_eq!(abort(&history.now(), &CALLER).unwrap_err().exit, Exit::Usage);
+
+        history.stage(2, ROLLBACK);
+        for _ in 0..2 {
+            history.lead(Move::On);
+            assert_eq!((plain(&history, CALLER), from(&history, "3", None)), (2, Ok(2)));
+        }
+    }
+
+    #[test]
+    fn a_reapplied_break_glass_rollback_keeps_its_line_and_its_retry() {
+        let (mut here, mut elsewhere) = (History::released(3), History::released(5));
+        here.apply(&rollback(&here.now(), version(2), None, true).unwrap().unwrap()).unwrap();
+        let again = elsewhere.record.as_ref().unwrap().with(&here.record.unwrap().chain[0]);
+        elsewhere.push(&again.unwrap());
+        assert_eq!((elsewhere.line(), plain(&elsewhere, CALLER)), (vec![1], 2));
+    }
+
+    #[test]
+    fn a_withdrawn_canary_counts_as_rolled_back_and_can_be_quarantined() {
+        let mut history = History::released(2);
+        history.stage(3, BRIDGE);
+        let author =
+            Author { actor: "bridge".into(), reason: format!("3 {WITHDRAWN}"), time_ms: 0 };
+        history.push(
+            &Change::to(version(2), BRIDGE).directive(&history.now(), &author, None).unwrap(),
+        );
+        history.apply(&freeze(&history.now(), true).unwrap()).unwrap();
+        assert_eq!(previous(&history.now()).unwrap_err().exit, Exit::Conflict);
+        assert_eq!(from(&history, "3", None), Ok(2));
+
+        let quarantines = abandoned(&history.now(), "3");
+        history.apply(&Change { quarantines, ..Change::to(version(2), ROLLBACK) }).unwrap();
+        assert!(is_quarantined(&history.now(), "3") && abandoned(&history.now(), "3").is_none());
+    }
+
+    #[test]
+    fn from_leaves_only_the_named_version() {
+        let mut history = History::released(4);
+        assert_eq!([from(&history, "4", None), from(&history, "4", Some(1))], [Ok(3), Ok(1)]);
+        assert_eq!(
+            [from(&history, "3", None), from(&history, "9", None)],
+            [Err(Exit::Conflict); 2]
+        );
+        history.set(2, ROLLBACK);
+        assert_eq!([from(&history, "4", Some(2)), from(&history, "3", None)], [Ok(2); 2]);
+        assert_eq!(
+            [from(&history, "4", Some(3)), from(&history, "2", None)],
+            [Err(Exit::Conflict), Ok(1)]
+        );
+        history.stage(5, ROLLOUT);
+        assert_eq!(
+            [from(&history, "4", None), from(&history, "5", None)],
+            [Err(Exit::Conflict), Ok(2)]
+        );
+    }
+}

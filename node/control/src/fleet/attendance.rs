@@ -1,0 +1,311 @@
+//! Whether a node that has started has heard from its fleet, and who is still absent.
+//!
+//! Agents dial controllers, so a new controller is alone at first. It compares its members with the last
+//! [`Census`], and waits until all are back, an informed peer has supplied the membership, or [`REDIAL_PERIOD`] ends.
+//! A node that merely gave up waiting is not informed.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use cairn_gossip::status::DOWN_KEPT;
+use cairn_gossip::{NodeId, Time};
+use cairn_types::status::{MemberChannel, MemberState, MemberStatus};
+
+use super::members::Living;
+use super::{Fleet, Member};
+use crate::archive::census::{Census, Resident};
+use crate::report::Report;
+
+/// How long running agents may take to find a new controller: about 12 s to declare its predecessor down, and 6 s
+/// until they dial their seeds again. It is below the default timeout of commands.
+pub const REDIAL_PERIOD: Duration = Duration::from_secs(20);
+/// How long after a peer's own report those of its members may still arrive.
+const REPORTS_WITHIN: Duration = Duration::from_millis(500);
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(crate) struct Attendance {
+    /// The part of the last census that is not accounted for; `None` until one has been read.
+    absent: Option<Census>,
+    /// Whether that census had any members.
+    had_members: bool,
+    /// Whether the census may have been lost, so that an empty one proves nothing.
+    pub(crate) may_be_lost: bool,
+    /// The start of the redial period.
+    since: Time,
+    /// Since when an informed peer has been a member.
+    supplied_since: Option<Time>,
+    is_informed: bool,
+}
+
+impl Attendance {
+    pub(crate) fn new(now: Time) -> Attendance {
+        Attendance {
+            absent: None,
+            had_members: false,
+            may_be_lost: false,
+            since: now,
+            supplied_since: None,
+            is_informed: false,
+        }
+    }
+
+    /// Takes a stored census. The first one that has members counts.
+    pub(crate) fn recall(&mut self, census: Census, now: Time) {
+        if !self.is_informed && !self.had_members {
+            self.had_members = !census.is_empty();
+            (self.absent, self.since) = (Some(census), now);
+        }
+    }
+
+    /// Whether this node has the fleet's membership.
+    pub(crate) fn is_informed(&self) -> bool {
+        self.is_informed
+    }
+
+    /// Whether the redial period has ended.
+    pub(crate) fn is_overdue(&self, now: Time) -> bool {
+        now.since(self.since) >= REDIAL_PERIOD
+    }
+
+    /// Whether a controller still waits for its members.
+    pub(crate) fn is_waiting(&self, now: Time) -> bool {
+        let may_have_members = self.had_members || self.may_be_lost || self.absent.is_none();
+        !self.is_informed && may_have_members && !self.is_overdue(now)
+    }
+
+    /// For an agent, which gets the list of members when it joins.
+    pub(crate) fn follow_controllers(&mut self, fleet: &Fleet) {
+        self.is_informed = self.is_informed || fleet.notable().any(Member::is_informed);
+    }
+
+    /// For a controller. `has_unlisted` says that peers report nodes which are not members here yet.
+    pub(crate) fn check(
+        &mut self,
+        fleet: &Fleet,
+        own: (NodeId, &Report),
+        has_unlisted: bool,
+        now: Time,
+    ) {
+        let is_overdue = self.is_overdue(now);
+        if let Some(absent) = &mut self.absent {
+            remove_present(&mut absent.named, fleet, own);
+            // One member of a channel says nothing about the others, until all have had time to dial.
+            absent
+                .unnamed
+                .retain(|channel| !is_overdue || fleet.serving(channel).all(Member::is_controller));
+            if now.since(self.since) >= DOWN_KEPT {
+                *absent = Census::default();
+            }
+        }
+        let has_source = fleet.live().any(Member::is_informed);
+        self.supplied_since = has_source.then(|| self.supplied_since.unwrap_or(now));
+        let is_supplied = self.supplied_since.is_some_and(|at| now.since(at) >= REPORTS_WITHIN);
+        let is_complete = self.absent.as_ref().is_some_and(Census::is_empty)
+            && (self.had_members || !self.may_be_lost || is_overdue);
+        let is_settled = !has_unlisted && fleet.notable().all(|member| member.report.is_some());
+        if (is_supplied || is_complete) && (is_settled || is_overdue) {
+            (self.is_informed, self.absent) = (true, Some(Census::default()));
+        }
+    }
+
+    /// The members that have not appeared within the redial period, as down. One entry with a zero id stands for the
+    /// unnamed members of a channel.
+    pub(crate) fn absentees(&self, now: Time) -> Vec<MemberStatus> {
+        let Some(absent) = self.absent.as_ref().filter(|_| self.is_overdue(now)) else {
+            return Vec::new();
+        };
+        let served = |channel: &String| MemberChannel::idle(channel);
+        let down = MemberStatus {
+            state: MemberState::Down,
+            detail: Some("since this controller started".to_owned()),
+            down_ms: Some(u64::try_from(now.since(self.since).as_millis()).unwrap_or(u64::MAX)),
+            has_games: true,
+            ..MemberStatus::default()
+        };
+        let named = absent.named.iter().map(|one| MemberStatus {
+            node: one.node.to_string(),
+            name: Some(one.name.clone()),
+            addr: one.addr.clone(),
+            controller: one.is_controller,
+            has_games: one.has_games,
+            channels: one.channels.iter().map(served).collect(),
+            ..down.clone()
+        });
+        let unnamed = absent.unnamed.iter().map(|channel| MemberStatus {
+            node: NodeId([0; 16]).to_string(),
+            name: Some(format!("agents of {channel}")),
+            channels: vec![served(channel)],
+            ..down.clone()
+        });
+        named.chain(unnamed).collect()
+    }
+
+    /// The census that follows `last`; `None` while this node knows less than the stored one may.
+    pub(crate) fn census(
+        &self,
+        fleet: &Fleet,
+        (node, own): (NodeId, &Report),
+        last: Option<&Census>,
+        now: Time,
+    ) -> Option<Census> {
+        let Census { mut named, unnamed } =
+            self.absent.clone().filter(|_| !self.is_waiting(now))?;
+        let mut unnamed: BTreeSet<&str> = unnamed.iter().map(String::as_str).collect();
+        let (living, mut has_others) = (Living::of(fleet, own), !named.is_empty());
+        for member in fleet.all() {
+            match member.report.as_deref() {
+                // Stopped ones count for as long as they are listed, which bridges the gaps between matches.
+                Some(report) if member.is_ephemeral => {
+                    unnamed.extend(report.channels.iter().map(|one| one.channel.as_str()));
+                }
+                Some(_) if member.leaves() || living.replaces(member) => continue,
+                Some(report) => named.extend(resident(member.node, report)),
+                None => {
+                    let mut known = last.into_iter().flat_map(|last| &last.named);
+                    named.extend(known.find(|one| one.node == member.node).cloned());
+                }
+            }
+            has_others = true;
+        }
+        // The successor of a single node has nobody to wait for.
+        named.extend(resident(node, own).filter(|_| has_others));
+        Some(Census::new(named, unnamed.into_iter().map(str::to_owned).collect()))
+    }
+}
+
+/// Controllers without games are omitted: the registry names them, and they are replaced routinely.
+fn resident(node: NodeId, report: &Report) -> Option<Resident> {
+    let is_controller = report.sight.is_some();
+    let has_games = !report.no_games && !report.channels.is_empty();
+    (has_games || !is_controller).then(|| Resident {
+        node,
+        name: report.name.clone(),
+        addr: report.addr.clone(),
+        is_controller,
+        has_games,
+        channels: report.channels.iter().map(|one| one.channel.clone()).collect(),
+    })
+}
+
+/// Removes those that are members, or whose address a live node has taken over.
+fn remove_present(absent: &mut Vec<Resident>, fleet: &Fleet, (node, own): (NodeId, &Report)) {
+    let others = fleet.staying().filter_map(|member| member.report.as_deref());
+    let taken: BTreeSet<&str> = others.chain([own]).map(|report| report.addr.as_str()).collect();
+    absent.retain(|one| {
+        one.node != node && !fleet.contains(&one.node) && !taken.contains(one.addr.as_str())
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_gossip::Peer;
+
+    use super::*;
+    use crate::report::{Served, Sight};
+
+    const OWN: NodeId = NodeId([0; 16]);
+
+    fn at(seconds: u64) -> Time {
+        Time::from_millis(seconds * 1_000)
+    }
+
+    fn agent(number: u8) -> Report {
+        let (name, addr) = (format!("n{number}"), format!("n{number}:1"));
+        Report { name, addr, channels: vec![Served::idle("h/p")], ..Report::default() }
+    }
+
+    fn controller(number: u8) -> Report {
+        Report { sight: Some(Sight::default()), no_games: true, ..agent(number) }
+    }
+
+    /// Members from 100 on are ephemeral.
+    fn fleet(reports: &[Report]) -> Fleet {
+        let members = reports.iter().map(|report| {
+            let number: u8 = report.name[1..].parse().unwrap();
+            let (node, is_ephemeral) = (NodeId([number; 16]), number >= 100);
+            let live = Some((Peer { node, boot: 1 }, report.addr.parse().unwrap()));
+            let report = Some(Box::new(report.clone()));
+            (node, Member { node, live, down: None, report, is_ephemeral, version: None })
+        });
+        Fleet { members: members.collect(), ..Fleet::default() }
+    }
+
+    fn census(own: &Report, members: &[Report]) -> Census {
+        let mut first = Attendance::new(at(0));
+        first.recall(Census::default(), at(0));
+        first.census(&fleet(members), (NodeId([99; 16]), own), None, at(0)).unwrap()
+    }
+
+    /// The replacement of a controller that had these members.
+    fn successor(members: &[Report]) -> Attendance {
+        let mut attendance = Attendance::new(at(0));
+        attendance.recall(census(&controller(99), members), at(0));
+        attendance
+    }
+
+    fn waits(attendance: &mut Attendance, members: &[Report], second: u64) -> bool {
+        attendance.check(&fleet(members), (OWN, &controller(0)), false, at(second));
+        attendance.is_waiting(at(second))
+    }
+
+    fn down(attendance: &Attendance, second: u64) -> Vec<String> {
+        attendance.absentees(at(second)).iter().map(MemberStatus::label).collect()
+    }
+
+    #[test]
+    fn a_new_fleet_and_a_single_node_never_wait() {
+        assert!(!successor(&[]).is_waiting(at(0)));
+        assert!(census(&Report { no_games: false, ..controller(99) }, &[]).is_empty());
+        assert!(!successor(&[Report { leaves: true, ..agent(1) }]).is_waiting(at(0)));
+    }
+
+    #[test]
+    fn the_wait_ends_when_all_are_back_or_replaced() {
+        let mut new = successor(&[agent(1), agent(2), controller(3)]);
+        assert!(waits(&mut new, &[agent(1)], 1));
+        assert!(!waits(&mut new, &[agent(1), Report { addr: agent(2).addr, ..agent(4) }], 2));
+    }
+
+    #[test]
+    fn only_an_informed_peer_supplies_the_membership() {
+        let mut new = successor(&[agent(100)]);
+        assert!((0..5).all(|second| waits(&mut new, &[controller(1), agent(101)], second)));
+        let informed = [Report { is_informed: true, ..agent(102) }];
+        assert!(waits(&mut new, &informed, 5));
+        new.check(&fleet(&informed), (OWN, &controller(0)), true, at(6));
+        assert!(new.is_waiting(at(6)), "the peer's list of members has not arrived");
+        assert!(!waits(&mut new, &informed, 7) && down(&new, 30).is_empty());
+    }
+
+    #[test]
+    fn absentees_are_down_after_the_redial_period_and_stay_in_the_census() {
+        let members = [agent(1), agent(100)];
+        let mut new = successor(&members);
+        let next = |new: &Attendance, second| {
+            new.census(&fleet(&[]), (OWN, &controller(0)), None, at(second))
+        };
+        assert!(waits(&mut new, &[], 19) && down(&new, 19).is_empty() && next(&new, 19).is_none());
+        assert!(!waits(&mut new, &[], 20) && !new.is_informed());
+        assert_eq!(down(&new, 20), ["n1", "agents of h/p"]);
+        assert_eq!(next(&new, 20), Some(census(&controller(99), &members)));
+        waits(&mut new, &[agent(101)], 21);
+        assert_eq!(down(&new, 21), ["n1"]);
+        waits(&mut new, &[], 3_600);
+        assert!(new.is_informed() && down(&new, 3_600).is_empty());
+    }
+
+    #[test]
+    fn the_period_starts_again_when_etcd_answers_late() {
+        let mut new = Attendance::new(at(0));
+        assert!(waits(&mut new, &[], 19) && !waits(&mut new, &[], 20));
+        new.recall(census(&controller(99), &[agent(1)]), at(60));
+        assert!(waits(&mut new, &[], 79));
+    }
+
+    #[test]
+    fn sidecar_churn_does_not_change_the_census() {
+        let of = |members: &[Report]| census(&controller(99), members);
+        assert_eq!(of(&[agent(100), agent(101)]), of(&[Report { leaves: true, ..agent(102) }]));
+    }
+}

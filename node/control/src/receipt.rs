@@ -1,0 +1,126 @@
+//! Receipts: the fleet's record of which rollbacks were reported as done.
+//!
+//! A retry and a second rollback can be the same command line. They differ only in whether the first command reported
+//! success, so it sends a receipt when it has. If the receipt is lost, the next identical command counts as a retry
+//! and changes nothing, which is the safe mistake.
+//!
+//! A receipt is a notice, not a directive, so it takes no generation and needs no coordinator. Each key has its own
+//! register for each channel, and so cannot affect the rollbacks of another key.
+
+use bytes::Bytes;
+use cairn_gossip::notice::Signed;
+use cairn_gossip::{ChannelRecord, Directive, Fault, Noted, Notice, Replica};
+use cairn_merkle::Digest;
+use cairn_types::channels::Rollback;
+use serde::{Deserialize, Serialize};
+
+const FORMAT: u8 = 1;
+const WHAT: &str = "receipt";
+/// Most bytes of a receipt's notice.
+pub const BYTES_MAX: usize = 1_024;
+
+/// One key's reported rollbacks on one channel.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Receipt {
+    /// `<ruleset>/<name>`.
+    pub channel: String,
+    /// The higher one replaces the lower.
+    pub order: u64,
+    /// The digests of their directives, as far as the channel's record still has them.
+    pub directives: Vec<Digest>,
+}
+
+impl Receipt {
+    /// Its notice, with the signature that `sign` makes of the body.
+    pub fn notice(&self, sign: impl FnOnce(Bytes) -> Signed) -> Notice {
+        // Serialising these types into memory cannot fail.
+        let signed = sign(postcard::to_extend(self, vec![FORMAT]).unwrap_or_default().into());
+        let body = postcard::to_extend(&signed, Vec::new()).unwrap_or_default().into();
+        Notice { kind: Notice::RECEIPT, body }
+    }
+
+    /// Reads a notice without verifying it, and skips the fields of later releases.
+    pub(crate) fn decode(notice: &Notice) -> Result<(Receipt, Signed), Fault> {
+        if notice.body.len() > BYTES_MAX {
+            let (actual, max) = (notice.body.len() as u64, BYTES_MAX as u64);
+            return Err(Fault::OverLimit { what: "receipt bytes", actual, max });
+        }
+        let malformed = |error| Fault::malformed(WHAT, &error);
+        let signed: Signed = postcard::from_bytes(&notice.body).map_err(malformed)?;
+        match postcard::take_from_bytes::<(u8, Receipt)>(&signed.body).map_err(malformed)?.0 {
+            (FORMAT, receipt) => Ok((receipt, signed)),
+            (other, _) => Err(Fault::UnknownFormat {
+                what: WHAT,
+                actual: other.into(),
+                supported: FORMAT.into(),
+            }),
+        }
+    }
+
+    pub(crate) fn noted(&self, key: &[u8; 32]) -> Noted {
+        Noted { name: register(&self.channel, key), order: self.order, epoch: None }
+    }
+}
+
+fn register(channel: &str, key: &[u8; 32]) -> String {
+    Digest::derive("cairn 2026 receipt register v1", &[key, channel.as_bytes()]).to_string()
+}
+
+/// The rollbacks in a channel's record that expect a receipt, newest first.
+pub(crate) fn rollbacks(replica: &Replica, channel: &str) -> Vec<Rollback> {
+    listed(replica.channel(channel), |key| {
+        Some(Receipt::decode(replica.notice(Notice::RECEIPT, &register(channel, key))?).ok()?.0)
+    })
+}
+
+/// The same with the receipts that `receipt_of` finds for a key.
+pub(crate) fn listed(
+    record: Option<&ChannelRecord>,
+    receipt_of: impl Fn(&[u8; 32]) -> Option<Receipt>,
+) -> Vec<Rollback> {
+    let chain = record.into_iter().flat_map(|record| &record.chain);
+    let chain: Vec<_> =
+        chain.filter_map(|signed| Some((signed, Directive::decode(&signed.body).ok()?))).collect();
+    let Some((_, newest)) = chain.first() else { return Vec::new() };
+    let rollbacks = chain.iter().filter_map(|(signed, directive)| {
+        let plan = directive.plan.as_deref();
+        let planned = plan.map(|plan| Directive::decode(&plan.body)).transpose().ok()?;
+        let (signed, rollback) = plan.zip(planned.as_ref()).unwrap_or((signed, directive));
+        rollback.lineage.expects_receipt.then_some(())?;
+        let (digest, receipt) = (signed.digest(), receipt_of(&signed.key));
+        let is_further_back =
+            rollback.line().contains(&newest.target) && !newest.line().contains(&rollback.target);
+        Some(Rollback {
+            directive: digest,
+            key: Digest(signed.key),
+            actor: rollback.actor.clone(),
+            reason: rollback.reason.clone(),
+            in_effect: newest.target == rollback.target || is_further_back,
+            reported: receipt.as_ref().is_some_and(|one| one.directives.contains(&digest)),
+            receipt_order: receipt.map_or(0, |one| one.order),
+        })
+    });
+    let mut rollbacks: Vec<Rollback> = rollbacks.collect();
+    rollbacks.dedup();
+    rollbacks
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_gossip::Signature;
+
+    use super::*;
+
+    #[test]
+    fn format_1_is_stable() {
+        let directives = vec![Digest([3; 32])];
+        let receipt = Receipt { channel: "hunt/prod".into(), order: 300, directives };
+        let written =
+            receipt.notice(|body| Signed { body, key: [1; 32], signature: Signature([2; 64]) });
+        let body = crate::golden::golden("receipt.bin", &written.body).into();
+        assert_eq!(
+            (written.kind, Receipt::decode(&Notice { kind: 5, body }).unwrap().0),
+            (5, receipt)
+        );
+    }
+}

@@ -1,0 +1,235 @@
+//! The recovery floor: after a restore, decisions get generations above those of any lost history.
+//!
+//! A backup does not say how far the fleet went after it, and an absent host may still have those generations. The
+//! floor therefore comes from the wall clock, which also orders two restores of one backup. It applies to all
+//! channels and changes no record: until a channel's next decision, a returning host restores the lost ones.
+//!
+//! A controller with an empty disk cannot tell a restored etcd from a current one. It presumes a restore, and
+//! withdraws that if it meets a *survivor*: a node whose floor is settled. Only controllers store the floor, so
+//! neither a new agent nor one that was switched off is a survivor.
+
+use std::time::Duration;
+
+use cairn_gossip::Time;
+
+use crate::report::{Floor, LEVEL_GAMES, Report};
+
+/// How long a controller waits for a survivor: twice the longest pause between an agent's dials.
+const SURVIVOR_WAIT: Duration = Duration::from_secs(15);
+
+/// The floor counts ticks since 2025. No channel sustains one generation per tick.
+const ORIGIN_MS: u64 = 1_735_689_600_000;
+const TICK_MS: u64 = 100;
+
+/// The floor at the origin, and with a clock that is not set.
+const FLOOR_MIN: u64 = 1 << 20;
+
+/// Reached in 2051. It leaves room below the first key list's limit, whatever a clock or an unsigned report says.
+const FLOOR_MAX: u64 = (1 << 33) - (1 << 28);
+
+/// The origin of a node's state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Start {
+    /// It has no stored floor: an agent, or a controller with an empty disk.
+    Blank,
+    /// A controller with an empty disk that is given its fleet's id, so an empty coordinator does not mean a new fleet.
+    Rebuilt,
+    /// A controller continues with its own disk.
+    Resumed {
+        /// The last [`crate::Effect::SaveFloor`].
+        floor: u64,
+    },
+    /// A controller's disk comes from a backup.
+    Restored,
+}
+
+/// A controller's knowledge of the fleet's channel records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Records {
+    /// It has none, and the coordinator has not answered. Also for every agent.
+    Unknown,
+    /// The coordinator has none either: the fleet is new.
+    Absent,
+    Present,
+}
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(crate) struct Recovery {
+    start: Start,
+    /// The floor for the wall clock at which this run began.
+    by_clock: Option<u64>,
+    presumed: u64,
+    presumed_since: Option<Time>,
+    settled: Option<u64>,
+    saved: Option<u64>,
+}
+
+impl Recovery {
+    pub(crate) fn new(start: Start) -> Recovery {
+        let saved = match start {
+            Start::Resumed { floor } => Some(floor.min(FLOOR_MAX)),
+            Start::Blank | Start::Rebuilt | Start::Restored => None,
+        };
+        Recovery { start, by_clock: None, presumed: 0, presumed_since: None, settled: saved, saved }
+    }
+
+    /// Records the wall clock. Only the first reading counts, so that commands see a constant floor.
+    pub(crate) fn read_clock(&mut self, time_ms: u64) {
+        let ticks = time_ms.saturating_sub(ORIGIN_MS) / TICK_MS;
+        let floor = *self.by_clock.get_or_insert((FLOOR_MIN + ticks).min(FLOOR_MAX));
+        if self.start == Start::Restored {
+            self.settle(floor);
+        }
+    }
+
+    /// Merges the floors of live members, and decides if none of them is settled.
+    pub(crate) fn observe<'a>(
+        &mut self,
+        members: impl Iterator<Item = &'a Report>,
+        records: Records,
+        now: Time,
+    ) {
+        for report in members {
+            match report.floor {
+                Floor::Settled(floor) => self.settle(floor),
+                Floor::Presumed(floor) => self.presumed = self.presumed.max(floor.min(FLOOR_MAX)),
+                // An upgrade adds controllers beside older ones, which report no floor.
+                Floor::Unknown if report.level < LEVEL_GAMES && report.sight.is_some() => {
+                    self.settle(0)
+                }
+                Floor::Unknown => {}
+            }
+        }
+        match if self.start == Start::Rebuilt { Records::Present } else { records } {
+            _ if self.is_settled() => {}
+            Records::Unknown => {}
+            Records::Absent => self.settle(0),
+            Records::Present => {
+                self.presumed = self.presumed.max(self.by_clock.unwrap_or(FLOOR_MIN));
+                if now.since(*self.presumed_since.get_or_insert(now)) >= SURVIVOR_WAIT {
+                    self.settle(self.presumed);
+                }
+            }
+        }
+    }
+
+    /// Ends the presumption. A settled floor only rises.
+    pub(crate) fn settle(&mut self, floor: u64) {
+        self.settled = self.settled.max(Some(floor.min(FLOOR_MAX)));
+    }
+
+    pub(crate) fn is_settled(&self) -> bool {
+        self.settled.is_some()
+    }
+
+    /// The generation that every decision must exceed; 0 in a fleet that was never restored.
+    pub(crate) fn floor(&self) -> u64 {
+        self.settled.unwrap_or(self.presumed)
+    }
+
+    /// The highest floor that a controller has presumed, even if it was withdrawn.
+    pub(crate) fn presumed(&self) -> u64 {
+        self.presumed
+    }
+
+    pub(crate) fn report(&self) -> Floor {
+        match (self.settled, self.presumed_since) {
+            (Some(floor), _) => Floor::Settled(floor),
+            (None, Some(_)) => Floor::Presumed(self.presumed),
+            (None, None) => Floor::Unknown,
+        }
+    }
+
+    /// The settled floor, once after each change.
+    pub(crate) fn take_unsaved(&mut self) -> Option<u64> {
+        let saved = std::mem::replace(&mut self.saved, self.settled);
+        self.settled.filter(|_| saved != self.settled)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::report::{LEVEL, Sight};
+
+    fn started(start: Start, seconds: u64) -> Recovery {
+        let mut recovery = Recovery::new(start);
+        recovery.read_clock(ORIGIN_MS + seconds * 1_000);
+        recovery
+    }
+
+    fn meet(node: &mut Recovery, others: &[&Recovery], records: Records, after: Duration) {
+        let report =
+            |other: &&Recovery| Report { level: LEVEL, floor: other.report(), ..Report::default() };
+        let reports: Vec<Report> = others.iter().map(report).collect();
+        node.observe(reports.iter(), records, Time::ZERO.plus(after));
+    }
+
+    #[test]
+    fn a_new_fleet_and_a_restarted_controller_have_no_floor() {
+        let mut new = started(Start::Blank, 1);
+        meet(&mut new, &[], Records::Absent, Duration::ZERO);
+        assert_eq!([new.take_unsaved(), new.take_unsaved()], [Some(0), None]);
+        for mut node in [new, started(Start::Resumed { floor: 0 }, 2)] {
+            meet(&mut node, &[], Records::Present, SURVIVOR_WAIT);
+            assert_eq!((node.floor(), node.take_unsaved()), (0, None));
+        }
+    }
+
+    #[test]
+    fn a_controller_that_is_given_its_fleet_does_not_take_it_for_new() {
+        let mut node = started(Start::Rebuilt, 1);
+        meet(&mut node, &[], Records::Absent, Duration::ZERO);
+        meet(&mut node, &[], Records::Absent, SURVIVOR_WAIT);
+        assert_eq!(node.take_unsaved(), Some(FLOOR_MIN + 10));
+    }
+
+    #[test]
+    fn a_replaced_controller_takes_the_floor_of_a_surviving_agent() {
+        for floor in [0, FLOOR_MIN] {
+            let (mut agent, mut new) = (started(Start::Blank, 1), started(Start::Blank, 9));
+            let old = started(Start::Resumed { floor }, 1);
+            meet(&mut agent, &[&old], Records::Unknown, Duration::ZERO);
+            meet(&mut new, &[], Records::Present, Duration::ZERO);
+            assert_eq!((new.floor(), new.take_unsaved()), (FLOOR_MIN + 90, None));
+            meet(&mut agent, &[&new], Records::Unknown, Duration::ZERO);
+            meet(&mut new, &[&agent], Records::Present, SURVIVOR_WAIT);
+            assert_eq!((agent.floor(), new.take_unsaved()), (floor, Some(floor)));
+        }
+    }
+
+    #[test]
+    fn rebuilt_nodes_are_no_survivors_and_a_late_one_lowers_nothing() {
+        let [mut first, mut second, mut agent] = [1, 2, 3].map(|at| started(Start::Blank, at));
+        for after in [Duration::ZERO, SURVIVOR_WAIT] {
+            meet(&mut second, &[&first, &agent], Records::Present, after);
+            meet(&mut first, &[&second, &agent], Records::Present, after);
+            meet(&mut agent, &[&first], Records::Unknown, after);
+            assert_eq!([&first, &second, &agent].map(Recovery::floor), [FLOOR_MIN + 20; 3]);
+        }
+        let late = started(Start::Resumed { floor: 0 }, 4);
+        meet(&mut first, &[&late], Records::Present, SURVIVOR_WAIT);
+        assert_eq!(first.take_unsaved(), Some(FLOOR_MIN + 20));
+    }
+
+    #[test]
+    fn an_older_controller_is_a_survivor_and_an_older_agent_is_not() {
+        for (sight, floor) in [(Some(Sight::default()), 0), (None, FLOOR_MIN)] {
+            let mut node = started(Start::Blank, 0);
+            let older = Report { level: LEVEL_GAMES - 1, sight, ..Report::default() };
+            node.observe([&older].into_iter(), Records::Present, Time::ZERO);
+            assert_eq!(node.floor(), floor);
+        }
+    }
+
+    #[test]
+    fn a_later_restore_has_a_higher_floor_within_the_limit() {
+        let floors = [0, 60, 1 << 40].map(|at| started(Start::Restored, at).take_unsaved());
+        assert_eq!(floors, [FLOOR_MIN, FLOOR_MIN + 600, FLOOR_MAX].map(Some));
+        let mut node = started(Start::Blank, 0);
+        let wrong = Report { floor: Floor::Settled(u64::MAX), ..Report::default() };
+        node.observe([&wrong].into_iter(), Records::Unknown, Time::ZERO);
+        assert_eq!(node.floor(), FLOOR_MAX);
+    }
+}

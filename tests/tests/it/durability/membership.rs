@@ -1,0 +1,152 @@
+//! A controller that is replaced or rebuilt does not mistake itself for the whole fleet.
+
+use anyhow::{Context, Result, ensure};
+use cairn_harness::deadline;
+use serde_json::json;
+
+use super::decisions;
+use crate::control::fixture::{
+    Cluster, NO_GAMES, Node, PROD, Role, assert_contains, eventually, exit,
+};
+
+/// Publishes a version whose trigger has these fields.
+async fn publish(cluster: &Cluster, version: &str, fields: &str) -> Result<()> {
+    let rules = format!(
+        "ruleset \"hunt\" {{\n dialect = 1\n context = \"hunt@1\"\n}}\n\
+         trigger \"kill\" {{ fields = {{ {fields} }} }}\n\
+         rule \"pay\" {{\n on = kill\n emit \"coins\" {{ amount = 1 }}\n}}\n"
+    );
+    std::fs::create_dir(cluster.path(version))?;
+    std::fs::write(cluster.path(version).join("game.rules.hcl"), rules)?;
+    cluster.cli(0)?.ok(&["publish", version, "--version", version]).await.map(drop)
+}
+
+/// Replaces controller 0 with one that has an empty disk and no seeds.
+async fn replace_controller(cluster: &mut Cluster) -> Result<()> {
+    cluster.agents[0].kill().await?;
+    std::fs::remove_dir_all(cluster.state(0))?;
+    cluster.agents[0].seed_with(Vec::new());
+    cluster.agents[0].start().await
+}
+
+/// A controller, and a game host that is in the census.
+async fn counted() -> Result<Cluster> {
+    let cluster = decisions::start(Cluster::with_etcd(&[]).await?, 1, 1).await?;
+    publish(&cluster, "1.0.0", "").await?;
+    publish(&cluster, "2.0.0", "party = int(1, 5)").await?;
+    cluster.release(PROD, "1.0.0").await?;
+    eventually(async || {
+        let stored = cluster.etcd_entries("/cairn/v2/census").await?.pop_last();
+        assert_contains(&String::from_utf8_lossy(&stored.context("no census")?.1), &["node-1"])
+    })
+    .await?;
+    cluster.await_durable().await?;
+    Ok(cluster)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn replaced_controller_checks_for_breaking_changes() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = counted().await?;
+    let request = json!({"requests": [{"trigger": "kill", "context": {}}]});
+    cluster.agents[1].post("/v1/evaluate", request).await?;
+    eventually(async || {
+        assert_contains(&cluster.status(0).await?["members"][0]["usage"].to_string(), &["kill"])
+    })
+    .await?;
+
+    replace_controller(&mut cluster).await?;
+    let error = cluster.cli(0)?.stderr(exit::FINDINGS, "rollout 2.0.0 --reason test").await?;
+    assert_contains(&error, &["would break running games", "node-1"])
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: needs etcd, and waits for the redial period"]
+async fn replaced_controller_reports_absent_hosts_as_down() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = counted().await?;
+    cluster.release(PROD, "2.0.0").await?;
+    cluster.await_durable().await?;
+    cluster.agents[1].kill().await?;
+
+    replace_controller(&mut cluster).await?;
+    let report = cluster.cli(0)?.json("rollback --reason test --timeout 60s").await?;
+    ensure!(report["down"] == json!(["node-1"]), "{report}");
+    assert_contains(&cluster.status(0).await?["problems"].to_string(), &["node-1 DOWN"])
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rebuilt_controller_locks_its_hosts_out_unless_it_is_given_their_fleet() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = decisions::start(Cluster::embedded().await?, 1, 1).await?;
+    decisions::release(&cluster, "1.0.0").await?;
+    let fleet = cluster.status(1).await?["fleet"].as_str().context("no fleet")?.to_owned();
+    let shown = &fleet[..12];
+    assert_contains(&cluster.cli(1)?.ok("status").await?, &[&format!("fleet {shown};")])?;
+    cluster.agents[1].kill().await?;
+
+    replace_controller(&mut cluster).await?;
+    decisions::release(&cluster, "2.0.0").await?;
+    decisions::release(&cluster, "3.0.0").await?;
+    cluster.launch(1).await?;
+    cluster.await_blocker("foreign_fleet").await?;
+    for command in ["rollback --reason test", "kill pay --reason test"] {
+        let error = cluster.cli(0)?.stderr(exit::UNAVAILABLE, command).await?;
+        assert_contains(&error, &["all game hosts", "node-1", &fleet, "--fleet"])?;
+    }
+
+    let added = cluster.prepare(Node::new(Role::SeedsOnly, &[PROD])).await?;
+    let seeds = vec![cluster.agents[0].gossip()];
+    cluster.agents[added].seed_with(seeds);
+    cluster.agents[added].start().await?;
+    eventually(async || {
+        let warning = cluster.cli(0)?.stderr(exit::OK, "rollout 2.0.0 --reason test").await?;
+        assert_contains(&warning, &["warning:", "locked out", "node-1"])
+    })
+    .await?;
+    for agent in &mut cluster.agents {
+        agent.kill().await?;
+    }
+
+    let conflicting = cluster.agents[0].command().env("CAIRN_FLEET", shown);
+    let error = conflicting.stderr(exit::USAGE, "").await?;
+    assert_contains(&error, &["the state directory belongs to fleet", shown])?;
+
+    let settings = ["--embedded", NO_GAMES, &format!("CAIRN_FLEET={shown}")];
+    let node = Node::new(Role::SeedsOnly, &[PROD]).trust("trust-controller").settings(&settings);
+    let rebuilt = cluster.prepare(node).await?;
+    cluster.launch(rebuilt).await?;
+    let cli = cluster.cli(rebuilt)?;
+    cli.ok(&cluster.write_large("4.0.0", 1)?).await?;
+    let error = cli.stderr(exit::UNAVAILABLE, "rollout 4.0.0 --reason test").await?;
+    assert_contains(&error, &["no member of fleet", shown])?;
+    cluster.start(1).await?;
+    cluster.await_version(rebuilt, PROD, "1.0.0").await?;
+    eventually(async || cli.ok("rollout 1.0.0 --reason test").await).await?;
+    cli.ok("rollout 4.0.0 --reason test").await?;
+    cluster.assert_serves(1, PROD, "4.0.0").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn release_after_a_total_loss_outranks_a_host_that_returns() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = decisions::start(Cluster::embedded().await?, 1, 1).await?;
+    decisions::release(&cluster, "1.0.0").await?;
+    decisions::release(&cluster, "2.0.0").await?;
+    let fleet = cluster.status(1).await?["fleet"].as_str().context("no fleet")?.to_owned();
+    for agent in &mut cluster.agents {
+        agent.kill().await?;
+    }
+
+    let settings = ["--embedded", NO_GAMES, &format!("CAIRN_FLEET={fleet}")];
+    let node = Node::new(Role::SeedsOnly, &[PROD]).trust("trust-controller").settings(&settings);
+    let rebuilt = cluster.prepare(node).await?;
+    cluster.launch(rebuilt).await?;
+    let cli = cluster.cli(rebuilt)?;
+    cli.ok(&cluster.write_large("3.0.0", 1)?).await?;
+    cli.ok("rollout 3.0.0 --reason test").await?;
+    cluster.start(1).await?;
+    cluster.await_version(1, PROD, "3.0.0").await?;
+    cluster.assert_serves(rebuilt, PROD, "3.0.0").await
+}
