@@ -89,7 +89,7 @@ pub enum Lost {
     Disks {
         /// The versions that were complete in etcd then, and that no node rejects.
         archived: BTreeSet<Digest>,
-        /// A host that was switched off, and returns with its disk.
+        /// A host that was powered off, and returns with its disk.
         spared: Option<NodeId>,
     },
 }

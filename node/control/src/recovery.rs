@@ -6,7 +6,7 @@
 //!
 //! A controller with an empty disk cannot tell a restored etcd from a current one. It presumes a restore, and
 //! withdraws that if it meets a *survivor*: a node whose floor is settled. Only controllers store the floor, so
-//! neither a new agent nor one that was switched off is a survivor.
+//! neither a new agent nor one that was powered off is a survivor.
 
 use std::time::Duration;
 

@@ -122,7 +122,7 @@ pub(super) struct Cluster {
     pub(super) machines: Vec<Option<Machine>>,
     /// The agent that runs in each slot.
     pub(super) processes: Vec<Option<Process>>,
-    /// The slot of the host that is switched off.
+    /// The slot of the host that is powered off.
     pub(super) absent: Option<usize>,
     /// Until when controllers and agents are missing from each other's seeds.
     pub(super) unlisted_until: Time,

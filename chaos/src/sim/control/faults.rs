@@ -46,9 +46,9 @@ pub(super) enum Fault {
     ForeignAgent,
     /// A controller of another fleet also uses this one's etcd prefix.
     ForeignController,
-    /// A host is switched off for about a minute.
+    /// A host is powered off for about a minute.
     SwitchOff,
-    /// Etcd is restored from a backup, and every disk is lost except that of a host that is switched off.
+    /// Etcd is restored from a backup, and every disk is lost except that of a host that is powered off.
     Rebuild,
     /// Every running controller is replaced by one with an empty disk.
     ReplaceControllers,

@@ -72,7 +72,7 @@ impl Cluster {
         self.slots().any(|slot| self.is_on_disk(slot, digest)) || self.is_in_etcd(digest)
     }
 
-    /// The same without the host that is switched off.
+    /// The same without the host that is powered off.
     fn is_available(&self, digest: &Digest) -> bool {
         let mut present = self.slots().filter(|slot| Some(*slot) != self.absent);
         present.any(|slot| self.is_on_disk(slot, digest)) || self.is_in_etcd(digest)

@@ -222,7 +222,7 @@ impl Cluster {
         let absence = self.millis(40_000, 80_000);
         self.record_crash(slot, Some(absence));
         self.end_process(slot);
-        self.log(format!("{} is switched off for {absence:?}", self.name(slot)));
+        self.log(format!("{} is powered off for {absence:?}", self.name(slot)));
         self.after(absence, Event::SwitchOn(slot));
     }
 
