@@ -14,7 +14,7 @@ use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
 use self::extension::{Extensions, Fields};
-pub use self::lineage::{LINE_MAX, Lineage};
+pub use self::lineage::{LINE_MAX, Lineage, Unreported};
 use self::policy::{Mandate, POLICY_FORMAT};
 use self::rollout::{Limits, Rollout};
 use crate::element::Element;

@@ -22,6 +22,7 @@ const EVALUATIONS_MIN: u16 = 9;
 const IGNORES_GAMES: u16 = 11;
 const LINE: u16 = 12;
 const EXPECTS_RECEIPT: u16 = 14;
+const UNREPORTED: u16 = 16;
 
 /// The encoded fields, in ascending order of their tags.
 pub(super) type Fields = Vec<(u16, Bytes)>;
@@ -48,6 +49,7 @@ impl Extensions {
             field(IGNORES_GAMES, self.limits.ignores_games.then_some(())),
             field(LINE, self.lineage.line.as_ref()),
             field(EXPECTS_RECEIPT, self.lineage.expects_receipt.then_some(())),
+            field(UNREPORTED, Some(&self.lineage.unreported).filter(|all| !all.is_empty())),
         ]
         .into_iter()
         .flatten()
@@ -70,6 +72,7 @@ impl Extensions {
                 IGNORES_GAMES => found.limits.ignores_games = true,
                 LINE => found.lineage.line = Some(value(what, bytes)?),
                 EXPECTS_RECEIPT => found.lineage.expects_receipt = true,
+                UNREPORTED => found.lineage.unreported = value(what, bytes)?,
                 optional if optional.is_multiple_of(2) => {}
                 required => {
                     let reason = format!("it has field {required} of a later release; upgrade");

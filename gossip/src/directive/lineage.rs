@@ -3,6 +3,9 @@
 //! [`Directive::before`] cannot serve as the line. It decides retention, on which all releases must agree, so it also
 //! has the versions that rollbacks abandoned, and only eight in all.
 
+use cairn_merkle::Digest;
+use serde::{Deserialize, Serialize};
+
 use crate::directive::Directive;
 use crate::head::BundleRef;
 
@@ -16,6 +19,22 @@ pub struct Lineage {
     pub line: Option<Vec<BundleRef>>,
     /// This is a rollback whose command sends a receipt once it has reported success.
     pub expects_receipt: bool,
+    /// Earlier rollbacks that are still in effect and have no receipt, latest first. They are carried forward until
+    /// the next release, so that a retry is recognized after its first attempt has left the chain.
+    pub unreported: Vec<Unreported>,
+}
+
+/// A rollback whose command has not reported success.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Unreported {
+    /// The digest of its directive.
+    pub directive: Digest,
+    /// The public key that signed it.
+    pub key: Digest,
+    /// The actor of its directive.
+    pub actor: String,
+    /// The reason of its directive.
+    pub reason: String,
 }
 
 impl Directive {

@@ -268,6 +268,16 @@ fn extension_fields(mut policy: Policy, mandated: Directive) {
     let sample = bytes(include_str!("frozen/directive-4-lineage.hex"));
     assert_eq!(hex(&rollback.encode().unwrap()), hex(&sample));
     assert_eq!(Directive::decode(&sample), Ok(rollback));
+    let mut carrier = staged.clone();
+    carrier.lineage.unreported.push(cairn_gossip::directive::Unreported {
+        directive: Digest([1; 32]),
+        key: Digest([2; 32]),
+        actor: "ci".into(),
+        reason: "job 7".into(),
+    });
+    let sample = bytes(include_str!("frozen/directive-4-unreported.hex"));
+    assert_eq!(hex(&carrier.encode().unwrap()), hex(&sample));
+    assert_eq!(Directive::decode(&sample), Ok(carrier));
     let tombstone = Directive { format: 4, mandate: None, deleted: true, ..mandated };
     let written = [&staged, &tombstone].map(|directive| hex(&directive.encode().unwrap()));
     let samples: Vec<&str> = include_str!("frozen/directive-4.hex").lines().collect();

@@ -8,16 +8,19 @@
 //! register for each channel, and so cannot affect the rollbacks of another key.
 
 use bytes::Bytes;
+use cairn_gossip::directive::Unreported;
 use cairn_gossip::notice::Signed;
 use cairn_gossip::{ChannelRecord, Directive, Fault, Noted, Notice, Replica};
 use cairn_merkle::Digest;
-use cairn_types::channels::Rollback;
+use cairn_types::channels::{Channel, Rollback};
 use serde::{Deserialize, Serialize};
 
 const FORMAT: u8 = 1;
 const WHAT: &str = "receipt";
 /// Most bytes of a receipt's notice.
 pub const BYTES_MAX: usize = 1_024;
+/// Most unreported rollbacks that a directive carries forward. A receipt for those of a whole chain fits [`BYTES_MAX`].
+const UNREPORTED_MAX: usize = 4;
 
 /// One key's reported rollbacks on one channel.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,27 +85,50 @@ pub(crate) fn listed(
     let chain: Vec<_> =
         chain.filter_map(|signed| Some((signed, Directive::decode(&signed.body).ok()?))).collect();
     let Some((_, newest)) = chain.first() else { return Vec::new() };
-    let rollbacks = chain.iter().filter_map(|(signed, directive)| {
+    let mut rollbacks: Vec<Rollback> = Vec::new();
+    for (signed, directive) in &chain {
         let plan = directive.plan.as_deref();
-        let planned = plan.map(|plan| Directive::decode(&plan.body)).transpose().ok()?;
-        let (signed, rollback) = plan.zip(planned.as_ref()).unwrap_or((signed, directive));
-        rollback.lineage.expects_receipt.then_some(())?;
-        let (digest, receipt) = (signed.digest(), receipt_of(&signed.key));
+        let planned = plan.and_then(|plan| Directive::decode(&plan.body).ok());
+        let (signed, change) = plan.zip(planned.as_ref()).unwrap_or((signed, directive));
         let is_further_back =
-            rollback.line().contains(&newest.target) && !newest.line().contains(&rollback.target);
-        Some(Rollback {
-            directive: digest,
+            change.line().contains(&newest.target) && !newest.line().contains(&change.target);
+        let own = change.lineage.expects_receipt.then(|| Unreported {
+            directive: signed.digest(),
             key: Digest(signed.key),
-            actor: rollback.actor.clone(),
-            reason: rollback.reason.clone(),
-            in_effect: newest.target == rollback.target || is_further_back,
-            reported: receipt.as_ref().is_some_and(|one| one.directives.contains(&digest)),
-            receipt_order: receipt.map_or(0, |one| one.order),
-        })
-    });
-    let mut rollbacks: Vec<Rollback> = rollbacks.collect();
-    rollbacks.dedup();
+            actor: change.actor.clone(),
+            reason: change.reason.clone(),
+        });
+        let carried = change.lineage.unreported.iter().take(UNREPORTED_MAX).cloned();
+        for Unreported { directive, key, actor, reason } in own.into_iter().chain(carried) {
+            if rollbacks.iter().any(|known| known.directive == directive) {
+                continue;
+            }
+            let receipt = receipt_of(&key.0);
+            rollbacks.push(Rollback {
+                directive,
+                key,
+                actor,
+                reason,
+                in_effect: newest.target == change.target || is_further_back,
+                reported: receipt.as_ref().is_some_and(|one| one.directives.contains(&directive)),
+                receipt_order: receipt.map_or(0, |one| one.order),
+            });
+        }
+    }
     rollbacks
+}
+
+/// The rollbacks that the channel's next directive carries forward, unless it is a release.
+pub(crate) fn unreported(now: &Channel) -> Vec<Unreported> {
+    let open = now.rollbacks.iter().filter(|one| one.in_effect && !one.reported).cloned();
+    open.take(UNREPORTED_MAX)
+        .map(|Rollback { directive, key, actor, reason, .. }| Unreported {
+            directive,
+            key,
+            actor,
+            reason,
+        })
+        .collect()
 }
 
 #[cfg(test)]

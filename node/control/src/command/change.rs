@@ -9,6 +9,7 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
 use super::line;
+use crate::receipt;
 
 /// The writer of `cairn rollback`. The version that it replaces is quarantined.
 pub use cairn_gossip::directive::ROLLBACK;
@@ -108,7 +109,12 @@ impl Change {
             directive.before.sort_by_key(|version| !line.contains(version));
             if now.line.is_some() {
                 let line = (line != directive.line()).then_some(line);
-                directive.lineage = Lineage { line, expects_receipt: self.writer == ROLLBACK };
+                let is_release = !is_rollback && now.digest != Some(self.target.digest);
+                directive.lineage = Lineage {
+                    line,
+                    expects_receipt: self.writer == ROLLBACK,
+                    unreported: if is_release { Vec::new() } else { receipt::unreported(now) },
+                };
             }
         }
         let is_extended = directive.mandate.is_some() && !fits_mandated_format(&directive, now);
@@ -158,8 +164,12 @@ impl Change {
     }
 }
 
-/// Drops the oldest entry of a long line, or else of the quarantine. Returns whether there was one.
+/// Drops the oldest unreported rollback, or else the oldest entry of a long line or of the quarantine. Returns
+/// whether there was one.
 fn drop_oldest(directive: &mut Directive) -> bool {
+    if directive.lineage.unreported.pop().is_some() {
+        return true;
+    }
     // A bridge may not shorten the quarantine.
     let has_choice = directive.mandate.is_none() && !directive.quarantined.is_empty();
     let long =

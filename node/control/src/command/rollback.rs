@@ -228,6 +228,18 @@ mod tests {
     }
 
     #[test]
+    fn a_retry_is_recognized_after_its_first_attempt_has_left_the_chain() {
+        let mut history = History::released(3);
+        history.set(2, ROLLBACK);
+        for frozen in [true, false].repeat(4) {
+            history.apply(&freeze(&history.now(), frozen).unwrap()).unwrap();
+        }
+        assert_eq!(plain(&history, CALLER), 2);
+        history.receipt = receipt(&history.now(), &CALLER, 0);
+        assert_eq!(plain(&history, CALLER), 1);
+    }
+
+    #[test]
     fn a_release_ends_a_retry_but_a_further_rollback_does_not() {
         for (next, writer, expected) in [(2, BRIDGE, 2), (2, ROLLOUT, 3), (5, ROLLOUT, 3)] {
             let mut history = History::released(4);
