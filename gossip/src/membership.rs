@@ -220,6 +220,13 @@ impl Membership {
         self.roster.contains(peer)
     }
 
+    /// Whether SWIM suspects a member to which this node has no connection either.
+    pub(crate) fn is_unresponsive(&self, peer: &Peer) -> bool {
+        let mut members = self.foca.iter_members();
+        !self.is_open(peer)
+            && members.any(|one| one.id().peer == *peer && one.state() == foca::State::Suspect)
+    }
+
     /// One of foca's timers fired. Members that are `wanted` are probed even when all is calm. Returns
     /// whether the members changed.
     pub(crate) fn timer(

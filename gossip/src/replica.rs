@@ -139,6 +139,11 @@ impl Replica {
         self.core.membership.others().get(node)
     }
 
+    /// Whether a member is suspected and not connected. It is declared down unless it refutes the suspicion.
+    pub fn is_unresponsive(&self, peer: &Peer) -> bool {
+        self.core.membership.is_unresponsive(peer)
+    }
+
     /// How often a node's membership or status has changed, and which nodes changed after the first `since`
     /// times. `None` if that is too long ago.
     pub fn changes(&self, since: u64) -> (u64, Option<impl Iterator<Item = &NodeId>>) {

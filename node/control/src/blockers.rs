@@ -32,8 +32,11 @@ fn on_channel(channel: &str, kind: BlockerKind, cause: &str, fix: &str) -> Block
     }
 }
 
-/// Those of the coordinator and the leader.
-pub(crate) fn coordinator(election: &Election) -> impl Iterator<Item = Blocker> {
+/// Those of the coordinator and the leader. `is_losing_key`: every agent with a `controller.key` is unresponsive.
+pub(crate) fn coordinator(
+    election: &Election,
+    is_losing_key: bool,
+) -> impl Iterator<Item = Blocker> {
     let status = election.status();
     let foreign = election.foreign().map(|why| {
         let cause = format!("this controller does not use its etcd prefix, which {why}");
@@ -66,7 +69,7 @@ pub(crate) fn coordinator(election: &Election) -> impl Iterator<Item = Blocker> 
         );
         blocker(BlockerKind::CoordinatorReadOnly, cause, BREAK_GLASS)
     });
-    let keyless = (!status.moves_releases && !election.lacks_controller()).then(|| {
+    let keyless = ((!status.moves_releases || is_losing_key) && !election.lacks_controller()).then(|| {
         let cause = "no live agent has a valid controller.key, so staged rollouts neither advance nor roll back";
         let fix = "put a key with the role `controller` into the controllers' trust directories as controller.key; they load it within seconds";
         blocker(BlockerKind::NoControllerKey, cause.to_owned(), fix)

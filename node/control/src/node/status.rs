@@ -83,7 +83,13 @@ impl Control {
         });
         let certificate =
             facts.certificate.and_then(|own| blockers::certificate(own, facts.time_ms));
-        blockers::coordinator(&self.election)
+        // When many nodes fail at once, SWIM needs several rounds to declare all of them down.
+        let holders = self.fleet.notable_reports().filter(|(_, report)| !report.keyless);
+        let mut holders = holders.filter_map(|(member, _)| member.live.as_ref()).peekable();
+        let is_losing_key = !facts.has_controller_key
+            && holders.peek().is_some()
+            && holders.all(|(peer, _)| replica.is_unresponsive(peer));
+        blockers::coordinator(&self.election, is_losing_key)
             .chain(of_channels)
             .chain(
                 replica
