@@ -91,7 +91,7 @@ impl Cluster {
         let (Some(node), Ok(register)) = (self.node(slot), Register::decode(notice)) else {
             return;
         };
-        node.process.control.kills_mut().remove(&register);
+        node.process.control.kills_mut().remove(&register, node.now);
         self.refresh_kills(slot);
         // An expiry that a revoked `controller.key` signed stands.
         if register.latest().kill.ends.is_some() {
@@ -229,6 +229,7 @@ impl Cluster {
                     self.world.violate("C7", "a node founds a fleet without etcd".to_owned())
                 }
                 Effect::SignEpoch(epoch) => self.world.tell(slot, Input::Notice(sign_epoch(epoch))),
+                Effect::KillLapsed(_) => self.refresh_kills(slot),
                 Effect::SignKill(expiry) => self.sign_expiry(slot, expiry),
             }
         }

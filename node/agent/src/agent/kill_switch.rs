@@ -110,17 +110,19 @@ impl KillSwitches {
         fx: &mut Fx,
     ) -> Option<Kill> {
         let register = Register::decode(notice).ok()?;
-        let Kill { channel, rule, off, .. } = register.effective();
-        if *off {
-            tracing::warn!(
-                channel,
-                rule,
-                "rule enabled again: its kill switch was signed by a revoked key"
-            );
-        }
-        kills.remove(&register);
-        self.apply(channel, kills, fx);
+        kills.remove(&register, fx.now());
+        self.apply(&register.effective().channel, kills, fx);
         Some(register.latest().kill.clone()).filter(|latest| latest.ends.is_some())
+    }
+
+    /// Enables a rule whose revoked kill switch was not replaced.
+    pub(super) fn lapsed(&mut self, Kill { channel, rule, .. }: &Kill, kills: &Kills, fx: &mut Fx) {
+        tracing::warn!(
+            channel,
+            rule,
+            "rule enabled again: its kill switch was signed by a revoked key"
+        );
+        self.apply(channel, kills, fx);
     }
 
     fn apply(&mut self, channel: &str, kills: &Kills, fx: &mut Fx) {

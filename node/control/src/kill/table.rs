@@ -10,10 +10,16 @@ use cairn_types::kills::KillStatus;
 use super::record::{Kill, Record};
 use super::register::Register;
 
+/// How long a rule stays disabled after its kill switch was revoked. A replacement signed with a new key cannot be
+/// verified before the key list that revokes the old one, so it takes effect a moment later.
+const REVOCATION_GRACE: Duration = Duration::from_secs(1);
+
 /// Every register by its name: at most [`cairn_gossip::notice::NOTICES_MAX`], like the replica.
 #[derive(Debug, Default)]
 pub struct Kills {
     entries: BTreeMap<String, Entry>,
+    /// Revoked registers, each with the end of its grace period.
+    revoked: BTreeMap<String, (Register, Time)>,
 }
 
 #[derive(Debug)]
@@ -49,12 +55,22 @@ impl Kills {
     /// Stores a register that the replica has merged and made durable.
     pub fn insert(&mut self, register: Register, now: Time) {
         let name = register.latest().kill.register();
+        self.revoked.remove(&name);
         self.entries.insert(name, Entry { register, since: now, is_expiring: false });
     }
 
-    /// Removes a register whose signer was revoked.
-    pub fn remove(&mut self, register: &Register) {
-        self.entries.remove(&register.latest().kill.register());
+    /// Removes a register whose signer was revoked. Its rules stay disabled for a grace period.
+    pub fn remove(&mut self, register: &Register, now: Time) {
+        let removed = self.entries.remove_entry(&register.latest().kill.register());
+        if let Some((name, entry)) = removed.filter(|(_, entry)| entry.register.effective().off) {
+            self.revoked.insert(name, (entry.register, now.plus(REVOCATION_GRACE)));
+        }
+    }
+
+    /// Drops the revoked registers whose grace period is over, and returns their kills.
+    pub(crate) fn take_lapsed(&mut self, now: Time) -> Vec<Kill> {
+        let lapsed = self.revoked.extract_if(.., |_, (_, until)| *until <= now);
+        lapsed.map(|(_, (register, _))| register.effective().clone()).collect()
     }
 
     /// The answer to an operator who submitted `record`: `Ok` once it is stored, the kill or unkill in effect
@@ -70,7 +86,8 @@ impl Kills {
     /// What is disabled on a channel.
     pub fn disabled(&self, channel: &str) -> Disabled {
         let mut disabled = Disabled::default();
-        for register in self.registers().filter(|one| one.effective().channel == channel) {
+        let all = self.registers().chain(self.revoked.values().map(|(register, _)| register));
+        for register in all.filter(|one| one.effective().channel == channel) {
             let kills = register.records().map(|record| &record.kill).filter(|kill| kill.off);
             disabled.kills.extend(kills.map(|kill| (kill.rule.clone(), kill.rules.clone())));
             // A concurrent kill can add rules without changing the order.
@@ -116,7 +133,13 @@ impl Kills {
 
     /// When the next kill expires.
     pub(crate) fn next_expiry(&self, now: Time) -> Option<Time> {
-        self.entries.values().filter_map(Entry::expires_at).filter(|at| *at > now).min()
+        let lapses = self.revoked.values().map(|(_, until)| *until);
+        self.entries
+            .values()
+            .filter_map(Entry::expires_at)
+            .chain(lapses)
+            .filter(|at| *at > now)
+            .min()
     }
 
     /// Every register, without its progress in the fleet.
@@ -192,6 +215,20 @@ mod tests {
         let disabled = kills.disabled("h/a");
         assert_eq!(disabled.names(|_, fragment| fragment == "old/kill"), ["old/kill"]);
         assert_eq!(disabled.names(|_, fragment| fragment == "new/kill"), ["old/kill", "pay"]);
+    }
+
+    #[test]
+    fn a_revoked_kill_lapses_after_the_grace_period_unless_it_is_replaced() {
+        let mut kills = Kills::default();
+        for rule in ["loot", "spawn"] {
+            kills.insert(record("h/a", rule, 1, true).into(), at(0));
+            kills.remove(&record("h/a", rule, 1, true).into(), at(0));
+        }
+        assert!(kills.take_lapsed(at(999)).is_empty());
+        assert_eq!(kills.disabled("h/a").names(|_, _| true).len(), 2);
+        kills.insert(record("h/a", "loot", 2, true).into(), at(999));
+        assert_eq!(kills.take_lapsed(at(1_000)).len(), 1);
+        assert_eq!(kills.disabled("h/a").names(|_, _| true), ["loot"]);
     }
 
     #[test]

@@ -86,6 +86,8 @@ pub enum Effect {
     SignEpoch(Epoch),
     /// The same for the expiry of a kill.
     SignKill(Kill),
+    /// This revoked kill no longer disables its rule: apply the channel's kill switches again.
+    KillLapsed(Kill),
     /// Pass this revoked record through [`crate::authority::countersign`], and propose the result to the core.
     Countersign(ChannelRecord),
     /// Read this version from the archive, if it is there.
@@ -235,6 +237,7 @@ impl Control {
         if self.profile.role != NodeRole::Agent {
             effects.extend(self.recovery.take_unsaved().map(Effect::SaveFloor));
         }
+        effects.extend(self.kills.take_lapsed(now).into_iter().map(Effect::KillLapsed));
         effects.extend(self.search(core, host, now));
         effects.extend(self.found_fleet(replica, &facts, now));
         if facts.has_controller_key {

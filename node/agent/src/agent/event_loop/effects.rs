@@ -33,6 +33,7 @@ impl EventLoop {
                 self.standing.send_replace(standing);
             }
             Effect::SignEpoch(epoch) => io.keys.sign_epoch(epoch, fx),
+            Effect::KillLapsed(kill) => io.kill_switches.lapsed(&kill, self.control.kills(), fx),
             Effect::SignKill(expiry) => io.keys.sign_kill(&expiry, fx),
             Effect::Countersign(record) => io.keys.countersign(&record, fx),
             Effect::Restore(digest) => {
