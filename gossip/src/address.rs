@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-/// Most bytes of a host's name, as in DNS.
+/// Maximum length of a host name, as in DNS.
 const HOST_BYTES_MAX: usize = 253;
 
-/// `HOST:PORT`: an IPv4 address, an IPv6 address in brackets, or a name that is resolved at each
-/// dial. Only ever where to dial: who answers is told by the key that signs.
+/// `HOST:PORT`: an IPv4 address, an IPv6 address in brackets, or a name that is resolved at each dial. An
+/// address never identifies a peer; the key that signs the handshake does.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Address(Arc<str>);
 
@@ -19,27 +19,27 @@ pub struct Address(Arc<str>);
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{text}` is not an address: {reason}")]
 pub struct AddressError {
-    /// What was given, cut to 80 characters.
+    /// The input, truncated to 80 characters.
     pub text: String,
-    /// What is wrong with it, and what it should look like.
+    /// The problem and the expected form.
     pub reason: &'static str,
 }
 
 impl Address {
-    /// The host without brackets, and the port.
+    /// Returns the host, without brackets, and the port.
     pub fn parts(&self) -> (&str, u16) {
         let (host, port) = self.0.rsplit_once(':').unwrap_or((&self.0, "0"));
-        // Checked when it was made.
+        // Validated on construction.
         (host.trim_start_matches('[').trim_end_matches(']'), port.parse().unwrap_or(0))
     }
 
-    /// The address itself, when it names no host to be resolved.
+    /// Returns the socket address, unless the host is a name that needs resolving.
     pub fn literal(&self) -> Option<SocketAddr> {
         let (host, port) = self.parts();
         Some(SocketAddr::new(host.parse().ok()?, port))
     }
 
-    /// Whether it can only mean this machine.
+    /// Returns whether the host is a loopback address or `localhost`.
     pub fn is_loopback(&self) -> bool {
         let (host, _) = self.parts();
         match host.parse::<IpAddr>() {
@@ -53,32 +53,32 @@ impl FromStr for Address {
     type Err = AddressError;
 
     fn from_str(text: &str) -> Result<Self, AddressError> {
-        let wrong = |reason| AddressError { text: text.chars().take(80).collect(), reason };
+        let invalid = |reason| AddressError { text: text.chars().take(80).collect(), reason };
         if let Ok(literal) = text.parse::<SocketAddr>() {
             return match literal.port() {
-                0 => Err(wrong("port 0 cannot be dialled")),
+                0 => Err(invalid("port 0 cannot be dialled")),
                 _ => Ok(Address::from(literal)),
             };
         }
         if text.contains("://") {
-            return Err(wrong("it is a URL: write HOST:PORT"));
+            return Err(invalid("it is a URL: write HOST:PORT"));
         }
         let Some((host, port)) = text.rsplit_once(':') else {
-            return Err(wrong("the port is missing: write HOST:PORT"));
+            return Err(invalid("the port is missing: write HOST:PORT"));
         };
         if host.contains(':') || host.parse::<Ipv6Addr>().is_ok() {
-            return Err(wrong("an IPv6 address needs brackets: write [ADDRESS]:PORT"));
+            return Err(invalid("an IPv6 address needs brackets: write [ADDRESS]:PORT"));
         }
         if port.parse::<u16>().ok().filter(|port| *port > 0).is_none() {
-            return Err(wrong("the port is not a number from 1 to 65535"));
+            return Err(invalid("the port is not a number from 1 to 65535"));
         }
-        let label = |label: &str| {
-            let known = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
-            !label.is_empty() && label.len() <= 63 && label.chars().all(known)
+        let is_label = |is_label: &str| {
+            let is_allowed = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
+            !is_label.is_empty() && is_label.len() <= 63 && is_label.chars().all(is_allowed)
         };
         let name = host.strip_suffix('.').unwrap_or(host);
-        if host.len() > HOST_BYTES_MAX || !name.split('.').all(label) {
-            return Err(wrong("the part before the port is not a host name or an IP address"));
+        if host.len() > HOST_BYTES_MAX || !name.split('.').all(is_label) {
+            return Err(invalid("the part before the port is not a host name or an IP address"));
         }
         Ok(Address(text.into()))
     }
@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_can_be_dialled_is_an_address() {
+    fn parses_only_dialable_addresses() {
         for (text, host, port, loopback) in [
             ("127.0.0.1:7601", "127.0.0.1", 7601, true),
             ("[::1]:7601", "::1", 7601, true),
@@ -142,7 +142,7 @@ mod tests {
             );
             assert_eq!(address.to_string(), text);
         }
-        for (text, named) in [
+        for (text, expected) in [
             ("game.example", "port is missing"),
             ("127.0.0.1:0", "port 0"),
             ("game.example:0", "1 to 65535"),
@@ -153,7 +153,7 @@ mod tests {
             (":7601", "not a host name"),
         ] {
             let error = text.parse::<Address>().unwrap_err();
-            assert!(error.to_string().contains(named), "{text}: {error}");
+            assert!(error.to_string().contains(expected), "{text}: {error}");
         }
     }
 }

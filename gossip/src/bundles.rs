@@ -12,86 +12,86 @@ use crate::config::Config;
 use cairn_merkle::Digest;
 
 use crate::content::{Content, ContentKey};
+use crate::effects::{Done, Effects};
 use crate::fault::Fault;
 use crate::frame::Record;
-use crate::fx::{Done, Fx};
 use crate::head::{
     BUNDLE_BLOBS_MAX, BUNDLE_BYTES_MAX, BlobRef, BundleHead, BundleRef, ENVELOPE_BYTES_MAX,
     NAME_BYTES_MAX,
 };
 use crate::id::Peer;
 use crate::output::{Output, Write};
-use crate::recovered::HeldBundle;
+use crate::recovered::StoredBundle;
 use crate::time::Time;
 
-/// How often the pause before bad sources are asked again doubles: from half a second to two
-/// minutes with the default [`crate::Config::retry_period`]. So a bundle that nobody can serve
-/// costs next to nothing, and a damaged transfer is soon repaired.
-const FORGIVEN_DOUBLINGS_MAX: u32 = 8;
+/// Maximum number of doublings of a bad source's ban: from half a second to two minutes with the default
+/// [`crate::Config::retry_period`]. An unavailable bundle thus costs almost nothing, and a corrupted transfer
+/// is retried soon.
+const BAN_DOUBLINGS_MAX: u32 = 8;
 
-/// A bundle of which so much is missing takes many round trips: see [`Bundle::is_large`].
+/// Threshold of missing bytes for [`Bundle::is_large`]. Such a transfer takes many round trips.
 const LARGE_BYTES: u64 = 1 << 20;
 
-/// How far a bundle has come at this node.
+/// The download progress of a bundle.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BundleProgress {
     /// The envelope is durable.
     pub envelope: bool,
-    /// Blobs that are durable.
+    /// Number of durable blobs.
     pub blobs_held: usize,
-    /// Blobs there are; 0 until the envelope was opened.
+    /// Total number of blobs; 0 until the envelope is opened.
     pub blobs_total: usize,
     /// Everything is durable: the bundle counts in the content root.
     pub complete: bool,
-    /// Why it could not be had so far.
+    /// The reason for the last failure.
     pub rejected: Option<String>,
-    /// This node fetches it.
+    /// Whether this node fetches the bundle's content.
     pub wanted: bool,
-    /// No source is known, or the last one that was asked did not deliver.
+    /// No source is known, or the last request failed.
     pub starved: bool,
 }
 
-/// One kept bundle.
+/// A retained bundle.
 #[derive(Debug)]
 pub(crate) struct Bundle {
-    pub(crate) named: BundleRef,
+    pub(crate) reference: BundleRef,
     pub(crate) envelope_durable: bool,
-    /// What it consists of, once its envelope was opened.
+    /// The bundle's blobs, known once the envelope is opened.
     pub(crate) blobs: Option<Vec<BlobRef>>,
     /// Blobs that are not durable here.
     pub(crate) missing: BTreeSet<BlobRef>,
-    /// Whether much was missing at first. Such a transfer follows referrals, waits longer for a busy source,
-    /// and lets other bundles go first.
+    /// At least [`LARGE_BYTES`] were missing initially. Such a transfer follows referrals, waits longer for a
+    /// busy source, and yields to other bundles.
     pub(crate) is_large: bool,
-    /// When each peer last delivered a piece of a large transfer.
+    /// Time of each peer's last chunk in a large transfer.
     pub(crate) delivered: BTreeMap<Peer, Time>,
-    /// Peers that failed a large transfer, and until when they are asked only as a last resort. Otherwise
-    /// each further blob would wait for the same timeout.
+    /// Peers that failed a large transfer, which are only a last resort until the given time. Otherwise each
+    /// further blob would wait for the same timeout.
     pub(crate) avoided: BTreeMap<Peer, Time>,
     pub(crate) complete: bool,
     pub(crate) rejected: Option<String>,
     pub(crate) wanted: bool,
     pub(crate) starved: bool,
-    /// Peers that have confirmed their copy since it became complete here.
+    /// Peers that have confirmed their copy since the bundle became complete here.
     copies: BTreeSet<Peer>,
-    /// Peers that hold it or are about to, in the order they said so.
+    /// Peers that have the bundle or are fetching it, in announcement order.
     pub(crate) sources: Vec<Peer>,
-    /// Those of them that said they hold it in full.
+    /// The sources that reported a complete copy.
     pub(crate) holders: BTreeSet<Peer>,
-    /// Sources that served something else, until they are forgiven.
-    pub(crate) bad: BTreeSet<Peer>,
-    /// When the bad sources are asked once more. What damaged their content may have been on the
-    /// way, and a bundle that every source served wrongly once must still arrive in the end.
-    forgive_at: Time,
-    /// How often they were; each time takes twice as long.
-    forgiven: u32,
+    /// Sources that served invalid content.
+    pub(crate) banned: BTreeSet<Peer>,
+    /// End of the ban. It is temporary because content can be corrupted in transit, and the bundle must
+    /// arrive even if every source has failed once.
+    banned_until: Time,
+    /// Number of expired bans. Each doubles the length of the next.
+    ban_count: u32,
     pub(crate) trace: Option<String>,
 }
 
 impl Bundle {
-    fn new(named: BundleRef) -> Bundle {
+    fn new(reference: BundleRef) -> Bundle {
         Bundle {
-            named,
+            reference,
             envelope_durable: false,
             blobs: None,
             missing: BTreeSet::new(),
@@ -105,17 +105,17 @@ impl Bundle {
             copies: BTreeSet::new(),
             sources: Vec::new(),
             holders: BTreeSet::new(),
-            bad: BTreeSet::new(),
-            forgive_at: Time::ZERO,
-            forgiven: 0,
+            banned: BTreeSet::new(),
+            banned_until: Time::ZERO,
+            ban_count: 0,
             trace: None,
         }
     }
 
-    /// Records its blobs, and which of them are not `held`.
-    fn consists_of(&mut self, blobs: Vec<BlobRef>, held: &BTreeMap<Digest, u32>) {
-        let lacks = |blob: &&BlobRef| held.get(&blob.digest) != Some(&blob.length_bytes);
-        self.missing = blobs.iter().filter(lacks).copied().collect();
+    /// Records the bundle's blobs, and marks those not in `held` as missing.
+    fn set_blobs(&mut self, blobs: Vec<BlobRef>, held: &BTreeMap<Digest, u32>) {
+        let is_missing = |blob: &&BlobRef| held.get(&blob.digest) != Some(&blob.length_bytes);
+        self.missing = blobs.iter().filter(is_missing).copied().collect();
         let missing = self.missing.iter().map(|blob| u64::from(blob.length_bytes));
         self.is_large = missing.sum::<u64>() >= LARGE_BYTES;
         self.blobs = Some(blobs);
@@ -125,100 +125,104 @@ impl Bundle {
         self.avoided.get(peer).is_some_and(|until| now < *until)
     }
 
-    /// These sources served something else and are not asked for a while.
-    pub(crate) fn blame(&mut self, sources: impl IntoIterator<Item = Peer>, fx: &Fx<'_>) {
-        self.bad.extend(sources);
-        let doubled = 2_u32.saturating_pow(self.forgiven.min(FORGIVEN_DOUBLINGS_MAX));
-        self.forgive_at = fx.now.plus(fx.config.retry_period.saturating_mul(doubled));
+    /// Bans sources that served invalid content, with exponential backoff.
+    pub(crate) fn ban(&mut self, sources: impl IntoIterator<Item = Peer>, fx: &Effects<'_>) {
+        self.banned.extend(sources);
+        let factor = 2_u32.saturating_pow(self.ban_count.min(BAN_DOUBLINGS_MAX));
+        self.banned_until = fx.now.plus(fx.config.retry_period.saturating_mul(factor));
     }
 
-    /// Gives bad sources another chance once their time is over.
-    pub(crate) fn forgive(&mut self, now: Time) {
-        if !self.complete && !self.bad.is_empty() && self.forgive_at <= now {
-            self.bad.clear();
-            self.forgiven = self.forgiven.saturating_add(1);
+    pub(crate) fn expire_ban(&mut self, now: Time) {
+        if !self.complete && !self.banned.is_empty() && self.banned_until <= now {
+            self.banned.clear();
+            self.ban_count = self.ban_count.saturating_add(1);
         }
     }
 }
 
-/// The catalogue.
+/// The catalog of retained bundles.
 #[derive(Debug, Default)]
 pub(crate) struct Bundles {
     heads: BTreeMap<Digest, BundleHead>,
-    /// Bundles whose head came since the content root was last fitted to them.
-    news: BTreeSet<Digest>,
-    pub(crate) kept: BTreeMap<Digest, Bundle>,
+    /// Bundles whose head arrived since the content root was last updated.
+    new_heads: BTreeSet<Digest>,
+    pub(crate) retained: BTreeMap<Digest, Bundle>,
     /// Durable blobs and their lengths.
     held: BTreeMap<Digest, u32>,
-    /// Bundles found on disk that nothing has claimed yet.
-    found: BTreeMap<Digest, HeldBundle>,
+    /// Bundles on disk that the retention pass has not yet retained or removed.
+    unclaimed: BTreeMap<Digest, StoredBundle>,
 }
 
 impl Bundles {
     pub(crate) fn recover(
         heads: Vec<BundleHead>,
-        bundles: Vec<HeldBundle>,
+        bundles: Vec<StoredBundle>,
         blobs: BTreeMap<Digest, u32>,
     ) -> Bundles {
         Bundles {
             heads: heads.into_iter().map(|head| (head.bundle.digest, head)).collect(),
-            news: BTreeSet::new(),
-            kept: BTreeMap::new(),
+            new_heads: BTreeSet::new(),
+            retained: BTreeMap::new(),
             held: blobs,
-            found: bundles.into_iter().map(|bundle| (bundle.digest, bundle)).collect(),
+            unclaimed: bundles.into_iter().map(|bundle| (bundle.digest, bundle)).collect(),
         }
     }
 
-    /// Takes a verified head; `done` follows once it is durable. Returns whether it is news that
-    /// should be passed on.
-    pub(crate) fn head(&mut self, head: BundleHead, done: Done, fx: &mut Fx<'_>) -> bool {
+    /// Persists a verified head; `done` completes once it is durable. Returns whether the head is new and
+    /// should be relayed.
+    pub(crate) fn insert_head(
+        &mut self,
+        head: BundleHead,
+        done: Done,
+        fx: &mut Effects<'_>,
+    ) -> bool {
         let known = self.heads.get(&head.bundle.digest);
         if known.is_some_and(|known| !head.wins_over(known)) || !self.is_newest(&head, fx) {
             return false;
         }
         fx.persist(vec![Write::Head(head.clone())], done);
-        self.news.insert(head.bundle.digest);
+        self.new_heads.insert(head.bundle.digest);
         self.heads.insert(head.bundle.digest, head);
         true
     }
 
-    /// Whether a head would be kept: it is among the newest, or its bundle is kept anyway.
-    fn is_newest(&self, head: &BundleHead, fx: &Fx<'_>) -> bool {
-        if self.kept.contains_key(&head.bundle.digest) {
+    /// Returns whether a head is among the newest, or its bundle is already retained.
+    fn is_newest(&self, head: &BundleHead, fx: &Effects<'_>) -> bool {
+        if self.retained.contains_key(&head.bundle.digest) {
             return true;
         }
         let others = self.heads.values().filter(|other| other.bundle.digest != head.bundle.digest);
         newest(others.chain([head]), fx.config).contains(&head)
     }
 
-    /// Fits what is kept to what channels name and which heads are known. O(bundles).
+    /// Recomputes the retained set from the bundles that channels reference and the known heads. O(bundles).
     pub(crate) fn retain(
         &mut self,
-        named: &BTreeMap<Digest, BundleRef>,
+        referenced: &BTreeMap<Digest, BundleRef>,
         is_wanted: impl Fn(&Digest) -> bool,
         content: &mut Content,
-        fx: &mut Fx<'_>,
+        fx: &mut Effects<'_>,
     ) {
-        let mut kept: BTreeMap<Digest, BundleRef> = named.clone();
+        let mut retained: BTreeMap<Digest, BundleRef> = referenced.clone();
         for head in newest(self.heads.values(), fx.config) {
-            kept.entry(head.bundle.digest).or_insert_with(|| head.bundle.clone());
+            retained.entry(head.bundle.digest).or_insert_with(|| head.bundle.clone());
         }
-        let news = std::mem::take(&mut self.news);
-        for (digest, named) in &kept {
-            let is_new = !self.kept.contains_key(digest);
+        let new_heads = std::mem::take(&mut self.new_heads);
+        for (digest, referenced) in &retained {
+            let is_new = !self.retained.contains_key(digest);
             if is_new {
-                self.keep(named.clone(), content, fx);
+                self.keep(referenced.clone(), content, fx);
             }
             let wanted = is_wanted(digest);
-            let bundle = self.kept.get_mut(digest);
+            let bundle = self.retained.get_mut(digest);
             let was_wanted = bundle.map(|bundle| std::mem::replace(&mut bundle.wanted, wanted));
-            if is_new || news.contains(digest) || was_wanted != Some(wanted) {
-                self.publish_value(digest, content);
+            if is_new || new_heads.contains(digest) || was_wanted != Some(wanted) {
+                self.advertise(digest, content);
             }
         }
-        let dropped: BTreeSet<Digest> = (self.kept.keys().chain(self.found.keys()))
+        let dropped: BTreeSet<Digest> = (self.retained.keys().chain(self.unclaimed.keys()))
             .chain(self.heads.keys())
-            .filter(|digest| !kept.contains_key(digest))
+            .filter(|digest| !retained.contains_key(digest))
             .copied()
             .collect();
         for digest in dropped {
@@ -226,23 +230,23 @@ impl Bundles {
         }
     }
 
-    fn keep(&mut self, named: BundleRef, content: &mut Content, fx: &mut Fx<'_>) {
-        let digest = named.digest;
-        let mut bundle = Bundle::new(named);
-        if let Some(found) = self.found.remove(&digest) {
+    fn keep(&mut self, reference: BundleRef, content: &mut Content, fx: &mut Effects<'_>) {
+        let digest = reference.digest;
+        let mut bundle = Bundle::new(reference);
+        if let Some(found) = self.unclaimed.remove(&digest) {
             bundle.envelope_durable = true;
-            bundle.consists_of(found.blobs, &self.held);
+            bundle.set_blobs(found.blobs, &self.held);
         }
-        let whole = bundle.envelope_durable && bundle.missing.is_empty();
-        self.kept.insert(digest, bundle);
-        if whole {
+        let is_complete = bundle.envelope_durable && bundle.missing.is_empty();
+        self.retained.insert(digest, bundle);
+        if is_complete {
             self.complete(digest, content, fx);
         }
     }
 
-    /// Everything of a bundle is durable: it counts.
-    fn complete(&mut self, digest: Digest, content: &mut Content, fx: &mut Fx<'_>) {
-        let Some(bundle) = self.kept.get_mut(&digest) else { return };
+    /// Marks a fully durable bundle as complete and adds it to the content root.
+    fn complete(&mut self, digest: Digest, content: &mut Content, fx: &mut Effects<'_>) {
+        let Some(bundle) = self.retained.get_mut(&digest) else { return };
         bundle.complete = true;
         bundle.rejected = None;
         bundle.starved = false;
@@ -251,15 +255,15 @@ impl Bundles {
         bundle.delivered.clear();
         bundle.avoided.clear();
         let trace = bundle.trace.clone();
-        self.publish_value(&digest, content);
+        self.advertise(&digest, content);
         fx.out.push(Output::BundleStored { digest, trace });
     }
 
-    fn publish_value(&self, digest: &Digest, content: &mut Content) {
+    fn advertise(&self, digest: &Digest, content: &mut Content) {
         if let Some(head) = self.heads.get(digest) {
             content.set(ContentKey::Head(*digest), head.digest());
         }
-        if self.kept.get(digest).is_some_and(|bundle| bundle.complete || !bundle.wanted) {
+        if self.retained.get(digest).is_some_and(|bundle| bundle.complete || !bundle.wanted) {
             let value = Digest::derive("cairn 2026 bundle held v1", &[&digest.0]);
             content.set(ContentKey::Bundle(*digest), value);
         } else {
@@ -267,20 +271,20 @@ impl Bundles {
         }
     }
 
-    fn drop_bundle(&mut self, digest: Digest, content: &mut Content, fx: &mut Fx<'_>) {
+    fn drop_bundle(&mut self, digest: Digest, content: &mut Content, fx: &mut Effects<'_>) {
         self.heads.remove(&digest);
         content.remove(&ContentKey::Bundle(digest));
         content.remove(&ContentKey::Head(digest));
-        let kept = self.kept.remove(&digest).and_then(|bundle| bundle.blobs);
-        let found = self.found.remove(&digest).map(|found| found.blobs);
+        let retained = self.retained.remove(&digest).and_then(|bundle| bundle.blobs);
+        let found = self.unclaimed.remove(&digest).map(|found| found.blobs);
         let mut blobs: BTreeSet<Digest> =
-            kept.or(found).unwrap_or_default().iter().map(|blob| blob.digest).collect();
-        for other in self.kept.values().filter_map(|bundle| bundle.blobs.as_ref()) {
+            retained.or(found).unwrap_or_default().iter().map(|blob| blob.digest).collect();
+        for other in self.retained.values().filter_map(|bundle| bundle.blobs.as_ref()) {
             other.iter().for_each(|blob| {
                 blobs.remove(&blob.digest);
             });
         }
-        for other in self.found.values() {
+        for other in self.unclaimed.values() {
             other.blobs.iter().for_each(|blob| {
                 blobs.remove(&blob.digest);
             });
@@ -290,22 +294,22 @@ impl Bundles {
         fx.persist(vec![Write::RemoveBundle { digest, blobs }], Done::Nothing);
     }
 
-    /// A bundle was added at this node, durable already.
+    /// Registers a locally added bundle, which is already durable.
     pub(crate) fn added(&mut self, head: &BundleHead, blobs: Vec<BlobRef>) {
         let digest = head.bundle.digest;
         self.held.extend(blobs.iter().map(|blob| (blob.digest, blob.length_bytes)));
         let envelope_bytes = head.bundle.envelope_bytes;
-        self.found.insert(digest, HeldBundle { digest, envelope_bytes, blobs });
-        // A bundle that was wanted before is decided anew by what was found.
-        if self.kept.get(&digest).is_some_and(|bundle| !bundle.complete) {
-            self.kept.remove(&digest);
+        self.unclaimed.insert(digest, StoredBundle { digest, envelope_bytes, blobs });
+        // Discard an unfinished download, so that the next retention pass picks up the local copy.
+        if self.retained.get(&digest).is_some_and(|bundle| !bundle.complete) {
+            self.retained.remove(&digest);
         }
     }
 
-    /// The envelope of a bundle says what it consists of.
+    /// Records the blobs that a bundle's envelope lists.
     ///
     /// # Errors
-    /// Why the bundle is refused whoever serves it.
+    /// The bundle exceeds a size limit, so trying another source would not help.
     pub(crate) fn opened(&mut self, digest: Digest, blobs: Vec<BlobRef>) -> Result<(), String> {
         let total: u64 = blobs.iter().map(|blob| u64::from(blob.length_bytes)).sum();
         if total > BUNDLE_BYTES_MAX {
@@ -314,51 +318,55 @@ impl Bundles {
         if blobs.len() > BUNDLE_BLOBS_MAX {
             return Err(format!("bundle has {} blobs, limit {BUNDLE_BLOBS_MAX}", blobs.len()));
         }
-        if let Some(bundle) = self.kept.get_mut(&digest) {
-            bundle.consists_of(blobs, &self.held);
+        if let Some(bundle) = self.retained.get_mut(&digest) {
+            bundle.set_blobs(blobs, &self.held);
         }
         Ok(())
     }
 
-    /// An envelope or a blob is durable. Returns whether this completed a bundle.
-    pub(crate) fn durable(
+    /// Marks an envelope or a blob as durable. Returns whether this completed a bundle.
+    pub(crate) fn mark_durable(
         &mut self,
         envelope: Option<Digest>,
         blob: Option<BlobRef>,
         content: &mut Content,
-        fx: &mut Fx<'_>,
+        fx: &mut Effects<'_>,
     ) -> bool {
-        if let Some(bundle) = envelope.and_then(|digest| self.kept.get_mut(&digest)) {
+        if let Some(bundle) = envelope.and_then(|digest| self.retained.get_mut(&digest)) {
             bundle.envelope_durable = true;
         }
         if let Some(blob) = blob {
             self.held.insert(blob.digest, blob.length_bytes);
-            for bundle in self.kept.values_mut() {
+            for bundle in self.retained.values_mut() {
                 bundle.missing.remove(&blob);
             }
         }
-        let whole = |bundle: &Bundle| {
+        let is_complete = |bundle: &Bundle| {
             !bundle.complete
                 && bundle.envelope_durable
                 && bundle.blobs.is_some()
                 && bundle.missing.is_empty()
         };
-        let completed: Vec<Digest> =
-            self.kept.iter().filter(|(_, b)| whole(b)).map(|(digest, _)| *digest).collect();
+        let completed: Vec<Digest> = self
+            .retained
+            .iter()
+            .filter(|(_, b)| is_complete(b))
+            .map(|(digest, _)| *digest)
+            .collect();
         for digest in &completed {
             self.complete(*digest, content, fx);
         }
         !completed.is_empty()
     }
 
-    /// An envelope or a blob is not here any more. Bundles that lack it now no longer count, so the
-    /// content root differs from the peers', who say that they hold them. Returns whether one does.
-    pub(crate) fn lost(&mut self, digest: &Digest, content: &mut Content) -> bool {
+    /// Marks an envelope or a blob as lost. Affected bundles leave the content root, so that anti-entropy
+    /// finds sources for them. Returns whether the root changed.
+    pub(crate) fn mark_lost(&mut self, digest: &Digest, content: &mut Content) -> bool {
         self.held.remove(digest);
-        let mut is_news = false;
-        for (id, bundle) in &mut self.kept {
-            let lacks = |blob: &&BlobRef| blob.digest == *digest;
-            let blob = bundle.blobs.as_ref().and_then(|blobs| blobs.iter().find(lacks)).copied();
+        let mut changed = false;
+        for (id, bundle) in &mut self.retained {
+            let is_lost = |blob: &&BlobRef| blob.digest == *digest;
+            let blob = bundle.blobs.as_ref().and_then(|blobs| blobs.iter().find(is_lost)).copied();
             if id == digest {
                 bundle.envelope_durable = false;
                 bundle.blobs = None;
@@ -369,21 +377,21 @@ impl Bundles {
             }
             if std::mem::take(&mut bundle.complete) && bundle.wanted {
                 content.remove(&ContentKey::Bundle(*id));
-                is_news = true;
+                changed = true;
             }
         }
-        is_news
+        changed
     }
 
-    /// A peer holds a bundle or is about to. Returns whether that is news about one we lack.
-    pub(crate) fn source(
+    /// Adds a peer as a source of an incomplete bundle. Returns whether it was added.
+    pub(crate) fn add_source(
         &mut self,
         digest: &Digest,
         peer: Peer,
         trace: Option<&str>,
         sources_max: usize,
     ) -> bool {
-        let Some(bundle) = self.kept.get_mut(digest).filter(|bundle| !bundle.complete) else {
+        let Some(bundle) = self.retained.get_mut(digest).filter(|bundle| !bundle.complete) else {
             return false;
         };
         if bundle.trace.is_none() {
@@ -396,9 +404,10 @@ impl Bundles {
         true
     }
 
-    /// A peer holds a bundle in full. It displaces another source if there are too many.
-    pub(crate) fn holder(&mut self, digest: &Digest, peer: Peer, sources_max: usize) {
-        let Some(bundle) = self.kept.get_mut(digest) else { return };
+    /// Records that a peer has the complete bundle. If the source list is full, it replaces an incomplete
+    /// source.
+    pub(crate) fn add_holder(&mut self, digest: &Digest, peer: Peer, sources_max: usize) {
+        let Some(bundle) = self.retained.get_mut(digest) else { return };
         if bundle.complete {
             if bundle.copies.len() >= sources_max {
                 bundle.copies.pop_first();
@@ -418,34 +427,34 @@ impl Bundles {
 
     /// The peers that have confirmed their copy of a complete bundle.
     pub(crate) fn copies(&self, digest: &Digest) -> impl Iterator<Item = &Peer> + use<'_> {
-        self.kept.get(digest).into_iter().flat_map(|bundle| &bundle.copies)
+        self.retained.get(digest).into_iter().flat_map(|bundle| &bundle.copies)
     }
 
-    /// What a peer is told about a bundle that we hold.
+    /// Returns the anti-entropy record of a complete bundle.
     pub(crate) fn record(&self, digest: &Digest) -> Option<Record> {
-        let bundle = self.kept.get(digest).filter(|bundle| bundle.complete)?;
+        let bundle = self.retained.get(digest).filter(|bundle| bundle.complete)?;
         Some(match self.heads.get(digest) {
             Some(head) => Record::Bundle(head.clone()),
-            None => Record::Named(bundle.named.clone()),
+            None => Record::Referenced(bundle.reference.clone()),
         })
     }
 
-    /// Whether an envelope or a blob is durable here, or how long it will be once it is.
+    /// Returns `Some(true)` if an envelope or a blob is durable here, and `Some(false)` if it is being
+    /// fetched.
     pub(crate) fn holds(&self, digest: &Digest) -> Option<bool> {
         if self.held.contains_key(digest) {
             return Some(true);
         }
-        if let Some(bundle) = self.kept.get(digest) {
+        if let Some(bundle) = self.retained.get(digest) {
             return (bundle.wanted || bundle.envelope_durable).then_some(bundle.envelope_durable);
         }
-        let coming = |bundle: &Bundle| {
+        let is_pending = |bundle: &Bundle| {
             let blobs = bundle.blobs.as_ref().filter(|_| bundle.wanted);
             blobs.is_some_and(|blobs| blobs.iter().any(|blob| blob.digest == *digest))
         };
-        self.kept.values().any(coming).then_some(false)
+        self.retained.values().any(is_pending).then_some(false)
     }
 
-    /// The head of a bundle that is kept.
     pub(crate) fn head_of(&self, digest: &Digest) -> Option<&BundleHead> {
         self.heads.get(digest)
     }
@@ -455,13 +464,13 @@ impl Bundles {
         self.heads.get(&head.bundle.digest) == Some(head)
     }
 
-    /// Whether a bundle is wanted and not held in full.
-    pub(crate) fn lacks(&self, digest: &Digest) -> bool {
-        !self.kept.get(digest).is_some_and(|bundle| bundle.complete)
+    /// Returns whether a bundle is unknown or incomplete.
+    pub(crate) fn is_missing(&self, digest: &Digest) -> bool {
+        !self.retained.get(digest).is_some_and(|bundle| bundle.complete)
     }
 
     pub(crate) fn progress(&self, digest: &Digest) -> Option<BundleProgress> {
-        let bundle = self.kept.get(digest)?;
+        let bundle = self.retained.get(digest)?;
         let blobs_total = bundle.blobs.as_ref().map_or(0, Vec::len);
         let distinct = bundle.missing.len();
         Some(BundleProgress {
@@ -493,14 +502,14 @@ fn newest<'a>(heads: impl Iterator<Item = &'a BundleHead>, config: &Config) -> V
 }
 
 /// Checks the lengths that a head or a directive announces, before anything is fetched.
-pub(crate) fn check_named(named: &BundleRef, ruleset: &str) -> Result<(), Fault> {
-    let measures = [
-        ("envelope bytes", u64::from(named.envelope_bytes), u64::from(ENVELOPE_BYTES_MAX)),
-        ("version bytes", named.version.len() as u64, NAME_BYTES_MAX as u64),
+pub(crate) fn check_lengths(reference: &BundleRef, ruleset: &str) -> Result<(), Fault> {
+    let limits = [
+        ("envelope bytes", u64::from(reference.envelope_bytes), u64::from(ENVELOPE_BYTES_MAX)),
+        ("version bytes", reference.version.len() as u64, NAME_BYTES_MAX as u64),
         ("rule set name bytes", ruleset.len() as u64, NAME_BYTES_MAX as u64),
     ];
-    match measures.into_iter().find(|(_, actual, max)| actual > max) {
-        Some((what, actual, max)) => Err(Fault::OverLimit { what, actual, max }),
+    match limits.into_iter().find(|(_, actual, max)| actual > max) {
+        Some((subject, actual, max)) => Err(Fault::OverLimit { subject, actual, max }),
         None => Ok(()),
     }
 }

@@ -12,51 +12,52 @@ use crate::id::NodeId;
 use crate::patch;
 use crate::status::{NodeStatus, STATUS_BYTES_MAX};
 
-/// Bytes of earlier changes in a message that later ones may repeat.
+/// Maximum size of the dictionary that the patches of one message share.
 const SHARED_BYTES_MAX: usize = 512;
 
-/// Most bytes of patches in a message once it is unpacked: more fit no frame of protocol 2.
+/// Maximum total size of a message's patches after unpacking. More would not fit a frame of protocol 2.
 const UNPACKED_BYTES_MAX: usize = 64 * 1024;
 
-/// Names one run of a node among all that are known, in few bytes.
-pub(crate) fn run(node: &NodeId, boot: u64) -> u32 {
+/// Returns a 32-bit identifier for one boot of a node.
+pub(crate) fn boot_id(node: &NodeId, boot: u64) -> u32 {
     let [a, b, c, d, ..] = node.0;
     let [e, f, g, h, i, j, k, l] = boot.to_le_bytes();
     u32::from_le_bytes([a ^ e ^ i, b ^ f ^ j, c ^ g ^ k, d ^ h ^ l])
 }
 
-/// One node's record, for whoever has an earlier one of the same run.
+/// A node's status, as a delta against an earlier status of the same boot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Change {
-    /// Names the node and its run.
-    pub run: u32,
+    /// Short identifier of the node and its boot.
+    pub boot_id: u32,
     /// [`NodeStatus::seq`].
     pub seq: u64,
-    /// How far before it the record is from which it is made.
-    pub steps: u64,
-    /// Begins the digest of the record that must come out.
-    pub check: [u8; 4],
-    /// How it is made: from the earlier record, and from what was new in the changes before this one.
+    /// Distance from the base status's sequence number to `seq`.
+    pub seq_delta: u64,
+    /// The first bytes of the resulting status's digest.
+    pub checksum: [u8; 4],
+    /// A patch against the base status and the literal bytes of the message's earlier patches.
     pub patch: Bytes,
 }
 
-/// What some nodes say about themselves.
+/// A batch of node status updates.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Sayings {
-    /// Whole records.
+pub struct StatusUpdates {
+    /// Complete statuses.
     #[serde(with = "crate::element")]
-    pub whole: Vec<NodeStatus>,
-    /// Changes of records that the receiver has.
+    pub full: Vec<NodeStatus>,
+    /// Deltas against statuses that the receiver has.
     #[serde(with = "crate::element")]
     pub changes: Vec<Change>,
 }
 
-/// [`Sayings`] with every patch once: in a release all nodes change in the same way. Ten bytes a node.
+/// [`StatusUpdates`] with deduplicated patches, since all nodes change alike in a rollout. Takes ten bytes per
+/// node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Packed {
     #[serde(with = "crate::element")]
-    whole: Vec<NodeStatus>,
-    /// The distinct pairs of [`Change::steps`] and [`Change::patch`].
+    full: Vec<NodeStatus>,
+    /// The distinct pairs of [`Change::seq_delta`] and [`Change::patch`].
     edits: Vec<(u64, Bytes)>,
     changes: Vec<PackedChange>,
 }
@@ -64,84 +65,89 @@ pub struct Packed {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct PackedChange {
     #[serde(with = "postcard::fixint::le")]
-    run: u32,
+    boot_id: u32,
     seq: u64,
-    check: [u8; 4],
+    checksum: [u8; 4],
     /// Index into [`Packed::edits`].
     edit: usize,
 }
 
-impl From<&Sayings> for Packed {
-    fn from(sayings: &Sayings) -> Packed {
+impl From<&StatusUpdates> for Packed {
+    fn from(updates: &StatusUpdates) -> Packed {
         let (mut edits, mut known, mut changes) = (Vec::new(), BTreeMap::new(), Vec::new());
-        for &Change { run, seq, steps, check, ref patch } in &sayings.changes {
-            let edit = *known.entry((steps, &patch[..])).or_insert_with(|| {
-                edits.push((steps, patch.clone()));
+        for &Change { boot_id, seq, seq_delta, checksum, ref patch } in &updates.changes {
+            let edit = *known.entry((seq_delta, &patch[..])).or_insert_with(|| {
+                edits.push((seq_delta, patch.clone()));
                 edits.len() - 1
             });
-            changes.push(PackedChange { run, seq, check, edit });
+            changes.push(PackedChange { boot_id, seq, checksum, edit });
         }
-        Packed { whole: sayings.whole.clone(), edits, changes }
+        Packed { full: updates.full.clone(), edits, changes }
     }
 }
 
 impl Packed {
-    /// The sayings that were packed.
+    /// Restores the original updates.
     ///
     /// # Errors
-    /// A change names an edit that is not there, or all patches together are longer than a frame.
-    pub fn unpack(&self) -> Result<Sayings, Fault> {
-        let unpacked = |&PackedChange { run, seq, check, edit }: &PackedChange| {
-            let (steps, patch) = self.edits.get(edit).cloned().ok_or_else(|| {
+    /// An edit index is out of range, or the patches together exceed the frame size.
+    pub fn unpack(&self) -> Result<StatusUpdates, Fault> {
+        let unpacked = |&PackedChange { boot_id, seq, checksum, edit }: &PackedChange| {
+            let (seq_delta, patch) = self.edits.get(edit).cloned().ok_or_else(|| {
                 Fault::malformed("bulletin", &format!("edit {edit} of {}", self.edits.len()))
             })?;
-            Ok(Change { run, seq, steps, check, patch })
+            Ok(Change { boot_id, seq, seq_delta, checksum, patch })
         };
         let changes = self.changes.iter().map(unpacked).collect::<Result<Vec<_>, Fault>>()?;
         let bytes: usize = changes.iter().map(|change| change.patch.len()).sum();
         if bytes > UNPACKED_BYTES_MAX {
             let (actual, max) = (bytes as u64, UNPACKED_BYTES_MAX as u64);
-            return Err(Fault::OverLimit { what: "bytes of status changes", actual, max });
+            return Err(Fault::OverLimit { subject: "bytes of status changes", actual, max });
         }
-        Ok(Sayings { whole: self.whole.clone(), changes })
+        Ok(StatusUpdates { full: self.full.clone(), changes })
     }
 }
 
 impl Element for Change {
-    const WHAT: &'static str = "node status change";
+    const NAME: &'static str = "node status change";
 }
 
 impl Change {
-    /// What changed from `old` to `new`, which are of one run.
-    pub(crate) fn between(old: &NodeStatus, new: &NodeStatus, shared: &mut Shared) -> Change {
-        let patch = patch::between(&shared.with(old), &new.bytes);
-        shared.add(&patch);
+    /// Computes the delta between two statuses of the same boot.
+    pub(crate) fn between(
+        old: &NodeStatus,
+        new: &NodeStatus,
+        dictionary: &mut Dictionary,
+    ) -> Change {
+        let patch = patch::between(&dictionary.base_for(old), &new.bytes);
+        dictionary.add(&patch);
         Change {
-            run: run(&new.node, new.boot),
+            boot_id: boot_id(&new.node, new.boot),
             seq: new.seq,
-            steps: new.seq.saturating_sub(old.seq),
-            check: check(new),
+            seq_delta: new.seq.saturating_sub(old.seq),
+            checksum: checksum(new),
             patch: patch.into(),
         }
     }
 
-    /// The record after the change, if it is made from `old`.
-    pub(crate) fn apply(&self, old: &NodeStatus, shared: &Shared) -> Option<NodeStatus> {
-        if old.seq.checked_add(self.steps) != Some(self.seq) || self.steps == 0 {
+    /// Applies the delta. Returns `None` if `old` is not its base.
+    pub(crate) fn apply(&self, old: &NodeStatus, dictionary: &Dictionary) -> Option<NodeStatus> {
+        if old.seq.checked_add(self.seq_delta) != Some(self.seq) || self.seq_delta == 0 {
             return None;
         }
-        let bytes = patch::apply(&shared.with(old), &self.patch, STATUS_BYTES_MAX)?;
+        let bytes = patch::apply(&dictionary.base_for(old), &self.patch, STATUS_BYTES_MAX)?;
         let new = NodeStatus { seq: self.seq, bytes: bytes.into(), ..old.clone() };
-        (check(&new) == self.check).then_some(new)
+        (checksum(&new) == self.checksum).then_some(new)
     }
 }
 
-/// New bytes of one message: when a release reaches all nodes, they all say the same.
+/// The literal bytes of a message's patches, from which later patches copy. After a rollout all nodes report
+/// the same new bytes.
 #[derive(Default)]
-pub(crate) struct Shared(Vec<u8>);
+pub(crate) struct Dictionary(Vec<u8>);
 
-impl Shared {
-    fn with(&self, status: &NodeStatus) -> Vec<u8> {
+impl Dictionary {
+    fn base_for(&self, status: &NodeStatus) -> Vec<u8> {
         [&status.bytes[..], &self.0].concat()
     }
 
@@ -151,26 +157,36 @@ impl Shared {
     }
 }
 
-fn check(status: &NodeStatus) -> [u8; 4] {
+fn checksum(status: &NodeStatus) -> [u8; 4] {
     let NodeStatus { node, boot, seq, bytes, .. } = status;
     let parts: [&[u8]; 4] = [&node.0, &boot.to_le_bytes(), &seq.to_le_bytes(), bytes];
     let [a, b, c, d, ..] = Digest::derive("cairn 2026 node status v1", &parts).0;
     [a, b, c, d]
 }
 
+// Former names.
+#[doc(hidden)]
+pub use self::StatusUpdates as Sayings;
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn packing_loses_nothing_and_unpacking_is_bounded() {
+    fn packing_round_trips_and_unpacking_is_bounded() {
         let change = |n: u8| {
             let patch = vec![n % 2; 12].into();
-            Change { run: u32::MAX - u32::from(n), seq: 9, steps: 2, check: [n; 4], patch }
+            Change {
+                boot_id: u32::MAX - u32::from(n),
+                seq: 9,
+                seq_delta: 2,
+                checksum: [n; 4],
+                patch,
+            }
         };
-        let sayings = Sayings { whole: Vec::new(), changes: (0..100).map(change).collect() };
-        let mut packed = Packed::from(&sayings);
-        assert_eq!(packed.unpack(), Ok(sayings));
+        let updates = StatusUpdates { full: Vec::new(), changes: (0..100).map(change).collect() };
+        let mut packed = Packed::from(&updates);
+        assert_eq!(packed.unpack(), Ok(updates));
         assert!(postcard::to_stdvec(&packed).unwrap().len() < 1_050);
         packed.edits[0].1 = vec![0; 2_000].into();
         assert!(matches!(packed.unpack(), Err(Fault::OverLimit { .. })));
@@ -179,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn a_release_is_told_once_and_then_named() {
+    fn later_patches_copy_from_the_dictionary() {
         let status = |n: u8, seq, digest: u8| NodeStatus {
             is_ephemeral: false,
             node: NodeId([n; 16]),
@@ -189,16 +205,16 @@ mod tests {
                 .concat()
                 .into(),
         };
-        let (mut told, mut heard) = (Shared::default(), Shared::default());
+        let (mut sent, mut received) = (Dictionary::default(), Dictionary::default());
         let mut lengths = Vec::new();
         for n in 1..=20 {
             let (old, new) = (status(n, 4, n), status(n, 6, 200));
-            let change = Change::between(&old, &new, &mut told);
-            assert_eq!(change.apply(&status(n, 5, n), &heard), None, "another place");
+            let change = Change::between(&old, &new, &mut sent);
+            assert_eq!(change.apply(&status(n, 5, n), &received), None, "wrong base seq");
             let other = NodeStatus { bytes: "something else".into(), ..old.clone() };
-            assert_eq!(change.apply(&other, &heard), None, "another record");
-            assert_eq!(change.apply(&old, &heard), Some(new));
-            heard.add(&change.patch);
+            assert_eq!(change.apply(&other, &received), None, "wrong base content");
+            assert_eq!(change.apply(&old, &received), Some(new));
+            received.add(&change.patch);
             lengths.push(change.patch.len());
         }
         assert!(lengths[0] > 32 && lengths[1..].iter().all(|length| *length < 12), "{lengths:?}");

@@ -1,4 +1,4 @@
-//! Channel registers: the highest directive wins, whole.
+//! Channel registers: the record with the highest directive replaces any other.
 //!
 //! Directives are totally ordered by (generation, break-glass, digest), so nodes that received the
 //! same directives agree on the one in effect, regardless of arrival order.
@@ -13,17 +13,18 @@ use std::collections::BTreeMap;
 
 use cairn_merkle::Digest;
 
-use crate::bundles::check_named;
+use crate::bundles::check_lengths;
 use crate::content::{Content, ContentKey};
-use crate::directive::policy::is_vouched;
+use crate::directive::policy::check_anchored;
 use crate::directive::{CHAIN_MAX, ChannelRecord, Directive, SignedDirective, versions};
+use crate::effects::{Done, Effects};
 use crate::fault::Fault;
-use crate::fx::{Done, Fx};
 use crate::head::BundleRef;
 use crate::output::{Output, ProposeError, Write};
 use crate::verify::Verify;
 
-/// Registers, tombstones included, as a multiple of `channels_max`. One more channel is refused.
+/// Maximum number of registers, tombstones included, as a multiple of `channels_max`. Further channels are
+/// rejected.
 const REGISTERS_PER_CHANNEL: usize = 4;
 
 /// A record whose chain was checked.
@@ -33,19 +34,16 @@ pub(crate) struct Checked {
     directive: Directive,
     digest: Digest,
     /// The target of each directive.
-    chained: Vec<Digest>,
-    /// Those and the versions that were live before, each once.
+    chain_targets: Vec<Digest>,
+    /// The directives' targets and the previously live versions, deduplicated.
     targets: Vec<BundleRef>,
-    /// Why it no longer verifies.
+    /// The verification error, if the record is revoked.
     revoked: Option<Fault>,
 }
 
 impl ChannelRecord {
-    /// Checks every signature and that the chain hangs together, as a replica does before it takes
-    /// a record. At most [`CHAIN_MAX`] signature checks.
-    ///
-    /// # Errors
-    /// The first [`Fault`].
+    /// Validates every signature and the chain's links, as a replica does before it accepts a record. Costs
+    /// at most [`CHAIN_MAX`] signature checks.
     pub fn check(&self, verify: &dyn Verify) -> Result<Directive, Fault> {
         Checked::verified(self.clone(), verify).map(|checked| checked.directive)
     }
@@ -61,14 +59,18 @@ impl Checked {
 
     fn new(
         record: ChannelRecord,
-        read: impl Fn(&SignedDirective) -> Result<Directive, Fault>,
+        decode: impl Fn(&SignedDirective) -> Result<Directive, Fault>,
     ) -> Result<Checked, Fault> {
         let length = record.chain.len();
         if length > CHAIN_MAX {
             let (actual, max) = (length as u64, CHAIN_MAX as u64);
-            return Err(Fault::OverLimit { what: "directives in a channel record", actual, max });
+            return Err(Fault::OverLimit {
+                subject: "directives in a channel record",
+                actual,
+                max,
+            });
         }
-        let directives = record.chain.iter().map(read).collect::<Result<Vec<_>, _>>()?;
+        let directives = record.chain.iter().map(decode).collect::<Result<Vec<_>, _>>()?;
         let (Some(newest), Some(oldest)) = (directives.first(), directives.last()) else {
             let reason = "it is empty".to_owned();
             return Err(Fault::BrokenChain {
@@ -81,9 +83,9 @@ impl Checked {
         let broken = |reason: String| {
             Err(Fault::BrokenChain { channel: channel.clone(), reason, chain_max: CHAIN_MAX })
         };
-        let denied = |reason| Fault::KeyNotAllowed { what: "directive", reason };
-        for (place, (newer, older)) in directives.iter().zip(&directives[1..]).enumerate() {
-            let linked = record.chain.get(place + 1).map(|signed| signed.digest());
+        let denied = |reason| Fault::KeyNotAllowed { subject: "directive", reason };
+        for (index, (newer, older)) in directives.iter().zip(&directives[1..]).enumerate() {
+            let linked = record.chain.get(index + 1).map(|signed| signed.digest());
             if older.channel != newest.channel {
                 return broken(format!("it holds a directive for `{}`", older.channel));
             }
@@ -97,25 +99,32 @@ impl Checked {
                     newer.generation
                 ));
             }
-            newer.follows(older).map_err(denied)?;
+            newer.check_follows(older).map_err(denied)?;
         }
         if length < CHAIN_MAX && oldest.previous.is_some() {
             let generation = oldest.generation;
             return broken(format!("it ends at generation {generation}, which has a predecessor"));
         }
-        is_vouched(&directives).map_err(denied)?;
+        check_anchored(&directives).map_err(denied)?;
         let mut targets: Vec<BundleRef> = Vec::with_capacity(length);
         let current = || directives.iter().take_while(|directive| !directive.deleted);
-        let named = current().map(|directive| directive.target.clone());
-        for target in named.chain(versions(&directives)) {
-            check_named(&target, "")?;
+        let referenced = current().map(|directive| directive.target.clone());
+        for target in referenced.chain(versions(&directives)) {
+            check_lengths(&target, "")?;
             if targets.iter().all(|known| known.digest != target.digest) {
                 targets.push(target);
             }
         }
         let digest = record.newest().map(|signed| signed.digest()).unwrap_or_default();
-        let chained = current().map(|directive| directive.target.digest).collect();
-        Ok(Checked { directive: newest.clone(), digest, chained, targets, record, revoked: None })
+        let chain_targets = current().map(|directive| directive.target.digest).collect();
+        Ok(Checked {
+            directive: newest.clone(),
+            digest,
+            chain_targets,
+            targets,
+            record,
+            revoked: None,
+        })
     }
 
     /// Verifies the signatures against the current key list.
@@ -137,32 +146,31 @@ impl Checked {
 struct Register {
     durable: Option<Checked>,
     writing: Option<(Checked, Option<String>)>,
-    /// Came while `writing` was on its way to disk.
+    /// A higher record that arrived while `writing` was in flight.
     next: Option<(Checked, Option<String>)>,
-    /// What an operator signed past the coordinator, while the record in force overlooks it. Only in
-    /// memory: every node that it was in force at knows it.
-    overlooked: Option<SignedDirective>,
+    /// A break-glass directive that the current record superseded concurrently. Not persisted: every node
+    /// that applied it remembers it.
+    superseded: Option<SignedDirective>,
 }
 
 impl Register {
     fn highest(&self) -> Option<&Checked> {
-        let later = self.next.as_ref().or(self.writing.as_ref()).map(|(checked, _)| checked);
-        later.or(self.durable.as_ref())
+        let pending = self.next.as_ref().or(self.writing.as_ref()).map(|(checked, _)| checked);
+        pending.or(self.durable.as_ref())
     }
 }
 
-/// What became of an offered record.
+/// The result of offering a record to its register.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Offered {
-    /// It is the highest and on its way to disk.
-    Taken,
-    /// It is the one that we have.
-    Same,
-    /// Ours is higher.
-    Lower,
+pub(crate) enum OfferOutcome {
+    /// The record is the highest so far, and is being persisted.
+    Accepted,
+    Duplicate,
+    /// The local record is higher.
+    Stale,
 }
 
-/// A record that became durable and is in force.
+/// A record that became durable and took effect.
 #[derive(Debug)]
 pub(crate) struct Installed {
     pub(crate) channel: String,
@@ -176,7 +184,7 @@ pub(crate) struct Channels {
 }
 
 impl Channels {
-    /// Takes over a stored record. A damaged one is left out, and comes again from peers.
+    /// Restores a stored record. A corrupt record is skipped, and anti-entropy fetches it again.
     pub(crate) fn recover(&mut self, name: &str, record: ChannelRecord, verify: &dyn Verify) {
         let checked = Checked::new(record, |signed| Directive::decode(&signed.body));
         let checked = checked.and_then(|mut checked| {
@@ -204,7 +212,7 @@ impl Channels {
             let pending = register.writing.iter_mut().chain(&mut register.next);
             let all = pending.map(|(checked, _)| checked).chain(&mut register.durable);
             all.for_each(|checked| checked.recheck(verify));
-            register.overlooked.take_if(|glass| verify.directive(glass).is_err());
+            register.superseded.take_if(|break_glass| verify.directive(break_glass).is_err());
         }
     }
 
@@ -227,18 +235,17 @@ impl Channels {
             || self.registers.len() >= channels_max.saturating_mul(REGISTERS_PER_CHANNEL)
     }
 
-    /// Offers a record to its register. A higher one is written; it is in force after that.
+    /// Offers a record to its register. A higher record is persisted and then takes effect.
     ///
     /// # Errors
-    /// [`ProposeError`] for a record that does not hang together, or one channel too many. A
-    /// lower or equal one is no error here.
+    /// The record is invalid, or the channel limit is reached. A stale or duplicate record is not an error.
     pub(crate) fn offer(
         &mut self,
         record: ChannelRecord,
         trace: Option<String>,
         verify: &dyn Verify,
-        fx: &mut Fx<'_>,
-    ) -> Result<(String, Offered), ProposeError> {
+        fx: &mut Effects<'_>,
+    ) -> Result<(String, OfferOutcome), ProposeError> {
         let Some(newest) = record.newest() else {
             let reason = "it is empty".to_owned();
             return Err(Fault::BrokenChain {
@@ -248,24 +255,24 @@ impl Channels {
             }
             .into());
         };
-        // Order before signatures: what we have anyway, or what is lower, costs no verification.
+        // Compare first, so that duplicate and stale records cost no signature verification.
         let digest = newest.digest();
-        let read = Directive::decode(&newest.body)?;
-        let name = read.channel;
+        let decoded = Directive::decode(&newest.body)?;
+        let name = decoded.channel;
         let highest = self.registers.get(&name).and_then(Register::highest);
         if let Some(highest) = highest {
             // A valid signature over the same directive replaces a revoked one.
             if highest.digest == digest && highest.revoked.is_none() {
-                return Ok((name, Offered::Same));
+                return Ok((name, OfferOutcome::Duplicate));
             }
-            let offered: Order = (read.generation, read.break_glass, digest);
+            let offered: Order = (decoded.generation, decoded.break_glass, digest);
             if offered < highest.order() && !fx.config.defects.accept_lower_generation {
-                if read.break_glass && highest.record.overlooks(newest) {
-                    let glass = newest.clone();
+                if decoded.break_glass && highest.record.is_concurrent_with(newest) {
+                    let break_glass = newest.clone();
                     Checked::verified(record, verify)?;
-                    self.registers.entry(name.clone()).or_default().overlooked = Some(glass);
+                    self.registers.entry(name.clone()).or_default().superseded = Some(break_glass);
                 }
-                return Ok((name, Offered::Lower));
+                return Ok((name, OfferOutcome::Stale));
             }
         } else if self.is_full(fx.config.channels_max) {
             let channels_max = fx.config.channels_max;
@@ -279,11 +286,11 @@ impl Channels {
             write(&name, &checked, fx);
             register.writing = Some((checked, trace));
         }
-        Ok((name, Offered::Taken))
+        Ok((name, OfferOutcome::Accepted))
     }
 
-    /// The write of a channel's register is durable.
-    pub(crate) fn written(&mut self, name: &str, fx: &mut Fx<'_>) -> Option<Installed> {
+    /// Installs the record whose write has completed, and starts the next write.
+    pub(crate) fn on_persisted(&mut self, name: &str, fx: &mut Effects<'_>) -> Option<Installed> {
         let register = self.registers.get_mut(name)?;
         let (checked, trace) = register.writing.take()?;
         fx.out.push(Output::ChannelChanged {
@@ -296,9 +303,10 @@ impl Channels {
         let former = register.durable.replace(checked);
         let former =
             former.filter(|former| former.directive.break_glass && former.revoked.is_none());
-        let glass = former.and_then(|former| former.record.newest().cloned());
-        register.overlooked =
-            glass.or(register.overlooked.take()).filter(|glass| record.overlooks(glass));
+        let break_glass = former.and_then(|former| former.record.newest().cloned());
+        register.superseded = break_glass
+            .or(register.superseded.take())
+            .filter(|break_glass| record.is_concurrent_with(break_glass));
         if let Some((next, trace)) = register.next.take() {
             write(name, &next, fx);
             register.writing = Some((next, trace));
@@ -311,7 +319,7 @@ impl Channels {
         Some(&self.registers.get(name)?.durable.as_ref()?.record)
     }
 
-    /// The order of a channel's durable record; the lowest without one.
+    /// Returns the sort key of a channel's durable record, or the minimum if there is no record.
     pub(crate) fn order(&self, name: &str) -> Order {
         self.durable(name).map(Checked::order).unwrap_or_default()
     }
@@ -321,19 +329,22 @@ impl Channels {
         self.durable(name)?.valid()
     }
 
-    /// Why the durable record of a channel is revoked, if it is.
+    /// Returns the verification error of a channel's durable record, if it is revoked.
     pub(crate) fn revoked(&self, name: &str) -> Option<&Fault> {
         self.durable(name)?.revoked.as_ref()
     }
 
-    /// The highest record, durable or not, unless it is revoked: what to send to a peer with a lower one.
+    /// Returns the highest record, durable or not, unless it is revoked. Lagging peers are sent this record.
     pub(crate) fn highest(&self, name: &str) -> Option<&ChannelRecord> {
         self.registers.get(name)?.highest()?.valid()
     }
 
     /// The targets of the directives in the highest record.
-    pub(crate) fn chained(&self, name: &str) -> &[Digest] {
-        self.registers.get(name).and_then(Register::highest).map_or(&[], |checked| &checked.chained)
+    pub(crate) fn chain_targets(&self, name: &str) -> &[Digest] {
+        self.registers
+            .get(name)
+            .and_then(Register::highest)
+            .map_or(&[], |checked| &checked.chain_targets)
     }
 
     /// The durable directive of a channel.
@@ -341,9 +352,9 @@ impl Channels {
         Some(&self.registers.get(name)?.durable.as_ref()?.directive)
     }
 
-    /// The broken glass that a channel's record in force overlooks.
-    pub(crate) fn overlooked(&self, name: &str) -> Option<&SignedDirective> {
-        self.registers.get(name)?.overlooked.as_ref()
+    /// Returns the break-glass directive that the channel's current record superseded concurrently.
+    pub(crate) fn superseded(&self, name: &str) -> Option<&SignedDirective> {
+        self.registers.get(name)?.superseded.as_ref()
     }
 
     /// The highest generation of a channel, durable or not.
@@ -358,22 +369,22 @@ impl Channels {
         durable.map(|(name, _)| name.as_str())
     }
 
-    /// Every bundle that the directives of all channels name, or of `only` some. A record that is being written counts too:
-    /// what it needs is fetched meanwhile, and what it drops is kept until it is durable.
-    pub(crate) fn named(&self, only: Option<&[String]>) -> BTreeMap<Digest, BundleRef> {
+    /// Returns the bundles that all channels, or those in `only`, reference. Pending records count too, so
+    /// their bundles are fetched during the write, and the bundles they drop are retained until it completes.
+    pub(crate) fn referenced(&self, only: Option<&[String]>) -> BTreeMap<Digest, BundleRef> {
         let registers =
             self.registers.iter().filter(|(name, _)| only.is_none_or(|only| only.contains(name)));
         let records = registers.flat_map(|(_, register)| {
-            let later = [register.writing.as_ref(), register.next.as_ref()];
-            let later = later.into_iter().flatten().map(|(checked, _)| checked);
-            register.durable.iter().chain(later)
+            let pending = [register.writing.as_ref(), register.next.as_ref()];
+            let pending = pending.into_iter().flatten().map(|(checked, _)| checked);
+            register.durable.iter().chain(pending)
         });
         let targets = records.flat_map(|checked| &checked.targets);
         targets.map(|target| (target.digest, target.clone())).collect()
     }
 }
 
-fn write(name: &str, checked: &Checked, fx: &mut Fx<'_>) {
+fn write(name: &str, checked: &Checked, fx: &mut Effects<'_>) {
     let write = Write::Channel { name: name.to_owned(), record: checked.record.clone() };
     fx.persist(vec![write], Done::Channel(name.to_owned()));
 }

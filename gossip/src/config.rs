@@ -6,182 +6,178 @@ use std::time::Duration;
 
 use crate::address::Address;
 
-/// How a replica behaves. Start from [`Config::new`].
+/// The configuration of a replica. Start from [`Config::new`].
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Where peers can dial this node.
+    /// The address advertised to peers.
     pub addr: Address,
-    /// Peers to join through. They are announced to until they are members, for ever: that also
-    /// joins halves that a partition made forget each other.
+    /// Peers to join through. The node keeps announcing itself to every seed that is not a member, which also
+    /// rejoins the sides of a long partition.
     pub seeds: Vec<Address>,
 
-    /// How often one member is probed.
+    /// SWIM protocol period: one member is probed per period.
     ///
-    /// Shorter notices death sooner. The default, 2 s, costs
-    /// some 100 bytes a second, whatever the number of members.
+    /// A shorter period detects failures sooner. The default, 2 s, costs about 100 B/s at any cluster size.
     pub probe_period: Duration,
-    /// How long a probe may take before others are asked to probe too. Must be under half of
-    /// `probe_period`. The default, 800 ms, leaves room for opening a connection.
+    /// Timeout for a direct probe, after which indirect probes start. Must be under half of `probe_period`.
+    /// The default, 800 ms, allows for opening a connection.
     pub probe_rtt: Duration,
-    /// Silence tolerated from a suspected member before it is declared down.
+    /// Time after which a suspected member is declared down.
     ///
-    /// Longer survives slow links; shorter notices death sooner. Keep above three
+    /// A longer timeout tolerates slow links; a shorter one detects failures sooner. Keep above three
     /// `probe_period`s. The default, 7 s, is a guess until the chaos suite measures it.
     pub suspect_timeout: Duration,
-    /// How long a down member is remembered, and looked for again. The default is an hour:
-    /// a node that is away longer comes back through its seeds.
-    pub down_memory: Duration,
-    /// How often membership news is sent to two random members, and two down members are asked
-    /// whether they are back. The default is 4 s.
+    /// Time for which a down member is remembered and redialed. The default is an hour; a node that is
+    /// offline for longer rejoins through its seeds.
+    pub down_retention: Duration,
+    /// Interval for gossiping membership updates to two random members and announcing to two down members.
+    /// The default is 4 s.
     pub swim_gossip_period: Duration,
-    /// How soon news of members is spread: long enough to gather what comes together.
-    pub swim_news_delay: Duration,
-    /// First pause between announcements to a seed that is no member; doubles up to 5 s.
+    /// Delay before a membership update is gossiped, so that simultaneous updates are batched.
+    pub swim_update_delay: Duration,
+    /// Initial backoff between announcements to a seed that is not a member; doubles up to 5 s.
     pub announce_period: Duration,
-    /// Most members. Further ones raise an alarm, and are reached only by their own links to us.
+    /// Maximum number of members. Further nodes raise an alarm, and are reached only over links that they
+    /// open.
     pub members_max: usize,
 
-    /// Most peers we keep a connection to: a neighbour on each side of the ring by node id, which
-    /// keeps the graph connected, the rest at random. More is faster and repeats more bytes. The
-    /// default, 8, is 2 ring neighbours and ln(500) random ones.
+    /// Maximum size of the active view: both neighbors on the ring of node ids, which keep the overlay
+    /// connected, plus random members. A larger view is faster but sends more duplicates. The default, 8, is
+    /// 2 ring neighbors and ln(500) random members.
     pub active_view_max: usize,
-    /// Pause before a lost connection is opened again; doubles up to `redial_max`, and is
-    /// lengthened by up to half of itself at random.
+    /// Initial reconnect backoff; doubles up to `redial_max`, with up to 50% jitter.
     pub redial_min: Duration,
-    /// Longest such pause. The default, 3 s, bounds how late a healed partition is noticed.
+    /// Maximum reconnect backoff. The default, 3 s, bounds the time to detect a healed partition.
     pub redial_max: Duration,
 
-    /// How often a pulse (two digests, about 80 bytes) goes to one peer of the view while nothing
-    /// changes. Lengthened by up to a quarter at random. The default, 2 s, is 40 B/s.
-    pub pulse_period: Duration,
-    /// How soon after a change a pulse goes to `pulse_fanout` peers. Everything that changes in
-    /// between shares it. It repairs what the eager push lost, so it bounds the extra delay of a
-    /// lost frame.
-    pub pulse_after_change: Duration,
-    /// Peers that hear of a change by pulse: the neighbours on the ring, further ones at random.
-    pub pulse_fanout: usize,
-    /// Most streams in one summary page. 1,024 keeps a page under 30 KiB.
+    /// Steady-state interval between heartbeats (two digests, about 80 bytes), each sent to one peer of the
+    /// view, with up to 25% jitter. The default, 2 s, costs 40 B/s.
+    pub heartbeat_period: Duration,
+    /// Delay between a change and the heartbeat to `heartbeat_fanout` peers; changes in between are
+    /// coalesced. This heartbeat repairs lost eager pushes, so the delay bounds the latency that a lost frame
+    /// adds.
+    pub heartbeat_delay: Duration,
+    /// Number of peers that get a heartbeat after a change: ring neighbors first, then random peers.
+    pub heartbeat_fanout: usize,
+    /// Maximum number of streams in a summary page. 1,024 keeps a page under 30 KiB.
     pub summary_streams_max: usize,
-    /// Most bytes of repaired events on their way to one peer. The next ones follow when it says
-    /// that these are durable. Larger is faster on long links and keeps more in queues.
+    /// Repair window: maximum unacknowledged bytes per peer. A larger window is faster on high-latency links
+    /// but queues more data.
     pub repair_bytes_max: u64,
-    /// Silence after which repaired events are taken for lost and sent again.
+    /// Retransmission timeout for repair.
     pub repair_timeout: Duration,
-    /// How long a batch is left to the eager push before it is repaired. Longer sends fewer bytes
-    /// twice, shorter repairs a lost frame sooner.
+    /// Minimum age of a batch before it is repaired, which gives the eager push time to arrive. A higher
+    /// value sends fewer duplicates; a lower one recovers a lost frame sooner.
     pub repair_age_min: Duration,
-    /// Most peers whose knowledge is remembered. What further ones tell is not remembered, and
-    /// they are repaired by others.
+    /// Maximum number of peers whose vectors are tracked. Further peers are left to other nodes to repair.
     pub peers_max: usize,
-    /// Most trie comparisons at a time. Further ones wait for the next pulse.
+    /// Maximum number of concurrent trie comparisons. Further ones wait for the next heartbeat.
     pub diffs_max: usize,
-    /// Silence after which a comparison is given up; the next pulse starts another.
+    /// Idle timeout of a trie comparison; the next heartbeat starts another.
     pub diff_timeout: Duration,
-    /// Most records asked for in one frame. A peer that asks for more is at fault.
-    pub record_asks_max: usize,
-    /// A difference of roots with one peer that lasts longer raises an alarm.
+    /// Maximum number of records requested in one frame. Requesting more is a protocol violation.
+    pub record_requests_max: usize,
+    /// Time after which a root divergence from one peer raises an alarm.
     pub diverged_after: Duration,
 
-    /// Most batches that wait for what they depend on. When full the newcomer is dropped and
-    /// anti-entropy brings it again, in order.
+    /// Maximum number of batches waiting for their causal dependencies. Further batches are dropped, and
+    /// anti-entropy resends them in order.
     pub window_batches_max: usize,
-    /// Most bytes of such batches. As above.
+    /// Byte limit that corresponds to `window_batches_max`.
     pub window_bytes_max: usize,
-    /// Most batches that wait for the log's current write. When full, batches from peers are
-    /// dropped (anti-entropy brings them again); publishes wait for `publish_waiting_max`.
+    /// Maximum number of batches queued behind the current log write. When full, batches from peers are
+    /// dropped (anti-entropy resends them), and publishes queue up to `publish_waiting_max`.
     pub journal_batches_max: usize,
-    /// Most bytes of such batches. As above.
+    /// Byte limit that corresponds to `journal_batches_max`.
     pub journal_bytes_max: usize,
-    /// Most bytes that one log write takes.
+    /// Maximum size of one log write.
     pub journal_write_bytes_max: usize,
 
-    /// How long events are kept. Who was away for longer hears of a gap. Longer than epochs are kept
-    /// has no effect, because with its epoch everything is forgotten.
+    /// Event retention. A node or consumer that was offline for longer sees a gap. Events also expire with
+    /// their epoch, which caps the effective value.
     pub log_age_max: Duration,
-    /// How long a node without any peer keeps its own events that nobody else has, however old they
-    /// are. Then they are put aside when their time comes.
-    pub alone_max: Duration,
-    /// How long a node looks for events that a peer does not hold any more before it goes on without
-    /// them; ten times as long while a peer that may have them is out of reach. Longer finds them with
-    /// certainty in large clusters, and delays what comes after them.
+    /// Time for which an isolated node retains its unreplicated events regardless of their age. Afterwards
+    /// they are dead-lettered as they expire.
+    pub isolation_max: Duration,
+    /// Time to wait for another source of events that a peer has evicted, before skipping them; ten times as
+    /// long while a possible source is unreachable. A longer wait finds them more reliably in large clusters,
+    /// but delays subsequent events.
     pub gap_wait: Duration,
     /// The number of keys that are kept of each [`KeyKind`](crate::KeyKind), at about 100 bytes each.
     /// Further keys displace the oldest.
     pub keys_max: usize,
-    /// Most events in the log. When full, the oldest go. While all are from the last ten seconds, or the
-    /// oldest are own ones that no other node has, publishing is refused; what peers published is still
-    /// taken, because refusing it would lose it.
+    /// Maximum number of events in the log. When full, the oldest are evicted. Publishes are rejected while
+    /// all events are under ten seconds old, or the oldest are local and unreplicated. Events from peers are
+    /// always accepted, because rejecting them would lose them.
     pub log_events_max: u64,
-    /// Most bytes in the log. As above.
+    /// Byte limit that corresponds to `log_events_max`.
     pub log_bytes_max: u64,
-    /// Most publishes that wait (for the log, for their context, or for other nodes). When full,
-    /// publishing is refused.
+    /// Maximum number of publishes waiting for the log, their causal context or replicas. Further publishes
+    /// are rejected.
     pub publish_waiting_max: usize,
-    /// Longest time a publish waits. Longer requests are cut to it.
+    /// Upper bound to which the timeout of a publish is clamped.
     pub publish_timeout_max: Duration,
-    /// Most other nodes that a publish may wait for; no more than a view has.
+    /// Maximum number of remote replicas that a publish may wait for. Must not exceed the view size.
     pub replicas_max: u8,
-    /// Most entries in a batch's causal context; 960 are at most 30 KiB, which leaves room for the
-    /// largest event. The newest go first, because they imply most of the others; what does not fit
-    /// goes with the stream's next batch.
+    /// Maximum number of entries in a batch's causal context. 960 take at most 30 KiB, so that the largest
+    /// event still fits. The newest entries have priority, because they imply most others; the rest is
+    /// deferred to the stream's next batch.
     pub context_streams_max: usize,
 
-    /// How long publishes are refused whose causes are not here, once one has waited in vain. Then those
-    /// causes count as lost with their node. Longer keeps effects behind causes through longer
-    /// partitions; shorter lets who was given a lost event publish again sooner.
+    /// Time for which publishes with missing causal dependencies are rejected, once one has timed out. The
+    /// dependencies then count as lost. A longer wait preserves causal order through longer partitions; a
+    /// shorter one lets a client that saw a lost event publish again sooner.
     pub context_wait_max: Duration,
-    /// How long a start waits to hear from a peer which epoch it is, before it writes events: those
-    /// of an epoch that everybody has forgotten are refused by all. Longer bears a slower start of
-    /// the network; a node whose peers are all away publishes so much later after each start.
-    /// A node without an epoch whose seeds neither are known nor follow waits for nobody.
+    /// Time that a starting node waits to learn the current epoch before it writes events, because all peers
+    /// reject events of an expired epoch. A longer wait tolerates slow network startup, but delays publishing
+    /// after each start when all peers are offline. A node that has no epoch, and neither has nor expects
+    /// seeds, does not wait.
     pub epoch_wait: Duration,
     /// Whether seeds may become known after the start, by [`Input::Seeds`](crate::Input::Seeds).
-    pub seeds_follow: bool,
-    /// Whether this node's disk ends with it. It then opens no event stream, but forwards its publishes to one of
-    /// [`Input::Hosts`](crate::Input::Hosts). See [`Config::ephemeral`].
+    pub expects_seeds: bool,
+    /// Whether this node's disk is discarded when it stops. Such a node opens no event stream, but forwards
+    /// its publishes to one of [`Input::Hosts`](crate::Input::Hosts). See [`Config::ephemeral`].
     pub is_ephemeral: bool,
     /// The wall clock at this start, in milliseconds since the Unix epoch. It only numbers an
     /// [era](crate::era).
     pub started_ms: u64,
 
-    /// Most channels. One more is refused, with an alarm when a peer sent it.
+    /// Maximum number of channels. Further channels are rejected, with an alarm if a peer sent them.
     pub channels_max: usize,
-    /// How many of the newest bundles of each rule set are retained beside those that channels name.
+    /// Number of recent bundles retained per rule set, in addition to those that channels reference.
     pub bundles_newest_max: usize,
-    /// Fetch only the content that these channels name. `None` fetches every retained bundle.
+    /// Fetch only the content that these channels reference. `None` fetches every retained bundle.
     pub fetch_only: Option<Vec<String>>,
-    /// Most bytes of content being put together. A further blob waits until there is room.
+    /// Maximum total size of the blobs being reassembled. Further blobs wait.
     pub assembly_bytes_max: u64,
-    /// Most pieces of content asked for and not answered.
-    pub asks_max: usize,
-    /// Silence after which a piece is asked for at another peer.
-    pub ask_timeout: Duration,
-    /// Pause before a bundle without a willing source is tried again; doubles up to 16 times
-    /// itself while nothing comes.
+    /// Maximum number of outstanding chunk requests.
+    pub chunk_requests_max: usize,
+    /// Timeout after which a chunk is requested from another peer.
+    pub chunk_timeout: Duration,
+    /// Initial backoff for a bundle without an available source; doubles up to 16 times this value.
     pub retry_period: Duration,
-    /// Most sources remembered per bundle. When full, the newcomer is not remembered.
+    /// Maximum number of sources tracked per bundle. Further sources are ignored.
     pub sources_max: usize,
-    /// Most requests of peers kept until we hold what they want. When full the peer hears that we
-    /// have nothing, and asks elsewhere.
+    /// Maximum number of peer requests parked until their content arrives here. Further requests get a
+    /// not-found response, so that the peer tries another source.
     pub waiters_max: usize,
 
-    /// Fixed bugs put back so that the checkers are proved. Never set outside tests.
+    /// Never set outside tests.
     #[doc(hidden)]
     pub defects: Defects,
 }
 
-/// Fixed bugs put back so that the checkers are proved: with one of these set, a checker must
-/// find it.
+/// Seeded defects for mutation testing: an invariant checker must detect each of them.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Defects {
-    /// Forget which events were seen when a connection ends, and look only at the connection that
-    /// an event came on. The bug of the field: lost connections replayed spawn events.
+    /// Deduplicate events only per connection. Reproduces the production bug in which reconnects replayed
+    /// spawn events.
     pub dedupe_per_connection: bool,
-    /// Count events as seen, deliver and acknowledge them when the write starts instead of when
-    /// it is synced. A crash in between loses what was promised.
+    /// Mark events as seen, deliver and acknowledge them before the fsync, so that a crash loses acknowledged
+    /// events.
     pub seen_before_fsync: bool,
-    /// Take any directive for a channel, also of a lower generation than the one in force.
+    /// Accept a directive even if its generation is lower than the current one.
     pub accept_lower_generation: bool,
     /// Forward events without an event key, so that a retry at another host is delivered again.
     pub forward_without_key: bool,
@@ -202,17 +198,17 @@ impl Config {
             probe_period: Duration::from_secs(2),
             probe_rtt: Duration::from_millis(800),
             suspect_timeout: Duration::from_secs(7),
-            down_memory: Duration::from_secs(3600),
+            down_retention: Duration::from_secs(3600),
             swim_gossip_period: Duration::from_secs(4),
-            swim_news_delay: Duration::from_millis(20),
+            swim_update_delay: Duration::from_millis(20),
             announce_period: Duration::from_millis(300),
             members_max: 16_384,
             active_view_max: 8,
             redial_min: Duration::from_millis(30),
             redial_max: Duration::from_secs(3),
-            pulse_period: Duration::from_secs(2),
-            pulse_after_change: Duration::from_millis(200),
-            pulse_fanout: 2,
+            heartbeat_period: Duration::from_secs(2),
+            heartbeat_delay: Duration::from_millis(200),
+            heartbeat_fanout: 2,
             summary_streams_max: 1_024,
             repair_bytes_max: 512 * 1024,
             repair_timeout: Duration::from_secs(1),
@@ -220,7 +216,7 @@ impl Config {
             peers_max: 4_096,
             diffs_max: 4,
             diff_timeout: Duration::from_secs(2),
-            record_asks_max: 64,
+            record_requests_max: 64,
             diverged_after: Duration::from_secs(30),
             window_batches_max: 4_096,
             window_bytes_max: 8 * 1024 * 1024,
@@ -228,7 +224,7 @@ impl Config {
             journal_bytes_max: 16 * 1024 * 1024,
             journal_write_bytes_max: 4 * 1024 * 1024,
             log_age_max: Duration::from_secs(3 * 24 * 3_600),
-            alone_max: Duration::from_secs(5 * 24 * 3_600),
+            isolation_max: Duration::from_secs(5 * 24 * 3_600),
             gap_wait: Duration::from_secs(3),
             keys_max: 1_000_000,
             log_events_max: 4_000_000,
@@ -239,15 +235,15 @@ impl Config {
             context_streams_max: 960,
             context_wait_max: Duration::from_secs(120),
             epoch_wait: Duration::from_secs(1),
-            seeds_follow: false,
+            expects_seeds: false,
             is_ephemeral: false,
             started_ms: 0,
             channels_max: 256,
             bundles_newest_max: 16,
             fetch_only: None,
             assembly_bytes_max: 16 * 1024 * 1024,
-            asks_max: 16,
-            ask_timeout: Duration::from_millis(750),
+            chunk_requests_max: 16,
+            chunk_timeout: Duration::from_millis(750),
             retry_period: Duration::from_millis(500),
             sources_max: 16,
             waiters_max: 256,
@@ -255,15 +251,15 @@ impl Config {
         }
     }
 
-    /// The same for an ephemeral node. It dials down members for two minutes only, because in an elastic fleet
-    /// nearly all of them are gone for good.
+    /// Adapts the configuration to an ephemeral node. It redials down members for only two minutes, because
+    /// in an elastic fleet almost none of them return.
     #[must_use]
     pub fn ephemeral(self) -> Config {
-        Config { is_ephemeral: true, down_memory: Duration::from_secs(120), ..self }
+        Config { is_ephemeral: true, down_retention: Duration::from_secs(120), ..self }
     }
 
-    /// The same in foca's terms. A packet may fill a frame: 60,000 bytes joined 1,000 nodes in
-    /// 3.2 s where 1,400-byte packets still lacked members after ten minutes.
+    /// Builds foca's configuration. A packet may fill a frame: with 60,000 bytes, 1,000 nodes converged in
+    /// 3.2 s; with 1,400 bytes, members were still missing after ten minutes.
     pub(crate) fn swim(&self) -> foca::Config {
         let two = NonZeroUsize::MIN.saturating_add(1);
         let periodic = |frequency| Some(foca::PeriodicParams { frequency, num_members: two });
@@ -273,10 +269,10 @@ impl Config {
         config.num_indirect_probes = two.saturating_add(1);
         config.max_transmissions = NonZeroU8::MIN.saturating_add(11);
         config.suspect_to_down_after = self.suspect_timeout;
-        config.remove_down_after = Some(self.down_memory);
+        config.remove_down_after = Some(self.down_retention);
         config.max_packet_size = NonZeroUsize::MIN.saturating_add(SWIM_PACKET_BYTES_MAX - 1);
         config.notify_down_members = true;
-        // We ask for all members ourselves, less often in a large cluster and over links that stand.
+        // `Membership` requests the member list itself, over open links and less often in a large cluster.
         config.periodic_announce = None;
         config.periodic_announce_to_down_members = periodic(self.swim_gossip_period);
         config.periodic_gossip = periodic(self.swim_gossip_period);
@@ -284,8 +280,8 @@ impl Config {
     }
 }
 
-/// Most seeds learned at run time. Any few members suffice to meet the rest.
+/// Maximum number of seeds learned at run time. A few members suffice to discover the rest.
 pub const LEARNED_SEEDS_MAX: usize = 32;
 
-/// Most bytes of a membership packet.
+/// Maximum size of a membership packet.
 pub const SWIM_PACKET_BYTES_MAX: usize = 60_000;

@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use cairn_merkle::{Digest, Trie};
 
-/// What a trie key stands for.
+/// The record that a trie key identifies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ContentKey {
     /// The register of a channel; its value is the digest of the newest directive.
     Channel(String),
     /// A bundle that is held in full, or that this node does not fetch.
     Bundle(Digest),
-    /// The head of a kept bundle, held or not; its value is the digest of the head. Heads decide
-    /// which bundles are kept, so nodes must agree on them also while nobody holds the bundle.
+    /// The head of a retained bundle; its value is the digest of the head. Heads determine retention, so
+    /// nodes must agree on them even while no node has the bundle's content.
     Head(Digest),
     /// A notice of a kind and name; its value is the notice's digest.
     Notice((u8, String)),
@@ -30,7 +30,7 @@ impl ContentKey {
     }
 }
 
-/// The trie, and the way back from its keys.
+/// The trie, with a reverse index from key digests to keys.
 #[derive(Debug)]
 pub(crate) struct Content {
     trie: Trie,
@@ -42,7 +42,7 @@ impl Content {
         Content { trie: Trie::new(), keys: BTreeMap::new() }
     }
 
-    /// Sets the value behind a key. O(log n).
+    /// Sets the value of a key. O(log n).
     pub(crate) fn set(&mut self, key: ContentKey, value: Digest) {
         let digest = key.digest();
         self.trie.insert(digest, value);
@@ -64,7 +64,7 @@ impl Content {
         self.trie.root()
     }
 
-    /// What a trie key stands for here.
+    /// Looks up a key by its digest.
     pub(crate) fn find(&self, key: &Digest) -> Option<&ContentKey> {
         self.keys.get(key)
     }

@@ -1,53 +1,53 @@
 //! Dispatches each input of `handle` to the responsible part of the replica.
 
+mod broadcast;
 mod events;
-mod joining;
+mod ingress;
+mod join;
 mod notices;
-mod publishing;
 mod records;
-mod retaining;
-mod spread;
+mod retention;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::forward::Forwarder;
-use crate::forward::guests::Guests;
-use crate::present::JoinState;
-use crate::present::Present;
+use crate::forward::host::ForwardHost;
+use crate::join_point::JoinPoint;
+use crate::join_point::JoinState;
 use cairn_merkle::Digest;
 
+use self::broadcast::{RecentOrigins, Route};
 use self::events::drop_before;
 use self::notices::Notices;
-use self::spread::{Heard, Route};
 use crate::address::Address;
 use crate::anti_entropy::AntiEntropy;
 use crate::bundles::Bundles;
-use crate::changes::Sayings;
+use crate::changes::StatusUpdates;
 use crate::channel::Channels;
 use crate::config::Config;
 use crate::content::Content;
 use crate::diff::{self, Sessions};
+use crate::effects::{Done, Due, Effects};
 use crate::era;
 use crate::event::{BATCH_FORMAT, SignedBatch};
 use crate::fault::Fault;
 use crate::frame::{Body, CHUNK_BYTES_MAX, Frame};
-use crate::fx::{Done, Due, Fx};
 use crate::header::BatchHeader;
-use crate::id::{Dot, Life, Peer, Stream};
+use crate::id::{Dot, Incarnation, Peer, Stream};
 use crate::input::{Input, Token};
 use crate::journal::Journal;
-use crate::key_download::Download;
+use crate::key_download::KeyDownload;
 use crate::log::Log;
 use crate::member::Member;
 use crate::membership::{self, Membership};
 use crate::notice::Epoch;
-use crate::output::{Class, Copied, Output};
+use crate::output::{Class, DuplicateIdentity, Output};
 use crate::paged::Paged;
 use crate::publish::Publisher;
 use crate::receive::Receiver;
 use crate::recovered::Recovered;
-use crate::retention::{Ages, Gaps, Held};
+use crate::retention::{Ages, Gaps, ReplicationWatermark};
 use crate::statuses::Statuses;
 use crate::time::Time;
 use crate::transfer::Transfer;
@@ -56,30 +56,29 @@ use crate::trees::Trees;
 use crate::verify::{Sign, Verify};
 use crate::view::View;
 
-/// Since when the present epoch is in force.
+/// The age of the current epoch at a reference time.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct EpochSince {
+pub(crate) struct EpochAge {
     pub(crate) at: Time,
-    /// How long it had lasted by then.
     pub(crate) age: Duration,
 }
 
-impl EpochSince {
+impl EpochAge {
     pub(crate) fn age(&self, now: Time) -> Duration {
         self.age.saturating_add(now.since(self.at))
     }
 }
 
-/// Everything but the surroundings of a call.
+/// The protocol state of a replica. Per-call context is in [`Effects`].
 pub(crate) struct Core {
     pub(crate) own: Peer,
     pub(crate) epoch: Epoch,
-    pub(crate) epoch_since: EpochSince,
-    /// What the log held before this place was forgotten by the last run, which may have ended
-    /// before it was dropped.
-    log_first: Option<u64>,
-    /// Own batches among that which no other node ever held.
-    log_alone: Vec<(u64, u32)>,
+    pub(crate) epoch_age: EpochAge,
+    /// Position before which the log is truncated at startup. The previous process may have stopped between
+    /// expiring those batches and deleting them.
+    truncate_before: Option<u64>,
+    /// Expired local batches that were never replicated, to be dead-lettered at startup.
+    unreplicated: Vec<(u64, u32)>,
     pub(crate) verify: Box<dyn Verify + Send>,
     pub(crate) sign: Box<dyn Sign + Send>,
     pub(crate) membership: Membership,
@@ -87,20 +86,19 @@ pub(crate) struct Core {
     pub(crate) log: Log,
     pub(crate) ages: Ages,
     pub(crate) gaps: Gaps,
-    download: Download,
-    pub(crate) held: Held,
+    download: KeyDownload,
+    pub(crate) replicated: ReplicationWatermark,
     pub(crate) journal: Journal,
     pub(crate) publisher: Publisher,
     forwarder: Forwarder,
-    guests: Guests,
+    forward_host: ForwardHost,
     pub(crate) receiver: Receiver,
-    pub(crate) anti: AntiEntropy,
+    pub(crate) anti_entropy: AntiEntropy,
     pub(crate) sessions: Sessions,
     pub(crate) content: Content,
     pub(crate) channels: Channels,
     pub(crate) notices: Notices,
-    /// Channels for which a record was proposed here, and the digest of its newest directive: it
-    /// is announced once it is durable. At most one a channel.
+    /// Digest of the newest locally proposed directive of each channel, to be broadcast once it is durable.
     pub(crate) proposed: BTreeMap<String, Digest>,
     pub(crate) bundles: Bundles,
     /// See [`Input::Prefetch`].
@@ -108,16 +106,16 @@ pub(crate) struct Core {
     pub(crate) transfer: Transfer,
     pub(crate) statuses: Statuses,
     pub(crate) trees: Trees,
-    pub(crate) heard: Heard,
-    /// Since when new peers are waited for to answer.
+    pub(crate) recent_origins: RecentOrigins,
+    /// Send times of the unanswered echo requests to new peers.
     echoes: BTreeMap<Peer, Time>,
     vector_digest: Option<Digest>,
-    pub(crate) present: Present,
-    /// Since its start this node held the same records as some peer: the key list among them.
-    has_agreed: bool,
+    pub(crate) join_point: JoinPoint,
+    /// The content root, which covers the key list, has matched a peer's at least once since startup.
+    has_synced: bool,
     change_armed: bool,
-    /// How often in a row a peer differed from us since the last change here.
-    differences: u32,
+    /// Number of mismatching heartbeats since the last local change.
+    mismatches: u32,
 }
 
 impl Core {
@@ -138,49 +136,52 @@ impl Core {
         }
         let (mut notices, mut epoch) = (Notices::default(), Epoch::default());
         for notice in recovered.notices {
-            let Some(recalled) = notices.recover(notice, verify.as_ref()) else { continue };
-            recalled.key.into_iter().for_each(|key| content.set(key, recalled.digest));
-            epoch = recalled.epoch.unwrap_or(epoch);
+            let Some(restored) = notices.recover(notice, verify.as_ref()) else { continue };
+            restored.key.into_iter().for_each(|key| content.set(key, restored.digest));
+            epoch = restored.epoch.unwrap_or(epoch);
         }
-        let names = former.into_iter().chain([node]).collect();
-        let mut log = Log::new(names, recovered.log_first, headers.paging());
-        log.vector.raise(epoch.floor);
-        recovered.dropped.iter().for_each(|life| log.skip(life));
-        recovered.dropped_keys.iter().for_each(|(place, batch)| log.recall(*place, batch));
+        let own_ids = former.into_iter().chain([node]).collect();
+        let mut log = Log::new(own_ids, recovered.log_first, headers.paging());
+        log.vector.raise_horizon(epoch.horizon);
+        recovered.dropped.iter().for_each(|dropped| log.skip(dropped));
+        recovered
+            .dropped_keys
+            .iter()
+            .for_each(|(position, batch)| log.restore_keys(*position, batch));
         recovered.fetched_keys.iter().for_each(|keys| drop(log.index_fetched(keys)));
         (log.evicted, log.lamport) = (recovered.evicted, recovered.lamport);
         for header in headers.iter() {
             log.append(&header, None);
         }
         log.limit_keys(config.keys_max);
-        let held = Held::recover(recovered.held, log.next_local());
-        let log_alone = held.alone(&log, epoch.floor);
-        let log_first = log.forget(epoch.floor);
-        let publisher = publisher(own, epoch, &log, &headers);
+        let replicated = ReplicationWatermark::recover(recovered.replicated, log.next_position());
+        let unreplicated = replicated.expired_unreplicated(&log, epoch.horizon);
+        let truncate_before = log.expire(epoch.horizon);
+        let publisher = recover_publisher(own, epoch, &log, &headers);
         let mut journal = Journal::default();
         journal.staged.join(&log.vector);
         journal.lamport = log.lamport;
         Core {
             own,
             epoch,
-            epoch_since: EpochSince { at: Time::ZERO, age: recovered.epoch_age },
-            log_first,
-            log_alone,
+            epoch_age: EpochAge { at: Time::ZERO, age: recovered.epoch_age },
+            truncate_before,
+            unreplicated,
             verify,
             sign,
             membership: Membership::new(config, own, membership::seed(seed)),
             view: View::default(),
-            ages: Ages::recover(&recovered.log_ages, log.next_local()),
+            ages: Ages::recover(&recovered.log_ages, log.next_position()),
             log,
             gaps: Gaps::default(),
-            download: Download::default(),
-            held,
+            download: KeyDownload::default(),
+            replicated,
             journal,
             publisher,
             forwarder: Forwarder::new(own, recovered.forwarded),
-            guests: Guests::default(),
+            forward_host: ForwardHost::default(),
             receiver: Receiver::default(),
-            anti: AntiEntropy::default(),
+            anti_entropy: AntiEntropy::default(),
             sessions: Sessions::default(),
             content,
             channels,
@@ -190,24 +191,24 @@ impl Core {
             prefetched: Vec::new(),
             transfer: Transfer::default(),
             statuses: Statuses::new(own, config.is_ephemeral),
-            trees: Trees::new(Kind::News, node),
-            heard: Heard::default(),
+            trees: Trees::new(Kind::Updates, node),
+            recent_origins: RecentOrigins::default(),
             echoes: BTreeMap::new(),
             vector_digest: None,
-            present: Present::default(),
-            has_agreed: false,
+            join_point: JoinPoint::default(),
+            has_synced: false,
             change_armed: false,
-            differences: 0,
+            mismatches: 0,
         }
     }
 
-    pub(crate) fn handle(&mut self, input: Input, fx: &mut Fx<'_>) {
+    pub(crate) fn handle(&mut self, input: Input, fx: &mut Effects<'_>) {
         let first_output = fx.out.len();
         match input {
             Input::Start => self.start(fx),
             Input::Timer(token) => self.timer(token, fx),
             Input::Connected { peer, addr } => self.connected(peer, addr, fx),
-            Input::Found { seed, peer } => self.membership.found(&seed, peer, fx),
+            Input::Found { seed, peer } => self.membership.seed_resolved(&seed, peer, fx),
             Input::Disconnected { peer } => {
                 self.membership.disconnected(&peer);
                 self.view.disconnected(peer, fx);
@@ -215,8 +216,8 @@ impl Core {
                 self.statuses.trees.disconnected(&peer);
                 self.echoes.remove(&peer);
                 self.receiver.connection_changed(peer);
-                self.anti.disconnected(peer, fx.now);
-                self.gaps.left(&peer);
+                self.anti_entropy.disconnected(peer, fx.now);
+                self.gaps.disconnected(&peer);
                 self.download.disconnected(peer);
                 self.sessions.disconnected(&peer);
                 self.forwarder.disconnected(peer, fx.now);
@@ -227,70 +228,70 @@ impl Core {
             Input::PublishAll(all) => all.into_iter().for_each(|publish| self.publish(publish, fx)),
             Input::Hosts(hosts) => self.set_hosts(hosts, fx),
             Input::Persisted { ticket } => match fx.pending.done(ticket) {
-                Some(Done::Journal) => self.written(fx),
-                Some(Done::Channel(name)) => self.channel_written(&name, fx),
-                Some(Done::Blob(digest)) => self.content_written(digest, false, fx),
-                Some(Done::Envelope(digest)) => self.content_written(digest, true, fx),
+                Some(Done::Journal) => self.on_log_persisted(fx),
+                Some(Done::Channel(name)) => self.on_channel_persisted(&name, fx),
+                Some(Done::Blob(digest)) => self.on_content_persisted(digest, false, fx),
+                Some(Done::Envelope(digest)) => self.on_content_persisted(digest, true, fx),
                 Some(Done::Head(digest, trace)) => {
                     self.announce_bundle(digest, trace.as_deref(), fx);
                 }
-                Some(Done::Notice(name, digest)) => self.notice_written(name, digest, fx),
-                Some(Done::Forwarded(answers)) => fx.out.extend(answers),
+                Some(Done::Notice(name, digest)) => self.on_notice_persisted(name, digest, fx),
+                Some(Done::Forwarded(responses)) => fx.out.extend(responses),
                 Some(Done::Nothing) => {}
                 None => tracing::debug!(ticket, "an unknown ticket completed"),
             },
             Input::Propose { record, trace } => self.propose(record, trace, fx),
             Input::Watched { record, trace } => drop(self.offer_locally(record, trace, fx)),
             Input::BundleAdded { head, blobs, trace } => self.bundle_added(head, blobs, trace, fx),
-            Input::Announced(head) => self.announced(head, fx),
+            Input::Announced(head) => self.on_coordinator_head(head, fx),
             Input::Locate { digest, peer, addr } => {
                 records::locate(digest, Member { peer, addr }, fx)
             }
             Input::Prefetch(digests) => {
                 self.prefetched = digests;
-                self.retain(fx);
+                self.retain_bundles(fx);
             }
             Input::ContentLost { digest } => {
-                if self.bundles.lost(&digest, &mut self.content) {
+                if self.bundles.mark_lost(&digest, &mut self.content) {
                     self.changed(fx);
                     self.transfer.pump(&mut self.bundles, fx);
                 }
             }
-            Input::Content { digest, bytes } => self.transfer.recent.keep(digest, &bytes),
+            Input::Content { digest, bytes } => self.transfer.recent.insert(digest, &bytes),
             Input::SetStatus(bytes) => self.statuses.set(bytes, fx),
-            Input::Leaving => self.tell_statuses(true, fx),
+            Input::Leaving => self.send_statuses(true, fx),
             Input::FlushStatuses => self.statuses.flush(&self.view.up().collect::<Vec<_>>(), fx),
             Input::KeysChanged => self.keys_changed(fx),
-            Input::Seeds(seeds) => self.membership.learn(seeds, fx),
-            Input::Notice(notice) => self.noticed(None, notice, Some(self.own.node), fx),
+            Input::Seeds(seeds) => self.membership.learn_seeds(seeds, fx),
+            Input::Notice(notice) => self.on_notice(None, notice, Some(self.own.node), fx),
             Input::EnvelopeOpened { digest, result } => {
-                self.transfer.opened(digest, result, &mut self.bundles, fx);
+                self.transfer.on_opened(digest, result, &mut self.bundles, fx);
             }
         }
         self.flush(fx);
-        self.forwarder.flush(&self.membership, self.epoch.floor, fx);
-        self.guests.answer(first_output, fx);
-        self.trees.tell(fx);
-        self.statuses.trees.tell(fx);
+        self.forwarder.flush(&self.membership, self.epoch.horizon, fx);
+        self.forward_host.respond(first_output, fx);
+        self.trees.flush(fx);
+        self.statuses.trees.flush(fx);
     }
 
-    fn tell_statuses(&mut self, everywhere: bool, fx: &mut Fx<'_>) {
+    fn send_statuses(&mut self, flood: bool, fx: &mut Effects<'_>) {
         let peers: Vec<_> = self.view.up().collect();
-        self.statuses.gathered(&peers, everywhere, fx);
+        self.statuses.send_pending(&peers, flood, fx);
     }
 
-    fn connected(&mut self, peer: Peer, addr: Address, fx: &mut Fx<'_>) {
+    fn connected(&mut self, peer: Peer, addr: Address, fx: &mut Effects<'_>) {
         if peer.node == self.own.node && peer.boot < self.own.boot {
-            // It answers, so it is no earlier run of ours: this directory is a copy of its.
-            return self.copied(Copied::Running { addr }, fx);
+            // The peer is alive, so it is not a previous boot of this node: its state directory was copied.
+            return self.on_key_conflict(DuplicateIdentity::Running { addr }, fx);
         }
-        self.link_begins(peer);
+        self.reset_link(peer);
         self.echoes.insert(peer, fx.now);
-        fx.send(peer, Body::Echo { is_answer: false }, Class::Directive);
+        fx.send(peer, Body::Echo { is_reply: false }, Class::Directive);
         self.membership.connected(peer, addr, fx);
-        self.held.met(fx.now);
-        self.gaps.met(fx.now);
-        // Before anything else: it may be about to publish.
+        self.replicated.record_contact(fx.now);
+        self.gaps.connected(fx.now);
+        // Send the epoch first: the peer may be about to publish.
         if let Some(epoch) = self.notices.epoch() {
             fx.send(peer, Body::Notice(epoch.clone()), Class::Directive);
         }
@@ -298,279 +299,302 @@ impl Core {
             fx.send(peer, Body::Lamport(self.log.lamport), Class::Directive);
         }
         self.receiver.connection_changed(peer);
-        self.anti.connected(peer, fx.now);
-        self.greet(peer, fx);
+        self.anti_entropy.connected(peer, fx.now);
+        self.send_initial_notices(peer, fx);
         if self.view.connected(peer, fx.now) {
-            self.pulse(peer, fx);
-            self.statuses.greet(peer, fx);
-        } else if !self.present.is_known() {
-            self.pulse(peer, fx);
+            self.send_heartbeat(peer, fx);
+            self.statuses.on_connected(peer, fx);
+        } else if !self.join_point.is_known() {
+            self.send_heartbeat(peer, fx);
         }
     }
 
-    /// Nothing is agreed with a peer yet about whose news it gets.
-    fn link_begins(&mut self, peer: Peer) {
+    /// Resets a link's graft and prune state.
+    fn reset_link(&mut self, peer: Peer) {
         self.trees.connected(peer);
         self.statuses.trees.connected(peer);
     }
 
-    fn start(&mut self, fx: &mut Fx<'_>) {
-        let alone = std::mem::take(&mut self.log_alone);
-        self.set_aside(&alone, fx);
-        drop_before(self.log_first.take(), self.epoch.floor, fx);
-        self.epoch_since.at = fx.now;
+    fn start(&mut self, fx: &mut Effects<'_>) {
+        let unreplicated = std::mem::take(&mut self.unreplicated);
+        self.dead_letter(&unreplicated, fx);
+        drop_before(self.truncate_before.take(), self.epoch.horizon, fx);
+        self.epoch_age.at = fx.now;
         self.start_ages(fx);
         self.start_joining(fx);
-        self.retain(fx);
+        self.retain_bundles(fx);
         self.membership.announce(fx);
-        let after = fx.jitter(fx.config.pulse_period, 1);
-        fx.arm(after, Due::Pulse);
+        let after = fx.jitter(fx.config.heartbeat_period, 1);
+        fx.arm(after, Due::Heartbeat);
     }
 
-    fn timer(&mut self, token: Token, fx: &mut Fx<'_>) {
+    fn timer(&mut self, token: Token, fx: &mut Effects<'_>) {
         let Some(due) = fx.pending.fired(token) else { return };
         match due {
             Due::Swim(timer, due) => {
-                // A probe's connection also tells how far a member is.
+                // Connecting for a probe also measures the member's round-trip time.
                 let explores = !self.membership.is_starved(fx.now)
-                    && self.view.too_far(self.own.node, self.membership.others()).is_some();
-                let wanted = explores.then_some(|peer: &Peer| !self.view.has_measured(peer));
-                if self.membership.timer((&timer, due), wanted, fx) {
+                    && self
+                        .view
+                        .replacement_candidate(self.own.node, self.membership.others())
+                        .is_some();
+                let must_probe = explores.then_some(|peer: &Peer| !self.view.has_rtt(peer));
+                if self.membership.timer((&timer, due), must_probe, fx) {
                     self.members_changed(fx);
                 }
             }
             Due::Announce => self.membership.announce(fx),
-            Due::SwimNews => self.membership.spread(fx),
+            Due::SwimGossip => self.membership.gossip(fx),
             Due::Redial(peer) => self.view.redial(peer, fx),
-            Due::Pulse => {
-                for peer in self.view.some(1, fx) {
-                    self.pulse(peer, fx);
-                    if self.statuses.is_quiet(fx.now) {
-                        self.statuses.compare(peer, fx);
+            Due::Heartbeat => {
+                for peer in self.view.sample(1, fx) {
+                    self.send_heartbeat(peer, fx);
+                    if self.statuses.is_settled(fx.now) {
+                        self.statuses.send_checksum(peer, fx);
                     }
                 }
                 let view = &self.view;
-                self.anti.forget_idle(fx.now, |addr| view.contains(addr));
+                self.anti_entropy.expire_idle(fx.now, |peer_id| view.contains(peer_id));
                 self.statuses.table.expire(fx.now);
-                let fed: Vec<_> = self.view.up().collect();
-                let nearer = self.view.nearer(self.own.node, self.membership.others(), fx);
-                self.view_changed(fed, nearer, fx);
-                let after = fx.jitter(fx.config.pulse_period, 4);
-                fx.arm(after, Due::Pulse);
+                let old_view: Vec<_> = self.view.up().collect();
+                let nearer = self.view.optimize(self.own.node, self.membership.others(), fx);
+                self.view_changed(old_view, nearer, fx);
+                let after = fx.jitter(fx.config.heartbeat_period, 4);
+                fx.arm(after, Due::Heartbeat);
             }
-            Due::ChangePulse => {
+            Due::ChangeHeartbeat => {
                 self.change_armed = false;
-                let peers = match self.differences {
-                    0 => self.view.neighbours_first(self.own, fx.config.pulse_fanout, fx),
-                    _ => self.view.some(fx.config.pulse_fanout, fx),
+                let peers = match self.mismatches {
+                    0 => self.view.neighbours_first(self.own, fx.config.heartbeat_fanout, fx),
+                    _ => self.view.sample(fx.config.heartbeat_fanout, fx),
                 };
                 for peer in peers {
-                    self.pulse(peer, fx);
+                    self.send_heartbeat(peer, fx);
                 }
             }
-            Due::Ages => self.note_ages(fx),
+            Due::Ages => self.checkpoint_ages(fx),
             Due::EpochWait => self.check_joined(fx),
             Due::Forward => self.forwarder.tick(fx),
-            Due::Publish => self.publisher.timer(&self.log, fx),
+            Due::Publish => self.publisher.on_timer(&self.log, fx),
             Due::Repair(peer) => {
-                if self.anti.stalled(peer, fx) {
-                    self.pulse(peer, fx);
+                if self.anti_entropy.stalled(peer, fx) {
+                    self.send_heartbeat(peer, fx);
                 }
             }
             Due::Diff(peer, nonce) => self.sessions.timer(peer, nonce, fx),
-            Due::Fetch(digest, nonce) => self.transfer.timer(digest, nonce, &mut self.bundles, fx),
+            Due::Fetch(digest, nonce) => {
+                self.transfer.on_timer(digest, nonce, &mut self.bundles, fx)
+            }
             Due::Flood(channel) => self.flood_if_missed(&channel, fx),
             Due::Retry => self.transfer.retry(&mut self.bundles, fx),
-            Due::Statuses => self.tell_statuses(false, fx),
+            Due::Statuses => self.send_statuses(false, fx),
         }
     }
 
-    fn received(&mut self, peer: Peer, frame: Frame, fx: &mut Fx<'_>) {
+    fn received(&mut self, peer: Peer, frame: Frame, fx: &mut Effects<'_>) {
         let Frame { trace, body } = frame;
         let trace = trace.as_deref();
         // A peer sends the epoch, if there is one, before its digests.
-        if let Body::Pulse { .. } | Body::Summary { .. } = &body {
-            self.publisher.release();
+        if let Body::Heartbeat { .. } | Body::Summary { .. } = &body {
+            self.publisher.resume();
         }
-        // The summary that answers a pulse only echoes our root.
-        if let Body::Pulse { root, state, .. } | Body::Summary { root, state, reply: false, .. } =
-            &body
+        // A summary sent in reply to a heartbeat only echoes the local root.
+        if let Body::Heartbeat { root, state, .. }
+        | Body::Summary { root, state, reply: false, .. } = &body
         {
-            self.present.has_records |=
+            self.join_point.has_records |=
                 *state == JoinState::Current && *root == self.content.root();
         }
         match body {
-            // The shell's business; one that comes late is harmless.
-            Body::Hello(_) | Body::Clock { .. } | Body::Question { .. } | Body::Reply { .. } => {}
+            // The shell handles these frames; a late one is harmless.
+            Body::Hello(_) | Body::Clock { .. } | Body::Query { .. } | Body::Reply { .. } => {}
             Body::Swim(packet) => {
                 if self.membership.received(peer, &packet, fx) {
                     self.members_changed(fx);
                 }
             }
-            Body::MembersAsk => self.membership.send_pages(peer, fx),
+            Body::MembersRequest => self.membership.send_pages(peer, fx),
             Body::Members { after, through, list } => {
-                if self.membership.page(peer, (after, through), &list, fx) {
+                if self.membership.on_page(peer, (after, through), &list, fx) {
                     self.members_changed(fx);
                 }
             }
-            Body::Forward(forward) => self.host(peer, forward, trace, fx),
-            Body::Forwarded(outcomes) => self.forwarder.answered(peer, outcomes, fx),
-            Body::Delta { bundle, parts } => self.transfer.recent.offered(bundle, parts),
-            Body::Pulse { root, vector, state } => self.pulsed(peer, (root, vector), state, fx),
+            Body::Forward(forward) => self.on_forward(peer, forward, trace, fx),
+            Body::Forwarded(outcomes) => self.forwarder.on_response(peer, outcomes, fx),
+            Body::Delta { bundle, parts } => self.transfer.recent.insert_delta(bundle, parts),
+            Body::Heartbeat { root, vector, state } => {
+                self.on_heartbeat(peer, (root, vector), state, fx)
+            }
             Body::Summary { part, root, page, reply, state } => {
                 self.compare_roots(peer, root, fx);
-                self.summary(peer, (part, &page), reply, fx);
+                self.on_summary(peer, (part, &page), reply, fx);
                 if page.through.is_none() {
-                    self.compared(peer, state, fx);
+                    self.vectors_compared(peer, state, fx);
                 }
             }
             Body::Events { batches, repair, ack } => {
-                self.events(peer, batches, (repair, ack), trace, fx);
+                self.on_events(peer, batches, (repair, ack), trace, fx);
             }
-            Body::Channel(record) => self.offered(peer, record, trace, Route::Flood, fx),
-            Body::News { origin, records } => {
-                self.record_tell(peer, records, Some(origin), trace, fx);
+            Body::Channel(record) => self.on_channel_record(peer, record, trace, Route::Flood, fx),
+            Body::Broadcast { origin, records } => {
+                self.on_records(peer, records, Some(origin), trace, fx);
             }
-            Body::Next { origin, channel, before, patch } => {
-                self.next(peer, (origin, channel), (before, &patch), trace, fx);
+            Body::DirectiveDelta { origin, channel, base: before, patch } => {
+                self.on_directive_delta(peer, (origin, channel), (before, &patch), trace, fx);
             }
-            Body::ChannelAsk { channel } => self.channel_asked(peer, &channel, fx),
-            Body::Branch { kind, wanted, origins } => {
+            Body::ChannelRequest { channel } => self.on_channel_request(peer, &channel, fx),
+            Body::GraftOrPrune { kind, eager, origins } => {
                 let trees = match kind {
-                    Kind::News => &mut self.trees,
+                    Kind::Updates => &mut self.trees,
                     Kind::Statuses => &mut self.statuses.trees,
                 };
-                trees.told(&peer, &origins, wanted);
+                trees.on_graft_or_prune(&peer, &origins, eager);
             }
-            Body::Echo { is_answer: false } => {
-                self.link_begins(peer);
-                fx.send(peer, Body::Echo { is_answer: true }, Class::Directive);
+            Body::Echo { is_reply: false } => {
+                self.reset_link(peer);
+                fx.send(peer, Body::Echo { is_reply: true }, Class::Directive);
             }
-            Body::Echo { is_answer: true } => {
-                if let Some(asked) = self.echoes.remove(&peer) {
-                    self.view.measured(peer, fx.now.since(asked));
+            Body::Echo { is_reply: true } => {
+                if let Some(sent_at) = self.echoes.remove(&peer) {
+                    self.view.record_rtt(peer, fx.now.since(sent_at));
                 }
             }
-            Body::Unfed => {
-                self.trees.unfed(&peer);
-                self.statuses.trees.unfed(&peer);
+            Body::RemovedFromView => {
+                self.trees.remove_parent(&peer);
+                self.statuses.trees.remove_parent(&peer);
             }
-            Body::TrieAsk { root, prefixes } => {
-                diff::answer(peer, root, &prefixes, &self.content, fx);
+            Body::TrieRequest { root, prefixes } => {
+                diff::respond(peer, root, &prefixes, &self.content, fx);
             }
-            Body::TrieTell { root, summaries } => {
-                self.sessions.told(peer, root, &summaries, &self.content, fx);
+            Body::TrieResponse { root, summaries } => {
+                self.sessions.on_response(peer, root, &summaries, &self.content, fx);
             }
-            Body::RecordAsk { keys } => self.record_ask(peer, &keys, fx),
-            Body::RecordTell { records } => self.record_tell(peer, records, None, trace, fx),
-            Body::BlobAsk { digest, offset, length } => {
-                let piece = ((digest, offset, length), None);
-                self.transfer.asked_for(peer, piece, trace, &self.bundles, fx);
+            Body::RecordRequest { keys } => self.on_record_request(peer, &keys, fx),
+            Body::RecordResponse { records } => self.on_records(peer, records, None, trace, fx),
+            Body::BlobRequest { digest, offset, length } => {
+                let chunk = ((digest, offset, length), None);
+                self.transfer.on_request(peer, chunk, trace, &self.bundles, fx);
             }
-            Body::ReferableAsk { digest, offset, length } => {
+            Body::ReferableRequest { digest, offset, length } => {
                 if !self.transfer.refer(peer, digest, &self.bundles, fx) {
-                    let piece = ((digest, offset, length), None);
-                    self.transfer.asked_for(peer, piece, trace, &self.bundles, fx);
+                    let chunk = ((digest, offset, length), None);
+                    self.transfer.on_request(peer, chunk, trace, &self.bundles, fx);
                 }
             }
             Body::Referral { digest, peer: to } => {
                 let to = self.membership.others().get(&to.node).filter(|one| one.peer == to);
-                self.transfer.referred(peer, digest, to, &self.bundles, fx);
+                self.transfer.on_referral(peer, digest, to, &self.bundles, fx);
             }
-            Body::PatchAsk { digest, base } => {
+            Body::PatchRequest { digest, base } => {
                 let first = ((digest, 0, CHUNK_BYTES_MAX), Some(base));
-                self.transfer.asked_for(peer, first, trace, &self.bundles, fx);
+                self.transfer.on_request(peer, first, trace, &self.bundles, fx);
             }
             Body::Patch { digest, patch } => {
-                self.transfer.made(peer, digest, patch, &mut self.bundles, fx);
+                self.transfer.on_patch(peer, digest, patch, &mut self.bundles, fx);
             }
-            Body::BlobTell { digest, total, offset, bytes } => {
-                let piece = (offset, bytes);
-                self.transfer.told(peer, digest, total, piece, &mut self.bundles, fx);
+            Body::BlobChunk { digest, total, offset, bytes } => {
+                let chunk = (offset, bytes);
+                self.transfer.on_chunk(peer, digest, total, chunk, &mut self.bundles, fx);
             }
-            Body::BlobNone { digest } => self.transfer.none(peer, digest, &mut self.bundles, fx),
-            Body::Status(told) => self.statuses.told(peer, told, self.membership.others(), fx),
-            Body::Changes(sayings) => {
-                self.statuses.said(peer, sayings, false, self.membership.others(), fx);
+            Body::BlobNotFound { digest } => {
+                self.transfer.on_not_found(peer, digest, &mut self.bundles, fx)
             }
-            Body::Bulletin { teller, number, sayings } => {
-                self.bulletin(peer, (teller, number, sayings), fx);
+            Body::Status(statuses) => {
+                self.statuses.on_records(peer, statuses, self.membership.others(), fx)
             }
-            Body::PackedBulletin { teller, number, packed } => match packed.unpack() {
-                Ok(sayings) => self.bulletin(peer, (teller, number, sayings), fx),
+            Body::StatusUpdates(updates) => {
+                self.statuses.on_updates(peer, updates, false, self.membership.others(), fx);
+            }
+            Body::StatusBatch { aggregator, number, updates } => {
+                self.on_status_batch(peer, (aggregator, number, updates), fx);
+            }
+            Body::PackedStatusBatch { aggregator, number, packed } => match packed.unpack() {
+                Ok(updates) => self.on_status_batch(peer, (aggregator, number, updates), fx),
                 Err(fault) => fx.fault(peer, fault),
             },
-            Body::StatusSum { sum, ranges } => self.statuses.compared(peer, sum, &ranges, fx),
-            Body::StatusKnown(places) => self.statuses.others_know(peer, &places, fx),
-            Body::StatusAsk(runs) => self.statuses.asked_for(peer, &runs, fx),
+            Body::StatusChecksum { sum, ranges } => {
+                self.statuses.on_checksum(peer, sum, &ranges, fx)
+            }
+            Body::StatusVersions(versions) => self.statuses.on_versions(peer, &versions, fx),
+            Body::StatusRequest(boot_ids) => self.statuses.on_request(peer, &boot_ids, fx),
             Body::StatusBackup(status) => {
                 self.statuses.keep_backup(peer, status, fx);
                 let peers: Vec<_> = self.view.up().collect();
                 self.statuses.restore_backups(&peers, self.membership.others(), fx);
             }
-            Body::Missing(told) => {
-                self.statuses.told_missing(peer, told, self.membership.others(), fx);
+            Body::Missing(statuses) => {
+                self.statuses.on_missing(peer, statuses, self.membership.others(), fx);
             }
-            Body::Notice(notice) => self.noticed(Some(peer), notice, Some(self.own.node), fx),
-            Body::Gone { lamport, lives, has_keys } => {
-                self.gone(peer, lives, (lamport, has_keys), fx)
+            Body::Notice(notice) => self.on_notice(Some(peer), notice, Some(self.own.node), fx),
+            Body::Gaps { lamport, incarnations, has_keys } => {
+                self.on_gaps(peer, incarnations, (lamport, has_keys), fx)
             }
-            Body::EvictedAsk(after) => {
+            Body::EvictedRequest(after) => {
                 fx.send(peer, Body::Evicted(self.log.evicted_pages(&after)), Class::Event)
             }
-            Body::Evicted(pages) => self.evicted(peer, pages, fx),
+            Body::Evicted(pages) => self.on_evicted(peer, pages, fx),
             Body::Lamport(lamport) => self.observe_lamport(lamport, Some(peer), fx),
             Body::Durable(streams) => {
-                for (stream, seq) in streams.of(self.own.node) {
-                    self.publisher.confirmed(peer.node, *stream, *seq, fx);
-                    self.is_held(&Dot { stream: *stream, seq: *seq });
+                for (stream, seq) in streams.by_origin(self.own.node) {
+                    self.publisher.on_ack(peer.node, *stream, *seq, fx);
+                    self.mark_replicated(&Dot { stream: *stream, seq: *seq });
                 }
-                self.anti.durable(peer, &streams, &self.log, fx);
+                self.anti_entropy.on_ack(peer, &streams, &self.log, fx);
             }
         }
     }
 
-    fn bulletin(&mut self, peer: Peer, bulletin: (Peer, u64, Sayings), fx: &mut Fx<'_>) {
+    fn on_status_batch(
+        &mut self,
+        peer: Peer,
+        batch: (Peer, u64, StatusUpdates),
+        fx: &mut Effects<'_>,
+    ) {
         let peers: Vec<_> = self.view.up().collect();
-        self.statuses.bulletin(peer, bulletin, &peers, self.membership.others(), fx);
+        self.statuses.on_batch(peer, batch, &peers, self.membership.others(), fx);
     }
 
-    fn members_changed(&mut self, fx: &mut Fx<'_>) {
+    fn members_changed(&mut self, fx: &mut Effects<'_>) {
         for trees in [&mut self.trees, &mut self.statuses.trees] {
-            trees.keep_parents(|peer| self.membership.is_member(peer));
+            trees.retain_parents(|peer| self.membership.is_member(peer));
         }
-        self.statuses.members(self.membership.take_changed(), self.membership.others(), fx.now);
-        let fed: Vec<_> = self.view.up().collect();
-        self.statuses.restore_backups(&fed, self.membership.others(), fx);
+        self.statuses.on_members_changed(
+            self.membership.take_changed(),
+            self.membership.others(),
+            fx.now,
+        );
+        let old_view: Vec<_> = self.view.up().collect();
+        self.statuses.restore_backups(&old_view, self.membership.others(), fx);
         let joined = self.view.update(self.own.node, self.membership.others(), fx);
-        // Whoever answers there runs with our key.
-        for Member { peer, addr } in self.membership.twins() {
+        // A node that responds at this address is using this node's key.
+        for Member { peer, addr } in self.membership.earlier_boots() {
             fx.out.push(Output::Connect { peer, addr });
         }
-        self.view_changed(fed, joined, fx);
+        self.view_changed(old_view, joined, fx);
     }
 
-    /// Other peers get news from here than those that were `fed`; some `joined` whose links stood.
+    /// Notifies the peers that left the view, and starts synchronizing with the connected peers that `joined`
+    /// it.
     fn view_changed(
         &mut self,
-        fed: Vec<Peer>,
+        old_view: Vec<Peer>,
         joined: impl IntoIterator<Item = Peer>,
-        fx: &mut Fx<'_>,
+        fx: &mut Effects<'_>,
     ) {
-        for peer in fed.into_iter().filter(|peer| !self.view.contains(peer)) {
-            fx.send(peer, Body::Unfed, Class::Event);
+        for peer in old_view.into_iter().filter(|peer| !self.view.contains(peer)) {
+            fx.send(peer, Body::RemovedFromView, Class::Event);
         }
         for peer in joined {
-            self.pulse(peer, fx);
-            self.statuses.greet(peer, fx);
+            self.send_heartbeat(peer, fx);
+            self.statuses.on_connected(peer, fx);
         }
     }
 
-    /// Sends our two digests to a peer.
-    pub(crate) fn pulse(&mut self, to: Peer, fx: &mut Fx<'_>) {
+    /// Sends the content root and the vector digest to a peer.
+    pub(crate) fn send_heartbeat(&mut self, to: Peer, fx: &mut Effects<'_>) {
         let vector = self.vector_digest();
-        let state = self.present.state(&self.log.vector);
-        self.anti.pulse(to, (self.content.root(), vector), state, fx);
+        let state = self.join_point.state(&self.log.vector);
+        self.anti_entropy.send_heartbeat(to, (self.content.root(), vector), state, fx);
     }
 
     fn vector_digest(&mut self) -> Digest {
@@ -578,111 +602,122 @@ impl Core {
         *self.vector_digest.get_or_insert_with(|| log.vector.digest())
     }
 
-    fn pulsed(
+    fn on_heartbeat(
         &mut self,
         peer: Peer,
         (root, vector): (Digest, Digest),
         state: JoinState,
-        fx: &mut Fx<'_>,
+        fx: &mut Effects<'_>,
     ) {
         let same_root = self.compare_roots(peer, root, fx);
         let same_vector = vector == self.vector_digest();
         if same_vector {
-            self.publisher.confirmed_all(peer.node, fx);
-            self.all_is_held();
-            self.anti.same_vector(peer, &self.log.vector, fx);
-            self.compared(peer, state, fx);
+            self.publisher.on_ack_all(peer.node, fx);
+            self.mark_all_replicated();
+            self.anti_entropy.on_equal_vector(peer, &self.log.vector, fx);
+            self.vectors_compared(peer, state, fx);
         } else {
-            let ours = (root, self.present.state(&self.log.vector));
+            let ours = (root, self.join_point.state(&self.log.vector));
             // A joining peer's consumers wait for this, and in a busy fleet some repair is nearly always running.
             if (state, ours.1) == (JoinState::Joining, JoinState::Current) {
-                self.anti.send_vector(&[peer], ours, &self.log, true, fx);
+                self.anti_entropy.send_vector(&[peer], ours, &self.log, true, fx);
             } else {
-                self.anti.summarise(peer, ours, &self.log, true, fx);
+                self.anti_entropy.request_repair(peer, ours, &self.log, true, fx);
             }
         }
-        // A peer of our view hears from us anyway; another one would never learn what it lacks.
+        // Peers in the view get regular heartbeats. Any other peer needs a reply to learn that it is lagging.
         let differs = !same_root || !same_vector;
         if differs {
-            // Whatever repairs it may be lost: look again, soon at first, then less and less.
-            self.differences = self.differences.saturating_add(1);
-            self.pulse_soon(fx);
+            // The repair may be lost, so compare again with exponential backoff.
+            self.mismatches = self.mismatches.saturating_add(1);
+            self.schedule_heartbeat(fx);
         }
-        let tell = differs && !self.view.contains(&peer) && self.anti.may_pulse(&peer, fx.now);
-        // Equal vectors get no summary, and a new peer waits to hear that it has everything.
+        let notifies = differs
+            && !self.view.contains(&peer)
+            && self.anti_entropy.may_send_heartbeat(&peer, fx.now);
+        // Equal vectors trigger no summary, but a joining peer needs confirmation that it has caught up.
         let confirms = same_vector
             && state != JoinState::Current
-            && self.present.state(&self.log.vector) == JoinState::Current;
-        if tell || confirms {
-            self.pulse(peer, fx);
+            && self.join_point.state(&self.log.vector) == JoinState::Current;
+        if notifies || confirms {
+            self.send_heartbeat(peer, fx);
         }
     }
 
-    /// A peer's record is not taken. A node that has just begun may not know yet whom its cluster believes
-    /// by now: it gets the newer key list, and then the record again.
-    pub(crate) fn refuse(&self, peer: Peer, fault: Fault, fx: &mut Fx<'_>) {
+    /// Rejects a peer's record. An unauthorized key is not a fault until the first sync, because the local
+    /// key list may be stale. Anti-entropy brings the newer list, and then the record again.
+    pub(crate) fn reject(&self, peer: Peer, fault: Fault, fx: &mut Effects<'_>) {
         match fault {
-            Fault::KeyNotAllowed { what, reason } if !self.has_agreed => {
-                tracing::debug!(%peer, what, reason, "record ignored until the key lists are synchronized");
+            Fault::KeyNotAllowed { subject, reason } if !self.has_synced => {
+                tracing::debug!(%peer, what = subject, reason, "record ignored until the key lists are synchronized");
             }
             fault => fx.fault(peer, fault),
         }
     }
 
-    fn compare_roots(&mut self, peer: Peer, root: Digest, fx: &mut Fx<'_>) -> bool {
+    fn compare_roots(&mut self, peer: Peer, root: Digest, fx: &mut Effects<'_>) -> bool {
         let same = root == self.content.root();
-        self.has_agreed |= same;
-        self.anti.root_compared(peer, same, fx);
+        self.has_synced |= same;
+        self.anti_entropy.root_compared(peer, same, fx);
         if !same {
             self.sessions.start(peer, root, &self.content, fx);
         }
         same
     }
 
-    /// The root or the vector changed: some peers hear of it soon.
-    pub(crate) fn changed(&mut self, fx: &mut Fx<'_>) {
+    /// Schedules a heartbeat after a change of the content root or the vector.
+    pub(crate) fn changed(&mut self, fx: &mut Effects<'_>) {
         self.vector_digest = None;
-        self.differences = 0;
-        self.pulse_soon(fx);
+        self.mismatches = 0;
+        self.schedule_heartbeat(fx);
     }
 
-    fn pulse_soon(&mut self, fx: &mut Fx<'_>) {
+    fn schedule_heartbeat(&mut self, fx: &mut Effects<'_>) {
         if !self.change_armed {
             self.change_armed = true;
-            let doubled = 2_u32.saturating_pow(self.differences.min(16));
+            let factor = 2_u32.saturating_pow(self.mismatches.min(16));
             let after = match self.membership.is_starved(fx.now) {
-                // Pushes are late then, not lost: repair would send them all twice.
-                true => fx.config.pulse_period,
-                false => fx.config.pulse_after_change.saturating_mul(doubled),
+                // Under CPU starvation pushes are late rather than lost, and repair would duplicate them.
+                true => fx.config.heartbeat_period,
+                false => fx.config.heartbeat_delay.saturating_mul(factor),
             };
-            let after = fx.jitter(after.min(fx.config.pulse_period), 4);
-            fx.arm(after, Due::ChangePulse);
+            let after = fx.jitter(after.min(fx.config.heartbeat_period), 4);
+            fx.arm(after, Due::ChangeHeartbeat);
         }
     }
 
-    /// Signs an own batch.
-    pub(crate) fn signed(&self, body: bytes::Bytes) -> SignedBatch {
+    pub(crate) fn sign_batch(&self, body: bytes::Bytes) -> SignedBatch {
         let signature = self.sign.batch(&body);
         SignedBatch { format: BATCH_FORMAT, key: self.sign.key(), signature, body }
     }
 }
 
-/// Where the node goes on publishing after what its log has of it.
-fn publisher(own: Peer, epoch: Epoch, log: &Log, headers: &Paged<BatchHeader>) -> Publisher {
-    // The newest of its lives may have begun before the epoch's notice was durable.
-    let newest = log.vector.of(own.node).next_back().map_or(0, |(stream, _)| stream.life.epoch);
-    let life = Life { epoch: epoch.number.max(newest), boot: own.boot };
-    let before = log.vector.of(own.node).rfind(|(stream, _)| stream.life < life);
-    let before = before.map(|(stream, seq)| Dot { stream: *stream, seq: *seq });
-    // Who knows that event knows what it continues, and the context of all of that.
-    let known = log.lives.whole(&before.iter().map(|dot| (dot.stream, dot.seq)).collect());
-    let told = headers.iter().filter(|header| {
+/// Creates the publisher, which continues from this node's last event in the log.
+fn recover_publisher(
+    own: Peer,
+    epoch: Epoch,
+    log: &Log,
+    headers: &Paged<BatchHeader>,
+) -> Publisher {
+    // The newest incarnation may have started before its epoch's notice was durable.
+    let newest = log
+        .vector
+        .by_origin(own.node)
+        .next_back()
+        .map_or(0, |(stream, _)| stream.incarnation.epoch);
+    let incarnation = Incarnation { epoch: epoch.number.max(newest), boot: own.boot };
+    let parent =
+        log.vector.by_origin(own.node).rfind(|(stream, _)| stream.incarnation < incarnation);
+    let parent = parent.map(|(stream, seq)| Dot { stream: *stream, seq: *seq });
+    // The parent event implies all earlier incarnations and their causal contexts.
+    let known = log.incarnations.expand(&parent.iter().map(|dot| (dot.stream, dot.seq)).collect());
+    let own_headers = headers.iter().filter(|header| {
         let seq = header.first_seq + u64::from(header.count).saturating_sub(1);
         header.stream.origin == own.node && known.contains(&Dot { stream: header.stream, seq })
     });
     let mut context = known.clone();
-    told.for_each(|header| context.join(&header.deps));
-    context = log.lives.whole(&context);
-    context.raise(log.vector.floor());
-    Publisher::new(Stream { origin: own.node, life }, before, context)
+    own_headers.for_each(|header| context.join(&header.deps));
+    context = log.incarnations.expand(&context);
+    context.raise_horizon(log.vector.horizon());
+    Publisher::new(Stream { origin: own.node, incarnation }, parent, context)
 }

@@ -1,7 +1,7 @@
 //! Cursors: the events that a consumer or publisher has seen, encoded compactly enough for a URI.
 //!
 //! A cursor identifies stream incarnations by their [`Tag`] and omits most entries that a successor
-//! implies, so it holds about one entry per publisher. [`Lives`](crate::Lives) expands it to a
+//! implies, so it holds about one entry per publisher. [`Incarnations`](crate::Incarnations) expands it to a
 //! version vector.
 //!
 //! A node may never learn of an incarnation, because all its copies can be lost. So each entry also
@@ -18,7 +18,7 @@ use self::encoding::Encoded;
 use crate::id::{NodeId, Stream};
 use crate::vector::VersionVector;
 
-/// A stream's short name in a cursor.
+/// A stream's short identifier in a cursor.
 ///
 /// Eight bytes of a digest. A fleet has thousands of incarnations, and a publisher that forced a
 /// collision could only confuse the readers of its own events.
@@ -28,22 +28,23 @@ pub type Tag = u64;
 pub type Slot = (u32, Tag);
 
 impl Stream {
-    /// Its short name.
+    /// Returns the stream's short identifier.
     pub fn tag(&self) -> Tag {
-        let (epoch, boot) = (self.life.epoch.to_le_bytes(), self.life.boot.to_le_bytes());
+        let (epoch, boot) =
+            (self.incarnation.epoch.to_le_bytes(), self.incarnation.boot.to_le_bytes());
         let digest = Digest::derive("cairn 2026 stream tag v1", &[&self.origin.0, &epoch, &boot]);
         let mut tag = [0; 8];
         tag.copy_from_slice(&digest.0[..8]);
         Tag::from_le_bytes(tag)
     }
 
-    /// The key of its entry in a cursor.
+    /// Returns the key of the stream's entry in a cursor.
     pub fn slot(&self) -> Slot {
-        (self.life.epoch, self.tag())
+        (self.incarnation.epoch, self.tag())
     }
 }
 
-/// The publishers whose earlier incarnations an entry may stand for. A higher value is more precise.
+/// The publishers whose earlier incarnations an entry may imply. A higher value is more precise.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Implies(u8);
 
@@ -69,11 +70,11 @@ impl Implies {
 pub struct Entry {
     /// The last event seen.
     pub seq: u64,
-    /// The incarnations that were omitted in its favour.
+    /// The incarnations that were omitted because this entry implies them.
     pub implies: Implies,
-    /// A node has waited in vain for that event. No node waits for it again.
+    /// A node timed out waiting for event `seq`, so no node waits for it again.
     pub is_lost: bool,
-    /// The events up to `seq` were skipped as possible repeats, and later ones may be repeats too.
+    /// The events up to `seq` were skipped as possible duplicates, and later events may be duplicates too.
     pub is_inexact: bool,
     /// The latest timer instant seen in this stream or its predecessors; 0 for none. It identifies
     /// an instant that is fired again after the first copy was lost.
@@ -94,44 +95,40 @@ pub struct Subscribed {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Encoded", into = "Encoded")]
 pub struct Cursor {
-    /// Everything of earlier epochs counts as seen.
-    pub(crate) floor: u32,
+    /// The GC horizon: all events of earlier epochs count as seen.
+    pub(crate) horizon: u32,
     pub(crate) entries: BTreeMap<Slot, Entry>,
     /// The last epoch in which the consumer reached the end of a log.
-    pub current_in: u32,
+    pub caught_up_in: u32,
     /// Present during the first days of a subscription.
     pub subscribed: Option<Subscribed>,
 }
 
 impl Cursor {
-    /// The position in front of everything.
+    /// Returns the position before all events.
     pub const fn new() -> Cursor {
-        Cursor { floor: 0, entries: BTreeMap::new(), current_in: 0, subscribed: None }
+        Cursor { horizon: 0, entries: BTreeMap::new(), caught_up_in: 0, subscribed: None }
     }
 
-    /// The number of entries.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Whether it has no entries.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    /// One entry.
     pub fn get(&self, slot: &Slot) -> Option<&Entry> {
         self.entries.get(slot)
     }
 
-    /// One entry, to annotate.
     pub fn get_mut(&mut self, slot: &Slot) -> Option<&mut Entry> {
         self.entries.get_mut(slot)
     }
 
-    /// Covers a stream up to `seq`. Returns its entry, unless its epoch has expired.
+    /// Advances a stream to `seq`. Returns its entry, unless its epoch has expired.
     pub fn advance(&mut self, stream: &Stream, seq: u64) -> Option<&mut Entry> {
-        let entry = (stream.life.epoch >= self.floor)
+        let entry = (stream.incarnation.epoch >= self.horizon)
             .then(|| self.entries.entry(stream.slot()).or_default())?;
         if seq > entry.seq {
             (entry.seq, entry.is_lost, entry.is_inexact) = (seq, false, false);
@@ -139,22 +136,24 @@ impl Cursor {
         Some(entry)
     }
 
-    /// Covers everything that `other` covers.
+    /// Merges `other` into this cursor.
     pub fn join(&mut self, other: &Cursor) {
-        self.raise(other.floor);
+        self.raise_horizon(other.horizon);
         // A lost entry may imply more of a stream than the other cursor has recorded.
         let has_own_loss = |one: &Cursor, other: &Cursor| {
             one.entries.iter().any(|(slot, entry)| {
                 entry.is_lost && entry.implies != Implies::NOTHING && other.get(slot).is_none()
             })
         };
-        let (doubts_ours, doubts_theirs) = (has_own_loss(other, self), has_own_loss(self, other));
+        let (ours_inexact, theirs_inexact) = (has_own_loss(other, self), has_own_loss(self, other));
         for (slot, ours) in &mut self.entries {
-            ours.is_inexact |= doubts_ours && other.get(slot).is_none();
+            ours.is_inexact |= ours_inexact && other.get(slot).is_none();
         }
-        for (slot, theirs) in other.entries.range((self.floor, 0)..) {
-            let ours =
-                self.entries.entry(*slot).or_insert(Entry { is_inexact: doubts_theirs, ..*theirs });
+        for (slot, theirs) in other.entries.range((self.horizon, 0)..) {
+            let ours = self
+                .entries
+                .entry(*slot)
+                .or_insert(Entry { is_inexact: theirs_inexact, ..*theirs });
             *ours = Entry {
                 seq: ours.seq.max(theirs.seq),
                 implies: ours.implies.max(theirs.implies),
@@ -163,12 +162,12 @@ impl Cursor {
                 instant_ms: ours.instant_ms.max(theirs.instant_ms),
             };
         }
-        self.current_in = self.current_in.max(other.current_in);
+        self.caught_up_in = self.caught_up_in.max(other.caught_up_in);
         self.subscribed = self.subscribed.or(other.subscribed);
     }
 
-    /// Covers no more than `seq` of an entry's stream. A consumer would receive the rest again.
-    pub fn cut(&mut self, slot: &Slot, seq: u64) {
+    /// Rewinds an entry to at most `seq`. A consumer would receive the later events again.
+    pub fn rewind(&mut self, slot: &Slot, seq: u64) {
         if seq == 0 {
             self.entries.remove(slot);
         } else if let Some(entry) = self.entries.get_mut(slot) {
@@ -176,35 +175,35 @@ impl Cursor {
         }
     }
 
-    /// Forgets the timer instants after `limit_ms`.
-    pub fn forget_instants_after(&mut self, limit_ms: u64) {
+    /// Clears the timer instants after `limit_ms`.
+    pub fn clear_instants_after(&mut self, limit_ms: u64) {
         let future = self.entries.values_mut().filter(|entry| entry.instant_ms > limit_ms);
         future.for_each(|entry| entry.instant_ms = 0);
     }
 
-    /// Whether it last moved before this epoch.
+    /// Returns whether the cursor last advanced before `epoch`.
     pub fn is_older_than(&self, epoch: u32) -> bool {
-        let newest = self.entries.last_key_value().map_or(self.floor, |((epoch, _), _)| *epoch);
-        newest.max(self.current_in) < epoch
+        let newest = self.entries.last_key_value().map_or(self.horizon, |((epoch, _), _)| *epoch);
+        newest.max(self.caught_up_in) < epoch
     }
 
-    /// The first epoch that does not count as seen in full.
-    pub fn floor(&self) -> u32 {
-        self.floor
+    /// Returns the first epoch that does not count as entirely seen.
+    pub fn horizon(&self) -> u32 {
+        self.horizon
     }
 
-    /// Drops the entries of epochs below `floor`; all their events count as seen from now on.
-    pub fn raise(&mut self, floor: u32) {
-        if floor > self.floor {
-            self.floor = floor;
-            self.entries = self.entries.split_off(&(floor, 0));
+    /// Drops the entries of epochs below `horizon`; all their events count as seen from now on.
+    pub fn raise_horizon(&mut self, horizon: u32) {
+        if horizon > self.horizon {
+            self.horizon = horizon;
+            self.entries = self.entries.split_off(&(horizon, 0));
         }
     }
 }
 
 impl From<&VersionVector> for Cursor {
     fn from(vector: &VersionVector) -> Cursor {
-        let mut cursor = Cursor { floor: vector.floor(), ..Cursor::new() };
+        let mut cursor = Cursor { horizon: vector.horizon(), ..Cursor::new() };
         vector.iter().for_each(|(stream, seq)| _ = cursor.advance(stream, *seq));
         cursor
     }

@@ -1,16 +1,16 @@
 //! Trie comparison: finds the records in which a peer differs from this node.
 //!
-//! The lagging side pulls. There is one session per pair of nodes and a bounded number per node. A
-//! session is dropped if the peer changes or stops responding; the next pulse starts a new one.
+//! The lagging side pulls. There is one session per pair of nodes and a bounded number per node. A session is
+//! dropped if the peer's root changes or it stops responding; the next heartbeat starts a new one.
 
 use std::collections::BTreeMap;
 
 use cairn_merkle::{ASKS_PER_FRAME, Diff, Digest, Prefix, Summary};
 
 use crate::content::Content;
+use crate::effects::{Due, Effects};
 use crate::fault::Fault;
 use crate::frame::Body;
-use crate::fx::{Due, Fx};
 use crate::id::Peer;
 use crate::output::Class;
 use crate::time::Time;
@@ -20,10 +20,10 @@ struct Session {
     diff: Diff,
     root: Digest,
     nonce: u64,
-    progress: Time,
+    last_progress: Time,
 }
 
-/// The comparisons that are under way.
+/// The trie comparisons in progress.
 #[derive(Debug, Default)]
 pub(crate) struct Sessions {
     sessions: BTreeMap<Peer, Session>,
@@ -31,8 +31,14 @@ pub(crate) struct Sessions {
 }
 
 impl Sessions {
-    /// A peer's root differs: compare, unless that is under way or too many are.
-    pub(crate) fn start(&mut self, to: Peer, root: Digest, content: &Content, fx: &mut Fx<'_>) {
+    /// Starts a comparison with a peer whose root differs, unless one is in progress or the limit is reached.
+    pub(crate) fn start(
+        &mut self,
+        to: Peer,
+        root: Digest,
+        content: &Content,
+        fx: &mut Effects<'_>,
+    ) {
         let busy = self.sessions.contains_key(&to) || self.sessions.len() >= fx.config.diffs_max;
         if busy || root == content.root() {
             return;
@@ -43,36 +49,36 @@ impl Sessions {
         }
         self.nonce += 1;
         fx.stats.diffs += 1;
-        self.sessions.insert(to, Session { diff, root, nonce: self.nonce, progress: fx.now });
+        self.sessions.insert(to, Session { diff, root, nonce: self.nonce, last_progress: fx.now });
         fx.arm(fx.config.diff_timeout, Due::Diff(to, self.nonce));
-        ask(to, root, &prefixes, fx);
+        request(to, root, &prefixes, fx);
     }
 
-    /// A peer's answer.
-    pub(crate) fn told(
+    /// Handles a peer's trie summaries: requests the differing records and descends further.
+    pub(crate) fn on_response(
         &mut self,
         from: Peer,
         root: Digest,
         summaries: &[Summary],
         content: &Content,
-        fx: &mut Fx<'_>,
+        fx: &mut Effects<'_>,
     ) {
         let Some(session) = self.sessions.get_mut(&from) else { return };
         if session.root != root {
             self.sessions.remove(&from);
             return;
         }
-        session.progress = fx.now;
+        session.last_progress = fx.now;
         match session.diff.handle(content.trie(), summaries) {
             Ok(step) => {
-                // What only we have is for the peer to pull.
+                // The peer pulls the records that exist only here.
                 let theirs = step.differs.iter().filter(|differs| differs.remote.is_some());
                 let keys: Vec<Digest> = theirs.map(|differs| differs.key).collect();
-                for keys in keys.chunks(fx.config.record_asks_max.max(1)) {
+                for keys in keys.chunks(fx.config.record_requests_max.max(1)) {
                     let keys = keys.to_vec();
-                    fx.send(from, Body::RecordAsk { keys }, Class::Directive);
+                    fx.send(from, Body::RecordRequest { keys }, Class::Directive);
                 }
-                ask(from, root, &step.ask, fx);
+                request(from, root, &step.ask, fx);
                 if step.done {
                     self.sessions.remove(&from);
                 }
@@ -84,46 +90,45 @@ impl Sessions {
         }
     }
 
-    /// Looks whether a session still makes progress.
-    pub(crate) fn timer(&mut self, addr: Peer, nonce: u64, fx: &mut Fx<'_>) {
-        let Some(session) = self.sessions.get(&addr).filter(|s| s.nonce == nonce) else { return };
-        let silence = fx.now.since(session.progress);
-        if silence >= fx.config.diff_timeout {
-            self.sessions.remove(&addr);
+    /// Drops the session if it has timed out, and otherwise rearms its timer.
+    pub(crate) fn timer(&mut self, peer: Peer, nonce: u64, fx: &mut Effects<'_>) {
+        let Some(session) = self.sessions.get(&peer).filter(|s| s.nonce == nonce) else { return };
+        let idle = fx.now.since(session.last_progress);
+        if idle >= fx.config.diff_timeout {
+            self.sessions.remove(&peer);
         } else {
-            fx.arm(fx.config.diff_timeout.saturating_sub(silence), Due::Diff(addr, nonce));
+            fx.arm(fx.config.diff_timeout.saturating_sub(idle), Due::Diff(peer, nonce));
         }
     }
 
-    /// The connection to a peer broke: its answers may be lost.
-    pub(crate) fn disconnected(&mut self, addr: &Peer) {
-        self.sessions.remove(addr);
+    /// Drops the peer's session, whose responses may be lost.
+    pub(crate) fn disconnected(&mut self, peer: &Peer) {
+        self.sessions.remove(peer);
     }
 }
 
-fn ask(to: Peer, root: Digest, prefixes: &[Prefix], fx: &mut Fx<'_>) {
+fn request(to: Peer, root: Digest, prefixes: &[Prefix], fx: &mut Effects<'_>) {
     for prefixes in prefixes.chunks(ASKS_PER_FRAME) {
         let prefixes = prefixes.to_vec();
-        fx.send(to, Body::TrieAsk { root, prefixes }, Class::Directive);
+        fx.send(to, Body::TrieRequest { root, prefixes }, Class::Directive);
     }
 }
 
-/// Answers a peer's question. When our root is no longer the one it asked about it hears only
-/// that.
-pub(crate) fn answer(
+/// Responds to a trie request. If the local root has changed, the response carries only the new root.
+pub(crate) fn respond(
     from: Peer,
     root: Digest,
     prefixes: &[Prefix],
     content: &Content,
-    fx: &mut Fx<'_>,
+    fx: &mut Effects<'_>,
 ) {
     if prefixes.len() > ASKS_PER_FRAME {
         let (actual, max) = (prefixes.len() as u64, ASKS_PER_FRAME as u64);
-        fx.fault(from, Fault::OverLimit { what: "requested trie node count", actual, max });
+        fx.fault(from, Fault::OverLimit { subject: "requested trie node count", actual, max });
         return;
     }
     let own = content.root();
     let known = if root == own { prefixes } else { &[] };
     let summaries = known.iter().map(|prefix| content.trie().summary(prefix)).collect();
-    fx.send(from, Body::TrieTell { root: own, summaries }, Class::Directive);
+    fx.send(from, Body::TrieResponse { root: own, summaries }, Class::Directive);
 }

@@ -1,8 +1,8 @@
 //! Directives: signed records of a channel's complete desired state, and the chain of the most
 //! recent ones.
 
+mod break_glass;
 mod extension;
-mod glass;
 mod lineage;
 pub mod policy;
 pub mod rollout;
@@ -15,75 +15,74 @@ use serde::{Deserialize, Serialize};
 
 use self::extension::{Extensions, Fields};
 pub use self::lineage::{LINE_MAX, Lineage, Unreported};
-use self::policy::{Mandate, POLICY_FORMAT};
+use self::policy::{DelegationProof, POLICY_FORMAT};
 use self::rollout::{Limits, Rollout};
 use crate::element::Element;
 use crate::fault::Fault;
 use crate::head::BundleRef;
 use crate::signature::Signature;
 
-/// The directive format that this release writes. It reads 1 as well, which the first release
-/// wrote: its directives stay on record and may still be signed by its command line.
+/// The default directive format. Format 1 is still read: directives of the initial 0.1.0 build remain stored,
+/// and its command line may still sign new ones.
 pub const DIRECTIVE_FORMAT: u16 = 2;
-/// The format of a directive with a [`Mandate`]: all others are written in the one before, which every
-/// agent reads.
-pub const MANDATED_FORMAT: u16 = 3;
+/// The format of a directive with a [`DelegationProof`]. Other directives use [`DIRECTIVE_FORMAT`], which every agent
+/// reads.
+pub const DELEGATED_FORMAT: u16 = 3;
 /// The format with extension fields. Agents before 0.2 cannot read it, so it is written only for what the
 /// older formats cannot express.
 pub const EXTENDED_FORMAT: u16 = 4;
-/// Most bytes of an encoded directive. A larger one is refused, and so is an operator's own above
+/// Maximum size of an encoded directive. An operator's directive is limited to [`PLAN_BYTES_MAX`], because
+/// the leader's directives embed it.
 /// [`PLAN_BYTES_MAX`]: a leader's directive carries it.
 pub const DIRECTIVE_BYTES_MAX: usize = 10 * 1024;
-/// Most bytes of a directive that carries no other.
+/// Maximum size of a directive that embeds no plan.
 pub const PLAN_BYTES_MAX: usize = 4 * 1024;
-/// Most bytes of a directive with a [`Mandate`]: it keeps the whole list of what was gone back from, as an
-/// operator's has it, and what lets its signer sign comes on top.
-pub const MANDATED_BYTES_MAX: usize = PLAN_BYTES_MAX + 2 * 1024;
-/// Most directives in a channel record: the versions that nodes keep, so that going back to one
-/// of them needs no download.
+/// Maximum size of a directive with a [`DelegationProof`]: an operator's limit, so that the full quarantine list
+/// fits, plus space for the proof.
+pub const DELEGATED_BYTES_MAX: usize = PLAN_BYTES_MAX + 2 * 1024;
+/// Maximum number of directives in a channel record. Nodes retain their versions, so that a rollback needs no
+/// download.
 pub const CHAIN_MAX: usize = 4;
-/// How many directives of a channel's history are stored, about 1 MB. Older ones are deleted.
+/// Number of directives stored in a channel's history, about 1 MB. Older ones are deleted.
 pub const HISTORY_MAX: u64 = 1_000;
 
-/// Most versions in [`Directive::before`]. The oldest ones are left out beyond it.
-pub const BEFORE_MAX: usize = 8;
-/// Most versions in [`Directive::quarantined`]. The oldest ones are left out beyond it.
+/// Maximum length of [`Directive::prior`]. The oldest versions are dropped.
+pub const PRIOR_MAX: usize = 8;
+/// Maximum length of [`Directive::quarantined`]. The oldest versions are dropped.
 pub const QUARANTINED_MAX: usize = 16;
-/// Most bytes of the reason in a [`Quarantined`]; the rest is cut.
+/// Length to which the reason in a [`Quarantined`] is truncated.
 pub const QUARANTINE_BYTES_MAX: usize = 96;
-/// Most bytes of a channel's name. A longer one is refused.
+/// Maximum length of a channel name. Longer names are rejected.
 pub const CHANNEL_BYTES_MAX: usize = 256;
 
-/// A version that somebody went back from: it is not made live again by mistake.
+/// A rolled-back version, which is protected from being released again by accident.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quarantined {
-    /// Which one.
     pub version: BundleRef,
-    /// Why, cut to [`QUARANTINE_BYTES_MAX`] bytes.
+    /// The reason for the rollback, truncated to [`QUARANTINE_BYTES_MAX`] bytes.
     pub reason: String,
 }
 
 impl Element for Quarantined {
-    const WHAT: &'static str = "quarantined version";
+    const NAME: &'static str = "quarantined version";
 }
 
 impl Quarantined {
-    /// A version and why.
     pub fn new(version: &BundleRef, reason: &str) -> Quarantined {
         let reason = reason[..reason.floor_char_boundary(QUARANTINE_BYTES_MAX)].to_owned();
         Quarantined { version: version.clone(), reason }
     }
 
-    /// This one on top of `others`, each once and without `target`, which becomes live.
-    pub fn onto(self, others: Vec<Quarantined>, target: &Digest) -> Vec<Quarantined> {
+    /// Prepends this entry to `others`, removing duplicates and `target`, which becomes live.
+    pub fn prepend_to(self, others: Vec<Quarantined>, target: &Digest) -> Vec<Quarantined> {
         let digest = self.version.digest;
         let others = others.into_iter().filter(|other| other.version.digest != digest);
-        released(std::iter::once(self).chain(others).collect(), target)
+        unquarantine(std::iter::once(self).chain(others).collect(), target)
     }
 }
 
-/// What [`Directive::quarantined`] says when `target` becomes live: whoever makes it so means it.
-pub fn released(mut quarantined: Vec<Quarantined>, target: &Digest) -> Vec<Quarantined> {
+/// Removes `target` from a quarantine list, because it is being released deliberately.
+pub fn unquarantine(mut quarantined: Vec<Quarantined>, target: &Digest) -> Vec<Quarantined> {
     quarantined.retain(|one| one.version.digest != *target);
     quarantined.truncate(QUARANTINED_MAX);
     quarantined
@@ -96,42 +95,41 @@ pub struct Directive {
     pub format: u16,
     /// `<ruleset>/<name>`, at most [`CHANNEL_BYTES_MAX`] bytes.
     pub channel: String,
-    /// Position in the channel's history, from 1; only ever grows.
+    /// Position in the channel's history. Starts at 1 and never decreases.
     pub generation: u64,
-    /// What should be live.
+    /// The version that should be live.
     pub target: BundleRef,
-    /// Absent: the whole channel moves at once.
+    /// The staged rollout in progress. If `None`, the whole channel switches at once.
     pub rollout: Option<Rollout>,
     /// No further change is accepted from the controller while set.
     pub freeze: bool,
     /// Digest of the directive this one follows. Absent for the first of a chain, also of one that replaces
     /// a revoked or deleted record.
     pub previous: Option<Digest>,
-    /// Signed straight into gossip while the coordinator was away.
+    /// Injected directly into gossip while the coordinator was unavailable.
     pub break_glass: bool,
-    /// Who asked for it.
+    /// The user or system that requested the change.
     pub actor: String,
-    /// Which program wrote it.
+    /// The program that wrote the directive.
     pub writer: String,
-    /// Why.
     pub reason: String,
     /// The writer's wall clock, milliseconds since the Unix epoch. Informative only.
     pub time_ms: u64,
-    /// The versions that were live most recently, those of the line first, each once and without the target: at
-    /// most [`BEFORE_MAX`]. Nodes keep them, so that going back needs neither a download nor the
-    /// history. Format 1 has none: there the chain of the record says it.
+    /// Up to [`PRIOR_MAX`] distinct, recently live versions other than the target, starting with those of
+    /// the channel's line. Nodes retain them, so that a rollback needs neither a download nor the history.
+    /// Empty in format 1, where they are derived from the chain.
     #[serde(with = "crate::element")]
-    pub before: Vec<BundleRef>,
-    /// Versions that were gone back from, the latest first and without the target: at most
-    /// [`QUARANTINED_MAX`]. Format 1 has none: there the chain of the record says it.
+    pub prior: Vec<BundleRef>,
+    /// Up to [`QUARANTINED_MAX`] rolled-back versions other than the target, latest first. Empty in format 1,
+    /// where they are derived from the chain.
     #[serde(with = "crate::element")]
     pub quarantined: Vec<Quarantined>,
-    /// What an operator signed and whoever leads carries on, see [`Directive::carries_on`]. Absent
-    /// when an operator signed this very directive.
+    /// The operator's directive that the leader is executing: see [`Directive::check_plan`]. `None` if an
+    /// operator signed this directive.
     pub plan: Option<Box<SignedDirective>>,
-    /// The delegation proof of a bridge's key. From [`MANDATED_FORMAT`] on.
+    /// The delegation proof of a bridge's key. From [`DELEGATED_FORMAT`] on.
     #[serde(skip)]
-    pub mandate: Option<Box<Mandate>>,
+    pub delegation: Option<Box<DelegationProof>>,
     /// This is a tombstone: the channel is deleted, and nodes retain no versions for it. Needs
     /// [`EXTENDED_FORMAT`].
     #[serde(skip)]
@@ -143,7 +141,7 @@ pub struct Directive {
 
 /// A directive of format 1. No program ever wrote one with a rollout.
 #[derive(Deserialize)]
-struct OldDirective {
+struct DirectiveV1 {
     format: u16,
     channel: String,
     generation: u64,
@@ -158,12 +156,12 @@ struct OldDirective {
     time_ms: u64,
 }
 
-/// What cannot be read, because there is none.
+/// An uninhabited type, which never deserializes.
 #[derive(Deserialize)]
 enum Never {}
 
-impl From<OldDirective> for Directive {
-    fn from(old: OldDirective) -> Directive {
+impl From<DirectiveV1> for Directive {
+    fn from(old: DirectiveV1) -> Directive {
         Directive {
             format: old.format,
             channel: old.channel,
@@ -177,10 +175,10 @@ impl From<OldDirective> for Directive {
             writer: old.writer,
             reason: old.reason,
             time_ms: old.time_ms,
-            before: Vec::new(),
+            prior: Vec::new(),
             quarantined: Vec::new(),
             plan: None,
-            mandate: None,
+            delegation: None,
             deleted: false,
             lineage: Default::default(),
         }
@@ -188,70 +186,64 @@ impl From<OldDirective> for Directive {
 }
 
 impl Directive {
-    /// The versions that were live on the whole channel when this was written, the latest first. One
-    /// that goes through its steps is not among them.
-    pub fn standing(&self) -> impl Iterator<Item = &BundleRef> {
-        let latest = self.rollout.as_ref().map_or(&self.target, |rollout| &rollout.from);
-        let before = self.before.iter().filter(|version| version.digest != latest.digest);
-        std::iter::once(latest).chain(before)
+    /// Returns the versions that have been live on the whole channel, latest first. Excludes the target of a
+    /// staged rollout in progress.
+    pub fn stable_versions(&self) -> impl Iterator<Item = &BundleRef> {
+        let latest = self.rollout.as_ref().map_or(&self.target, |rollout| &rollout.baseline);
+        let prior = self.prior.iter().filter(|version| version.digest != latest.digest);
+        std::iter::once(latest).chain(prior)
     }
 
-    /// The bytes that are signed.
+    /// Returns the bytes to sign.
     ///
     /// # Errors
-    /// [`Fault::OverLimit`] above [`DIRECTIVE_BYTES_MAX`] or [`CHANNEL_BYTES_MAX`], and what is
-    /// wrong with a rollout.
+    /// The directive exceeds [`DIRECTIVE_BYTES_MAX`] or [`CHANNEL_BYTES_MAX`], or its rollout is invalid.
     pub fn encode(&self) -> Result<Bytes, Fault> {
-        let encoded = match &self.mandate {
+        let encoded = match &self.delegation {
             _ if self.format == EXTENDED_FORMAT => {
                 postcard::to_stdvec(&(self, self.extensions().encode()))
             }
             None => postcard::to_stdvec(self),
-            Some(mandate) => postcard::to_stdvec(&(self, mandate)),
+            Some(delegation) => postcard::to_stdvec(&(self, delegation)),
         };
         let bytes = encoded.map_err(|e| Fault::malformed("directive", &e))?;
         self.check(bytes.len())?;
         Ok(Bytes::from(bytes))
     }
 
-    /// Reads and checks the form of a directive; who signed it is the caller's question.
-    ///
-    /// # Errors
-    /// A [`Fault`] that names what was wrong, the value and the limit. Never panics.
+    /// Decodes a directive and validates its structure. The caller verifies the signature. Never panics.
     pub fn decode(bytes: &[u8]) -> Result<Directive, Fault> {
-        over("directive bytes", bytes.len(), DIRECTIVE_BYTES_MAX)?;
-        // The format leads, so that a newer one is named as such and not as garbage.
+        check_limit("directive bytes", bytes.len(), DIRECTIVE_BYTES_MAX)?;
+        // Read the format first, so that a newer format is reported as unknown rather than malformed.
         let (format, _) = postcard::take_from_bytes::<u16>(bytes)
             .map_err(|e| Fault::malformed("directive", &e))?;
-        let read = match format {
-            1 => postcard::take_from_bytes::<OldDirective>(bytes)
+        let decoded = match format {
+            1 => postcard::take_from_bytes::<DirectiveV1>(bytes)
                 .map(|(old, rest)| (Directive::from(old), rest)),
             DIRECTIVE_FORMAT => postcard::take_from_bytes::<Directive>(bytes),
-            MANDATED_FORMAT => postcard::take_from_bytes::<(Directive, Mandate)>(bytes).map(
-                |((directive, mandate), rest)| {
-                    (Directive { mandate: Some(Box::new(mandate)), ..directive }, rest)
-                },
-            ),
+            DELEGATED_FORMAT => postcard::take_from_bytes::<(Directive, DelegationProof)>(bytes)
+                .map(|((directive, delegation), rest)| {
+                    (Directive { delegation: Some(Box::new(delegation)), ..directive }, rest)
+                }),
             EXTENDED_FORMAT => match postcard::take_from_bytes::<(Directive, Fields)>(bytes) {
                 Ok(((directive, fields), rest)) => Ok((directive.extended(&fields)?, rest)),
                 Err(error) => Err(error),
             },
             actual => {
-                let (what, supported) = ("directive", EXTENDED_FORMAT);
-                return Err(Fault::UnknownFormat { what, actual, supported });
+                let (subject, supported) = ("directive", EXTENDED_FORMAT);
+                return Err(Fault::UnknownFormat { subject, actual, supported });
             }
         };
-        let (directive, rest) = read.map_err(|e| Fault::malformed("directive", &e))?;
-        // The whole desired state, or nothing: a part that is not understood may not be skipped.
+        let (directive, rest) = decoded.map_err(|e| Fault::malformed("directive", &e))?;
+        // Unknown trailing bytes may be part of the desired state, so they cannot be skipped.
         if !rest.is_empty() {
-            return Err(Fault::Trailing { what: "directive", extra_bytes: rest.len() });
+            return Err(Fault::Trailing { subject: "directive", extra_bytes: rest.len() });
         }
         directive.check(bytes.len())?;
         Ok(directive)
     }
 
-    /// Channel and generation of a directive, with which every format begins. Checks nothing else, and
-    /// allocates nothing.
+    /// Reads the channel and generation, with which every format begins, without validating or allocating.
     pub fn peek(bytes: &[u8]) -> Option<(&str, u64)> {
         let ((_format, channel, generation), _) =
             postcard::take_from_bytes::<(u16, &str, u64)>(bytes).ok()?;
@@ -262,11 +254,13 @@ impl Directive {
     pub fn format_min(&self) -> u16 {
         let is_extended =
             |rollout: &Rollout| rollout.limits != Limits::default() || rollout.widened > 0;
-        match &self.mandate {
+        match &self.delegation {
             _ if self.lineage != Lineage::default() => EXTENDED_FORMAT,
             _ if self.deleted || self.rollout.as_ref().is_some_and(is_extended) => EXTENDED_FORMAT,
-            Some(mandate) if mandate.policy.body.first() > Some(&POLICY_FORMAT) => EXTENDED_FORMAT,
-            Some(_) => MANDATED_FORMAT,
+            Some(delegation) if delegation.policy.body.first() > Some(&POLICY_FORMAT) => {
+                EXTENDED_FORMAT
+            }
+            Some(_) => DELEGATED_FORMAT,
             None => DIRECTIVE_FORMAT,
         }
     }
@@ -277,50 +271,50 @@ impl Directive {
             .as_ref()
             .map(|rollout| (rollout.limits, rollout.widened))
             .unwrap_or_default();
-        let (mandate, lineage) = (self.mandate.clone(), self.lineage.clone());
-        Extensions { mandate, limits, widened, deleted: self.deleted, lineage }
+        let (delegation, lineage) = (self.delegation.clone(), self.lineage.clone());
+        Extensions { delegation, limits, widened, deleted: self.deleted, lineage }
     }
 
     fn extended(self, fields: &Fields) -> Result<Directive, Fault> {
-        let Extensions { mandate, limits, widened, deleted, lineage } =
+        let Extensions { delegation, limits, widened, deleted, lineage } =
             Extensions::decode("directive", fields)?;
         let rollout = self.rollout.map(|rollout| Rollout { limits, widened, ..rollout });
-        Ok(Directive { rollout, mandate, deleted, lineage, ..self })
+        Ok(Directive { rollout, delegation, deleted, lineage, ..self })
     }
 
     fn check(&self, encoded_bytes: usize) -> Result<(), Fault> {
-        let is_mandated = self.mandate.is_some();
+        let has_proof = self.delegation.is_some();
         let bytes_max = match self.plan {
             Some(_) => DIRECTIVE_BYTES_MAX,
-            None if is_mandated => MANDATED_BYTES_MAX,
+            None if has_proof => DELEGATED_BYTES_MAX,
             None => PLAN_BYTES_MAX,
         };
-        over("directive bytes", encoded_bytes, bytes_max)?;
-        let fits = self.format == EXTENDED_FORMAT
+        check_limit("directive bytes", encoded_bytes, bytes_max)?;
+        let is_valid_format = self.format == EXTENDED_FORMAT
             || self.format.max(DIRECTIVE_FORMAT) == self.format_min();
-        let is_delegated = is_mandated || self.plan.is_some();
-        if !fits
-            || (is_mandated && self.plan.is_some())
+        let is_delegated = has_proof || self.plan.is_some();
+        if !is_valid_format
+            || (has_proof && self.plan.is_some())
             || (self.deleted && (is_delegated || self.rollout.is_some()))
         {
             let reason = format!("format {} with fields of another format", self.format);
-            return Err(Fault::Malformed { what: "directive", reason });
+            return Err(Fault::Malformed { subject: "directive", reason });
         }
-        over("versions before", self.before.len(), BEFORE_MAX)?;
-        over("quarantined versions", self.quarantined.len(), QUARANTINED_MAX)?;
+        check_limit("previous versions", self.prior.len(), PRIOR_MAX)?;
+        check_limit("quarantined versions", self.quarantined.len(), QUARANTINED_MAX)?;
         if let Some(rollout) = &self.rollout {
-            let malformed = |reason| Fault::Malformed { what: "directive", reason };
+            let malformed = |reason| Fault::Malformed { subject: "directive", reason };
             rollout.check(&self.target).map_err(malformed)?;
         }
-        over("channel name bytes", self.channel.len(), CHANNEL_BYTES_MAX)
+        check_limit("channel name bytes", self.channel.len(), CHANNEL_BYTES_MAX)
     }
 }
 
-fn over(what: &'static str, actual: usize, max: usize) -> Result<(), Fault> {
+fn check_limit(subject: &'static str, actual: usize, max: usize) -> Result<(), Fault> {
     if actual <= max {
         return Ok(());
     }
-    Err(Fault::OverLimit { what, actual: actual as u64, max: max as u64 })
+    Err(Fault::OverLimit { subject, actual: actual as u64, max: max as u64 })
 }
 
 /// A directive as it is sent and stored: the bytes as received, never encoded again.
@@ -328,15 +322,15 @@ fn over(what: &'static str, actual: usize, max: usize) -> Result<(), Fault> {
 pub struct SignedDirective {
     /// The encoded [`Directive`], at most [`DIRECTIVE_BYTES_MAX`] bytes.
     pub body: Bytes,
-    /// Names the key that signed it; what the bytes mean is the verifier's business.
+    /// Identifies the signing key. Only the verifier interprets these bytes.
     pub key: [u8; 32],
-    /// Over `body`.
+    /// Covers `body`.
     pub signature: Signature,
 }
 
 impl SignedDirective {
-    /// What [`Directive::previous`] names. Covers the body alone: two signatures over one body
-    /// are one directive.
+    /// Returns the digest that [`Directive::previous`] refers to. It covers only the body, so a re-signed
+    /// directive keeps its identity.
     pub fn digest(&self) -> Digest {
         Digest::derive("cairn 2026 directive v1", &[&self.body])
     }
@@ -344,9 +338,8 @@ impl SignedDirective {
 
 /// The register of one channel: its directives, newest first.
 ///
-/// The newest one decides the order of two records; the rest follows from it, because each names
-/// the digest of its predecessor and a chain holds [`CHAIN_MAX`] directives or goes back to the
-/// first. So equal heads mean equal records.
+/// Records are ordered by their newest directive, which also determines the rest: each directive has its
+/// predecessor's digest, and a chain holds [`CHAIN_MAX`] directives or the entire history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChannelRecord {
     /// 1 to [`CHAIN_MAX`] directives, newest first.
@@ -354,60 +347,62 @@ pub struct ChannelRecord {
 }
 
 impl ChannelRecord {
-    /// The record that follows `before` with `newest` on top. `newest` must name the digest of
-    /// `before`'s newest directive as its predecessor, or none when `before` is absent;
-    /// otherwise nodes refuse the record.
-    pub fn following(before: Option<&ChannelRecord>, newest: SignedDirective) -> ChannelRecord {
-        let older = before.map_or(&[][..], |record| &record.chain);
+    /// Extends the chain of `base` with `newest`. Nodes reject the result unless the predecessor of `newest`
+    /// is the newest directive of `base`, or both are absent.
+    pub fn following(base: Option<&ChannelRecord>, newest: SignedDirective) -> ChannelRecord {
+        let older = base.map_or(&[][..], |record| &record.chain);
         let chain = std::iter::once(&newest).chain(older).take(CHAIN_MAX).cloned().collect();
         ChannelRecord { chain }
     }
 
-    /// The directive in force.
+    /// Returns the current directive.
     pub fn newest(&self) -> Option<&SignedDirective> {
         self.chain.first()
     }
 
-    /// The versions that are or were live, the present one first, each once. Of those that never got
-    /// through their steps only the present one is among them.
+    /// Returns the current target, followed by the distinct previously live versions. Earlier targets whose
+    /// staged rollout never completed are excluded.
     pub fn versions(&self) -> Vec<BundleRef> {
         versions(self.chain.iter().filter_map(|d| Directive::decode(&d.body).ok()))
     }
 
-    /// What [`Directive::before`] says in the directive that follows this record with `target`. A
-    /// version that is still going through its steps was never live on the whole channel, so it is
-    /// nothing to go back to.
-    pub fn before(&self, target: &Digest) -> Vec<BundleRef> {
+    /// Computes [`Directive::prior`] for a successor directive with `target`. A version in a staged rollout
+    /// was never live on the whole channel, so it is not a rollback candidate.
+    pub fn prior_versions(&self, target: &Digest) -> Vec<BundleRef> {
         let mut versions = self.versions();
         let newest = self.newest().and_then(|newest| Directive::decode(&newest.body).ok());
         if newest.is_some_and(|newest| newest.rollout.is_some()) {
             versions.remove(0);
         }
-        before(versions, target)
+        prior_versions(versions, target)
     }
 
-    /// The versions that were gone back from and have not been made live since, the latest first.
+    /// Returns the versions that were rolled back and not released again, latest first.
     pub fn quarantined(&self) -> Vec<Quarantined> {
         let directives = self.chain.iter().filter_map(|d| Directive::decode(&d.body).ok());
         let mut directives: Vec<Directive> = directives.collect();
         directives.reverse();
-        let (mut quarantined, mut left): (Vec<Quarantined>, Option<BundleRef>) = (Vec::new(), None);
-        for now in directives {
-            quarantined = match left.take().filter(|left| left.digest != now.target.digest) {
-                _ if now.format > 1 => now.quarantined,
-                // The first release wrote no list, but which of its verbs it was.
-                Some(left) if now.writer == ROLLBACK => {
-                    Quarantined::new(&left, &now.reason).onto(quarantined, &now.target.digest)
-                }
-                _ => released(quarantined, &now.target.digest),
-            };
-            left = Some(now.target);
+        let (mut quarantined, mut replaced): (Vec<Quarantined>, Option<BundleRef>) =
+            (Vec::new(), None);
+        for directive in directives {
+            quarantined =
+                match replaced.take().filter(|replaced| replaced.digest != directive.target.digest)
+                {
+                    _ if directive.format > 1 => directive.quarantined,
+                    // Format 1 has no quarantine list, but records the subcommand that wrote the directive.
+                    Some(replaced) if directive.writer == ROLLBACK => {
+                        Quarantined::new(&replaced, &directive.reason)
+                            .prepend_to(quarantined, &directive.target.digest)
+                    }
+                    _ => unquarantine(quarantined, &directive.target.digest),
+                };
+            replaced = Some(directive.target);
         }
         quarantined
     }
 }
 
-/// [`ChannelRecord::versions`] of a chain that is decoded.
+/// Computes [`ChannelRecord::versions`] for a decoded chain.
 pub(crate) fn versions(chain: impl IntoIterator<Item = impl Borrow<Directive>>) -> Vec<BundleRef> {
     let mut versions: Vec<BundleRef> = Vec::new();
     for directive in chain {
@@ -416,12 +411,12 @@ pub(crate) fn versions(chain: impl IntoIterator<Item = impl Borrow<Directive>>) 
             break;
         }
         let newest = versions.is_empty().then_some(&directive.target);
-        for version in newest.into_iter().chain(directive.standing()) {
+        for version in newest.into_iter().chain(directive.stable_versions()) {
             if versions.iter().all(|known| known.digest != version.digest) {
                 versions.push(version.clone());
             }
         }
-        // Those of the first release do not say what was live before them: the chain does.
+        // Format 1 does not list earlier versions, so continue down the chain.
         if directive.format > 1 {
             break;
         }
@@ -429,13 +424,13 @@ pub(crate) fn versions(chain: impl IntoIterator<Item = impl Borrow<Directive>>) 
     versions
 }
 
-/// The writer of what `cairn rollback` puts on record.
+/// The [`Directive::writer`] of `cairn rollback`.
 pub const ROLLBACK: &str = "cli rollback";
 
-/// What [`Directive::before`] says when `versions` are or were live, the present one first.
-pub fn before(mut versions: Vec<BundleRef>, target: &Digest) -> Vec<BundleRef> {
+/// Computes [`Directive::prior`] from the current and previously live `versions`, latest first.
+pub fn prior_versions(mut versions: Vec<BundleRef>, target: &Digest) -> Vec<BundleRef> {
     versions.retain(|version| version.digest != *target);
-    versions.truncate(BEFORE_MAX);
+    versions.truncate(PRIOR_MAX);
     versions
 }
 
@@ -448,7 +443,7 @@ mod tests {
         BundleRef { digest, version: name.to_owned(), envelope_bytes: 1 }
     }
 
-    /// A channel whose directives the first release wrote: `version writer`, oldest first.
+    /// Builds a format 1 record from `(version, writer)` pairs, oldest first.
     fn record(steps: &[(&str, &str)]) -> ChannelRecord {
         let mut record: Option<ChannelRecord> = None;
         for (generation, (target, writer)) in (1_u64..).zip(steps) {
@@ -465,8 +460,8 @@ mod tests {
     }
 
     #[test]
-    fn the_chain_of_the_first_release_says_what_was_gone_back_from() {
-        let (out, back) = ("cli rollout", ROLLBACK);
+    fn format_1_quarantine_is_derived_from_the_chain() {
+        let (rollout, rollback) = ("cli rollout", ROLLBACK);
         let check = |steps: &[(&str, &str)], expected: &[&str]| {
             let quarantined = record(steps).quarantined();
             let names: Vec<_> =
@@ -474,36 +469,39 @@ mod tests {
             assert_eq!(names, expected, "{steps:?}");
             assert!(quarantined.iter().all(|one| one.reason == "too high"));
         };
-        check(&[("1", out)], &[]);
-        check(&[("1", out), ("2", out)], &[]);
-        check(&[("1", out), ("2", out), ("1", back)], &["2"]);
-        check(&[("1", out), ("2", out), ("3", out), ("2", back)], &["3"]);
+        check(&[("1", rollout)], &[]);
+        check(&[("1", rollout), ("2", rollout)], &[]);
+        check(&[("1", rollout), ("2", rollout), ("1", rollback)], &["2"]);
+        check(&[("1", rollout), ("2", rollout), ("3", rollout), ("2", rollback)], &["3"]);
         // Rolled out again on purpose.
-        check(&[("1", out), ("2", out), ("1", back), ("2", out)], &[]);
-        check(&[("2", out), ("1", back), ("2", out), ("3", out), ("2", back)], &["3"]);
-        check(&[("3", out), ("2", back), ("1", back)], &["2", "3"]);
+        check(&[("1", rollout), ("2", rollout), ("1", rollback), ("2", rollout)], &[]);
+        check(
+            &[("2", rollout), ("1", rollback), ("2", rollout), ("3", rollout), ("2", rollback)],
+            &["3"],
+        );
+        check(&[("3", rollout), ("2", rollback), ("1", rollback)], &["2", "3"]);
     }
 
     #[test]
-    fn channel_and_generation_lead_in_the_first_format_and_in_this_one() {
+    fn peek_reads_formats_1_and_2() {
         let first = record(&[("1", ROLLBACK), ("2", ROLLBACK)]).chain.remove(0).body;
-        let now = Directive { format: DIRECTIVE_FORMAT, ..Directive::decode(&first).unwrap() };
-        for body in [first, now.encode().unwrap()] {
+        let current = Directive { format: DIRECTIVE_FORMAT, ..Directive::decode(&first).unwrap() };
+        for body in [first, current.encode().unwrap()] {
             assert_eq!(Directive::peek(&body), Some(("hunt/prod", 2)));
             assert_eq!(Directive::peek(&body[..5]), None);
         }
     }
 
     #[test]
-    fn a_list_of_quarantined_versions_stays_short() {
+    fn quarantine_list_is_bounded() {
         let mut list = Vec::new();
         for n in 0..40 {
             list = Quarantined::new(&version(&n.to_string()), &"é".repeat(200))
-                .onto(list, &Digest([0; 32]));
+                .prepend_to(list, &Digest([0; 32]));
         }
         assert_eq!(list.len(), QUARANTINED_MAX);
         assert_eq!(list[0].version.version, "39");
         assert_eq!(list[0].reason.len(), QUARANTINE_BYTES_MAX);
-        assert_eq!(released(list, &version("39").digest)[0].version.version, "38");
+        assert_eq!(unquarantine(list, &version("39").digest)[0].version.version, "38");
     }
 }

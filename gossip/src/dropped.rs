@@ -12,41 +12,40 @@ use crate::header::BatchHeader;
 use crate::id::{Dot, NodeId, Stream};
 use crate::keys::{Displaced, KeyKind};
 
-/// The first events of a life, whose payloads are gone.
+/// A prefix of a stream incarnation whose payloads were dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Dropped {
-    /// Which life.
     pub stream: Stream,
-    /// The last of these events.
+    /// The last dropped event.
     pub seq: u64,
-    /// The last event of the life that this one continues.
+    /// The last event of the preceding incarnation.
     pub parent: Option<Dot>,
 }
 
 impl Element for Dropped {
     const IS_INDEPENDENT: bool = true;
-    const WHAT: &'static str = "dropped stream incarnation";
+    const NAME: &'static str = "dropped stream incarnation";
 }
 
 impl Dropped {
-    /// Whether a correct node says so.
-    pub(crate) fn holds_together(&self) -> bool {
-        let (origin, life) = (self.stream.origin, self.stream.life);
-        let before = |parent: Dot| parent.stream.origin == origin && parent.stream.life < life;
-        self.seq > 0 && self.parent.is_none_or(|parent| parent.seq > 0 && before(parent))
+    /// Returns whether the range is not empty and any parent is in an earlier incarnation of the same origin.
+    pub(crate) fn is_valid(&self) -> bool {
+        let (origin, incarnation) = (self.stream.origin, self.stream.incarnation);
+        let precedes =
+            |parent: Dot| parent.stream.origin == origin && parent.stream.incarnation < incarnation;
+        self.seq > 0 && self.parent.is_none_or(|parent| parent.seq > 0 && precedes(parent))
     }
 }
 
-/// The keys of a batch that was dropped: they count for as long as its epoch.
+/// The keys of a dropped batch, which stay in effect until its epoch expires.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DroppedKeys {
-    /// The stream of the batch.
     pub stream: Stream,
-    /// Sequence number of its first event.
+    /// Sequence number of the batch's first event.
     pub first_seq: u64,
-    /// Keys of its events, by index.
+    /// Event keys, by index in the batch.
     pub keys: Vec<(u32, EventKey)>,
-    /// Idempotency keys of its events, by index.
+    /// Idempotency keys, by index in the batch.
     pub idempotency: Vec<(u32, [u8; 16])>,
 }
 
@@ -58,7 +57,7 @@ impl DroppedKeys {
         (!self.keys.is_empty() || !self.idempotency.is_empty()).then_some((position, self))
     }
 
-    /// What must be remembered of a batch at a node that is, or was, called `own`; none when nothing.
+    /// Extracts the keys to retain from a batch, if any. `own` lists this node's current and former ids.
     pub fn of(header: &BatchHeader, own: &[NodeId]) -> Option<DroppedKeys> {
         let is_own = own.contains(&header.stream.origin);
         let idempotency = if is_own { header.idempotency.clone() } else { Vec::new() };

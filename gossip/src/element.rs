@@ -11,13 +11,13 @@ use serde::de::{DeserializeOwned, Error as _, SeqAccess, Visitor};
 use serde::ser::{Error as _, SerializeSeq as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A type of list elements.
+/// A versioned element of a list on the wire.
 pub(crate) trait Element: Serialize + DeserializeOwned {
-    /// What it is, for messages.
-    const WHAT: &'static str;
+    /// The element's name in error messages.
+    const NAME: &'static str;
     /// The format that this release writes, and the only one it reads.
     const FORMAT: u8 = 1;
-    /// Whether the rest of a list means the same without the elements that cannot be read.
+    /// Whether unreadable elements can be skipped without changing the meaning of the rest of the list.
     const IS_INDEPENDENT: bool = false;
 }
 
@@ -39,14 +39,14 @@ pub(crate) fn deserialize<'de, T: Element, D: Deserializer<'de>>(
     deserializer.deserialize_seq(List(PhantomData))
 }
 
-/// Reads a last field that earlier releases do not write.
+/// Reads a trailing field that earlier releases do not write.
 pub(crate) fn appended<'de, T: Default + Deserialize<'de>, D: Deserializer<'de>>(
     fields: D,
 ) -> Result<T, D::Error> {
     Ok(T::deserialize(fields).unwrap_or_default())
 }
 
-/// Whether an [`appended`] field is left out, which keeps the bytes of earlier releases.
+/// Returns whether to omit an [`appended`] field, so that the encoding matches that of earlier releases.
 pub(crate) fn is_default<T: Default + PartialEq>(field: &T) -> bool {
     *field == T::default()
 }
@@ -65,11 +65,11 @@ impl<'de, T: Element> Visitor<'de> for List<T> {
     type Value = Vec<T>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "a list of {}s", T::WHAT)
+        write!(f, "a list of {}s", T::NAME)
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Vec<T>, A::Error> {
-        // Not by the announced length: nothing is allocated for what never comes.
+        // The announced length is untrusted, so do not preallocate.
         let mut list = Vec::new();
         while let Some(bytes) = seq.next_element::<&'de [u8]>()? {
             match read(bytes) {
@@ -85,12 +85,12 @@ impl<'de, T: Element> Visitor<'de> for List<T> {
 }
 
 fn read<T: Element>(bytes: &[u8]) -> Result<T, String> {
-    let (format, fields) = bytes.split_first().ok_or_else(|| format!("an empty {}", T::WHAT))?;
+    let (format, fields) = bytes.split_first().ok_or_else(|| format!("an empty {}", T::NAME))?;
     if *format != T::FORMAT {
-        return Err(format!("a {} of format {format}, this release reads {}", T::WHAT, T::FORMAT));
+        return Err(format!("a {} of format {format}, this release reads {}", T::NAME, T::FORMAT));
     }
-    let (element, _later) =
-        postcard::take_from_bytes(fields).map_err(|e| format!("{}: {e}", T::WHAT))?;
+    let (element, _trailing) =
+        postcard::take_from_bytes(fields).map_err(|e| format!("{}: {e}", T::NAME))?;
     Ok(element)
 }
 
@@ -101,17 +101,17 @@ mod tests {
     use super::*;
 
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
-    struct Now(u32);
+    struct Current(u32);
 
     #[derive(Serialize, Deserialize)]
-    struct Later(u32, String);
+    struct Extended(u32, String);
 
-    impl Element for Now {
-        const WHAT: &'static str = "thing";
+    impl Element for Current {
+        const NAME: &'static str = "thing";
     }
 
-    impl Element for Later {
-        const WHAT: &'static str = "thing";
+    impl Element for Extended {
+        const NAME: &'static str = "thing";
     }
 
     #[derive(Serialize, Deserialize)]
@@ -119,27 +119,27 @@ mod tests {
     struct Things<T: Element>(#[serde(with = "crate::element")] Vec<T>);
 
     #[test]
-    fn later_fields_are_skipped_and_later_formats_refused_by_name() {
-        let later = Things(vec![Later(1, "new".into()), Later(2, String::new())]);
-        let bytes = postcard::to_stdvec(&later).unwrap();
-        let now: Things<Now> = postcard::from_bytes(&bytes).unwrap();
-        assert_eq!(now.0, [Now(1), Now(2)]);
-        assert_eq!(read::<Now>(&[1, 7]), Ok(Now(7)));
-        let refused = read::<Now>(&[2, 7]).unwrap_err();
-        assert_eq!(refused, "a thing of format 2, this release reads 1");
-        assert!(read::<Now>(&[]).is_err() && read::<Now>(&[1]).is_err());
+    fn unknown_fields_are_skipped_and_unknown_formats_rejected() {
+        let extended = Things(vec![Extended(1, "new".into()), Extended(2, String::new())]);
+        let bytes = postcard::to_stdvec(&extended).unwrap();
+        let current: Things<Current> = postcard::from_bytes(&bytes).unwrap();
+        assert_eq!(current.0, [Current(1), Current(2)]);
+        assert_eq!(read::<Current>(&[1, 7]), Ok(Current(7)));
+        let error = read::<Current>(&[2, 7]).unwrap_err();
+        assert_eq!(error, "a thing of format 2, this release reads 1");
+        assert!(read::<Current>(&[]).is_err() && read::<Current>(&[1]).is_err());
     }
 
     #[test]
-    fn records_that_cannot_be_read_keep_back_no_others() {
+    fn unreadable_independent_elements_are_skipped() {
         #[derive(Debug, PartialEq, Serialize, Deserialize)]
         struct Record(u32);
         impl Element for Record {
-            const WHAT: &'static str = "record";
+            const NAME: &'static str = "record";
             const IS_INDEPENDENT: bool = true;
         }
         let bytes = [3, 2, 2, 7, 2, 1, 8, 0];
         assert_eq!(postcard::from_bytes::<Things<Record>>(&bytes).unwrap().0, [Record(8)]);
-        assert!(postcard::from_bytes::<Things<Now>>(&bytes).is_err());
+        assert!(postcard::from_bytes::<Things<Current>>(&bytes).is_err());
     }
 }

@@ -1,11 +1,11 @@
-//! Eras: they separate a fleet's history from that of nodes which wrongly took themselves for a new
+//! Eras separate a fleet's history from that of nodes which wrongly assumed that they were founding a new
 //! fleet.
 //!
-//! A new node that finds no established peer starts an era: it advances its Lamport clock to a value
-//! derived from its wall clock, and gossips that value. A batch of a lower era was therefore
-//! published by a node that had not heard of it, even indirectly. Only for such a batch does a
-//! consumer compare wall clocks to decide whether it predates the
-//! [subscription](crate::cursor::Subscribed). Among nodes that have met, clocks never affect delivery.
+//! A new node that finds no established peer starts an era: it advances its Lamport clock to a value derived
+//! from its wall clock, and gossips that value. A batch of a lower era was therefore published by a node that
+//! had not received the value, even indirectly. Only for such a batch does a consumer compare wall clocks to
+//! decide whether it predates the [subscription](crate::cursor::Subscribed). Among nodes that have been in
+//! contact, clocks never affect delivery.
 
 /// The low bits of a Lamport time, which count batches. An overflow merely starts another era.
 const COUNTER_BITS: u32 = 24;

@@ -13,49 +13,50 @@ use cairn_merkle::Digest;
 use self::format1::OldSignedBatch;
 use crate::element::{Element, appended, is_default};
 use crate::fault::Fault;
-use crate::id::{Dot, Life, NodeId, Stream};
+use crate::id::{Dot, Incarnation, NodeId, Stream};
 use crate::keys::{KeyDigest, KeyKind};
 use crate::signature::Signature;
 use crate::vector::VersionVector;
 
-/// Most bytes of an event's payload. More is refused when it is published.
+/// Maximum size of an event's payload, enforced on publish.
 pub const PAYLOAD_BYTES_MAX: usize = 16 * 1024;
-/// Most bytes of a topic. More is refused when it is published.
+/// Maximum length of a topic, enforced on publish.
 pub const TOPIC_BYTES_MAX: usize = 128;
-/// Most bytes of a key's scope. More is refused when it is published.
+/// Maximum length of a key's scope, enforced on publish.
 pub const SCOPE_BYTES_MAX: usize = 128;
-/// Most bytes of a channel's name. More is refused when it is published.
+/// Maximum length of a channel name, enforced on publish.
 pub const CHANNEL_BYTES_MAX: usize = 256;
-/// The prefix of the key scopes of timers. They include their channel.
+/// The prefix of timers' key scopes, which also include the channel.
 pub const TIMER_SCOPE: &str = "timer/";
-/// Most bytes of an encoded batch, so that it always fits one frame. A larger one is refused.
+/// Maximum size of an encoded batch, so that it fits one frame. Larger batches are rejected.
 pub const BATCH_BYTES_MAX: usize = 48 * 1024;
-/// Most events in one batch. The publisher starts another one; a peer's larger one is refused.
+/// Maximum number of events in a batch. The publisher splits at this limit; larger batches from peers are
+/// rejected.
 pub const BATCH_EVENTS_MAX: usize = 256;
 
-/// A name for one thing that must happen once, however many agents announce it.
+/// A deduplication key: events that share it are delivered once, however many agents publish them.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct EventKey {
-    /// What kind of thing, for example a timer; at most [`SCOPE_BYTES_MAX`] bytes.
+    /// The key's namespace, for example a timer; at most [`SCOPE_BYTES_MAX`] bytes.
     pub scope: String,
-    /// Which of them, for example the instant in milliseconds.
+    /// The occurrence within the scope, for example an instant in milliseconds.
     pub n: u64,
 }
 
-/// A cluster-wide fact.
+/// A message that is replicated to the whole cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
-    /// What consumers subscribe to; 1 to [`TOPIC_BYTES_MAX`] bytes.
+    /// The name that consumers subscribe to; 1 to [`TOPIC_BYTES_MAX`] bytes.
     pub topic: String,
     /// Opaque to Cairn; at most [`PAYLOAD_BYTES_MAX`] bytes.
     pub payload: Bytes,
-    /// The first copy delivered at a node wins there, later ones are suppressed.
+    /// Each node delivers the first event with this key and suppresses later ones.
     pub key: Option<EventKey>,
     /// A retry with the same value at the same agent gets the first event's dot.
     pub idempotency: Option<[u8; 16]>,
     /// The publisher's wall clock, milliseconds since the Unix epoch. Never used for ordering.
     pub time_ms: u64,
-    /// Its channel, and how it was published. Releases before 0.5 ignore this.
+    /// Releases before 0.5 ignore this field.
     #[serde(deserialize_with = "appended", skip_serializing_if = "is_default")]
     pub routing: Routing,
 }
@@ -63,9 +64,9 @@ pub struct Event {
 /// An event's destination, and how it entered the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Routing {
-    /// Only consumers of this channel receive it; without one, all do.
+    /// Restricts delivery to the consumers of this channel. `None` delivers to all.
     pub channel: Option<String>,
-    /// An ephemeral agent published it. After a failover it can have copies in several streams.
+    /// An ephemeral agent published the event. After a failover it can have copies in several streams.
     pub is_forwarded: bool,
     /// An earlier leader may have fired this timer instant, in an event that was lost. Releases before
     /// 0.6 ignore this.
@@ -77,11 +78,11 @@ impl EventKey {
     /// The values that a node's index stores in place of this [scoped key](Event::scoped_key).
     pub(crate) fn indexed(&self) -> (KeyKind, KeyDigest) {
         let parts = [&self.n.to_le_bytes(), self.scope.as_bytes()];
-        (self.kind(), short(Digest::derive("cairn 2026 event key v1", &parts)))
+        (self.kind(), truncate(Digest::derive("cairn 2026 event key v1", &parts)))
     }
 
-    /// Whether it has the form that a leader gives the timers of a channel: its name, or a digest of
-    /// a scope that was too long.
+    /// Returns whether the key may belong to a timer of `channel`: the scope has the channel's name, or is
+    /// the digest of a scope that was too long.
     pub fn is_timer_of(&self, channel: &str) -> bool {
         self.scope.strip_prefix(TIMER_SCOPE).is_some_and(|rest| {
             rest.strip_prefix(channel).is_some_and(|name| name.starts_with('/'))
@@ -97,33 +98,33 @@ impl EventKey {
 
     /// The key that deduplicates the copies of a forwarded event which has none of its own.
     fn derived(idempotency: [u8; 16]) -> EventKey {
-        let both = u128::from_le_bytes(idempotency);
-        EventKey { scope: format!("~{:016x}", both >> 64), n: both as u64 }
+        let bits = u128::from_le_bytes(idempotency);
+        EventKey { scope: format!("~{:016x}", bits >> 64), n: bits as u64 }
     }
 }
 
-fn short(digest: Digest) -> [u8; 16] {
+fn truncate(digest: Digest) -> [u8; 16] {
     std::array::from_fn(|at| digest.0[at])
 }
 
 impl Element for Event {
-    const WHAT: &'static str = "event";
+    const NAME: &'static str = "event";
 }
 
-/// What one group commit of an origin made durable: the unit that is signed, sent and stored.
+/// The events of one group commit at their origin: the unit that is signed, sent and stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Batch {
-    /// The stream the events stand in.
     pub stream: Stream,
     /// Sequence number of the first event, from 1; the others follow without a gap.
     pub first_seq: u64,
-    /// In the first batch of a life: the node's life before it, and where that ended for it. Who
-    /// knows an event of this life knows all of that one up to there.
-    pub continues: Option<(Life, u64)>,
-    /// Above that of everything the origin had delivered: replay order is (this, origin, seq).
+    /// Set in an incarnation's first batch: the preceding incarnation and its last known sequence number. Any
+    /// event of this incarnation implies that prefix.
+    pub continues: Option<(Incarnation, u64)>,
+    /// Lamport time, above that of every batch the origin had delivered. Replay order is (lamport, origin,
+    /// seq).
     pub lamport: u64,
-    /// Causal context: the entries that changed since the stream's previous batch. A node
-    /// delivers the batch only after all of it.
+    /// Causal context: the entries that changed since the stream's previous batch. A node delivers the batch
+    /// only after these dependencies.
     pub deps: VersionVector,
     /// 1 to [`BATCH_EVENTS_MAX`] events.
     #[serde(with = "crate::element")]
@@ -141,15 +142,15 @@ impl Batch {
         Dot { stream: self.stream, seq: self.first_seq.saturating_add(index as u64) }
     }
 
-    /// Whether everything that comes before it is in `known`.
-    pub(crate) fn follows(&self, known: &VersionVector) -> bool {
+    /// Returns whether `known` contains all causal dependencies of the batch.
+    pub(crate) fn is_ready(&self, known: &VersionVector) -> bool {
         known.dominates(&self.deps) && self.parent().is_none_or(|parent| known.contains(&parent))
     }
 
-    /// The last event that the life before this one contributes to it.
+    /// Returns the last event of the preceding incarnation, if this batch starts a new one.
     pub fn parent(&self) -> Option<Dot> {
-        let (life, seq) = self.continues?;
-        Some(Dot { stream: Stream { origin: self.stream.origin, life }, seq })
+        let (incarnation, seq) = self.continues?;
+        Some(Dot { stream: Stream { origin: self.stream.origin, incarnation }, seq })
     }
 
     /// The bytes that are signed, hashed and sent, of format [`BATCH_FORMAT`].
@@ -172,17 +173,17 @@ impl Batch {
         if count == 0 || count > BATCH_EVENTS_MAX {
             return Err(Fault::BatchCount { actual: count, max: BATCH_EVENTS_MAX });
         }
-        // Lives are continued by later ones alone: whoever follows them back comes to an end.
-        let continues = self
-            .continues
-            .is_none_or(|(life, seq)| self.first_seq == 1 && life < self.stream.life && seq > 0);
-        let counted = self.first_seq.checked_add(count as u64).is_some();
-        if self.first_seq == 0 || !counted || !continues {
+        // A predecessor must be strictly older, so that chains of incarnations have no cycles.
+        let continues = self.continues.is_none_or(|(incarnation, seq)| {
+            self.first_seq == 1 && incarnation < self.stream.incarnation && seq > 0
+        });
+        let in_range = self.first_seq.checked_add(count as u64).is_some();
+        if self.first_seq == 0 || !in_range || !continues {
             return Err(Fault::BatchSequence { stream: self.stream, first_seq: self.first_seq });
         }
         match self.events.iter().find_map(|event| event.oversize()) {
-            Some((what, actual_bytes, bytes_max)) => {
-                Err(Fault::EventTooLarge { what, actual_bytes, bytes_max })
+            Some((subject, actual_bytes, bytes_max)) => {
+                Err(Fault::EventTooLarge { subject, actual_bytes, bytes_max })
             }
             None => Ok(self),
         }
@@ -190,17 +191,17 @@ impl Batch {
 }
 
 impl Event {
-    /// The id that clients see of the copy at `dot`. All copies of a forwarded event have the same one.
+    /// Returns the client-visible id of the copy at `dot`. All copies of a forwarded event share one id.
     pub fn id(&self, dot: Dot) -> Dot {
         self.forwarded_id().unwrap_or(dot)
     }
 
     pub(crate) fn forwarded_id(&self) -> Option<Dot> {
         let origin = NodeId(self.idempotency.filter(|_| self.routing.is_forwarded)?);
-        Some(Dot { stream: Stream { origin, life: Life::default() }, seq: 1 })
+        Some(Dot { stream: Stream { origin, incarnation: Incarnation::default() }, seq: 1 })
     }
 
-    /// The key that its publisher set.
+    /// Returns the event key if the publisher set it, rather than forwarding.
     pub fn own_key(&self) -> Option<&EventKey> {
         self.key.as_ref().filter(|_| !self.has_derived_key())
     }
@@ -209,7 +210,7 @@ impl Event {
         self.routing.is_forwarded && self.key == self.idempotency.map(EventKey::derived)
     }
 
-    /// The key under which nodes deduplicate it. Each channel has keys of its own.
+    /// Returns the deduplication key, scoped to the event's channel.
     pub fn scoped_key(&self) -> Option<EventKey> {
         let EventKey { scope, n } = self.key.as_ref()?;
         let scope = match &self.routing.channel {
@@ -219,11 +220,12 @@ impl Event {
         Some(EventKey { scope, n: *n })
     }
 
-    /// Prepares it for forwarding by `node`: its idempotency key becomes unique in the fleet, and it gets an event
-    /// key. `unique` stands in for a missing idempotency key.
+    /// Prepares the event for forwarding by `node`: makes its idempotency key unique in the fleet, and
+    /// ensures that it has an event key. `unique` substitutes for a missing idempotency key.
     pub(crate) fn stamp(&mut self, node: NodeId, unique: &[u8]) {
-        let given = self.idempotency.as_ref().map_or(unique, |key| key);
-        let idempotency = short(Digest::derive("cairn 2026 forwarded event v1", &[&node.0, given]));
+        let source = self.idempotency.as_ref().map_or(unique, |key| key);
+        let idempotency =
+            truncate(Digest::derive("cairn 2026 forwarded event v1", &[&node.0, source]));
         self.idempotency = Some(idempotency);
         self.key.get_or_insert_with(|| EventKey::derived(idempotency));
         self.routing.is_forwarded = true;
@@ -233,7 +235,7 @@ impl Event {
         self.routing.channel.as_ref().map_or(0, String::len)
     }
 
-    /// The first part that is longer than allowed: its name, its bytes, the limit.
+    /// Returns the name, size and limit of the first field that is too long.
     pub fn oversize(&self) -> Option<(&'static str, usize, usize)> {
         let scope = self.key.as_ref().map_or(0, |key| key.scope.len());
         [
@@ -246,15 +248,14 @@ impl Event {
         .find(|(_, actual, max)| actual > max)
     }
 
-    /// An upper bound of what the event adds to an encoded batch.
+    /// Returns an upper bound on the event's size in an encoded batch.
     pub(crate) fn encoded_bytes_max(&self) -> usize {
         let scope = self.key.as_ref().map_or(0, |key| key.scope.len());
         self.payload.len() + self.topic.len() + scope + self.channel_bytes() + 64
     }
 }
 
-/// The batch format that this release writes. It reads that of the first release as well, whose
-/// batches stay in logs for as long as any.
+/// The batch format that this release writes. Format 1 is still read, because logs may contain it.
 pub const BATCH_FORMAT: u8 = 2;
 
 /// A batch as it is sent and stored: the bytes as received, never encoded again.
@@ -266,13 +267,13 @@ pub struct SignedBatch {
     pub body: Bytes,
     /// The origin's public key; it must hash to the batch's origin.
     pub key: [u8; 32],
-    /// Over `body`, by `key`.
+    /// Covers `body`, and verifies with `key`.
     pub signature: Signature,
 }
 
 impl Element for SignedBatch {
     const IS_INDEPENDENT: bool = true;
-    const WHAT: &'static str = "signed batch";
+    const NAME: &'static str = "signed batch";
 }
 
 impl From<OldSignedBatch> for SignedBatch {
@@ -282,7 +283,7 @@ impl From<OldSignedBatch> for SignedBatch {
 }
 
 impl SignedBatch {
-    /// The payload hash of invariant I4: one dot, one digest.
+    /// Returns the payload hash. Invariant I4 requires that each dot has exactly one digest.
     pub fn digest(&self) -> Digest {
         match self.format {
             1 => Digest::derive("cairn 2026 event batch v1", &[&self.body]),
@@ -290,23 +291,16 @@ impl SignedBatch {
         }
     }
 
-    /// The stream and the first sequence number: they stand first in the encoding, so a duplicate
-    /// costs no full decode.
-    ///
-    /// # Errors
-    /// A [`Fault`] that says what was wrong.
-    pub(crate) fn place(&self) -> Result<(Stream, u64), Fault> {
-        let place = match self.format {
-            1 => format1::place(&self.body),
-            _ => postcard::take_from_bytes(&self.body).map(|(place, _)| place),
+    /// Decodes only the leading stream and first sequence number, so that a duplicate costs no full decode.
+    pub(crate) fn peek(&self) -> Result<(Stream, u64), Fault> {
+        let start = match self.format {
+            1 => format1::peek(&self.body),
+            _ => postcard::take_from_bytes(&self.body).map(|(start, _)| start),
         };
-        place.map_err(|e| Fault::malformed("batch", &e))
+        start.map_err(|e| Fault::malformed("batch", &e))
     }
 
-    /// Reads and checks the form of the batch; who signed it is the caller's question.
-    ///
-    /// # Errors
-    /// A [`Fault`] that names what was wrong, the value and the limit. Never panics.
+    /// Decodes the batch and validates its structure. The caller verifies the signature. Never panics.
     pub fn batch(&self) -> Result<Batch, Fault> {
         if self.body.len() > BATCH_BYTES_MAX {
             return Err(Fault::BatchTooLarge {
@@ -317,19 +311,19 @@ impl SignedBatch {
         match self.format {
             1 => format1::batch(&self.body)?.check(),
             BATCH_FORMAT => {
-                // What follows was added by a later release and may be skipped.
-                let (batch, _later) = postcard::take_from_bytes::<Batch>(&self.body)
+                // Trailing fields come from a later release and may be skipped.
+                let (batch, _trailing) = postcard::take_from_bytes::<Batch>(&self.body)
                     .map_err(|e| Fault::malformed("batch", &e))?;
                 batch.check()
             }
             other => {
                 let (actual, supported) = (u16::from(other), u16::from(BATCH_FORMAT));
-                Err(Fault::UnknownFormat { what: "event batch", actual, supported })
+                Err(Fault::UnknownFormat { subject: "event batch", actual, supported })
             }
         }
     }
 
-    /// Bytes this batch takes in a frame, at most.
+    /// Returns an upper bound on the batch's size in a frame.
     pub fn encoded_bytes_max(&self) -> usize {
         self.body.len() + 32 + 64 + 16
     }
@@ -349,12 +343,13 @@ mod tests {
             time_ms: 5,
             routing: Default::default(),
         };
-        let stream = Stream { origin: NodeId([1; 16]), life: Life { epoch: 0, boot: 2 } };
+        let stream =
+            Stream { origin: NodeId([1; 16]), incarnation: Incarnation { epoch: 0, boot: 2 } };
         let (deps, events) = (VersionVector::new(), vec![event; events]);
         Batch { stream, first_seq: 1, continues: None, lamport: 1, deps, events }
     }
 
-    fn read(batch: &Batch) -> Result<Batch, Fault> {
+    fn round_trip(batch: &Batch) -> Result<Batch, Fault> {
         signed(batch.encode().unwrap()).batch()
     }
 
@@ -371,37 +366,41 @@ mod tests {
         (event.key, event.routing.channel) = (None, Some("hunt/prod".into()));
         event.stamp(NodeId([2; 16]), &[]);
         let (id, key) = (event.forwarded_id().unwrap(), event.scoped_key().unwrap());
-        let written = format!("{:x}\n{id}\n{:?} {}\n", batch.encode().unwrap(), key.scope, key.n);
-        assert_eq!(written, include_str!("../tests/it/frozen/forwarded-event.txt"));
-        assert_eq!(read(&batch), Ok(batch));
+        let encoded = format!("{:x}\n{id}\n{:?} {}\n", batch.encode().unwrap(), key.scope, key.n);
+        assert_eq!(encoded, include_str!("../tests/it/frozen/forwarded-event.txt"));
+        assert_eq!(round_trip(&batch), Ok(batch));
     }
 
     #[test]
-    fn form_is_checked_at_the_edge() {
+    fn decoding_validates_structure() {
         let good = batch(2, 10);
         let bytes = good.encode().unwrap();
-        assert_eq!(read(&good), Ok(good.clone()));
-        assert_eq!(signed(bytes.clone()).place(), Ok((good.stream, 1)));
+        assert_eq!(round_trip(&good), Ok(good.clone()));
+        assert_eq!(signed(bytes.clone()).peek(), Ok((good.stream, 1)));
         assert!(
             bytes.len() <= good.events.iter().map(Event::encoded_bytes_max).sum::<usize>() + 64
         );
-        assert!(signed(bytes.slice(..bytes.len() - 1)).batch().is_err(), "a cut one");
+        assert!(signed(bytes.slice(..bytes.len() - 1)).batch().is_err(), "truncated");
         assert!(matches!(
-            read(&batch(1, PAYLOAD_BYTES_MAX + 1)),
-            Err(Fault::EventTooLarge { what: "payload", .. })
+            round_trip(&batch(1, PAYLOAD_BYTES_MAX + 1)),
+            Err(Fault::EventTooLarge { subject: "payload", .. })
         ));
-        assert!(matches!(read(&batch(0, 0)), Err(Fault::BatchCount { actual: 0, .. })));
-        let wrong = [
+        assert!(matches!(round_trip(&batch(0, 0)), Err(Fault::BatchCount { actual: 0, .. })));
+        let invalid = [
             Batch { first_seq: 0, ..batch(1, 0) },
             Batch { first_seq: u64::MAX, ..batch(1, 0) },
-            // A life that continues itself, a later one, nothing, or not from its beginning.
-            Batch { continues: Some((good.stream.life, 1)), ..batch(1, 0) },
-            Batch { continues: Some((Life { epoch: 1, boot: 1 }, 1)), ..batch(1, 0) },
-            Batch { continues: Some((Life { epoch: 0, boot: 1 }, 0)), ..batch(1, 0) },
-            Batch { first_seq: 2, continues: Some((Life::default(), 1)), ..batch(1, 0) },
+            // Invalid predecessors: the incarnation itself, a later one, an empty one, or one set after the
+            // first batch.
+            Batch { continues: Some((good.stream.incarnation, 1)), ..batch(1, 0) },
+            Batch { continues: Some((Incarnation { epoch: 1, boot: 1 }, 1)), ..batch(1, 0) },
+            Batch { continues: Some((Incarnation { epoch: 0, boot: 1 }, 0)), ..batch(1, 0) },
+            Batch { first_seq: 2, continues: Some((Incarnation::default(), 1)), ..batch(1, 0) },
         ];
-        for wrong in wrong {
-            assert!(matches!(read(&wrong), Err(Fault::BatchSequence { .. })), "{wrong:?}");
+        for invalid in invalid {
+            assert!(
+                matches!(round_trip(&invalid), Err(Fault::BatchSequence { .. })),
+                "{invalid:?}"
+            );
         }
         assert!(matches!(batch(4, 16_000).encode(), Err(Fault::BatchTooLarge { .. })));
         let later = SignedBatch { format: 3, ..signed(bytes) };

@@ -11,12 +11,12 @@ use crate::element::Element;
 use crate::id::{Dot, Stream};
 use crate::keys::{KeyDigest, KeyKind};
 
-/// Most labels per stream. Beyond it, the oldest events count as having any topic.
+/// Maximum number of labels per stream. Beyond it, the oldest events are assumed to match any topic.
 const LABELS_MAX: usize = 128;
-/// Most keys in one frame, or in one row on disk. A label or a stream counts as a few keys.
+/// Maximum number of keys in one frame or one row on disk. Labels and streams also count toward it.
 pub(crate) const PAGE_KEYS_MAX: usize = 2_000;
-/// Most streams in one request.
-pub(crate) const ASKED_MAX: usize = 256;
+/// Maximum number of streams in one request.
+pub(crate) const REQUEST_STREAMS_MAX: usize = 256;
 
 /// The hashes of an event's topic and channel. A collision can only cause a needless gap report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -26,12 +26,11 @@ pub struct Label {
 }
 
 impl Label {
-    /// The label of an event.
     pub fn new(topic: &str, channel: Option<&str>) -> Label {
         Label { topic: hash(topic), channel: channel.map(hash) }
     }
 
-    /// Whether a consumer may want such an event. An empty list selects all.
+    /// Returns whether the label may match a subscription. An empty list matches everything.
     pub fn matches(&self, topics: &[String], channels: &[String]) -> bool {
         let has = |names: &[String], id| names.is_empty() || names.iter().any(|n| hash(n) == id);
         self.topic == hash(crate::tombstone::TOPIC)
@@ -47,14 +46,14 @@ fn hash(name: &str) -> u32 {
 /// A summary of one stream's evicted events.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Evicted {
-    /// The last event that it describes.
+    /// The last event that the summary covers.
     through: u64,
-    /// The events up to this one may have any label.
+    /// Events up to this sequence number may have any label.
     unlabelled: u64,
     /// The last event with each label.
     labels: BTreeMap<Label, u64>,
     /// Some event keys are unknown: they were displaced, or no peer could supply them.
-    pub(crate) lacks_keys: bool,
+    pub(crate) keys_missing: bool,
 }
 
 impl Evicted {
@@ -72,28 +71,27 @@ impl Evicted {
         }
     }
 
-    /// Whether an event from `first` to `last` may have a wanted label.
-    pub fn may_have(&self, first: u64, last: u64, is_wanted: impl Fn(&Label) -> bool) -> bool {
+    /// Returns whether an event from `first` to `last` may have a matching label.
+    pub fn may_have(&self, first: u64, last: u64, is_match: impl Fn(&Label) -> bool) -> bool {
         last > self.through
             || first <= self.unlabelled
-            || self.labels.iter().any(|(label, last)| *last >= first && is_wanted(label))
+            || self.labels.iter().any(|(label, last)| *last >= first && is_match(label))
     }
 
-    /// Whether it keeps to the limit on labels.
     pub(crate) fn is_valid(&self) -> bool {
         self.labels.len() <= LABELS_MAX
     }
 
-    /// Its size in a frame, in units of a key.
+    /// Returns the summary's size in a frame, measured in keys.
     pub(crate) fn weight(&self) -> usize {
         self.labels.len() + 4
     }
 }
 
-/// A part of the response to `Body::EvictedAsk`.
+/// A part of the response to `Body::EvictedRequest`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EvictedPage {
-    /// As requested.
+    /// The requested start, exclusive.
     pub after: Dot,
     /// The last event that `keys` covers.
     pub through: u64,
@@ -105,19 +103,17 @@ pub struct EvictedPage {
 
 impl Element for EvictedPage {
     const IS_INDEPENDENT: bool = true;
-    const WHAT: &'static str = "page of evicted events";
+    const NAME: &'static str = "page of evicted events";
 }
 
 /// Keys that a peer supplied, as they are stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FetchedKeys {
-    /// Their kind.
     pub kind: KeyKind,
-    /// The end of the log when they arrived, which is their age among the other keys.
+    /// The end of the log when the keys arrived, which determines their eviction order.
     pub position: u64,
-    /// The stream of their events.
     pub stream: Stream,
-    /// Each with its sequence number, in order.
+    /// The keys with their sequence numbers, in ascending order.
     pub keys: Vec<(u64, KeyDigest)>,
 }
 

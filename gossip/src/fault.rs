@@ -6,124 +6,54 @@ use cairn_merkle::Digest;
 
 use crate::id::Stream;
 
-/// Something a peer sent that no correct peer sends. Our state is unchanged by it.
+/// Invalid data from a peer. Local state is unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
-    /// Bytes that are not what they should be.
-    #[error("malformed {what}: {reason}")]
-    Malformed {
-        /// What was being read.
-        what: &'static str,
-        /// What the decoder said.
-        reason: String,
-    },
+    /// Data that cannot be decoded or is inconsistent.
+    #[error("malformed {subject}: {reason}")]
+    Malformed { subject: &'static str, reason: String },
     /// Bytes after the end of a value.
-    #[error("{extra_bytes} bytes after the end of a {what}")]
-    Trailing {
-        /// What was being read.
-        what: &'static str,
-        /// How many bytes were left.
-        extra_bytes: usize,
-    },
-    /// A batch that no frame would hold.
+    #[error("{extra_bytes} bytes after the end of a {subject}")]
+    Trailing { subject: &'static str, extra_bytes: usize },
+    /// A batch that does not fit a frame.
     #[error("batch is {actual_bytes} bytes, limit {bytes_max}")]
-    BatchTooLarge {
-        /// Its length.
-        actual_bytes: usize,
-        /// What is allowed.
-        bytes_max: usize,
-    },
+    BatchTooLarge { actual_bytes: usize, bytes_max: usize },
     /// A batch without events or with too many.
-    #[error("batch has {actual} events, allowed are 1 to {max}")]
-    BatchCount {
-        /// How many it has.
-        actual: usize,
-        /// What is allowed.
-        max: usize,
-    },
-    /// Sequence numbers start at 1 and do not overflow.
+    #[error("batch has {actual} events, expected 1 to {max}")]
+    BatchCount { actual: usize, max: usize },
+    /// A batch whose sequence numbers start at 0 or overflow, or whose predecessor is invalid.
     #[error("batch of {stream} starts at sequence {first_seq}")]
-    BatchSequence {
-        /// Which stream.
-        stream: Stream,
-        /// The number given.
-        first_seq: u64,
-    },
-    /// A part of an event is too long.
-    #[error("event {what} is {actual_bytes} bytes, limit {bytes_max}")]
-    EventTooLarge {
-        /// Which part.
-        what: &'static str,
-        /// Its length.
-        actual_bytes: usize,
-        /// What is allowed.
-        bytes_max: usize,
-    },
-    /// A signature that its key did not make.
-    #[error("{what} has an invalid signature")]
-    BadSignature {
-        /// What was signed.
-        what: &'static str,
-    },
-    /// A key that may not write this.
-    #[error("{what} is signed by a key that may not write it: {reason}")]
-    KeyNotAllowed {
-        /// What was signed.
-        what: &'static str,
-        /// Why not.
-        reason: String,
-    },
-    /// A batch signed by another key than the one its origin is named after.
+    BatchSequence { stream: Stream, first_seq: u64 },
+    /// A field of an event is too long.
+    #[error("event {subject} is {actual_bytes} bytes, limit {bytes_max}")]
+    EventTooLarge { subject: &'static str, actual_bytes: usize, bytes_max: usize },
+    #[error("{subject} has an invalid signature")]
+    BadSignature { subject: &'static str },
+    /// The signing key is not authorized for this record.
+    #[error("{subject} is signed by a key that may not write it: {reason}")]
+    KeyNotAllowed { subject: &'static str, reason: String },
+    /// The signing key of a batch does not hash to its origin.
     #[error("batch of {stream} is signed by a key of another origin")]
-    WrongOrigin {
-        /// The stream it claims.
-        stream: Stream,
-    },
-    /// A record of another format than we read.
-    #[error("{what} has format {actual}, this node reads {supported}; update this node")]
-    UnknownFormat {
-        /// What was being read.
-        what: &'static str,
-        /// The format given.
-        actual: u16,
-        /// The format we know.
-        supported: u16,
-    },
-    /// A channel record whose directives do not hang together.
+    WrongOrigin { stream: Stream },
+    /// A record in an unsupported format.
+    #[error("{subject} has format {actual}, this node reads {supported}; update this node")]
+    UnknownFormat { subject: &'static str, actual: u16, supported: u16 },
+    /// A channel record whose directives do not form a valid chain.
     #[error(
-        "channel record of `{channel}`: {reason} (a chain is newest first, linked by digest, and holds {chain_max} directives or goes back to the first)"
+        "channel record of `{channel}`: {reason} (a chain is newest first, linked by digest, and holds {chain_max} directives or the entire history)"
     )]
-    BrokenChain {
-        /// Which channel.
-        channel: String,
-        /// What is wrong with it.
-        reason: String,
-        /// How many directives a chain holds.
-        chain_max: usize,
-    },
-    /// A name or a length beyond its limit.
-    #[error("{what} is {actual}, limit {max}")]
-    OverLimit {
-        /// What was measured.
-        what: &'static str,
-        /// The value.
-        actual: u64,
-        /// What is allowed.
-        max: u64,
-    },
-    /// Content that does not hash to its name.
+    BrokenChain { channel: String, reason: String, chain_max: usize },
+    /// A size or count that exceeds its limit.
+    #[error("{subject} is {actual}, limit {max}")]
+    OverLimit { subject: &'static str, actual: u64, max: u64 },
+    /// Content that does not match its digest.
     #[error("content of {expected} hashes to {actual}")]
-    WrongDigest {
-        /// The name.
-        expected: Digest,
-        /// What the bytes are.
-        actual: Digest,
-    },
+    WrongDigest { expected: Digest, actual: Digest },
 }
 
 impl Fault {
-    /// A decoder's complaint about `what`.
-    pub fn malformed(what: &'static str, reason: &dyn fmt::Display) -> Fault {
-        Fault::Malformed { what, reason: reason.to_string() }
+    /// Wraps a decoding error.
+    pub fn malformed(subject: &'static str, reason: &dyn fmt::Display) -> Fault {
+        Fault::Malformed { subject, reason: reason.to_string() }
     }
 }

@@ -1,4 +1,4 @@
-//! The piecewise download of one envelope or blob.
+//! The chunked download of one envelope or blob.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,39 +6,39 @@ use bytes::{Bytes, BytesMut};
 use cairn_merkle::Digest;
 
 use crate::address::Address;
+use crate::effects::Effects;
 use crate::fault::Fault;
 use crate::frame::{Body, CHUNK_BYTES_MAX, Frame};
-use crate::fx::Fx;
 use crate::head::BlobRef;
 use crate::id::Peer;
 use crate::output::{Class, Output};
 use crate::time::Time;
 
-/// Pieces of one fetch that are asked for at a time: hides a round trip without letting one slow
-/// peer hold many of the node's asks.
-const PIECES_MAX: usize = 4;
+/// Maximum number of outstanding requests per fetch. Pipelining hides a round trip; the limit keeps one slow
+/// peer from occupying many of the node's request slots.
+const IN_FLIGHT_MAX: usize = 4;
 
-/// Pieces arrive in any order and are put together when all are there, so no peer makes us
-/// allocate more than it really sends.
+/// A download in progress. Chunks arrive in any order and are assembled at the end, so a peer cannot force an
+/// allocation larger than the data that it sent.
 #[derive(Debug)]
 pub(crate) struct Fetch {
     pub(crate) bundle: Digest,
     pub(crate) envelope: bool,
     pub(crate) total: u32,
     pub(crate) source: Peer,
-    /// Where to dial a source that a referral named, to which there may be no link.
+    /// The address of a referred source, to which there may be no link yet.
     pub(crate) source_addr: Option<Address>,
     /// Whether the source may answer with a referral.
     pub(crate) is_referable: bool,
     pub(crate) nonce: u64,
-    pub(crate) progress: Time,
-    /// Who sent pieces of it.
-    pub(crate) contributed: BTreeSet<Peer>,
+    pub(crate) last_progress: Time,
+    /// The peers that sent chunks.
+    pub(crate) contributors: BTreeSet<Peer>,
     digest: Digest,
     trace: Option<String>,
-    pieces: BTreeMap<u32, Bytes>,
-    asked: BTreeSet<u32>,
-    /// What it may be made from: the source is asked for a patch first.
+    chunks: BTreeMap<u32, Bytes>,
+    in_flight: BTreeSet<u32>,
+    /// Local content that can serve as a patch base. If set, a patch is requested first.
     base: Option<Digest>,
 }
 
@@ -59,56 +59,55 @@ impl Fetch {
             source_addr: None,
             is_referable: false,
             nonce,
-            progress: now,
-            contributed: BTreeSet::new(),
+            last_progress: now,
+            contributors: BTreeSet::new(),
             digest: blob.digest,
             trace,
-            pieces: BTreeMap::new(),
-            asked: BTreeSet::new(),
+            chunks: BTreeMap::new(),
+            in_flight: BTreeSet::new(),
             base: None,
         }
     }
 
-    /// The same, made from `base` if the source can tell how.
-    pub(crate) fn made_from(self, base: Option<Digest>) -> Fetch {
+    pub(crate) fn with_base(self, base: Option<Digest>) -> Fetch {
         Fetch { base, ..self }
     }
 
-    /// What the source was told that we have.
     pub(crate) fn base(&self) -> Option<Digest> {
         self.base
     }
 
-    /// Where the pieces start. Empty content has one empty piece: it is asked for like any other.
+    /// Returns the chunk offsets. Empty content has one empty chunk, which is requested like any other.
     fn offsets(&self) -> impl Iterator<Item = u32> + use<> {
         let step = usize::try_from(CHUNK_BYTES_MAX).unwrap_or(usize::MAX);
         (0..self.total.max(1)).step_by(step)
     }
 
-    /// Pieces that are asked for and not here.
-    pub(crate) fn asked(&self) -> usize {
-        self.asked.len()
+    /// Returns the number of outstanding requests.
+    pub(crate) fn in_flight(&self) -> usize {
+        self.in_flight.len()
     }
 
-    /// Asks for further pieces, at most `room`. Returns how many.
-    pub(crate) fn ask(&mut self, room: usize, fx: &mut Fx<'_>) -> usize {
+    /// Sends up to `budget` further requests, and returns their number.
+    pub(crate) fn request(&mut self, budget: usize, fx: &mut Effects<'_>) -> usize {
         if let Some(base) = self.base {
-            if room == 0 || !self.asked.insert(0) {
+            if budget == 0 || !self.in_flight.insert(0) {
                 return 0;
             }
-            let body = Body::PatchAsk { digest: self.digest, base };
+            let body = Body::PatchRequest { digest: self.digest, base };
             fx.send_traced(self.source, body, Class::Bulk, self.trace.as_deref());
             return 1;
         }
-        let room = room.min(PIECES_MAX.saturating_sub(self.asked.len()));
-        let open = |offset: &u32| !self.pieces.contains_key(offset) && !self.asked.contains(offset);
-        let next: Vec<u32> = self.offsets().filter(open).take(room).collect();
+        let budget = budget.min(IN_FLIGHT_MAX.saturating_sub(self.in_flight.len()));
+        let is_needed =
+            |offset: &u32| !self.chunks.contains_key(offset) && !self.in_flight.contains(offset);
+        let next: Vec<u32> = self.offsets().filter(is_needed).take(budget).collect();
         for offset in &next {
-            self.asked.insert(*offset);
+            self.in_flight.insert(*offset);
             let (digest, offset, length) = (self.digest, *offset, CHUNK_BYTES_MAX);
             let body = match self.is_referable {
-                true => Body::ReferableAsk { digest, offset, length },
-                false => Body::BlobAsk { digest, offset, length },
+                true => Body::ReferableRequest { digest, offset, length },
+                false => Body::BlobRequest { digest, offset, length },
             };
             let (frame, at) = (Frame { trace: self.trace.clone(), body }, self.source_addr.clone());
             fx.out.push(Output::Send { to: self.source, at, frame, class: Class::Bulk });
@@ -116,10 +115,10 @@ impl Fetch {
         next.len()
     }
 
-    /// Takes a piece.
+    /// Stores a chunk.
     ///
     /// # Errors
-    /// The fault of a piece that does not fit; nothing of it is kept.
+    /// The total, offset or length is wrong. The chunk is discarded.
     pub(crate) fn put(
         &mut self,
         from: Peer,
@@ -128,76 +127,75 @@ impl Fetch {
         bytes: Bytes,
         now: Time,
     ) -> Result<(), Fault> {
-        let over = |what, actual: u32, max: u32| {
-            Err(Fault::OverLimit { what, actual: u64::from(actual), max: u64::from(max) })
+        let over_limit = |subject, actual: u32, max: u32| {
+            Err(Fault::OverLimit { subject, actual: u64::from(actual), max: u64::from(max) })
         };
         if total != self.total {
-            return over("content length", total, self.total);
+            return over_limit("content length", total, self.total);
         }
         if !offset.is_multiple_of(CHUNK_BYTES_MAX) || offset >= self.total.max(1) {
-            return over("piece offset", offset, self.total);
+            return over_limit("piece offset", offset, self.total);
         }
         let length = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
         let expected = (self.total - offset).min(CHUNK_BYTES_MAX);
         if length != expected {
-            return over("piece length", length, expected);
+            return over_limit("piece length", length, expected);
         }
-        self.asked.remove(&offset);
+        self.in_flight.remove(&offset);
         self.base = None;
-        self.progress = now;
-        self.contributed.insert(from);
-        self.pieces.entry(offset).or_insert(bytes);
+        self.last_progress = now;
+        self.contributors.insert(from);
+        self.chunks.entry(offset).or_insert(bytes);
         Ok(())
     }
 
-    /// Takes the whole content, which `from` told how to make, or asks for the pieces after all.
-    pub(crate) fn made(&mut self, from: Peer, content: Option<Bytes>, now: Time) {
-        (self.base, self.progress) = (None, now);
-        self.asked.clear();
+    /// Stores the content that a patch produced, or falls back to requesting chunks if `content` is `None`.
+    pub(crate) fn on_patched(&mut self, from: Peer, content: Option<Bytes>, now: Time) {
+        (self.base, self.last_progress) = (None, now);
+        self.in_flight.clear();
         let Some(content) = content else { return };
-        self.contributed.insert(from);
+        self.contributors.insert(from);
         let step = usize::try_from(CHUNK_BYTES_MAX).unwrap_or(usize::MAX);
         let mut rest = content;
-        self.pieces =
+        self.chunks =
             self.offsets().map(|offset| (offset, rest.split_to(step.min(rest.len())))).collect();
     }
 
-    /// Whether every piece is here.
-    pub(crate) fn is_whole(&self) -> bool {
-        self.pieces.len() == self.offsets().count()
+    pub(crate) fn is_complete(&self) -> bool {
+        self.chunks.len() == self.offsets().count()
     }
 
-    /// The whole content; meaningful once [`Fetch::is_whole`].
+    /// Concatenates the chunks. Valid only once [`Fetch::is_complete`].
     pub(crate) fn assemble(&self) -> Bytes {
-        if let (1, Some(only)) = (self.pieces.len(), self.pieces.values().next()) {
+        if let (1, Some(only)) = (self.chunks.len(), self.chunks.values().next()) {
             return only.clone();
         }
-        let mut whole = BytesMut::with_capacity(self.pieces.values().map(Bytes::len).sum());
-        self.pieces.values().for_each(|piece| whole.extend_from_slice(piece));
-        whole.freeze()
+        let mut content = BytesMut::with_capacity(self.chunks.values().map(Bytes::len).sum());
+        self.chunks.values().for_each(|chunk| content.extend_from_slice(chunk));
+        content.freeze()
     }
 
-    /// Goes on with another source; from the start unless `resume`.
+    /// Switches to another source. Discards the received chunks unless `resume` is set.
     pub(crate) fn switch(&mut self, source: Peer, resume: bool, nonce: u64, now: Time) {
         (self.source, self.source_addr, self.is_referable) = (source, None, false);
         self.nonce = nonce;
-        self.progress = now;
-        self.asked.clear();
+        self.last_progress = now;
+        self.in_flight.clear();
         self.base = None;
         if !resume {
-            self.pieces.clear();
-            self.contributed.clear();
+            self.chunks.clear();
+            self.contributors.clear();
         }
     }
 }
 
-/// Checks the length that a peer asks for.
+/// Validates the chunk length that a peer requests.
 pub(crate) fn check_length(length: u32) -> Result<(), Fault> {
     if length <= CHUNK_BYTES_MAX {
         return Ok(());
     }
     let (actual, max) = (u64::from(length), u64::from(CHUNK_BYTES_MAX));
-    Err(Fault::OverLimit { what: "requested piece length", actual, max })
+    Err(Fault::OverLimit { subject: "requested piece length", actual, max })
 }
 
 #[cfg(test)]
@@ -205,7 +203,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_fitting_pieces_are_taken() {
+    fn rejects_chunks_with_wrong_total_offset_or_length() {
         let from = Peer { node: crate::id::NodeId([1; 16]), boot: 1 };
         let total = CHUNK_BYTES_MAX + 10;
         let blob = BlobRef { digest: Digest::of(b"x"), length_bytes: total };
@@ -214,14 +212,14 @@ mod tests {
         let mut put = |total, offset, bytes: &Bytes| {
             fetch.put(from, total, offset, bytes.clone(), Time::ZERO).is_ok()
         };
-        assert!(!put(total + 1, 0, &full), "another total");
-        assert!(!put(total, 1, &full), "between pieces");
+        assert!(!put(total + 1, 0, &full), "wrong total");
+        assert!(!put(total, 1, &full), "unaligned offset");
         assert!(!put(total, 2 * CHUNK_BYTES_MAX, &full), "beyond the end");
         assert!(!put(total, CHUNK_BYTES_MAX, &full), "too long");
         assert!(!put(total, 0, &full.slice(1..)), "too short");
         assert!(put(total, CHUNK_BYTES_MAX, &Bytes::from_static(&[2; 10])));
         assert!(put(total, 0, &full));
-        assert!(fetch.is_whole());
+        assert!(fetch.is_complete());
         assert_eq!(fetch.assemble().len(), 32 * 1024 + 10);
         assert_eq!(fetch.assemble()[32 * 1024], 2);
     }

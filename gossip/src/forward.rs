@@ -1,23 +1,23 @@
 //! Publishing from an ephemeral node.
 //!
 //! A stream of its own would outlive the node by days, in every vector and cursor. So the node forwards its events
-//! to a long-lived *host*, which publishes them in its stream; see [`guests`].
+//! to a long-lived *host*, which publishes them in its stream; see [`host`].
 //!
-//! The node keeps one host until that one disconnects, refuses or falls silent, and then resends what is
-//! unconfirmed to the next. Two hosts may therefore store one event. Every forwarded event has a key, so that
-//! consumers receive one copy, and an [id](crate::Event::id) that all copies share. Events that follow a failover
-//! depend on those that the previous host confirmed, which keeps the node's order. The node stores their
-//! position before it responds, so the order also survives its restart.
+//! The node keeps one host until that host disconnects, rejects an event or times out, and then resends the
+//! unconfirmed events to the next. Two hosts may therefore store one event. Every forwarded event has a key,
+//! so that consumers receive one copy, and an [id](crate::Event::id) that all copies share. Events that
+//! follow a failover depend on those that the previous host confirmed, which preserves the node's order. The
+//! node stores their position before it responds, so the order also survives its restart.
 
-pub(crate) mod guests;
+pub(crate) mod host;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::cursor::Cursor;
+use crate::effects::{Done, Due, Effects};
 use crate::event::Event;
 use crate::frame::{Body, EVENTS_BYTES_MAX, Forward, Frame, Outcome};
-use crate::fx::{Done, Due, Fx};
 use crate::id::{NodeId, Peer};
 use crate::input::{Level, Publish};
 use crate::member::Member;
@@ -27,13 +27,13 @@ use crate::publish::admit;
 use crate::time::Time;
 use crate::vector::VersionVector;
 
-/// How often waiting publishes are checked, and the pause after a failure.
+/// Interval for checking pending publishes. The backoff after a failure is half of it.
 const TICK: Duration = Duration::from_millis(250);
-/// How long a host may be silent, though asked at every tick, before the next one is tried.
-const SILENCE_MAX: Duration = Duration::from_secs(2);
-/// How long a publish that no host has waits for one. It covers a start, and one silent host.
-const UNSENT_MAX: Duration = Duration::from_secs(3);
-/// Most bytes of a publisher's cursor: with the largest event, it must fit a frame.
+/// Failover timeout for a host that does not respond, although it is pinged at every tick.
+const HOST_TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout for a publish that no host has received. It allows for startup and one unresponsive host.
+const UNSENT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Maximum size of a publisher's cursor, which must fit a frame together with the largest event.
 const CONTEXT_BYTES_MAX: usize = 32 * 1024;
 /// The scope of idempotency keys that are unique in the fleet.
 const ANY_NODE: NodeId = NodeId([0; 16]);
@@ -42,28 +42,28 @@ const ANY_NODE: NodeId = NodeId([0; 16]);
 #[derive(Debug)]
 struct Pending {
     publish: Publish,
-    began: Time,
+    queued_at: Time,
     deadline: Time,
-    /// While the current host has it: the confirmed events that it was sent to follow.
+    /// Set while in flight to the current host: the confirmed events that were sent as dependencies.
     sent_after: Option<VersionVector>,
     /// An earlier attempt has an unknown outcome.
     may_be_stored: bool,
 }
 
-/// See the [module](self).
+/// The ephemeral node's side of forwarding.
 #[derive(Debug)]
 pub(crate) struct Forwarder {
     own: Peer,
     /// See [`crate::Input::Hosts`].
     hosts: Option<Vec<Member>>,
     host: Option<Member>,
-    /// When the host last answered, or got a request while it owed no answer.
-    heard: Time,
+    /// Time of the host's last response, or of the first request after an idle period.
+    last_seen: Time,
     /// Nothing is sent before this time.
     paused_until: Time,
-    /// Why the last attempt failed.
+    /// The reason for the last failure.
     failure: Option<String>,
-    /// By request, which is the order of publishing.
+    /// Keyed by request number, and therefore in publish order.
     pending: BTreeMap<u64, Pending>,
     /// The newest events that hosts have confirmed.
     confirmed: VersionVector,
@@ -79,7 +79,7 @@ impl Forwarder {
             own,
             hosts: Some(Vec::new()),
             host: None,
-            heard: Time::ZERO,
+            last_seen: Time::ZERO,
             paused_until: Time::ZERO,
             failure: None,
             pending: BTreeMap::new(),
@@ -89,8 +89,12 @@ impl Forwarder {
         }
     }
 
-    /// Takes a publish. Returns it if this node has to publish it itself.
-    pub(crate) fn publish(&mut self, mut publish: Publish, fx: &mut Fx<'_>) -> Option<Publish> {
+    /// Queues a publish for forwarding. Returns it if this node must publish it locally.
+    pub(crate) fn publish(
+        &mut self,
+        mut publish: Publish,
+        fx: &mut Effects<'_>,
+    ) -> Option<Publish> {
         let (request, has_key) = (publish.request, publish.event.key.is_some());
         let unique = [self.own.boot.to_le_bytes(), request.to_le_bytes(), [0; 8]].concat();
         let is_fleet_wide = publish.has_fleet_key
@@ -103,7 +107,7 @@ impl Forwarder {
         }
         let checked = match encoded_bytes(&publish.context) {
             actual_bytes if actual_bytes > CONTEXT_BYTES_MAX => Err(PublishError::TooLarge {
-                what: "cursor",
+                subject: "cursor",
                 actual_bytes,
                 bytes_max: CONTEXT_BYTES_MAX,
             }),
@@ -114,11 +118,16 @@ impl Forwarder {
             return None;
         }
         if self.pending.is_empty() {
-            self.heard = fx.now;
+            self.last_seen = fx.now;
         }
         let deadline = fx.now.plus(publish.timeout.min(fx.config.publish_timeout_max));
-        let pending =
-            Pending { publish, began: fx.now, deadline, sent_after: None, may_be_stored: false };
+        let pending = Pending {
+            publish,
+            queued_at: fx.now,
+            deadline,
+            sent_after: None,
+            may_be_stored: false,
+        };
         self.pending.insert(request, pending);
         None
     }
@@ -127,7 +136,7 @@ impl Forwarder {
     pub(crate) fn set_hosts(
         &mut self,
         hosts: Option<Vec<Member>>,
-        fx: &mut Fx<'_>,
+        fx: &mut Effects<'_>,
     ) -> Vec<Publish> {
         self.hosts = hosts;
         let hosts = self.hosts.as_deref().unwrap_or_default();
@@ -140,13 +149,13 @@ impl Forwarder {
     }
 
     fn switch(&mut self, host: Option<Member>, now: Time) {
-        (self.host, self.heard) = (host, now);
+        (self.host, self.last_seen) = (host, now);
         for pending in self.pending.values_mut() {
             pending.may_be_stored |= pending.sent_after.take().is_some();
         }
     }
 
-    /// Moves to the next host, after a pause.
+    /// Switches to the next host after a backoff.
     fn fail_over(&mut self, failure: &str, now: Time) {
         let Some(failed) = self.host.take() else { return };
         self.failure = Some(format!("the controller at {} {failure}", failed.addr));
@@ -167,20 +176,26 @@ impl Forwarder {
         self.host.as_ref().is_some_and(|host| host.peer == peer)
     }
 
-    /// A link has ended, or could not be opened. An idle one may.
+    /// Fails over if the link to the host broke or could not be opened. An idle link may close without a
+    /// failover.
     pub(crate) fn disconnected(&mut self, peer: Peer, now: Time) {
         if self.is_host(peer) && !self.pending.is_empty() {
             self.fail_over("is unreachable", now);
         }
     }
 
-    /// A host has answered. An event that an earlier host has stored counts too.
-    pub(crate) fn answered(&mut self, from: Peer, outcomes: Vec<(u64, Outcome)>, fx: &mut Fx<'_>) {
+    /// Handles a host's response. A confirmation from a previous host is also accepted.
+    pub(crate) fn on_response(
+        &mut self,
+        from: Peer,
+        outcomes: Vec<(u64, Outcome)>,
+        fx: &mut Effects<'_>,
+    ) {
         let (is_host, mut failure) = (self.is_host(from), None);
         if is_host {
-            self.heard = fx.now;
+            self.last_seen = fx.now;
         }
-        let (stored, mut answers) = (self.confirmed.clone(), Vec::new());
+        let (stored, mut responses) = (self.confirmed.clone(), Vec::new());
         for (request, outcome) in outcomes {
             let Some(pending) = self.pending.get_mut(&request) else { continue };
             match outcome {
@@ -190,25 +205,25 @@ impl Forwarder {
                         self.confirmed = self.confirmed.delta_from(implied);
                     }
                     self.confirmed.advance(dot.stream, dot.seq);
-                    // What this node has resent is no retry to its client.
+                    // An internal resend is not a retry from the client's point of view.
                     let retry = retry && !pending.may_be_stored;
                     let Publish { event, level, .. } = &pending.publish;
                     let result = Ok(Published { dot, id: event.id(dot), level: *level, retry });
                     self.pending.remove(&request);
-                    answers.push(Output::Published { request, result });
+                    responses.push(Output::Published { request, result });
                 }
                 _ if !is_host || pending.sent_after.is_none() => {}
                 Outcome::Refused(reason) => {
                     pending.sent_after = None;
-                    failure = Some(format!("refuses it: {reason}"));
+                    failure = Some(format!("refused the event: {reason}"));
                 }
                 Outcome::Unconfirmed(reason) => failure = Some(format!("answers: {reason}")),
             }
         }
         if self.confirmed == stored || fx.config.defects.forward_unordered {
-            fx.out.extend(answers);
+            fx.out.extend(responses);
         } else {
-            fx.persist(vec![Write::Forwarded(self.confirmed.clone())], Done::Forwarded(answers));
+            fx.persist(vec![Write::Forwarded(self.confirmed.clone())], Done::Forwarded(responses));
         }
         if let Some(failure) = failure {
             self.fail_over(&failure, fx.now);
@@ -216,19 +231,19 @@ impl Forwarder {
     }
 
     /// Expires publishes, and checks that the host is alive.
-    pub(crate) fn tick(&mut self, fx: &mut Fx<'_>) {
+    pub(crate) fn tick(&mut self, fx: &mut Effects<'_>) {
         self.is_armed = false;
         let now = fx.now;
-        if !self.pending.is_empty() && now.since(self.heard) >= SILENCE_MAX {
+        if !self.pending.is_empty() && now.since(self.last_seen) >= HOST_TIMEOUT {
             self.fail_over("does not answer", now);
         }
         let is_unknown = |one: &Pending| one.may_be_stored || one.sent_after.is_some();
         let is_queued = self.is_at_barrier();
-        let is_over = |one: &Pending| {
+        let is_expired = |one: &Pending| {
             now >= one.deadline
-                || !is_unknown(one) && !is_queued && now.since(one.began) >= UNSENT_MAX
+                || !is_unknown(one) && !is_queued && now.since(one.queued_at) >= UNSENT_TIMEOUT
         };
-        for (request, pending) in self.pending.extract_if(.., |_, one| is_over(one)) {
+        for (request, pending) in self.pending.extract_if(.., |_, one| is_expired(one)) {
             let reason = match (&self.host, &self.failure) {
                 (None, _) => "no live controller is known".to_owned(),
                 (Some(_), Some(failure)) => failure.clone(),
@@ -240,14 +255,14 @@ impl Forwarder {
             };
             fx.out.push(Output::Published { request, result: Err(error) });
         }
-        if !self.pending.is_empty() && now.since(self.heard) >= TICK {
+        if !self.pending.is_empty() && now.since(self.last_seen) >= TICK {
             self.send(Forward::default(), None, fx);
         }
     }
 
-    /// Sends what the host does not have yet. Events go only over a link that stands, so that one which never left
-    /// is known not to be stored.
-    pub(crate) fn flush(&mut self, membership: &Membership, floor: u32, fx: &mut Fx<'_>) {
+    /// Sends the unsent events. They go only over an established link, so that an event which never left this
+    /// node is known not to be stored.
+    pub(crate) fn flush(&mut self, membership: &Membership, horizon: u32, fx: &mut Effects<'_>) {
         let Some((_, last)) = self.pending.last_key_value() else {
             self.failure = None;
             return;
@@ -262,20 +277,19 @@ impl Forwarder {
             return;
         };
         if membership.is_open(&host.peer) {
-            self.confirmed.raise(floor);
+            self.confirmed.raise_horizon(horizon);
             self.send_unsent(host.peer, fx);
         } else if is_first {
-            // This dials it.
+            // An empty frame opens the connection.
             self.send(Forward::default(), None, fx);
         }
     }
 
-    fn send_unsent(&mut self, host: Peer, fx: &mut Fx<'_>) {
+    fn send_unsent(&mut self, host: Peer, fx: &mut Effects<'_>) {
         // The host's own stream is in order anyway.
-        let others = self
-            .confirmed
-            .iter()
-            .filter(|(stream, _)| Peer { node: stream.origin, boot: stream.life.boot } != host);
+        let others = self.confirmed.iter().filter(|(stream, _)| {
+            Peer { node: stream.origin, boot: stream.incarnation.boot } != host
+        });
         let after: VersionVector = others.map(|(stream, seq)| (*stream, *seq)).collect();
         let (mut frames, mut bytes) = (Vec::<(Forward, Option<String>)>::new(), 0);
         for (request, pending) in
@@ -283,14 +297,14 @@ impl Forwarder {
         {
             let next = Forward {
                 is_first: self.confirmed.is_empty(),
-                ..settings(pending, &after, fx.now)
+                ..empty_frame(pending, &after, fx.now)
             };
             let Publish { event, trace, .. } = &pending.publish;
-            let is_alike = |last: &Forward| {
+            let is_compatible = |last: &Forward| {
                 (&last.context, last.replicas, last.timeout_ms)
                     == (&next.context, next.replicas, next.timeout_ms)
             };
-            match frames.last().filter(|(last, _)| is_alike(last)) {
+            match frames.last().filter(|(last, _)| is_compatible(last)) {
                 Some((last, _)) if bytes + frame_bytes(event) > EVENTS_BYTES_MAX => {
                     self.barrier = last.requests.last().copied();
                     break;
@@ -311,15 +325,15 @@ impl Forwarder {
         frames.into_iter().for_each(|(forward, trace)| self.send(forward, trace, fx));
     }
 
-    fn send(&self, forward: Forward, trace: Option<String>, fx: &mut Fx<'_>) {
+    fn send(&self, forward: Forward, trace: Option<String>, fx: &mut Effects<'_>) {
         let Some(Member { peer, addr }) = self.host.clone() else { return };
         let frame = Frame { trace, body: Body::Forward(forward) };
         fx.out.push(Output::Send { to: peer, at: Some(addr), frame, class: Class::Event });
     }
 }
 
-/// A frame without events, with the context, level and timeout of a publish.
-fn settings(pending: &Pending, after: &VersionVector, now: Time) -> Forward {
+/// Builds an empty frame with the context, durability level and timeout of a publish.
+fn empty_frame(pending: &Pending, after: &VersionVector, now: Time) -> Forward {
     let mut context = pending.publish.context.clone();
     for (stream, seq) in after.iter() {
         context.get_or_insert_default().advance(stream, *seq);
@@ -328,13 +342,13 @@ fn settings(pending: &Pending, after: &VersionVector, now: Time) -> Forward {
         Level::Local => 0,
         Level::Replicated { count } => count,
     };
-    // Shorter than ours, so that the host's reason arrives in time.
-    let left = pending.deadline.since(now);
-    let timeout = left - (left / 4).min(TICK * 2);
+    // Shorter than the local timeout, so that the host's error arrives in time.
+    let remaining = pending.deadline.since(now);
+    let timeout = remaining - (remaining / 4).min(TICK * 2);
     Forward { context, replicas, timeout_ms: timeout.as_millis() as u32, ..Forward::default() }
 }
 
-/// An upper bound of what an event and its request add to a frame.
+/// Returns an upper bound on the size of an event and its request number in a frame.
 fn frame_bytes(event: &Event) -> usize {
     event.encoded_bytes_max() + 16
 }

@@ -1,9 +1,9 @@
 //! Frames: the wire messages between two agents.
 //!
-//! On the wire a frame is `[u32 LE length][u8 kind][u8 flags][trace][fields]`. The length counts
-//! everything after itself and is checked before anything is allocated. The kind is the position in
-//! [`Body`], the fields are its postcard. With [`FLAG_TRACE`] the fields come after a trace
-//! context, `[u8 length][text]`.
+//! On the wire a frame is `[u32 LE length][u8 kind][u8 flags][trace][fields]`. The length counts everything
+//! after itself and is checked before anything is allocated. The kind is the variant's index in [`Body`], and
+//! the fields are encoded with postcard. With [`FLAG_TRACE`] the fields come after a trace context, `[u8
+//! length][text]`.
 //!
 //! For forward compatibility, a frame with an unknown kind or flag is skipped entirely, and unknown
 //! trailing fields are ignored.
@@ -18,7 +18,7 @@ use cairn_merkle::{Digest, Prefix};
 use serde::{Deserialize, Serialize};
 
 use crate::address::Address;
-use crate::changes::{Packed, Sayings};
+use crate::changes::{Packed, StatusUpdates};
 use crate::cursor::Cursor;
 use crate::directive::ChannelRecord;
 use crate::dropped::Dropped;
@@ -27,66 +27,64 @@ use crate::event::{Event, SignedBatch};
 use crate::evicted::EvictedPage;
 use crate::head::{BundleHead, BundleRef};
 use crate::id::{Dot, FleetId, NodeId, Peer};
+use crate::join_point::JoinState;
 use crate::notice::Notice;
 use crate::part::Part;
-use crate::present::JoinState;
 use crate::signature::Signature;
 use crate::status::{Missing, NodeStatus};
 use crate::tree;
 use crate::vector::VersionVector;
 pub use codec::{FrameError, body_length};
 
-/// Most bytes that a frame's length field may announce. A longer frame is refused unread and the
-/// connection is closed.
+/// Maximum value of a frame's length field. A longer frame is rejected unread and the connection is closed.
 pub const FRAME_BYTES_MAX: usize = 64 * 1024;
-/// Most bytes of a trace context (a W3C `traceparent` is 55). A longer one is refused.
+/// Maximum length of a trace context (a W3C `traceparent` is 55). Longer contexts are rejected.
 pub const TRACE_BYTES_MAX: usize = 64;
 /// The frame carries a trace context.
 pub const FLAG_TRACE: u8 = 1;
 /// Everything after the flags is compressed, from protocol 4 on. The shell compresses such frames, and expands
 /// them before they are decoded.
 pub const FLAG_DEFLATED: u8 = 2;
-/// The oldest protocol that this release speaks. The first release's, 1, ended with it: its agents
-/// could speak on one machine only.
+/// The oldest supported protocol. Only the initial 0.1.0 build, which was limited to one machine, used
+/// protocol 1.
 pub const PROTOCOL_MIN: u16 = 2;
-/// The newest protocol that this release speaks. 3 adds [`Body::PackedBulletin`] to 2; 4 adds
-/// [`FLAG_DEFLATED`], and the kinds from [`Body::ReferableAsk`] on.
+/// The newest supported protocol. 3 adds [`Body::PackedStatusBatch`] to 2; 4 adds [`FLAG_DEFLATED`], and the
+/// kinds from [`Body::ReferableRequest`] on.
 pub const PROTOCOL_MAX: u16 = 4;
-/// Most bytes of batches that one [`Body::Events`] is packed with.
+/// Maximum total size of the batches in one [`Body::Events`].
 pub const EVENTS_BYTES_MAX: usize = 56 * 1024;
-/// Most bytes of content in one [`Body::BlobTell`].
+/// Maximum size of the content in one [`Body::BlobChunk`].
 pub const CHUNK_BYTES_MAX: u32 = 32 * 1024;
-/// Most bytes of a node's name, for people.
+/// Maximum length of a node's display name.
 pub const NAME_BYTES_MAX: usize = 256;
 
 /// One message and the trace it belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
-    /// W3C `traceparent` of what caused it; travels with events, directives and blobs.
+    /// W3C `traceparent` of the originating request, propagated with events, directives and blobs.
     pub trace: Option<String>,
-    /// The message.
     pub body: Body,
 }
 
-/// Who speaks. Both sides begin with it; each closes the connection unless the other belongs to
-/// its cluster, speaks a protocol that it speaks, and owns the key that it names.
+/// The handshake, which both sides send first. Each closes the connection unless the peer is in the same
+/// cluster, supports a common protocol, and proves ownership of its key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
     /// The cluster: digest of its first root key.
     pub cluster: Digest,
-    /// The oldest protocol that the sender speaks.
+    /// The oldest protocol that the sender supports.
     pub protocol_min: u16,
-    /// The newest one. The highest that both know is spoken.
+    /// The newest protocol that the sender supports.
     pub protocol_max: u16,
     /// The sender's public key; its node id is [`NodeId::of_key`].
     pub key: [u8; 32],
-    /// Over what binds this very connection and the side that signs.
+    /// Signature over the connection's channel binding and the signer's side.
     pub proof: Signature,
-    /// Drawn at the sender's start.
+    /// The sender's boot number.
     pub boot: u64,
-    /// Where the sender can be dialled.
+    /// The sender's advertised address.
     pub addr: Address,
-    /// The sender's name, for people; at most [`NAME_BYTES_MAX`].
+    /// The sender's display name; at most [`NAME_BYTES_MAX`].
     pub name: String,
     /// The sender's fleet, once it has one; agents before 0.3 send none. A node that joins a fleet later
     /// sends its hello again on every link, before anything of that fleet.
@@ -99,45 +97,43 @@ pub struct Hello {
 }
 
 impl Hello {
-    /// Who it is, once the proof was checked.
+    /// Returns the sender's identity, which can be trusted only after `proof` is verified.
     pub fn peer(&self) -> Peer {
         Peer { node: NodeId::of_key(&self.key), boot: self.boot }
     }
 
-    /// The highest protocol that both sides speak.
+    /// Returns the highest protocol that both sides support.
     pub fn protocol(&self) -> Option<u16> {
         let highest = self.protocol_max.min(PROTOCOL_MAX);
         (highest >= self.protocol_min.max(PROTOCOL_MIN)).then_some(highest)
     }
 }
 
-/// A run of a version vector's entries that fits a frame, in the short form of [`crate::Lives`].
+/// A range of a version vector that fits a frame, in the compact form of [`crate::Incarnations`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VectorPage {
-    /// The page covers the nodes after this one; absent: from the first.
+    /// Exclusive lower bound on the origins; `None` is unbounded.
     pub after: Option<NodeId>,
-    /// The page covers the nodes up to and including this one; absent: to the last.
+    /// Inclusive upper bound on the origins; `None` is unbounded.
     pub through: Option<NodeId>,
-    /// The entries of these nodes' streams. A stream without one, and that none implies, is at 0.
+    /// The entries in the range. A stream that is neither listed nor implied is at 0.
     pub entries: VersionVector,
 }
 
 /// Publishes of an ephemeral node, in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Forward {
-    /// The sender's number for each event.
+    /// The sender's request number for each event.
     pub requests: Vec<u64>,
-    /// The events.
     #[serde(with = "crate::element")]
     pub events: Vec<Event>,
-    /// Their causal dependencies.
+    /// The causal dependencies of the events.
     pub context: Option<Cursor>,
-    /// How many nodes besides the receiver must store them.
+    /// Number of nodes besides the receiver that must store the events.
     pub replicas: u8,
-    /// How long the sender waits.
     pub timeout_ms: u32,
-    /// The sender has no record of earlier events. It may have replaced a node that had some, so these
-    /// follow the receiver's whole log. Sent from release 0.6 on.
+    /// The sender has no record of earlier events. It may have replaced a node that published some, so the
+    /// events are ordered after the receiver's whole log. Sent from release 0.6 on.
     #[serde(deserialize_with = "appended", skip_serializing_if = "is_default")]
     pub is_first: bool,
 }
@@ -145,49 +141,47 @@ pub struct Forward {
 /// The result of forwarding an event.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
-    /// It is as durable as was asked.
+    /// The event has reached the requested durability.
     Stored {
-        /// Where.
         dot: Dot,
-        /// An earlier attempt had stored it.
+        /// An earlier attempt had stored the event.
         retry: bool,
     },
-    /// It was not stored, for this reason.
+    /// The event was not stored, for the given reason.
     Refused(String),
-    /// It may be stored, but was not confirmed in time.
+    /// The event may be stored, but was not confirmed in time.
     Unconfirmed(String),
 }
 
-/// A record that a trie difference asked for.
+/// A replicated record, sent by broadcast or anti-entropy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
     /// The register of a channel.
     Channel(ChannelRecord),
     /// A bundle that the sender holds in full.
     Bundle(BundleHead),
-    /// A bundle that the sender holds in full because a channel names it; it knows no head.
-    Named(BundleRef),
-    /// The head of a bundle that the sender keeps, and may not hold.
+    /// A complete bundle that a channel references, and for which the sender has no head.
+    Referenced(BundleRef),
+    /// The head of a bundle that the sender retains, but may not have fetched.
     Head(BundleHead),
-    /// A notice in force.
     Notice(Notice),
 }
 
 impl Element for Record {
     const IS_INDEPENDENT: bool = true;
-    const WHAT: &'static str = "record";
+    const NAME: &'static str = "record";
 }
 
-/// The messages. Append-only: the position of a variant is its kind on the wire. Whoever adds one
-/// raises [`KINDS`].
+/// The message types. Append-only: a variant's index is its kind on the wire. Increment [`KINDS`] when adding
+/// a variant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Body {
-    /// First on every connection; the shell's business.
+    /// The handshake, which the shell handles.
     Hello(Hello),
     /// A foca packet.
     Swim(Bytes),
-    /// The heartbeat of anti-entropy: two digests. Whoever sees a difference acts.
-    Pulse {
+    /// The anti-entropy heartbeat. A receiver whose digests differ starts a repair.
+    Heartbeat {
         /// Content root.
         root: Digest,
         /// [`VersionVector::digest`].
@@ -196,13 +190,12 @@ pub enum Body {
         #[serde(deserialize_with = "appended", skip_serializing_if = "is_default")]
         state: JoinState,
     },
-    /// What the sender has durably, one page of it.
+    /// One page of the sender's durable version vector.
     Summary {
-        /// Of which publishers it wants the events that it lacks: others may send it the rest.
+        /// The origins for which the sender requests repair. Other peers may repair the rest.
         part: Part,
         /// Content root.
         root: Digest,
-        /// Part of the vector.
         page: VectorPage,
         /// Whether the receiver should answer with its own page when the sender has more.
         reply: bool,
@@ -215,245 +208,204 @@ pub enum Body {
         /// In stream order.
         #[serde(with = "crate::element")]
         batches: Vec<SignedBatch>,
-        /// Sent because the receiver lacked them, not because they are new: not relayed, and
-        /// acknowledged with [`Body::Durable`].
+        /// The batches come from anti-entropy rather than an eager push. They are acknowledged with
+        /// [`Body::Durable`], and relayed only if there are few.
         repair: bool,
-        /// The sender wants a [`Body::Durable`] once they are.
+        /// Requests a [`Body::Durable`] once the batches are persisted.
         ack: bool,
     },
     /// A channel's register.
     Channel(ChannelRecord),
-    /// Asks for the summaries of these trie nodes.
-    TrieAsk {
-        /// The root the asker is comparing with.
+    /// Requests the summaries of trie nodes.
+    TrieRequest {
+        /// The receiver's root, as known to the requester.
         root: Digest,
-        /// Which nodes.
         prefixes: Vec<Prefix>,
     },
-    /// The answer to [`Body::TrieAsk`].
-    TrieTell {
-        /// The root the summaries were taken from; another one than asked ends the session.
+    /// The response to [`Body::TrieRequest`].
+    TrieResponse {
+        /// The sender's current root. The session ends if it differs from the requested root.
         root: Digest,
-        /// In the order asked.
+        /// In request order.
         summaries: Vec<cairn_merkle::Summary>,
     },
-    /// Asks for the records behind these trie keys.
-    RecordAsk {
-        /// Which keys.
-        keys: Vec<Digest>,
-    },
-    /// The answer to [`Body::RecordAsk`]; what is gone is left out.
-    RecordTell {
-        /// The records.
+    /// Requests the records for these trie keys.
+    RecordRequest { keys: Vec<Digest> },
+    /// The response to [`Body::RecordRequest`]. Records that no longer exist are omitted.
+    RecordResponse {
         #[serde(with = "crate::element")]
         records: Vec<Record>,
     },
-    /// Asks for a piece of content.
-    BlobAsk {
-        /// Of a bundle's envelope or of a blob.
+    /// Requests a chunk of an envelope or a blob.
+    BlobRequest {
         digest: Digest,
-        /// From this byte on.
         offset: u32,
         /// At most [`CHUNK_BYTES_MAX`].
         length: u32,
     },
-    /// The answer to [`Body::BlobAsk`].
-    BlobTell {
-        /// Which content.
+    /// The response to [`Body::BlobRequest`].
+    BlobChunk {
         digest: Digest,
-        /// Its whole length.
+        /// The length of the entire content.
         total: u32,
-        /// Where these bytes stand.
         offset: u32,
-        /// The bytes.
         bytes: Bytes,
     },
-    /// The sender does not have it and is not about to.
-    BlobNone {
-        /// Which content.
-        digest: Digest,
-    },
-    /// Everything of these streams up to here is durable at the sender; of others it says nothing.
+    /// The sender neither has the content nor is fetching it.
+    BlobNotFound { digest: Digest },
+    /// A cumulative acknowledgment of the listed streams. It implies nothing about other streams.
     Durable(VersionVector),
-    /// A notice: small, signed, of the whole cluster.
+    /// A small, signed, cluster-wide register.
     Notice(Notice),
-    /// What time it is at the sender; the shell's business, as the core has no clock.
+    /// The sender's wall clock. The shell handles this frame, because the core has no clock.
     Clock {
         /// Milliseconds since the Unix epoch.
         time_ms: u64,
     },
-    /// Who is missing, and for how long: on a new connection, for a node that never knew them. At most
-    /// [`crate::status::STATUSES_MAX`].
+    /// The nodes that are down, with their downtime. Sent on a new connection, since the peer may never have
+    /// known them. At most [`crate::status::STATUSES_MAX`].
     Missing(#[serde(with = "crate::element")] Vec<Missing>),
-    /// What the receiver lacks and the sender does not hold any more: at most [`GONE_MAX`] lives.
-    Gone {
-        /// The highest Lamport time of what the sender knows.
+    /// Reports gaps: events that the receiver is missing and the sender has evicted. At most [`GAPS_MAX`]
+    /// incarnations.
+    Gaps {
+        /// The sender's Lamport time.
         lamport: u64,
-        /// Up to where, by life.
+        /// The evicted prefix of each incarnation.
         #[serde(with = "crate::element")]
-        lives: Vec<Dropped>,
-        /// Whether the sender answers [`Body::EvictedAsk`]. Sent from release 0.6 on.
+        incarnations: Vec<Dropped>,
+        /// Whether the sender answers [`Body::EvictedRequest`]. Sent from release 0.6 on.
         #[serde(deserialize_with = "appended", skip_serializing_if = "is_default")]
         has_keys: bool,
     },
-    /// Whose news the receiver should send to the sender, or leave out because others are faster.
-    Branch {
-        /// Of which trees.
+    /// Plumtree graft or prune of this link in the trees of `origins`.
+    GraftOrPrune {
         kind: tree::Kind,
-        /// Send them, or leave them out.
-        wanted: bool,
-        /// Whose.
+        /// `true` to graft, `false` to prune.
+        eager: bool,
         origins: Vec<NodeId>,
     },
-    /// The sender has left the receiver out of its view, and sends it no news any more.
-    Unfed,
-    /// Records on their way along the tree of the node that told them first.
-    News {
-        /// That node.
+    /// The sender has removed the receiver from its view, and stops pushing to it.
+    RemovedFromView,
+    /// Records that are broadcast along the tree of `origin`.
+    Broadcast {
         origin: NodeId,
-        /// The records.
         #[serde(with = "crate::element")]
         records: Vec<Record>,
     },
-    /// The same for the directive after the one that the receiver most likely has.
-    Next {
-        /// The node that told it first.
+    /// A directive that is broadcast as a delta against its predecessor, which the receiver probably has.
+    DirectiveDelta {
         origin: NodeId,
-        /// Which channel.
         channel: String,
-        /// Begins the digest of the directive before it.
-        before: [u8; 8],
-        /// Makes the signed directive from that one.
+        /// The first bytes of the predecessor's digest.
+        base: [u8; 8],
+        /// A patch against the encoded, signed predecessor.
         patch: Bytes,
     },
-    /// The sender cannot follow: it wants the whole register of this channel.
-    ChannelAsk {
-        /// Which channel.
-        channel: String,
-    },
-    /// Asks for content, and says from what it can be made. The answer is a [`Body::Patch`], or a
-    /// [`Body::BlobTell`] with the first piece.
-    PatchAsk {
-        /// Which content.
+    /// Requests a channel's full record, because the sender could not apply a delta.
+    ChannelRequest { channel: String },
+    /// Requests content as a patch. The response is a [`Body::Patch`], or a [`Body::BlobChunk`] with the first
+    /// chunk.
+    PatchRequest {
         digest: Digest,
-        /// What the sender has.
+        /// Content that the requester already has.
         base: Digest,
     },
-    /// The answer to [`Body::PatchAsk`].
-    Patch {
-        /// Which content.
-        digest: Digest,
-        /// Makes it from what the receiver said it has.
-        patch: Bytes,
-    },
-    /// What nodes say about themselves, on its way to the one that tells everybody.
-    Changes(Sayings),
-    /// The sum of all records of nodes that live, as the sender knows them.
-    StatusSum {
-        /// Of all records.
+    /// The response to [`Body::PatchRequest`].
+    Patch { digest: Digest, patch: Bytes },
+    /// Status updates that travel up the tree to the aggregator.
+    StatusUpdates(StatusUpdates),
+    /// A checksum over the statuses of all live nodes, for anti-entropy.
+    StatusChecksum {
         sum: u64,
-        /// In a large fleet, four bytes for each range of runs, so that the answer lists only ranges that differ.
+        /// In a large fleet, four bytes per range of boot ids, so that the response lists only ranges that
+        /// differ.
         #[serde(deserialize_with = "appended", skip_serializing_if = "is_default")]
         ranges: Bytes,
     },
-    /// The answer to another sum: which runs the sender knows, by short names, and up to which record.
-    StatusKnown(Vec<(u32, u64)>),
-    /// Asks for the whole records of these runs.
-    StatusAsk(Vec<u32>),
-    /// The answer to [`Body::StatusAsk`]: at most [`crate::status::STATUSES_MAX`].
+    /// The response to a mismatching checksum: the boot id and sequence number of each known status.
+    StatusVersions(Vec<(u32, u64)>),
+    /// Requests the full statuses for these boot ids.
+    StatusRequest(Vec<u32>),
+    /// The response to [`Body::StatusRequest`]: at most [`crate::status::STATUSES_MAX`].
     Status(#[serde(with = "crate::element")] Vec<NodeStatus>),
-    /// What nodes say about themselves, on its way to everybody: passed on as it is.
-    Bulletin {
-        /// Who gathered it.
-        teller: Peer,
-        /// Grows with every bulletin of that run.
+    /// A batch of status updates that the aggregator broadcasts. Relayed unchanged.
+    StatusBatch {
+        aggregator: Peer,
+        /// Sequence number within the aggregator's boot.
         number: u64,
-        /// What they say.
-        sayings: Sayings,
+        updates: StatusUpdates,
     },
-    /// The first frame of either side once a link stands, and its answer. It tells how far it is to the peer,
-    /// and that what was agreed over an earlier connection is void: the other side may not have noticed that
-    /// it ended.
-    Echo {
-        /// Whether it is the answer.
-        is_answer: bool,
-    },
-    /// A [`Body::Bulletin`] in fewer bytes, from protocol 3 on.
-    PackedBulletin {
-        /// Who gathered it.
-        teller: Peer,
-        /// Grows with every bulletin of that run.
+    /// Each side's first frame after the handshake, or the reply to it. It measures the round-trip time, and
+    /// resets the link's graft and prune state, since the peer may not have noticed that an earlier
+    /// connection ended.
+    Echo { is_reply: bool },
+    /// A compact [`Body::StatusBatch`], from protocol 3 on.
+    PackedStatusBatch {
+        aggregator: Peer,
+        /// Sequence number within the aggregator's boot.
         number: u64,
-        /// What they say.
         packed: Packed,
     },
-    /// A [`Body::BlobAsk`] that may be answered with a [`Body::Referral`], from protocol 4 on.
-    ReferableAsk {
-        /// Of a blob.
+    /// A [`Body::BlobRequest`] that may be answered with a [`Body::Referral`], from protocol 4 on.
+    ReferableRequest {
         digest: Digest,
-        /// From this byte on.
         offset: u32,
         /// At most [`CHUNK_BYTES_MAX`].
         length: u32,
     },
-    /// The sender has given this blob to another peer, which the receiver should ask instead.
-    Referral {
-        /// Which content.
-        digest: Digest,
-        /// The peer to ask.
-        peer: Peer,
-    },
-    /// A question about a node's games, from protocol 4 on. The shell answers it.
-    Question {
-        /// Returns with the reply.
+    /// Redirects a blob request to a peer to which the sender has already served the blob.
+    Referral { digest: Digest, peer: Peer },
+    /// A query about a node's games, from protocol 4 on. The shell handles it.
+    Query {
+        /// Correlates the reply.
         id: u64,
         /// Opaque to the replica.
         body: Bytes,
     },
-    /// The answer to a [`Body::Question`].
+    /// The response to a [`Body::Query`].
     Reply {
-        /// The question's.
         id: u64,
         /// Opaque to the replica.
         body: Bytes,
     },
-    /// Events that an ephemeral node asks the receiver to publish. Without any, it asks for a sign of life.
+    /// Events that an ephemeral node forwards for publishing. A frame without events is a liveness probe.
     Forward(Forward),
     /// The outcomes of forwarded events, by request.
     Forwarded(Vec<(u64, Outcome)>),
-    /// Asks for all members, if they do not fit one membership packet.
-    MembersAsk,
-    /// One page of the answer.
+    /// Requests the full member list, if it does not fit one membership packet.
+    MembersRequest,
+    /// One page of the member list.
     Members {
-        /// The page covers the nodes after this one; absent: from the first.
+        /// Exclusive lower bound on the node ids; `None` is unbounded.
         after: Option<NodeId>,
-        /// The page covers the nodes up to and including this one; absent: to the last.
+        /// Inclusive upper bound on the node ids; `None` is unbounded.
         through: Option<NodeId>,
         /// The live members in that range, as foca encodes them.
         list: Bytes,
     },
-    /// How a new bundle differs from the previous one. It precedes the bundle's head along the tree.
+    /// The patches from the previous bundle to a new one. Precedes the bundle's head along the tree.
     Delta {
         /// The new bundle.
         bundle: Digest,
-        /// For its envelope and its new blobs: their digest, that of a base, and the patch.
+        /// `(digest, base digest, patch)` for the envelope and each new blob.
         parts: Vec<(Digest, Digest, Bytes)>,
     },
     /// A status that takes effect only once its node is down. Releases before 0.5.1 skip it.
     StatusBackup(NodeStatus),
-    /// Asks for the topics and keys of the evicted events that follow these in their streams.
-    EvictedAsk(Vec<Dot>),
-    /// The response, for as many of them as fit.
+    /// Requests the topics and keys of the evicted events after each of these dots.
+    EvictedRequest(Vec<Dot>),
+    /// The response to [`Body::EvictedRequest`], for as many streams as fit.
     Evicted(#[serde(with = "crate::element")] Vec<EvictedPage>),
     /// The sender's Lamport time, which carries its [era](crate::era). Releases before 0.6 skip it.
     Lamport(u64),
 }
 
-/// Most lives in a [`Body::Gone`], so that it fits a frame. The rest follows in others.
-pub const GONE_MAX: usize = 512;
-/// How many kinds of frames this release knows.
+/// Maximum number of incarnations in a [`Body::Gaps`], so that it fits a frame. Longer lists are split.
+pub const GAPS_MAX: usize = 512;
+/// Number of frame kinds in this release.
 pub const KINDS: u8 = 46;
-/// Their names, for figures.
+/// The metric label of each frame kind, in the order of [`Body`]. The spellings are stable: `pulse` is the
+/// heartbeat, `ask` a request and `tell` a response.
 pub const KIND_NAMES: [&str; KINDS as usize] = [
     "hello",
     "membership",
@@ -502,11 +454,10 @@ pub const KIND_NAMES: [&str; KINDS as usize] = [
     "evicted",
     "lamport",
 ];
-/// A whole frame of a kind that is never given out: everybody skips it. It says that a link is
-/// wanted while there is nothing else to say.
-pub const SILENCE: [u8; 6] = [2, 0, 0, 0, u8::MAX, 0];
-/// The answer to it, skipped as well: whoever wants the link hears that the other side is there.
-pub const HEARD: [u8; 6] = [2, 0, 0, 0, u8::MAX, 1];
+/// A keepalive for an idle link. Its kind is reserved, so every decoder skips it.
+pub const KEEPALIVE: [u8; 6] = [2, 0, 0, 0, u8::MAX, 0];
+/// The reply to a keepalive, which decoders also skip.
+pub const KEEPALIVE_ACK: [u8; 6] = [2, 0, 0, 0, u8::MAX, 1];
 
 impl Frame {
     /// A frame without a trace.
@@ -514,14 +465,18 @@ impl Frame {
         Frame { trace: None, body }
     }
 
-    /// The frame to send instead to a peer whose `protocol` lacks this one.
+    /// Returns a substitute frame if the peer's `protocol` does not support this one.
     pub fn downgraded(&self, protocol: u16) -> Option<Frame> {
         match self.body {
-            Body::PackedBulletin { teller, number, ref packed } if protocol < 3 => {
-                Some(Frame::new(Body::Bulletin { teller, number, sayings: packed.unpack().ok()? }))
+            Body::PackedStatusBatch { aggregator, number, ref packed } if protocol < 3 => {
+                Some(Frame::new(Body::StatusBatch {
+                    aggregator,
+                    number,
+                    updates: packed.unpack().ok()?,
+                }))
             }
-            Body::ReferableAsk { digest, offset, length } if protocol < 4 => {
-                let body = Body::BlobAsk { digest, offset, length };
+            Body::ReferableRequest { digest, offset, length } if protocol < 4 => {
+                let body = Body::BlobRequest { digest, offset, length };
                 Some(Frame { trace: self.trace.clone(), body })
             }
             _ => None,
@@ -529,7 +484,7 @@ impl Frame {
     }
 }
 
-/// Packs batches into as few [`Body::Events`] as keep below the frame limit, in order.
+/// Packs batches, in order, into as few [`Body::Events`] frames as the size limit allows.
 pub fn pack_events(
     batches: impl IntoIterator<Item = SignedBatch>,
     repair: bool,
@@ -584,12 +539,12 @@ mod tests {
     }
 
     #[test]
-    fn the_highest_common_protocol_is_spoken() {
-        let spoken =
+    fn negotiates_the_highest_common_protocol() {
+        let negotiate =
             |protocol_min, protocol_max| Hello { protocol_min, protocol_max, ..hello() }.protocol();
-        assert_eq!(spoken(PROTOCOL_MIN, PROTOCOL_MAX + 5), Some(PROTOCOL_MAX));
-        assert_eq!(spoken(1, PROTOCOL_MIN), Some(PROTOCOL_MIN));
-        assert_eq!(spoken(PROTOCOL_MAX + 1, PROTOCOL_MAX + 2), None);
-        assert_eq!(spoken(1, PROTOCOL_MIN - 1), None);
+        assert_eq!(negotiate(PROTOCOL_MIN, PROTOCOL_MAX + 5), Some(PROTOCOL_MAX));
+        assert_eq!(negotiate(1, PROTOCOL_MIN), Some(PROTOCOL_MIN));
+        assert_eq!(negotiate(PROTOCOL_MAX + 1, PROTOCOL_MAX + 2), None);
+        assert_eq!(negotiate(1, PROTOCOL_MIN - 1), None);
     }
 }

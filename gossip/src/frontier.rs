@@ -7,34 +7,34 @@ use crate::header::BatchHeader;
 use crate::id::Dot;
 use crate::vector::VersionVector;
 
-/// By stream, its newest event, if that is nobody's cause.
+/// The newest event of each stream, unless another event depends on it.
 #[derive(Debug, Default)]
 pub(crate) struct Frontier(VersionVector);
 
 impl Frontier {
-    /// A batch follows everything that is in the log and that it names.
+    /// Adds a batch, which replaces its dependencies in the frontier.
     pub(crate) fn append(&mut self, header: &BatchHeader) {
         let BatchHeader { stream, first_seq, count, .. } = *header;
-        let causes = header.deps.iter().map(|(stream, seq)| Dot { stream: *stream, seq: *seq });
-        causes.chain(header.parent).for_each(|cause| self.cover(&cause));
+        let deps = header.deps.iter().map(|(stream, seq)| Dot { stream: *stream, seq: *seq });
+        deps.chain(header.parent).for_each(|dep| self.cover(&dep));
         self.0.advance(stream, first_seq.saturating_add(u64::from(count)).saturating_sub(1));
     }
 
-    /// Something counts as being in the log, whatever came before it.
+    /// Advances a stream over a gap, whose dependencies other than `parent` are unknown.
     pub(crate) fn skip(&mut self, to: &Dot, parent: Option<Dot>) {
         parent.iter().for_each(|parent| self.cover(parent));
         self.0.advance(to.stream, to.seq);
     }
 
-    fn cover(&mut self, cause: &Dot) {
-        if self.0.get(&cause.stream) <= cause.seq {
-            self.0.drop_implied(&cause.stream);
+    fn cover(&mut self, dep: &Dot) {
+        if self.0.get(&dep.stream) <= dep.seq {
+            self.0.drop_implied(&dep.stream);
         }
     }
 
-    /// Lives of epochs below `floor` are forgotten.
-    pub(crate) fn forget(&mut self, floor: u32) {
-        self.0.raise(floor);
+    /// Expires the epochs below `horizon`.
+    pub(crate) fn expire(&mut self, horizon: u32) {
+        self.0.raise_horizon(horizon);
     }
 
     pub(crate) fn events(&self) -> &VersionVector {

@@ -1,17 +1,17 @@
-//! Golden files of release 0.5.1 for the payloads that frames carry as opaque bytes.
-//! `tests/it/frozen.rs` covers the frames themselves.
+//! Golden files of release 0.5.1 for the payloads that frames carry as opaque bytes. The integration tests
+//! cover the frames themselves.
 
 use foca::{Codec as _, Header, Member, Message, PostcardCodec, State};
 
-use crate::changes::{Change, Shared};
+use crate::changes::{Change, Dictionary};
 use crate::identity::Identity;
 use crate::{NodeId, NodeStatus, Peer};
 
-/// Reads a golden file, which must equal `written`.
+/// Reads a golden file, which must equal `encoded`.
 #[track_caller]
-fn golden(name: &str, written: &[u8]) -> Vec<u8> {
+fn golden(name: &str, encoded: &[u8]) -> Vec<u8> {
     let bytes = std::fs::read(format!("{}/src/golden/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap();
-    assert_eq!(written, bytes, "{name}");
+    assert_eq!(encoded, bytes, "{name}");
     bytes
 }
 
@@ -43,11 +43,11 @@ fn swim_headers_and_members() {
     });
     let members = [State::Alive, State::Suspect, State::Down]
         .map(|state| Member::new(identity(4), 600, state));
-    let mut written = Vec::new();
-    headers.iter().for_each(|header| PostcardCodec.encode_header(header, &mut written).unwrap());
-    members.iter().for_each(|member| PostcardCodec.encode_member(member, &mut written).unwrap());
+    let mut encoded = Vec::new();
+    headers.iter().for_each(|header| PostcardCodec.encode_header(header, &mut encoded).unwrap());
+    members.iter().for_each(|member| PostcardCodec.encode_member(member, &mut encoded).unwrap());
 
-    let bytes = golden("swim.bin", &written);
+    let bytes = golden("swim.bin", &encoded);
     let mut rest = bytes.as_slice();
     for header in headers {
         assert_eq!(header, PostcardCodec.decode_header(&mut rest).unwrap());
@@ -68,10 +68,10 @@ fn status_patches() {
         is_ephemeral: false,
     };
     let pairs = [1, 2].map(|n| (status(n, 4, "1.0.0"), status(n, 6, "2.0.0-autumn-festival")));
-    let (mut sent, mut received) = (Shared::default(), Shared::default());
-    let written = pairs.each_ref().map(|(old, new)| Change::between(old, new, &mut sent));
+    let (mut sent, mut received) = (Dictionary::default(), Dictionary::default());
+    let encoded = pairs.each_ref().map(|(old, new)| Change::between(old, new, &mut sent));
 
-    let bytes = golden("status-patches.bin", &postcard::to_stdvec(&written).unwrap());
+    let bytes = golden("status-patches.bin", &postcard::to_stdvec(&encoded).unwrap());
     let changes: [Change; 2] = postcard::from_bytes(&bytes).unwrap();
     for (change, (old, new)) in changes.iter().zip(pairs) {
         assert_eq!(change.apply(&old, &received), Some(new));

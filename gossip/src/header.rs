@@ -8,30 +8,27 @@ use crate::fault::Fault;
 use crate::id::{Dot, Stream};
 use crate::vector::VersionVector;
 
-/// The parts of a batch from which the indexes of the log are made.
+/// The fields of a batch from which the log's indexes are built.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BatchHeader {
-    /// Its stream.
     pub stream: Stream,
-    /// Sequence number of its first event.
+    /// Sequence number of the first event.
     pub first_seq: u64,
-    /// How many events.
+    /// Number of events.
     pub count: u32,
-    /// In the first batch of a life: the last event of the life that it continues.
+    /// Set in an incarnation's first batch: the last event of the preceding incarnation.
     pub parent: Option<Dot>,
-    /// Its Lamport time.
     pub lamport: u64,
-    /// Its causal context, as written.
+    /// The causal context, as encoded in the batch.
     pub deps: VersionVector,
     /// [`SignedBatch::digest`].
     pub digest: Digest,
-    /// Bytes it takes in a frame, at most.
+    /// Upper bound on the batch's size in a frame.
     pub bytes: u32,
-    /// Its events, in order.
     pub events: Vec<EventHeader>,
-    /// [Scoped keys](crate::Event::scoped_key) of its events, by index.
+    /// [Scoped keys](crate::Event::scoped_key), by event index.
     pub keys: Vec<(u32, EventKey)>,
-    /// Idempotency keys of its events, by index.
+    /// Idempotency keys, by event index.
     pub idempotency: Vec<(u32, [u8; 16])>,
 }
 
@@ -59,7 +56,7 @@ impl BatchHeader {
     /// Reads the header of a batch from the log. The signature was checked before it was written.
     ///
     /// # Errors
-    /// The [`Fault`] of bytes that are not a batch: the log is damaged.
+    /// The batch cannot be decoded, which means that the log is corrupt.
     pub fn read(signed: &SignedBatch) -> Result<BatchHeader, Fault> {
         Ok(BatchHeader::of(signed, &signed.batch()?))
     }

@@ -1,10 +1,11 @@
-//! Identifiers of writers and events: nodes, runs, stream incarnations, streams and dots.
+//! Identifiers of writers and events: nodes, boots, stream incarnations, streams and dots.
 //!
 //! A node's id is the first half of the BLAKE3 digest of its public key. Links, statuses and views are
 //! keyed by (id, boot number), never by address, so names, proxies and new addresses change nothing.
 //!
-//! A node on a copied state directory meets itself, or finds events of its own run that it never wrote, and
-//! takes a new key. Its former ids stay on record, because their idempotency keys still apply.
+//! A node on a copied state directory takes a new key when it connects to a peer with its own id, or finds
+//! events of its own boot that it never wrote. It remembers its former ids, because their idempotency keys
+//! still apply.
 
 use std::fmt;
 use std::str::FromStr;
@@ -16,7 +17,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{text}` is not {expected}")]
 pub struct ParseIdError {
-    /// What was given, cut to 80 characters.
+    /// The input, truncated to 80 characters.
     pub text: String,
     /// The form that was expected.
     pub expected: &'static str,
@@ -59,8 +60,8 @@ macro_rules! id16 {
 id16!(
     /// A node: the first 16 bytes of the BLAKE3 digest of the ed25519 key in its state directory.
     ///
-    /// Self-certifying: whoever can sign with the key is the node, no registry is asked. The
-    /// events that it accepts carry its id, so who may write in a stream needs no list.
+    /// The id is self-certifying: possession of the key proves it, without a registry. Events carry their
+    /// origin's id, so streams need no access list.
     NodeId,
     "a node id: 32 hexadecimal digits"
 );
@@ -80,15 +81,14 @@ impl NodeId {
     }
 }
 
-/// One run of a node: which node, and which of its starts.
+/// One boot of a node.
 ///
-/// Links, statuses and views are kept by this and never by an address: a node that moved is the
-/// same peer, one that started again is another.
+/// Links, statuses and views are keyed by peer, never by address. A node remains the same peer when its
+/// address changes, and becomes a new peer when it restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Peer {
-    /// Which node.
     pub node: NodeId,
-    /// Drawn at each start: see [`boot`].
+    /// Generated at each start: see [`boot`].
     pub boot: u64,
 }
 
@@ -98,34 +98,32 @@ impl fmt::Display for Peer {
     }
 }
 
-/// The boot number of a node's start: how often its directory was started, and chance.
+/// Builds a boot number from the state directory's start count and a random nonce.
 ///
-/// Later starts of one directory are higher. Chance keeps two copies of a directory apart, and a
-/// restored one from what it was before. Releases before the first counted alone, from 1: their
-/// numbers are below all of these.
-pub fn boot(starts: u32, chance: u32) -> u64 {
-    (u64::from(starts) << 32) | u64::from(chance)
+/// Later starts of one directory compare higher. The nonce distinguishes copies of a directory, including a
+/// restored backup. The earliest builds used the plain count, from 1, which sorts below all of these numbers.
+pub fn boot(starts: u32, nonce: u32) -> u64 {
+    (u64::from(starts) << 32) | u64::from(nonce)
 }
 
-/// How often the directory had been started, this start included: the other way round.
+/// Extracts the start count, which includes that start, from a boot number.
 pub fn starts(boot: u64) -> u32 {
     u32::try_from(boot >> 32).unwrap_or(u32::MAX)
 }
 
-/// One life of a stream: the epoch in which it began, and the run of its node.
+/// A stream incarnation: the epoch in which it began, and the boot of its node.
 ///
-/// A node begins one with its first batch after a start or a new epoch. So a sequence number that
-/// was lost with unsynced writes, or with a restored disk, is never given out twice, and what is
-/// old enough can be forgotten by its epoch alone.
+/// A node begins an incarnation with its first batch after a restart or a new epoch. Sequence numbers lost to
+/// unsynced writes or a restored disk are therefore never reused, and old state can expire by epoch.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
-pub struct Life {
+pub struct Incarnation {
     /// Epoch of the cluster; 0 before the first was signed.
     pub epoch: u32,
-    /// [`Peer::boot`] of the node that wrote it.
+    /// [`Peer::boot`] of the publishing node.
     pub boot: u64,
 }
 
-impl fmt::Display for Life {
+impl fmt::Display for Incarnation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.epoch {
             0 => write!(f, "{}", self.boot),
@@ -134,39 +132,37 @@ impl fmt::Display for Life {
     }
 }
 
-impl fmt::Debug for Life {
+impl fmt::Debug for Incarnation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
     }
 }
 
-/// One life of a node as a publisher: its events carry contiguous sequence numbers from 1.
+/// One incarnation of a publisher. Its events have contiguous sequence numbers from 1.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Stream {
-    /// Who writes it.
+    /// The publishing node.
     pub origin: NodeId,
-    /// Which life.
-    pub life: Life,
+    pub incarnation: Incarnation,
 }
 
 impl fmt::Display for Stream {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}-{}", self.origin, self.life)
+        write!(f, "{}-{}", self.origin, self.incarnation)
     }
 }
 
 impl fmt::Debug for Stream {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}-{}", self.origin, self.life)
+        write!(f, "{:?}-{}", self.origin, self.incarnation)
     }
 }
 
-/// The identity of one event, cluster-wide and for ever. Text form: `origin-life-seq`.
+/// The permanent, cluster-wide identity of an event. Text form: `origin-incarnation-seq`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Dot {
-    /// The stream it stands in.
     pub stream: Stream,
-    /// Its place there, from 1.
+    /// Sequence number within the stream, from 1.
     pub seq: u64,
 }
 
@@ -189,14 +185,14 @@ impl FromStr for Dot {
         let parse = || {
             let mut parts = text.split('-');
             let origin = NodeId(hex16(parts.next()?)?);
-            let life = parts.next()?;
-            let (epoch, boot) = life.split_once('.').unwrap_or(("0", life));
-            let life = Life { epoch: epoch.parse().ok()?, boot: boot.parse().ok()? };
+            let incarnation = parts.next()?;
+            let (epoch, boot) = incarnation.split_once('.').unwrap_or(("0", incarnation));
+            let incarnation = Incarnation { epoch: epoch.parse().ok()?, boot: boot.parse().ok()? };
             let seq = parts.next()?.parse().ok().filter(|&seq| seq > 0)?;
-            let dot = Dot { stream: Stream { origin, life }, seq };
+            let dot = Dot { stream: Stream { origin, incarnation }, seq };
             parts.next().is_none().then_some(dot)
         };
-        parse().ok_or_else(|| ParseIdError::new(text, "an event id: origin-life-sequence"))
+        parse().ok_or_else(|| ParseIdError::new(text, "an event id: origin-incarnation-sequence"))
     }
 }
 
@@ -213,6 +209,10 @@ fn hex16(text: &str) -> Option<[u8; 16]> {
     Some(bytes)
 }
 
+// Former names.
+#[doc(hidden)]
+pub use self::Incarnation as Life;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -221,24 +221,24 @@ mod tests {
     fn dots_have_one_text_form() {
         let origin = NodeId([0xab; 16]);
         let text = "ab".repeat(16);
-        for (life, written) in [
-            // Ids that the first release gave out.
-            (Life { epoch: 0, boot: 7 }, format!("{text}-7-42")),
-            (Life { epoch: 3, boot: boot(2, 1) }, format!("{text}-3.8589934593-42")),
+        for (incarnation, expected) in [
+            // The form that the initial 0.1.0 build issued.
+            (Incarnation { epoch: 0, boot: 7 }, format!("{text}-7-42")),
+            (Incarnation { epoch: 3, boot: boot(2, 1) }, format!("{text}-3.8589934593-42")),
         ] {
-            let dot = Dot { stream: Stream { origin, life }, seq: 42 };
-            assert_eq!(dot.to_string(), written);
-            assert_eq!(written.parse(), Ok(dot));
+            let dot = Dot { stream: Stream { origin, incarnation }, seq: 42 };
+            assert_eq!(dot.to_string(), expected);
+            assert_eq!(expected.parse(), Ok(dot));
         }
         let zeros = "0".repeat(32);
-        for wrong in ["", "1-2-3", &format!("{zeros}-1-0"), &format!("{zeros}-1-2-3"), "é"] {
-            assert!(wrong.parse::<Dot>().is_err(), "{wrong}");
+        for invalid in ["", "1-2-3", &format!("{zeros}-1-0"), &format!("{zeros}-1-2-3"), "é"] {
+            assert!(invalid.parse::<Dot>().is_err(), "{invalid}");
         }
         assert!("zz".repeat(16).parse::<NodeId>().is_err());
     }
 
     #[test]
-    fn a_later_start_is_higher_whatever_chance_says() {
+    fn later_start_has_higher_boot_for_any_nonce() {
         assert!(boot(2, 0) > boot(1, u32::MAX));
         assert!(boot(1, 0) > u64::from(u32::MAX));
         assert_eq!(starts(boot(2, u32::MAX)), 2);

@@ -5,17 +5,16 @@ use serde::{Deserialize, Serialize};
 use crate::address::Address;
 use crate::id::Peer;
 
-/// The format of a member's identity that this release writes. Another one is skipped with the
-/// packet that names it.
+/// The identity format that this release writes. A packet with any other format is skipped.
 const IDENTITY_FORMAT: u8 = 1;
 
-/// A member in foca's eyes.
+/// A member's identity in foca.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "(u8, Fields)", into = "(u8, Fields)")]
 pub(crate) struct Identity {
     pub(crate) peer: Peer,
-    /// How often this run was declared down and came back: the higher one wins. A start is another
-    /// run, so no count has to outlive it.
+    /// Number of times this boot was declared down and rejoined; the higher count wins. A restart creates a
+    /// new peer, so the count is not persisted.
     pub(crate) rejoins: u32,
     pub(crate) addr: Address,
 }

@@ -15,79 +15,60 @@ use crate::head::{BlobRef, BundleHead};
 use crate::id::Peer;
 use crate::notice::Notice;
 
-/// Names one armed timer. Each is given out once.
+/// The unique id of an armed timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Token(pub u64);
 
-/// How durable a publisher wants its event before it is told so.
+/// The durability that an event must reach before its publish is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Level {
     /// Fsynced at this node.
     Local,
     /// Fsynced at this node and at `count` more.
-    Replicated {
-        /// How many other nodes.
-        count: u8,
-    },
+    Replicated { count: u8 },
 }
 
 /// An event that a local client publishes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Publish {
-    /// Comes back in [`crate::Output::Published`]; below 2⁶³.
+    /// Echoed in [`crate::Output::Published`]; below 2⁶³.
     pub request: u64,
-    /// What to publish.
     pub event: Event,
     /// The event's idempotency key is unique in the fleet, so a retry may come through any ephemeral
     /// node.
     pub has_fleet_key: bool,
-    /// What the publisher has seen (its cursor); the event is delivered nowhere before it. What never
-    /// came here counts as lost after [`crate::Config::context_wait_max`].
-    /// Absent: nothing but what this node published before.
+    /// The publisher's cursor: every node delivers the event after the events that it covers. Dependencies
+    /// that never arrive count as lost after [`crate::Config::context_wait_max`]. If `None`, the event
+    /// depends only on this node's earlier events.
     pub context: Option<Cursor>,
-    /// How durable before it is answered.
     pub level: Level,
-    /// How long the publisher waits for that; cut to [`crate::Config::publish_timeout_max`].
+    /// Timeout for reaching `level`, clamped to [`crate::Config::publish_timeout_max`].
     pub timeout: Duration,
     /// W3C `traceparent` of the request.
     pub trace: Option<String>,
 }
 
-/// One thing that happened.
+/// An input to the replica's state machine.
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// First of all: arms the timers and announces to the seeds.
+    /// Must be the first input. Arms the timers and announces to the seeds.
     Start,
-    /// A timer that [`crate::Output::Arm`] asked for is due.
+    /// A timer from [`crate::Output::Arm`] has fired.
     Timer(Token),
-    /// A connection to this peer stands, whoever dialled it, and carries frames both ways. Said
-    /// once, also when there are two.
+    /// A bidirectional connection to a peer is established, whichever side dialed. Reported once, even if
+    /// there are two connections.
     Connected {
-        /// Who its hello proved it is.
+        /// The identity that the handshake authenticated.
         peer: Peer,
-        /// Where the peer can be dialled.
+        /// The peer's advertised address.
         addr: Address,
     },
-    /// Who answered at an address that [`crate::Output::Find`] named; maybe this node itself. A
-    /// connection to anybody else stands already.
-    Found {
-        /// The address.
-        seed: Address,
-        /// Who.
-        peer: Peer,
-    },
+    /// The result of [`crate::Output::Find`]. The peer is either this node itself or already connected.
+    Found { seed: Address, peer: Peer },
     /// The last connection to a peer ended, or it could not be dialled.
-    Disconnected {
-        /// Who.
-        peer: Peer,
-    },
-    /// A frame from a peer that is connected.
-    Received {
-        /// Who.
-        from: Peer,
-        /// What it sent.
-        frame: Frame,
-    },
+    Disconnected { peer: Peer },
+    /// A frame from a connected peer.
+    Received { from: Peer, frame: Frame },
     /// A local client publishes an event.
     Publish(Publish),
     /// A local client publishes several events, in order. They share a write.
@@ -96,83 +77,65 @@ pub enum Input {
     /// a release before 0.5: the node then opens a stream of its own.
     Hosts(Option<Vec<Member>>),
     /// The writes of [`crate::Output::Persist`] are on disk and synced.
-    Persisted {
-        /// Which.
-        ticket: u64,
-    },
-    /// A local operator says what a channel should be: it goes to everybody along this node's tree.
+    Persisted { ticket: u64 },
+    /// A local operator proposes a channel record, which is broadcast along this node's tree.
     Propose {
         /// The channel's record: see [`ChannelRecord::following`].
         record: ChannelRecord,
         /// W3C `traceparent` of the request.
         trace: Option<String>,
     },
-    /// The coordinator's watch says what a channel should be. The node that proposed it spreads it; should
-    /// that fail, peers learn of it from this node's next pulse.
+    /// The coordinator's watch delivered a channel record. The proposing node broadcasts it; if that fails,
+    /// peers learn of it from this node's next heartbeat.
     Watched {
-        /// The channel's record.
         record: ChannelRecord,
         /// W3C `traceparent` of the directive.
         trace: Option<String>,
     },
     /// A bundle was added at this node: verified, and its envelope and blobs already durable.
     BundleAdded {
-        /// Announces it.
         head: BundleHead,
-        /// Everything the bundle consists of beside the envelope.
         blobs: Vec<BlobRef>,
         /// W3C `traceparent` of the request.
         trace: Option<String>,
     },
     /// The coordinator stores this bundle. It is retained like one that a peer announced.
     Announced(BundleHead),
-    /// Asks a member, in the view or not, whether it holds a bundle. If so it becomes a source, or counts
-    /// among [`crate::Replica::copies`].
-    Locate {
-        /// Which bundle.
-        digest: Digest,
-        /// Whom to ask.
-        peer: Peer,
-        /// Where to dial it.
-        addr: Address,
-    },
-    /// Fetches these retained bundles although [`crate::Config::fetch_only`] excludes them. It replaces the
-    /// previous list; what has arrived stays for as long as the bundle is retained.
+    /// Queries any member for a bundle. A member that has it becomes a source, or counts among
+    /// [`crate::Replica::copies`].
+    Locate { digest: Digest, peer: Peer, addr: Address },
+    /// Fetches these retained bundles although [`crate::Config::fetch_only`] excludes them. Replaces the
+    /// previous list; fetched content stays for as long as its bundle is retained.
     Prefetch(Vec<Digest>),
-    /// An envelope or a blob that was durable here is gone or damaged: it is fetched again.
-    ContentLost {
-        /// Which.
-        digest: Digest,
-    },
-    /// Content that the shell has in memory anyway, such as what [`Input::BundleAdded`] is about to announce:
-    /// peers that have the version before are told only what changed.
+    /// A stored envelope or blob is missing or corrupt, and must be fetched again.
+    ContentLost { digest: Digest },
+    /// Content that the shell already has in memory, for example before [`Input::BundleAdded`]. It is cached
+    /// so that peers with the previous version can be sent a patch.
     Content {
-        /// Which.
         digest: Digest,
-        /// All of it, checked.
+        /// The complete, verified content.
         bytes: Bytes,
     },
-    /// The node is about to stop: what waits to be told is told now.
+    /// The node is about to stop: pending status updates are sent immediately.
     Leaving,
     /// Sends the pending statuses along their tree now, and a backup of this node's own to every peer of its view, so
     /// that it survives if this node and the next hop crash together.
     FlushStatuses,
-    /// What this node says about itself from now on, at most
-    /// [`crate::status::STATUS_BYTES_MAX`] opaque bytes. Reaches every member.
+    /// Sets this node's status, which is gossiped to every member: at most
+    /// [`crate::status::STATUS_BYTES_MAX`] opaque bytes.
     SetStatus(Bytes),
     /// Peers learned at run time, for example from a coordinator's registry: announced to like
     /// [`crate::Config::seeds`]. Replaces the peers of an earlier call; beyond
     /// [`crate::config::LEARNED_SEEDS_MAX`] the rest is ignored.
     Seeds(Vec<Address>),
-    /// This node's own shell has a notice: a new epoch, new keys.
+    /// A notice from the local shell, such as a new epoch or key list.
     Notice(Notice),
     /// The verifier has a new key list: channel records and kill switches are verified again.
     KeysChanged,
-    /// The answer to [`crate::Output::OpenEnvelope`].
+    /// The result of [`crate::Output::OpenEnvelope`].
     EnvelopeOpened {
-        /// Which bundle.
         digest: Digest,
-        /// What it consists of beside the envelope, or why it is not to be trusted.
+        /// The bundle's blobs, or the reason why verification failed.
         result: Result<Vec<BlobRef>, String>,
     },
 }

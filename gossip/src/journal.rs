@@ -9,12 +9,12 @@ use std::sync::Arc;
 
 use cairn_merkle::Digest;
 
+use crate::effects::{Done, Effects};
 use crate::event::{Batch, SignedBatch};
-use crate::fx::{Done, Fx};
 use crate::header::BatchHeader;
 use crate::id::Stream;
 use crate::output::Write;
-use crate::retention::Held;
+use crate::retention::ReplicationWatermark;
 use crate::vector::VersionVector;
 
 /// A verified batch.
@@ -33,49 +33,53 @@ impl Ready {
     }
 }
 
-/// What is on its way into the log.
+/// The batches that are queued for the log or being written.
 #[derive(Debug, Default)]
 pub(crate) struct Journal {
     queue: VecDeque<Ready>,
     queue_bytes: usize,
     writing: Vec<(u64, Ready)>,
     /// Digests of everything queued or being written.
-    coming: BTreeMap<(Stream, u64), Digest>,
-    /// The log's vector joined with everything queued or being written: what a batch may depend
-    /// on, because it is written after it. Never told to anybody.
+    pending: BTreeMap<(Stream, u64), Digest>,
+    /// The log's vector joined with all pending batches. A new batch may depend on these, because it is
+    /// written after them. Never sent to peers.
     pub(crate) staged: VersionVector,
     pub(crate) lamport: u64,
 }
 
 impl Journal {
     /// Whether another batch from a peer may be queued.
-    pub(crate) fn has_room(&self, fx: &Fx<'_>) -> bool {
+    pub(crate) fn has_capacity(&self, fx: &Effects<'_>) -> bool {
         self.queue.len() < fx.config.journal_batches_max
             && self.queue_bytes < fx.config.journal_bytes_max
     }
 
     /// Queues a batch whose dependencies are staged.
     pub(crate) fn stage(&mut self, ready: Ready) {
-        self.coming.insert((ready.batch.stream, ready.batch.first_seq), ready.header.digest);
+        self.pending.insert((ready.batch.stream, ready.batch.first_seq), ready.header.digest);
         self.staged.advance(ready.batch.stream, ready.batch.last_seq());
         self.lamport = self.lamport.max(ready.batch.lamport);
         self.queue_bytes += ready.signed.body.len();
         self.queue.push_back(ready);
     }
 
-    /// The batch that is on its way and starts exactly here.
+    /// Returns the digest of the pending batch that starts at `first_seq`.
     pub(crate) fn digest_at(&self, stream: Stream, first_seq: u64) -> Option<Digest> {
-        self.coming.get(&(stream, first_seq)).copied()
+        self.pending.get(&(stream, first_seq)).copied()
     }
 
-    /// Whether nothing is being written.
-    pub(crate) fn idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.writing.is_empty()
     }
 
-    /// Starts the next write, places from `local` on. Returns whether there was anything to write.
-    pub(crate) fn write(&mut self, mut local: u64, held: &mut Held, fx: &mut Fx<'_>) -> bool {
-        debug_assert!(self.idle(), "one write at a time");
+    /// Starts the next write at log position `position`. Returns whether any batch was queued.
+    pub(crate) fn write(
+        &mut self,
+        mut position: u64,
+        replicated: &mut ReplicationWatermark,
+        fx: &mut Effects<'_>,
+    ) -> bool {
+        debug_assert!(self.is_idle(), "one write at a time");
         let mut bytes = 0;
         let mut writes = Vec::new();
         while let Some(ready) = self.queue.pop_front() {
@@ -85,23 +89,23 @@ impl Journal {
                 break;
             }
             self.queue_bytes -= ready.signed.body.len();
-            writes.push(Write::Batch { local, batch: ready.signed.clone() });
-            self.writing.push((local, ready));
-            local += 1;
+            writes.push(Write::Batch { position, batch: ready.signed.clone() });
+            self.writing.push((position, ready));
+            position += 1;
         }
         if writes.is_empty() {
             return false;
         }
-        writes.extend(held.note());
+        writes.extend(replicated.take_write());
         let defect = fx.config.defects.seen_before_fsync;
         fx.persist(writes, if defect { Done::Nothing } else { Done::Journal });
         true
     }
 
-    /// The write is durable: its batches, in order.
-    pub(crate) fn written(&mut self) -> Vec<(u64, Ready)> {
+    /// Completes the write and returns its batches, in order.
+    pub(crate) fn finish_write(&mut self) -> Vec<(u64, Ready)> {
         for (_, ready) in &self.writing {
-            self.coming.remove(&(ready.batch.stream, ready.batch.first_seq));
+            self.pending.remove(&(ready.batch.stream, ready.batch.first_seq));
         }
         std::mem::take(&mut self.writing)
     }

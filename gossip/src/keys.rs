@@ -42,11 +42,11 @@ impl Displaced {
     }
 }
 
-/// The event that won a key. Every forwarded event has a key on every node, so this is kept small.
+/// The first event with a given key. Every forwarded event has a key on every node, so this is kept small.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FirstCopy {
     pub(crate) position: u64,
-    /// In its batch, or [`NOT_IN_LOG`].
+    /// Index in the batch, or [`NOT_IN_LOG`].
     pub(crate) index: u32,
     /// The newest epoch with a copy: the key expires with it.
     epoch: u32,
@@ -67,19 +67,19 @@ struct Use {
 #[derive(Debug, Default)]
 struct Pool {
     first: BTreeMap<KeyDigest, FirstCopy>,
-    /// For peers that ask for the keys of evicted events.
+    /// Index by stream, for serving the keys of evicted events to peers.
     uses: BTreeMap<Stream, Vec<Use>>,
     uses_count: usize,
     /// Fetched keys may be added before earlier events of their stream.
     is_unsorted: bool,
 }
 
-/// See the [module](self).
+/// The deduplication index.
 #[derive(Debug, Default)]
 pub(crate) struct Keys {
     /// For [`KeyKind::Event`] and [`KeyKind::Forwarded`].
     pools: [Pool; 2],
-    /// With the position of the event's batch.
+    /// The dot and the batch's log position for each idempotency key.
     idempotency: BTreeMap<KeyDigest, (Dot, u64)>,
     displaced: Displaced,
     /// For each kind, the newest unexpired epoch of which keys were displaced.
@@ -87,7 +87,7 @@ pub(crate) struct Keys {
 }
 
 impl Keys {
-    /// Records an event's key. Returns the copy that had it before, if any.
+    /// Records an event's key. Returns the first copy if the key was already used.
     pub(crate) fn insert(
         &mut self,
         (kind, key): (KeyKind, KeyDigest),
@@ -101,11 +101,11 @@ impl Keys {
         pool.uses_count += 1;
         match pool.first.entry(key) {
             Entry::Occupied(mut first) => {
-                first.get_mut().epoch = first.get().epoch.max(stream.life.epoch);
+                first.get_mut().epoch = first.get().epoch.max(stream.incarnation.epoch);
                 Some(*first.get())
             }
             Entry::Vacant(vacant) => {
-                vacant.insert(FirstCopy { position, index, epoch: stream.life.epoch });
+                vacant.insert(FirstCopy { position, index, epoch: stream.incarnation.epoch });
                 None
             }
         }
@@ -143,69 +143,74 @@ impl Keys {
     /// over all its keys. Returns the streams that lost keys of [`KeyKind::Event`].
     pub(crate) fn limit(&mut self, keys_max: usize) -> Vec<Stream> {
         let is_full = |count: usize| count > keys_max.saturating_add(keys_max / 16);
-        let horizon = |mut positions: Vec<u64>| {
+        let cutoff = |mut positions: Vec<u64>| {
             let last_displaced = positions.len() - keys_max - 1;
             *positions.select_nth_unstable(last_displaced).1 + 1
         };
-        let mut displace = |kind: KeyKind, horizon: u64, stream: &Stream| {
+        let mut displace = |kind: KeyKind, cutoff: u64, stream: &Stream| {
             let (range, epoch) =
                 (&mut self.displaced.0[kind as usize], &mut self.incomplete[kind as usize]);
-            (range.end, *epoch) = (range.end.max(horizon), Some(stream.life.epoch).max(*epoch));
+            (range.end, *epoch) =
+                (range.end.max(cutoff), Some(stream.incarnation.epoch).max(*epoch));
         };
         let mut streams = Vec::new();
         let pools = self.pools.iter_mut().zip(KeyKind::ALL);
         for (pool, kind) in pools.filter(|(pool, _)| is_full(pool.uses_count)) {
-            let horizon = horizon(pool.uses.values().flatten().map(|one| one.position).collect());
-            pool.first.retain(|_, first| first.position >= horizon);
+            let cutoff = cutoff(pool.uses.values().flatten().map(|one| one.position).collect());
+            pool.first.retain(|_, first| first.position >= cutoff);
             for (stream, uses) in &mut pool.uses {
-                let count = uses.extract_if(.., |one| one.position < horizon).count();
+                let count = uses.extract_if(.., |one| one.position < cutoff).count();
                 if count > 0 {
                     uses.shrink_to_fit();
                     pool.uses_count -= count;
-                    displace(kind, horizon, stream);
+                    displace(kind, cutoff, stream);
                     streams.extend((kind == KeyKind::Event).then_some(*stream));
                 }
             }
         }
         if is_full(self.idempotency.len()) {
-            let horizon = horizon(self.idempotency.values().map(|(_, at)| *at).collect());
-            for (_, (dot, _)) in self.idempotency.extract_if(.., |_, (_, at)| *at < horizon) {
-                displace(KeyKind::Idempotency, horizon, &dot.stream);
+            let cutoff = cutoff(self.idempotency.values().map(|(_, at)| *at).collect());
+            for (_, (dot, _)) in self.idempotency.extract_if(.., |_, (_, at)| *at < cutoff) {
+                displace(KeyKind::Idempotency, cutoff, &dot.stream);
             }
         }
         streams
     }
 
-    /// The keys that the disk should drop with its next write.
+    /// Returns the ranges of keys that the next write should delete from disk.
     pub(crate) fn take_displaced(&mut self) -> Displaced {
-        let written = Displaced(self.displaced.0.clone().map(|range| range.end..range.end));
-        std::mem::replace(&mut self.displaced, written)
+        let empty = Displaced(self.displaced.0.clone().map(|range| range.end..range.end));
+        std::mem::replace(&mut self.displaced, empty)
     }
 
-    /// If unexpired keys of this kind were displaced: the position from which all are kept.
+    /// Returns the position from which all keys of this kind are retained, if any unexpired key was
+    /// displaced.
     pub(crate) fn complete_from(&self, kind: KeyKind) -> Option<u64> {
         self.incomplete[kind as usize].map(|_| self.displaced.0[kind as usize].end)
     }
 
-    /// Expires the epochs below `floor`.
-    pub(crate) fn forget(&mut self, floor: u32) {
+    /// Expires the epochs below `horizon`.
+    pub(crate) fn expire(&mut self, horizon: u32) {
         for pool in &mut self.pools {
-            pool.first.retain(|_, first| first.epoch >= floor);
-            pool.uses.retain(|stream, _| stream.life.epoch >= floor);
+            pool.first.retain(|_, first| first.epoch >= horizon);
+            pool.uses.retain(|stream, _| stream.incarnation.epoch >= horizon);
             pool.uses_count = pool.uses.values().map(Vec::len).sum();
         }
-        self.idempotency.retain(|_, (dot, _)| dot.stream.life.epoch >= floor);
-        self.incomplete = self.incomplete.map(|epoch| epoch.filter(|epoch| *epoch >= floor));
+        self.idempotency.retain(|_, (dot, _)| dot.stream.incarnation.epoch >= horizon);
+        self.incomplete = self.incomplete.map(|epoch| epoch.filter(|epoch| *epoch >= horizon));
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::id::{Life, NodeId};
+    use crate::id::{Incarnation, NodeId};
 
     fn dot(seq: u8) -> Dot {
-        Dot { stream: Stream { origin: NodeId([1; 16]), life: Life::default() }, seq: seq.into() }
+        Dot {
+            stream: Stream { origin: NodeId([1; 16]), incarnation: Incarnation::default() },
+            seq: seq.into(),
+        }
     }
 
     #[test]
@@ -224,7 +229,7 @@ mod tests {
         assert_eq!(keys.take_displaced().0, [0..0, 0..18, 0..18]);
         assert_eq!(keys.take_displaced().0, [0..0, 18..18, 18..18]);
         assert_eq!(keys.limit(0), [dot(1).stream]);
-        keys.forget(1);
+        keys.expire(1);
         assert_eq!(KeyKind::ALL.map(|kind| keys.complete_from(kind)), [None; 3]);
     }
 

@@ -17,10 +17,10 @@
 //!   its view. A node that receives a batch for the first time relays it before its own fsync. A
 //!   batch is delivered after everything in its causal context, once it is fsynced: *seen* means
 //!   fsynced.
-//! - **Anti-entropy** repairs lost pushes: heartbeats of two digests (*pulses*) detect a
-//!   difference, version vectors (Parker et al., IEEE TSE 1983) identify the missing events, and a
-//!   diff of Merkle tries ([`cairn_merkle`]) identifies the missing records. See Demers et al.,
-//!   *Epidemic algorithms for replicated database maintenance* (PODC 1987).
+//! - **Anti-entropy** repairs lost pushes: heartbeats that carry two digests detect a difference, version
+//!   vectors (Parker et al., IEEE TSE 1983) identify the missing events, and a diff of Merkle tries
+//!   ([`cairn_merkle`]) identifies the missing records. See Demers et al., *Epidemic algorithms for
+//!   replicated database maintenance* (PODC 1987).
 //! - **Channels** are registers: the highest directive by (generation, break-glass, digest) wins as a whole.
 //!   **Bundles** are retained while a channel's recent directives reference them or they are among the newest
 //!   of their rule set. Their content is pulled by digest from any peer that has it, and verified before it
@@ -52,6 +52,7 @@ pub mod cursor;
 mod diff;
 pub mod directive;
 mod dropped;
+mod effects;
 mod element;
 pub mod era;
 pub mod event;
@@ -61,18 +62,18 @@ mod fetch;
 mod forward;
 pub mod frame;
 mod frontier;
-mod fx;
 #[cfg(test)]
 mod golden;
 pub mod head;
 mod header;
 pub mod id;
 mod identity;
+pub mod incarnations;
 pub mod input;
+mod join_point;
 mod journal;
 mod key_download;
 mod keys;
-pub mod lives;
 mod log;
 mod member;
 mod membership;
@@ -81,8 +82,7 @@ pub mod output;
 pub mod paged;
 pub mod part;
 mod patch;
-mod places;
-mod present;
+mod position_index;
 mod publish;
 mod receive;
 mod recent;
@@ -112,8 +112,8 @@ pub use config::Config;
 #[doc(hidden)]
 pub use config::Defects;
 pub use cursor::Cursor;
-pub use directive::policy::{self, Mandate, Pace, Policy};
-pub use directive::rollout::{self, Gates, Limits, Rollout, Step, Who};
+pub use directive::policy::{self, DelegationProof, Policy, RolloutStrategy};
+pub use directive::rollout::{self, Gates, Limits, Rollout, Selector, Step};
 pub use directive::{ChannelRecord, Directive, Quarantined, SignedDirective};
 pub use dropped::{Dropped, DroppedKeys};
 pub use event::{Batch, Event, EventKey, Routing, SignedBatch};
@@ -122,23 +122,33 @@ pub use fault::Fault;
 pub use frame::{Body, Frame, FrameError, Hello};
 pub use head::{BlobRef, BundleHead, BundleRef};
 pub use header::{BatchHeader, EventHeader};
-pub use id::{Dot, FleetId, Life, NodeId, Peer, Stream};
+pub use id::{Dot, FleetId, Incarnation, NodeId, Peer, Stream};
+pub use incarnations::Incarnations;
 pub use input::{Input, Level, Publish, Token};
+pub use join_point::JoinState;
 pub use keys::{Displaced, KeyDigest, KeyKind};
-pub use lives::Lives;
 pub use log::Located;
 pub use member::Member;
-pub use notice::{Epoch, Noted, Notice};
-pub use output::{Alarm, Class, Copied, Output, ProposeError, PublishError, Published, Write};
+pub use notice::{Epoch, Notice, NoticeInfo};
+pub use output::{
+    Alarm, Class, DuplicateIdentity, Output, ProposeError, PublishError, Published, Write,
+};
 pub use paged::{Paged, Paging};
-pub use places::Places;
-pub use present::JoinState;
-pub use recovered::{HeldBundle, Recovered};
+pub use position_index::PositionIndex;
+pub use recovered::{Recovered, StoredBundle};
 pub use replica::{Replica, Replication};
-pub use serve::piece;
+pub use serve::chunk_response;
 pub use signature::Signature;
 pub use stats::Stats;
 pub use status::NodeStatus;
 pub use time::Time;
 pub use vector::{DotRange, STREAMS_MAX, VersionVector};
 pub use verify::{Sign, Verify};
+
+// Former names.
+#[doc(hidden)]
+pub use self::{
+    DelegationProof as Mandate, DuplicateIdentity as Copied, Incarnation as Life,
+    Incarnations as Lives, NoticeInfo as Noted, PositionIndex as Places, RolloutStrategy as Pace,
+    Selector as Who, StoredBundle as HeldBundle, incarnations as lives,
+};

@@ -3,11 +3,10 @@
 use crate::address::Address;
 use crate::id::Peer;
 
-/// A node that membership holds for alive.
+/// A node that the membership protocol considers alive.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Member {
-    /// Which run of which node.
     pub peer: Peer,
-    /// Its gossip address.
+    /// The gossip address.
     pub addr: Address,
 }

@@ -8,7 +8,7 @@
 //! authenticated peer.
 
 mod lists;
-mod probing;
+mod probe;
 mod roster;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,65 +26,65 @@ use rand::rngs::StdRng;
 use self::roster::Roster;
 use crate::address::Address;
 use crate::config::{Config, LEARNED_SEEDS_MAX, SWIM_PACKET_BYTES_MAX};
+use crate::effects::{Due, Effects};
 use crate::fault::Fault;
 use crate::frame::{Body, Frame};
-use crate::fx::{Due, Fx};
 use crate::id::{NodeId, Peer};
 use crate::identity::Identity;
 use crate::member::Member;
 use crate::output::{Alarm, Class, Output};
 use crate::time::Time;
 
-/// Longest pause between announcements to a seed that is no member.
-const ANNOUNCE_MAX: Duration = Duration::from_secs(5);
+/// Maximum backoff between announcements to a seed that is not a member.
+const ANNOUNCE_BACKOFF_MAX: Duration = Duration::from_secs(5);
 
-/// Seeds that are looked for at a time: any one that answers knows the rest. A coordinator's registry may
-/// name a whole fleet.
-const SEEDS_AT_ONCE: usize = 3;
+/// Number of seeds contacted at a time. One response reveals the other members, and a coordinator's registry
+/// may list a whole fleet.
+const SEED_FANOUT: usize = 3;
 
-/// How often a peer is asked for all members, by their number: what the answer costs a second is the same
-/// in any cluster, some 80 bytes. It finds whoever was missed when news of members was lost.
-const LIST_EACH: Duration = Duration::from_millis(600);
-/// The shortest such pause.
-const LIST_PAUSE: Duration = Duration::from_secs(30);
-/// The first pause of a node that starts, when there is most to miss; each is twice as long as the last.
-const LIST_FIRST: Duration = Duration::from_secs(1);
+/// Interval between full member list syncs, per member, so that they cost about 80 B/s at any cluster size.
+/// The sync recovers lost membership updates.
+const SYNC_INTERVAL_PER_MEMBER: Duration = Duration::from_millis(600);
+/// Minimum steady-state sync interval.
+const SYNC_INTERVAL_MIN: Duration = Duration::from_secs(30);
+/// Initial sync interval, which doubles each time. A starting node is the most likely to miss updates.
+const SYNC_INTERVAL_INITIAL: Duration = Duration::from_secs(1);
 
-/// Above this many members, gossip uses the links that stand and probes bypass foca. In a smaller fleet, links to
-/// random members and passes over all of them are cheap.
+/// Above this many members, gossip uses only open links and probes bypass foca. In a smaller fleet, dialing
+/// random members and scanning the member list are cheap.
 const LARGE_FLEET: usize = 64;
 
-/// Who is in the cluster, as far as this node knows.
+/// The local SWIM state.
 pub(crate) struct Membership {
     foca: Foca<Identity, PostcardCodec, StdRng, NoCustomBroadcast>,
     runtime: AccumulatingRuntime<Identity>,
     own: Peer,
     roster: Roster,
-    /// When this node got its first member.
-    met: Option<Time>,
-    /// When it last asked for pages of members.
-    paged: Option<Time>,
-    /// The member that foca probed last, until it is heard from.
+    /// Time at which the first member was discovered.
+    joined_at: Option<Time>,
+    /// Time of the last request for the paged member list.
+    paged_at: Option<Time>,
+    /// The member that foca probed last, until it responds.
     probed: Option<Peer>,
-    /// How many neighbours were pinged without foca.
+    /// Number of neighbor pings that bypassed foca.
     pings_count: usize,
-    /// The limit of members was reported.
+    /// The member limit alarm was raised.
     is_full: bool,
     has_learned_seeds: bool,
-    announce_after: Duration,
-    /// When a peer was asked for all members.
-    listed: Time,
-    list_after: Duration,
-    spreading: bool,
-    /// Where to look for the cluster, and who answered there last.
+    announce_backoff: Duration,
+    /// Time of the last member list sync.
+    synced_at: Time,
+    sync_interval: Duration,
+    gossip_armed: bool,
+    /// The seed addresses, each with the peer that last responded there.
     seeds: BTreeMap<Address, Option<Peer>>,
-    /// Peers whose connection stands, and where they say they can be dialled.
+    /// The connected peers and their advertised addresses.
     open: BTreeMap<Peer, Address>,
-    /// Members that the last list of a peer lacked, until they are probed.
+    /// Members that were missing from a peer's last list and have not been probed since.
     unlisted: BTreeSet<Peer>,
-    /// Until when this node takes itself for short of processor time.
+    /// The node considers itself CPU-starved until this time.
     starved_until: Time,
-    /// Peers whose connection stands, and since when they are probed without a word from them.
+    /// Connected peers with unanswered probes, and the time of the first such probe.
     unanswered: BTreeMap<Peer, Time>,
 }
 
@@ -97,16 +97,16 @@ impl Membership {
             runtime: AccumulatingRuntime::new(),
             own,
             roster: Roster::default(),
-            met: None,
-            paged: None,
+            joined_at: None,
+            paged_at: None,
             probed: None,
             pings_count: 0,
             is_full: false,
             has_learned_seeds: false,
-            announce_after: config.announce_period,
-            listed: Time::ZERO,
-            list_after: LIST_FIRST,
-            spreading: false,
+            announce_backoff: config.announce_period,
+            synced_at: Time::ZERO,
+            sync_interval: SYNC_INTERVAL_INITIAL,
+            gossip_armed: false,
             seeds: config.seeds.iter().map(|seed| (seed.clone(), None)).collect(),
             open: BTreeMap::new(),
             unlisted: BTreeSet::new(),
@@ -115,28 +115,28 @@ impl Membership {
         }
     }
 
-    /// Members without this node, by node id; at most [`Config::members_max`].
+    /// Returns the members other than this node; at most [`Config::members_max`].
     pub(crate) fn others(&self) -> &BTreeMap<NodeId, Member> {
         &self.roster.members
     }
 
-    /// Peers learned at run time: they are looked for like the others, and at once by a node that is alone.
-    pub(crate) fn learn(&mut self, learned: Vec<Address>, fx: &mut Fx<'_>) {
+    /// Replaces the seeds learned at run time. A node without members contacts them immediately.
+    pub(crate) fn learn_seeds(&mut self, learned: Vec<Address>, fx: &mut Effects<'_>) {
         self.has_learned_seeds = true;
-        let wanted = fx.config.seeds.iter().cloned();
-        let wanted = wanted.chain(learned.into_iter().take(LEARNED_SEEDS_MAX));
+        let seeds = fx.config.seeds.iter().cloned();
+        let seeds = seeds.chain(learned.into_iter().take(LEARNED_SEEDS_MAX));
         let known = std::mem::take(&mut self.seeds);
         self.seeds =
-            wanted.map(|seed| (seed.clone(), known.get(&seed).copied().flatten())).collect();
+            seeds.map(|seed| (seed.clone(), known.get(&seed).copied().flatten())).collect();
         if self.roster.members.is_empty() {
-            self.look(fx);
+            self.contact_seeds(fx);
             self.drain(fx);
         }
     }
 
-    /// A connection stands. A node that has restarted or replaced a member is announced to at once: without
-    /// seeds of its own it would consider itself alone until that member is declared down.
-    pub(crate) fn connected(&mut self, peer: Peer, addr: Address, fx: &mut Fx<'_>) {
+    /// Records a new connection. Announces at once to a node that has restarted or replaced a member: without
+    /// seeds of its own, it would consider itself alone until that member is declared down.
+    pub(crate) fn connected(&mut self, peer: Peer, addr: Address, fx: &mut Effects<'_>) {
         self.open.insert(peer, addr.clone());
         if !self.is_member(&peer) && self.roster.members.values().any(|member| member.addr == addr)
         {
@@ -145,10 +145,10 @@ impl Membership {
         }
     }
 
-    /// Somebody answered at a seed's address: whoever is no member is told of us at once.
-    pub(crate) fn found(&mut self, seed: &Address, peer: Peer, fx: &mut Fx<'_>) {
-        if let Some(answered) = self.seeds.get_mut(seed) {
-            *answered = Some(peer);
+    /// Records the peer at a seed address, and announces to it unless it is a member.
+    pub(crate) fn seed_resolved(&mut self, seed: &Address, peer: Peer, fx: &mut Effects<'_>) {
+        if let Some(responder) = self.seeds.get_mut(seed) {
+            *responder = Some(peer);
         }
         if let Some(addr) = self.open.get(&peer).cloned().filter(|_| !self.is_member(&peer)) {
             self.announce_to(peer, addr);
@@ -156,51 +156,50 @@ impl Membership {
         }
     }
 
-    /// The connection to a peer ended.
     pub(crate) fn disconnected(&mut self, peer: &Peer) {
         self.open.remove(peer);
         self.unanswered.remove(peer);
     }
 
-    /// Looks for seeds that are no members, a few at a time, and comes back.
+    /// Contacts a few of the seeds that are not members, and rearms the timer.
     ///
-    /// A lost announcement is not repeated by foca, and to have members is not to have joined:
-    /// two nodes that found each other still miss the rest. So this never ends, it only slows
-    /// down. It is also what joins the halves of a healed partition.
-    pub(crate) fn announce(&mut self, fx: &mut Fx<'_>) {
-        if !self.look(fx) {
-            self.announce_after = ANNOUNCE_MAX;
+    /// foca does not retry a lost announcement, and having members does not prove that the node has joined:
+    /// two nodes may know only each other. Announcements therefore back off but never stop, which also merges
+    /// the sides of a healed partition.
+    pub(crate) fn announce(&mut self, fx: &mut Effects<'_>) {
+        if !self.contact_seeds(fx) {
+            self.announce_backoff = ANNOUNCE_BACKOFF_MAX;
         }
-        self.ask_for_all(fx);
-        let after = fx.jitter(self.announce_after, 4);
+        self.sync_members(fx);
+        let after = fx.jitter(self.announce_backoff, 4);
         fx.arm(after, Due::Announce);
-        self.announce_after = self.announce_after.saturating_mul(2).min(ANNOUNCE_MAX);
+        self.announce_backoff = self.announce_backoff.saturating_mul(2).min(ANNOUNCE_BACKOFF_MAX);
         self.drain(fx);
     }
 
-    /// Asks one peer for all members, now and then.
-    fn ask_for_all(&mut self, fx: &mut Fx<'_>) {
+    /// Requests the full member list from a random peer, if a sync is due.
+    fn sync_members(&mut self, fx: &mut Effects<'_>) {
         let count = u32::try_from(self.roster.members.len()).unwrap_or(u32::MAX);
-        let longest = LIST_EACH.saturating_mul(count).max(LIST_PAUSE);
-        if fx.now.since(self.listed) < self.list_after.min(longest) {
+        let interval_max = SYNC_INTERVAL_PER_MEMBER.saturating_mul(count).max(SYNC_INTERVAL_MIN);
+        if fx.now.since(self.synced_at) < self.sync_interval.min(interval_max) {
             return;
         }
         let open = self.open.iter().filter(|(peer, _)| self.is_member(peer));
         let open: Vec<_> = open.map(|(peer, addr)| (*peer, addr.clone())).collect();
         if let Some((peer, addr)) = open.get(fx.pick(open.len())).cloned() {
-            (self.listed, self.list_after) = (fx.now, self.list_after.saturating_mul(2));
+            (self.synced_at, self.sync_interval) = (fx.now, self.sync_interval.saturating_mul(2));
             self.announce_to(peer, addr);
         }
     }
 
-    /// Whether a seed was missing.
-    fn look(&mut self, fx: &mut Fx<'_>) -> bool {
+    /// Announces to or dials some of the missing seeds. Returns whether any seed was missing.
+    fn contact_seeds(&mut self, fx: &mut Effects<'_>) -> bool {
         let missing = self.missing_seeds(fx);
         let mut missing: Vec<_> = missing.map(|(seed, by)| (seed.clone(), *by)).collect();
         let is_complete = missing.is_empty();
-        for _ in 0..SEEDS_AT_ONCE.min(missing.len()) {
-            let (seed, answered) = missing.swap_remove(fx.pick(missing.len()));
-            match answered.and_then(|peer| Some((peer, self.open.get(&peer)?.clone()))) {
+        for _ in 0..SEED_FANOUT.min(missing.len()) {
+            let (seed, responder) = missing.swap_remove(fx.pick(missing.len()));
+            match responder.and_then(|peer| Some((peer, self.open.get(&peer)?.clone()))) {
                 Some((peer, addr)) => self.announce_to(peer, addr),
                 None => fx.out.push(Output::Find { addr: seed }),
             }
@@ -215,7 +214,7 @@ impl Membership {
         }
     }
 
-    /// Whether this very run of a node is alive.
+    /// Returns whether this exact boot of a node is alive.
     pub(crate) fn is_member(&self, peer: &Peer) -> bool {
         self.roster.contains(peer)
     }
@@ -227,19 +226,19 @@ impl Membership {
             && members.any(|one| one.id().peer == *peer && one.state() == foca::State::Suspect)
     }
 
-    /// One of foca's timers fired. Members that are `wanted` are probed even when all is calm. Returns
-    /// whether the members changed.
+    /// Handles a foca timer. Members that match `must_probe` are probed even in steady state. Returns whether
+    /// the membership changed.
     pub(crate) fn timer(
         &mut self,
         (timer, due): (&Timer<Identity>, Time),
-        wanted: Option<impl Fn(&Peer) -> bool>,
-        fx: &mut Fx<'_>,
+        must_probe: Option<impl Fn(&Peer) -> bool>,
+        fx: &mut Effects<'_>,
     ) -> bool {
-        self.note_lateness(due, fx);
-        if self.is_refuted(timer) || self.is_excused(timer, fx) {
+        self.record_timer_lag(due, fx);
+        if self.is_refuted(timer) || self.suppresses_suspicion(timer, fx) {
             return false;
         }
-        if wanted.is_none() && self.ping_neighbour(timer, fx) {
+        if must_probe.is_none() && self.ping_neighbour(timer, fx) {
             return false;
         }
         if let Err(error) = self.foca.handle_timer(timer.clone(), &mut self.runtime) {
@@ -248,15 +247,15 @@ impl Membership {
         if matches!(timer, Timer::ProbeRandomMember(_)) {
             self.skip_probes(
                 timer,
-                |peer| wanted.as_ref().is_some_and(|wanted| wanted(peer)),
+                |peer| must_probe.as_ref().is_some_and(|must_probe| must_probe(peer)),
                 fx.now,
             );
         }
         self.drain(fx)
     }
 
-    /// A packet from a peer. Returns whether the members changed.
-    pub(crate) fn received(&mut self, peer: Peer, packet: &Bytes, fx: &mut Fx<'_>) -> bool {
+    /// Handles a SWIM packet. Returns whether the membership changed.
+    pub(crate) fn received(&mut self, peer: Peer, packet: &Bytes, fx: &mut Effects<'_>) -> bool {
         let mut reader = packet.as_ref();
         match PostcardCodec.decode_header(&mut reader) as Result<foca::Header<Identity>, _> {
             Err(error) => fx.fault(peer, Fault::malformed("membership packet", &error)),
@@ -267,16 +266,16 @@ impl Membership {
             Ok(header) => {
                 self.unanswered.remove(&peer);
                 self.probed.take_if(|probed| *probed == peer);
-                self.take_packet(peer, packet, (&header.message, reader), fx);
+                self.handle_packet(peer, packet, (&header.message, reader), fx);
             }
         }
         self.drain(fx)
     }
 
-    fn drain(&mut self, fx: &mut Fx<'_>) -> bool {
+    fn drain(&mut self, fx: &mut Effects<'_>) -> bool {
         while let Some((to, packet)) = self.runtime.to_send() {
-            // foca sends it all the same, each time to others, and each may need a connection.
-            if without_news(&packet) == Some(foca::Message::Gossip) {
+            // Drop empty gossip: foca sends it to random members, each of which may need a new connection.
+            if bare_message(&packet) == Some(foca::Message::Gossip) {
                 continue;
             }
             let (to, packet) = self.over_open_link(&packet, fx).unwrap_or((to, packet));
@@ -286,22 +285,22 @@ impl Membership {
             fx.arm(after, Due::Swim(timer, fx.now.plus(after)));
         }
         while let Some(notification) = self.runtime.to_notify() {
-            self.notified(notification, fx);
+            self.on_notification(notification, fx);
         }
         let changed = !self.roster.changed.is_empty();
-        if changed && !self.spreading {
-            self.spreading = true;
-            let after = fx.jitter(fx.config.swim_news_delay, 1);
-            fx.arm(after, Due::SwimNews);
+        if changed && !self.gossip_armed {
+            self.gossip_armed = true;
+            let after = fx.jitter(fx.config.swim_update_delay, 1);
+            fx.arm(after, Due::SwimGossip);
         }
         changed
     }
 
-    fn notified(&mut self, notification: OwnedNotification<Identity>, fx: &mut Fx<'_>) {
+    fn on_notification(&mut self, notification: OwnedNotification<Identity>, fx: &mut Effects<'_>) {
         let (own, members_max) = (self.own.node, fx.config.members_max);
         match notification {
             OwnedNotification::MemberUp(identity) => {
-                self.met.get_or_insert(fx.now);
+                self.joined_at.get_or_insert(fx.now);
                 let is_full = !self.roster.up(identity, own, members_max);
                 if is_full && !std::mem::replace(&mut self.is_full, true) {
                     fx.out.push(Output::Alarm(Alarm::MemberLimit { members_max }));
@@ -319,7 +318,7 @@ impl Membership {
 
     /// Readdresses gossip to a member with a link. foca picks any, and in a large fleet with churn every update
     /// would cost each node several TLS handshakes.
-    fn over_open_link(&self, mut packet: &[u8], fx: &mut Fx<'_>) -> Option<(Identity, Bytes)> {
+    fn over_open_link(&self, mut packet: &[u8], fx: &mut Effects<'_>) -> Option<(Identity, Bytes)> {
         let header: foca::Header<Identity> = (self.roster.members.len() > LARGE_FLEET)
             .then(|| PostcardCodec.decode_header(&mut packet).ok())??;
         if header.message != foca::Message::Gossip {
@@ -334,23 +333,23 @@ impl Membership {
         (packet.len() <= SWIM_PACKET_BYTES_MAX).then_some((dst, packet))
     }
 
-    /// Members changed: tells some of them at once. foca alone would wait for its period, and a
-    /// cluster that starts would take several of them to know itself.
-    pub(crate) fn spread(&mut self, fx: &mut Fx<'_>) {
-        self.spreading = false;
+    /// Gossips a membership change immediately. foca would wait for its period, and a starting cluster would
+    /// need several periods to converge.
+    pub(crate) fn gossip(&mut self, fx: &mut Effects<'_>) {
+        self.gossip_armed = false;
         if let Err(error) = self.foca.gossip(&mut self.runtime) {
             tracing::debug!(%error, "membership update");
         }
         self.drain(fx);
     }
 
-    /// Members that call themselves what this node is called, and began before it: its earlier
-    /// runs, as long as nobody noticed that they ended, or the directory that this one is a copy of.
-    pub(crate) fn twins(&self) -> impl Iterator<Item = Member> {
+    /// Returns the members with this node's id and a lower boot number: previous boots that are not yet
+    /// declared down, or the node whose state directory was copied.
+    pub(crate) fn earlier_boots(&self) -> impl Iterator<Item = Member> {
         self.roster
             .spare
             .range(Peer { boot: 0, ..self.own }..self.own)
-            .map(|(_, twin)| twin.clone())
+            .map(|(_, member)| member.clone())
     }
 
     /// The nodes that have joined, restarted or gone down since the last call.
@@ -358,7 +357,7 @@ impl Membership {
         std::mem::take(&mut self.roster.changed)
     }
 
-    /// The peers to which a link stands.
+    /// Returns the connected peers.
     pub(crate) fn open(&self) -> impl Iterator<Item = Peer> {
         self.open.keys().copied()
     }
@@ -367,22 +366,23 @@ impl Membership {
         self.open.contains_key(peer)
     }
 
-    /// Whether [`Membership::learn`] was called.
+    /// Whether [`Membership::learn_seeds`] was called.
     pub(crate) fn has_learned_seeds(&self) -> bool {
         self.has_learned_seeds
     }
 
     /// Whether some seed is not a member.
-    pub(crate) fn misses_seeds(&self, fx: &Fx<'_>) -> bool {
+    pub(crate) fn has_missing_seeds(&self, fx: &Effects<'_>) -> bool {
         self.missing_seeds(fx).next().is_some()
     }
 
-    /// The seeds that are neither members nor this node, and who answered there last.
-    fn missing_seeds(&self, fx: &Fx<'_>) -> impl Iterator<Item = (&Address, &Option<Peer>)> {
-        self.seeds.iter().filter(|(seed, answered)| {
-            // Who moved to this address meanwhile is found when the one we know is down.
-            let is_here = answered.is_some_and(|peer| peer == self.own || self.is_member(&peer));
-            **seed != fx.config.addr && !is_here
+    /// Returns the seeds that are neither members nor this node, each with the peer that last responded
+    /// there.
+    fn missing_seeds(&self, fx: &Effects<'_>) -> impl Iterator<Item = (&Address, &Option<Peer>)> {
+        self.seeds.iter().filter(|(seed, responder)| {
+            // A new node at this address is discovered once the known peer is down.
+            let is_known = responder.is_some_and(|peer| peer == self.own || self.is_member(&peer));
+            **seed != fx.config.addr && !is_known
         })
     }
 }
@@ -397,13 +397,13 @@ pub(crate) fn ring(own: NodeId, members: &BTreeMap<NodeId, Member>) -> Vec<&Memb
     ring
 }
 
-fn send(to: Identity, packet: Bytes, fx: &mut Fx<'_>) {
+fn send(to: Identity, packet: Bytes, fx: &mut Effects<'_>) {
     debug_assert!(packet.len() <= SWIM_PACKET_BYTES_MAX);
     let frame = Frame::new(Body::Swim(packet));
     fx.out.push(Output::Send { to: to.peer, at: Some(to.addr), frame, class: Class::Member });
 }
 
-/// A packet with this header, followed by `rest`.
+/// Encodes a packet from `header` and `rest`.
 fn encode(header: &foca::Header<Identity>, rest: &[u8]) -> Option<Bytes> {
     let mut packet = Vec::new();
     PostcardCodec.encode_header(header, &mut packet).ok()?;
@@ -411,17 +411,17 @@ fn encode(header: &foca::Header<Identity>, rest: &[u8]) -> Option<Bytes> {
     Some(packet.into())
 }
 
-/// The message of a packet that carries no news of members.
-fn without_news(packet: &Bytes) -> Option<foca::Message<Identity>> {
-    let mut news = packet.as_ref();
-    let header: foca::Header<Identity> = PostcardCodec.decode_header(&mut news).ok()?;
-    // The count of what follows.
-    (news == [0, 0]).then_some(header.message)
+/// Returns the message of a packet that piggybacks no membership updates.
+fn bare_message(packet: &Bytes) -> Option<foca::Message<Identity>> {
+    let mut updates = packet.as_ref();
+    let header: foca::Header<Identity> = PostcardCodec.decode_header(&mut updates).ok()?;
+    // The header is followed by the number of updates.
+    (updates == [0, 0]).then_some(header.message)
 }
 
 /// Derives foca's seed from the replica's, so that both draw independently.
-pub(crate) fn seed(of: u64) -> u64 {
-    let digest = Digest::derive("cairn 2026 membership seed v1", &[&of.to_le_bytes()]);
+pub(crate) fn seed(replica_seed: u64) -> u64 {
+    let digest = Digest::derive("cairn 2026 membership seed v1", &[&replica_seed.to_le_bytes()]);
     let mut bytes = [0; 8];
     bytes.copy_from_slice(&digest.0[..8]);
     u64::from_le_bytes(bytes)
@@ -434,7 +434,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_run_comes_back_however_often_it_is_declared_down() {
+    fn renewed_identity_always_wins() {
         let peer = Peer { node: NodeId([1; 16]), boot: 1 };
         let mut id = Identity { peer, rejoins: 0, addr: "localhost:1".parse().unwrap() };
         for rejoins in 1..=10_000 {

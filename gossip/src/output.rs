@@ -22,17 +22,17 @@ use crate::notice::Notice;
 use crate::time::Time;
 use crate::vector::VersionVector;
 
-/// Which of a peer's queues a frame waits in. Smaller is sent first; a full queue drops the
-/// frame, and anti-entropy brings again what mattered.
+/// A frame's priority class, which selects the peer's send queue. Lower classes are sent first. A full queue
+/// drops the frame, and anti-entropy repairs the loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Class {
     /// Directives and heads: exempt from every byte budget.
     Directive,
-    /// Membership: small, and late is as bad as lost.
+    /// Membership messages: small and latency-sensitive.
     Member,
     /// Events, summaries and acknowledgements.
     Event,
-    /// Content.
+    /// Bulk transfers, such as bundle content.
     Bulk,
 }
 
@@ -41,19 +41,13 @@ pub enum Class {
 pub enum Write {
     /// Appends to the log.
     Batch {
-        /// Place in this node's order, contiguous from 0.
-        local: u64,
-        /// What to append.
+        /// Position in the local log, contiguous from 0.
+        position: u64,
         batch: SignedBatch,
     },
     /// Replaces a channel's register.
-    Channel {
-        /// Its name.
-        name: String,
-        /// Its record.
-        record: ChannelRecord,
-    },
-    /// Remembers that a bundle exists.
+    Channel { name: String, record: ChannelRecord },
+    /// Stores a bundle's head.
     Head(BundleHead),
     /// Stores a bundle's envelope under the bundle's digest.
     Envelope {
@@ -66,36 +60,32 @@ pub enum Write {
     Blob {
         /// BLAKE3 of the content.
         digest: Digest,
-        /// The content.
         bytes: Bytes,
     },
-    /// Remembers a notice; replaces the older one of its kind and name.
+    /// Stores a notice, replacing any notice of the same kind and name.
     Notice {
-        /// Its kind.
         kind: u8,
-        /// Its name within the kind.
+        /// The register's name within the kind.
         name: String,
-        /// The notice.
         notice: Notice,
     },
-    /// Drops the batches of the log before this place, and everything that is remembered of epochs
-    /// below a floor.
-    Forget {
-        /// The place of the first batch that stays.
+    /// Truncates the log before `first`, and deletes all state of epochs below the GC horizon.
+    Expire {
+        /// Position of the first retained batch.
         first: u64,
-        /// The first epoch that is not forgotten.
-        floor: u32,
+        /// The oldest retained epoch.
+        horizon: u32,
     },
-    /// Drops the batches of the log before this place and remembers what they were: their keys, see
-    /// [`crate::DroppedKeys::of`], and how far lives are known.
+    /// Truncates the log before `first`, but keeps the dropped batches' keys (see [`crate::DroppedKeys::of`])
+    /// and each stream's last sequence number.
     Drop {
-        /// The place of the first batch that stays.
+        /// Position of the first retained batch.
         first: u64,
-        /// Lives whose first events are not in the log. Each replaces what was remembered of it.
-        lives: Vec<Dropped>,
-        /// The highest Lamport time that the log had.
+        /// The dropped prefix of each affected stream, replacing its previous record.
+        streams: Vec<Dropped>,
+        /// The log's highest Lamport timestamp.
         lamport: u64,
-        /// Whose idempotency keys count: this node, and what it was called.
+        /// This node's current and former ids, whose idempotency keys are kept.
         own: Vec<NodeId>,
         /// The keys to delete, including [`Write::FetchedKeys`].
         displaced: Displaced,
@@ -106,93 +96,78 @@ pub enum Write {
     FetchedKeys(FetchedKeys),
     /// Replaces the record of this ephemeral node's latest events in its hosts' streams.
     Forwarded(VersionVector),
-    /// Remembers how old places of the log are at least; replaces the older ones.
+    /// Replaces the age checkpoints: log positions with their minimum ages.
     LogAges(Vec<(u64, Duration)>),
-    /// Remembers that all own events before this place are held by some other node, too.
-    Held {
-        /// The place.
-        before: u64,
-    },
-    /// Puts own batches aside that nobody else will ever take: what follows drops them from the log.
-    SetAside {
-        /// Their places.
-        places: Vec<u64>,
-    },
-    /// Remembers how long the present epoch has lasted.
+    /// Records that all of this node's events before a log position are replicated to another node.
+    Replicated { before: u64 },
+    /// Dead-letters local batches that no peer will accept. A subsequent write drops them from the log.
+    DeadLetter { positions: Vec<u64> },
+    /// Stores the age of the current epoch.
     EpochAge(Duration),
-    /// Forgets a bundle that nothing names any more: its head, its envelope and these blobs.
+    /// Deletes an unreferenced bundle: its head, its envelope and `blobs`.
     RemoveBundle {
-        /// The bundle's digest.
         digest: Digest,
-        /// Blobs that no kept bundle shares.
+        /// Blobs that no retained bundle shares.
         blobs: Vec<Digest>,
     },
 }
 
-/// A publish that succeeded.
+/// The result of a successful publish.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Published {
     /// The event's position in the log; for a retry, that of the first attempt.
     pub dot: Dot,
     /// See [`crate::Event::id`].
     pub id: Dot,
-    /// The level that was reached, as asked.
+    /// The durability level that was requested and reached.
     pub level: Level,
-    /// Whether an earlier attempt with the same idempotency key had already written it.
+    /// Whether an earlier attempt with the same idempotency key had already written the event.
     pub retry: bool,
 }
 
-/// A publish that did not succeed.
+/// A failed publish.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PublishError {
-    /// A part of the event is longer than allowed. Nothing was written.
-    #[error("event {what} is {actual_bytes} bytes, limit {bytes_max}")]
+    /// A field of the event exceeds its size limit. Nothing was written.
+    #[error("event {subject} is {actual_bytes} bytes, limit {bytes_max}")]
     TooLarge {
-        /// Which part.
-        what: &'static str,
-        /// Its length.
+        /// The name of the field.
+        subject: &'static str,
         actual_bytes: usize,
-        /// What is allowed.
         bytes_max: usize,
     },
-    /// Every event has a topic. Nothing was written.
+    /// The topic is empty. Nothing was written.
     #[error("event has an empty topic")]
     EmptyTopic,
-    /// This node's log is full of events that came just now or that no other node has yet. Nothing was
-    /// written.
+    /// The log is full of very recent or unreplicated events, which cannot be evicted. Nothing was written.
     #[error(
         "event log holds {events} events and {bytes} bytes, limits {events_max} and {bytes_max}"
     )]
     LogFull {
-        /// Events held.
         events: u64,
-        /// Bytes held.
         bytes: u64,
         /// [`crate::Config::log_events_max`].
         events_max: u64,
         /// [`crate::Config::log_bytes_max`].
         bytes_max: u64,
     },
-    /// Too many publishes wait. Nothing was written.
+    /// Too many publishes are pending. Nothing was written.
     #[error("{waiting} publishes are waiting to be written, limit {waiting_max}")]
     QueueFull {
-        /// How many wait.
         waiting: usize,
         /// [`crate::Config::publish_waiting_max`].
         waiting_max: usize,
     },
-    /// This origin's stream would be one too many. Nothing was written.
+    /// This node's stream would exceed the stream limit. Nothing was written.
     #[error("{actual} event streams are known, limit {streams_max}")]
     StreamLimit {
-        /// How many are known.
         actual: usize,
         /// [`crate::STREAMS_MAX`].
         streams_max: usize,
     },
-    /// More nodes were asked to confirm than ever will. Nothing was written.
+    /// The requested replica count exceeds the limit. Nothing was written.
     #[error("level replicated:{actual}, limit {count_max}")]
     LevelTooHigh {
-        /// How many were asked for.
         actual: u8,
         /// [`crate::Config::replicas_max`].
         count_max: u8,
@@ -200,20 +175,20 @@ pub enum PublishError {
     /// The publisher has seen events that did not reach this node in time. Nothing was written.
     #[error("publisher has seen events of {streams} streams that this node has not received")]
     ContextAhead {
-        /// How many streams are behind here.
+        /// Number of streams on which this node lags.
         streams: usize,
     },
-    /// The time was over before the event was known to be durable. The outcome is unknown.
-    #[error("{dot} was not confirmed in time: {confirmed} of {wanted} other nodes")]
+    /// The request timed out before the event was confirmed as durable. The outcome is unknown.
+    #[error("{dot} was not confirmed in time: {confirmed} of {required} other nodes")]
     Timeout {
-        /// The identity the event has if it was written.
+        /// The event's id, if it was written.
         dot: Dot,
-        /// Other nodes that confirmed it.
+        /// Number of peers that confirmed the event.
         confirmed: u8,
-        /// Other nodes that were asked for.
-        wanted: u8,
+        /// Number of confirmations required.
+        required: u8,
     },
-    /// An ephemeral node has found no host that takes the event. Nothing was written.
+    /// An ephemeral node found no host that accepts the event. Nothing was written.
     #[error("this agent is ephemeral, and {reason}")]
     NoHost {
         /// The most recent cause.
@@ -225,16 +200,13 @@ pub enum PublishError {
         /// The most recent cause.
         reason: String,
     },
-    /// Another node uses this one's key. Nothing was written.
-    #[error("this node is replacing its key: {copied}")]
-    KeyRetired {
-        /// How that was seen.
-        copied: Copied,
-    },
+    /// Another node uses this node's key. Nothing was written.
+    #[error("this node is replacing its key: {cause}")]
+    KeyRetired { cause: DuplicateIdentity },
 }
 
 impl PublishError {
-    /// What to do about it.
+    /// Returns a suggested remedy.
     pub fn hint(&self) -> &'static str {
         match self {
             PublishError::TooLarge { .. } => "put large content elsewhere and publish its address",
@@ -260,77 +232,63 @@ impl PublishError {
     }
 }
 
-/// How a node saw that it runs on a copy of another one's state directory.
+/// Evidence that this node runs on a copy of another node's state directory.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Copied {
-    /// The other one runs, and began earlier.
+pub enum DuplicateIdentity {
+    /// A node with the same key is running and started earlier.
     #[error("another node with this key runs at {addr}")]
-    Running {
-        /// Where.
-        addr: Address,
-    },
-    /// Peers know events of this very run that it never wrote: its machine was resumed from a
+    Running { addr: Address },
+    /// Peers have events from this boot that this process never wrote: its machine was resumed from a
     /// snapshot.
     #[error("peers know {seen}, which this run never wrote")]
     Resumed {
-        /// One of them.
+        /// An event that this process did not write.
         seen: Dot,
     },
 }
 
-/// Why a proposed channel record was not taken.
+/// The reason that a proposed channel record was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
-    /// It does not hang together or is not signed by whom it must be. Nothing was written.
+    /// The record is inconsistent or not signed by an authorized key. Nothing was written.
     #[error(transparent)]
     Fault(#[from] Fault),
-    /// It is not above what this node has. Nothing was written.
+    /// The record does not supersede the current record. Nothing was written.
     #[error("generation {actual} of `{channel}` is not above generation {current}")]
     NotHigher {
-        /// Which channel.
         channel: String,
-        /// The generation proposed.
+        /// The proposed generation.
         actual: u64,
-        /// The generation this node has.
         current: u64,
     },
-    /// More channels than a node carries. Nothing was written.
+    /// The channel limit is reached. Nothing was written.
     #[error("channel `{channel}` would be one more than the limit {channels_max}")]
     ChannelLimit {
-        /// Which channel.
         channel: String,
         /// [`crate::Config::channels_max`].
         channels_max: usize,
     },
 }
 
-/// Something an operator should know. None of them stops the node.
+/// A non-fatal condition that needs an operator's attention.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Alarm {
-    /// An origin signed two things for one place. The first copy is kept.
+    /// An origin signed two different batches for the same sequence number. The first is kept.
     #[error("{stream} wrote {first} and {second} at sequence {seq}; the first is kept")]
     Equivocation {
-        /// Which stream.
         stream: Stream,
-        /// Where.
         seq: u64,
         /// Digest of the batch that is kept.
         first: Digest,
-        /// Digest of the other one.
+        /// Digest of the conflicting batch.
         second: Digest,
     },
-    /// A peer sent what no correct peer sends; it was ignored.
+    /// A peer violated the protocol. Its message was ignored.
     #[error("peer {peer}: {fault}")]
-    PeerFault {
-        /// Who.
-        peer: Peer,
-        /// What.
-        fault: Fault,
-    },
-    /// Events of one more stream than the limit were refused.
+    PeerFault { peer: Peer, fault: Fault },
+    /// A new stream's events were rejected because the stream limit is reached.
     #[error("{stream} refused: {streams_max} event streams are known")]
     StreamLimit {
-        /// Which stream.
         stream: Stream,
         /// [`crate::STREAMS_MAX`].
         streams_max: usize,
@@ -343,191 +301,166 @@ pub enum Alarm {
         /// [`crate::Config::members_max`].
         members_max: usize,
     },
-    /// A channel of a peer was refused: too many.
+    /// A peer's channel record was rejected because the channel limit is reached.
     #[error("channel `{channel}` refused: {channels_max} channels are known")]
     ChannelLimit {
-        /// Which channel.
         channel: String,
         /// [`crate::Config::channels_max`].
         channels_max: usize,
     },
-    /// A content root stays different from a peer's.
+    /// The content root persistently differs from a peer's.
     #[error("content differs from {peer} for {for_ms} ms")]
     Diverged {
-        /// Which peer.
         peer: Peer,
-        /// Since how long.
+        /// Duration of the divergence.
         for_ms: u64,
     },
 }
 
-/// One thing to do. The order of outputs is the order to do them in.
+/// An effect for the shell to perform. Outputs must be performed in order.
 #[derive(Clone, Debug)]
 pub enum Output {
-    /// Sends a frame. What cannot be sent may be dropped.
+    /// Sends a frame, best effort.
     Send {
-        /// To whom.
         to: Peer,
-        /// Where to dial it when there is no connection; absent: then the frame is dropped.
+        /// The address to dial if there is no connection. If `None`, the frame is dropped in that case.
         at: Option<Address>,
-        /// What to send.
         frame: Frame,
-        /// How urgent.
         class: Class,
     },
     /// Reads these batches from the log and sends them as repair:
     /// [`crate::frame::pack_events`]`(batches, true, true, None)`, class [`Class::Event`].
     SendEvents {
-        /// To whom.
         to: Peer,
-        /// Their places, ascending.
+        /// Log positions, ascending.
         batches: Vec<u64>,
     },
-    /// Reads this piece of an envelope or blob from disk and sends it as `BlobTell`, class
-    /// [`Class::Bulk`]; `BlobNone` when it is gone.
+    /// Reads a chunk of an envelope or blob from disk and sends it as `BlobChunk`, class [`Class::Bulk`].
+    /// Sends `BlobNotFound` if the content is missing.
     SendBlob {
-        /// To whom.
         to: Peer,
         /// A bundle's digest for its envelope, otherwise a blob's.
         digest: Digest,
-        /// From this byte on.
+        /// Offset in bytes.
         offset: u32,
-        /// At most this many bytes.
+        /// Maximum length in bytes.
         length: u32,
-        /// Trace to put into the frame.
+        /// Trace context for the frame.
         trace: Option<String>,
     },
-    /// Keeps a connection to this peer. Its end, or failure, is reported once; the replica asks
-    /// again.
+    /// Opens and keeps a connection to a peer. A disconnect or failure is reported once; the replica retries.
     Connect {
-        /// Who.
         peer: Peer,
-        /// Where to dial it, when it has not dialled us.
+        /// The address to dial, unless the peer is already connected.
         addr: Address,
     },
     /// The connection is no longer needed; the shell may close it when it idles.
     Disconnect {
-        /// Who.
         peer: Peer,
     },
-    /// Dials whoever lives at this address: a way into the cluster. [`crate::Input::Found`] says who
-    /// it is; a failure is said to nobody, the replica asks again.
+    /// Dials a seed address. [`crate::Input::Found`] reports the peer's identity. Failures are not reported;
+    /// the replica retries.
     Find {
-        /// The address.
         addr: Address,
     },
-    /// Comes back as [`crate::Input::Timer`], not before `at`. Never cancelled.
+    /// Schedules an [`crate::Input::Timer`] for no earlier than `at`. Timers are never canceled.
     Arm {
-        /// Which.
         token: Token,
-        /// When.
         at: Time,
     },
-    /// Writes all of this atomically and syncs it; completion comes back as
-    /// [`crate::Input::Persisted`]. Tickets may complete in any order. A failure is fatal: the
-    /// shell stops and starts again from disk.
+    /// Applies and syncs `writes` atomically, then reports [`crate::Input::Persisted`]. Tickets may complete
+    /// in any order. A failure is fatal: the shell stops and recovers from disk.
     Persist {
-        /// Which.
         ticket: u64,
-        /// What.
         writes: Vec<Write>,
     },
-    /// A batch is durable here and everything it depends on was delivered before.
+    /// A batch is locally durable, and all its causal dependencies have been delivered.
     Delivered {
-        /// Place in this node's order, contiguous from 0.
-        local: u64,
-        /// The events.
+        /// Position in the local log, contiguous from 0.
+        position: u64,
         batch: Arc<Batch>,
-        /// The same without payloads.
+        /// The batch's metadata, without payloads.
         header: Box<BatchHeader>,
-        /// Per event: a copy of a key that was delivered here before. Counts as delivered, is not
-        /// shown to consumers.
+        /// For each event, whether its key was already delivered. Duplicates count as delivered, but are
+        /// hidden from consumers.
         suppressed: Vec<bool>,
-        /// W3C `traceparent` it travelled with.
+        /// The propagated W3C `traceparent`.
         trace: Option<String>,
     },
-    /// What the log held before this place is dropped: see [`Write::Drop`] and [`Write::Forget`].
-    Forgotten {
-        /// The place of the first batch that stays.
+    /// The log was truncated. See [`Write::Drop`] and [`Write::Expire`].
+    Truncated {
+        /// Position of the first retained batch.
         first: u64,
     },
-    /// Events that this node lacked are held by nobody any more. They count as delivered.
+    /// No peer retains some events that this node is missing. They count as delivered.
     Gap {
-        /// Up to where, by life.
-        lives: Vec<Dropped>,
-        /// Retained events that have the key of one of them, each with that copy.
+        /// The end of the gap in each stream.
+        streams: Vec<Dropped>,
+        /// Retained events that share a key with a skipped event, each paired with that event.
         copies: Vec<(Dot, Dot)>,
     },
-    /// This node was alone for longer than anything is kept. Its own events of that time are put aside:
-    /// see [`Write::SetAside`].
-    SetAside {
-        /// How many events.
+    /// This node was isolated beyond the GC horizon, so its unreplicated events were dead-lettered. See
+    /// [`Write::DeadLetter`].
+    DeadLettered {
         events: u64,
     },
-    /// The answer to [`crate::Input::Publish`].
+    /// The response to [`crate::Input::Publish`].
     Published {
-        /// Which.
         request: u64,
-        /// The outcome.
         result: Result<Published, PublishError>,
     },
     /// A higher directive is accepted and durable.
     ChannelChanged {
-        /// Which channel.
         channel: String,
-        /// What it should be.
+        /// The channel's desired state.
         directive: Box<Directive>,
-        /// The register.
         record: ChannelRecord,
-        /// W3C `traceparent` it travelled with.
+        /// The propagated W3C `traceparent`.
         trace: Option<String>,
     },
-    /// A record given to [`crate::Input::Propose`] was not taken.
+    /// A record passed to [`crate::Input::Propose`] was rejected.
     ProposalRefused {
-        /// Which channel, as far as it could be read.
+        /// The channel's name, if it could be decoded.
         channel: String,
-        /// Digest of its newest directive, none for an empty record.
+        /// Digest of the record's newest directive, or `None` for an empty record.
         directive: Option<Digest>,
-        /// Why.
         error: ProposeError,
     },
-    /// An envelope arrived: check that it is the bundle `digest`, its signatures and its
-    /// manifest, and answer with [`crate::Input::EnvelopeOpened`]. It is persisted afterwards.
+    /// Verifies a received envelope's digest, signatures and manifest, and responds with
+    /// [`crate::Input::EnvelopeOpened`]. The envelope is persisted afterwards.
     OpenEnvelope {
-        /// Which bundle.
+        /// The expected bundle digest.
         digest: Digest,
-        /// The envelope, of the length that was announced.
+        /// The envelope, which has the announced length.
         bytes: Bytes,
     },
-    /// A bundle is held in full and durable.
+    /// A bundle is complete and durable.
     BundleStored {
-        /// Which.
         digest: Digest,
-        /// W3C `traceparent` it travelled with.
+        /// The propagated W3C `traceparent`.
         trace: Option<String>,
     },
-    /// A bundle could not be had from any peer that offered it. Said once per bundle; a new
-    /// source is tried all the same.
+    /// No peer that advertised a bundle served a valid copy. Reported once per bundle; new sources are still
+    /// tried.
     BundleRejected {
-        /// Which.
         digest: Digest,
-        /// Why.
         reason: String,
     },
-    /// A notice is durable and in force.
-    Noticed(Notice),
+    /// A notice is durable and in effect.
+    NoticeApplied(Notice),
     /// A notice is no longer in effect, because the key that signed it was revoked.
     NoticeRevoked(Notice),
-    /// A notice given to [`crate::Input::Notice`] was not taken.
+    /// A notice passed to [`crate::Input::Notice`] was rejected.
     NoticeRefused {
-        /// Its kind.
         kind: u8,
-        /// Why.
         fault: Fault,
     },
-    /// This node runs on a copy of another one's state directory. The shell takes a new key and
-    /// starts the replica again; until then publishing is refused.
-    NewKeyNeeded(Copied),
-    /// Something an operator should know.
+    /// This node runs on a copy of another node's state directory. The shell generates a new key and restarts
+    /// the replica. Publishes are rejected until then.
+    NewKeyNeeded(DuplicateIdentity),
     Alarm(Alarm),
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::DuplicateIdentity as Copied;

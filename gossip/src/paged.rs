@@ -14,18 +14,18 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// Pages of one queue that stay decoded: one for each of a few readers. The least recently used one goes.
+/// Capacity of each queue's LRU cache of decoded pages: one page for each of a few readers.
 const CACHED_MAX: usize = 4;
 
-/// A place outside memory for pages.
+/// External storage for pages.
 pub trait Swap: Debug + Send + Sync {
-    /// Takes a page. Without room it returns `None`, and the page stays in memory.
+    /// Stores a page. Returns `None` if out of space, in which case the page stays in memory.
     fn write(self: Arc<Self>, page: &[u8]) -> Option<Arc<dyn Page>>;
 }
 
-/// A page that was written. Dropping it frees its room.
+/// A stored page. Dropping it frees its storage.
 pub trait Page: Debug + Send + Sync {
-    /// Its bytes. After a `None` the core has decided without entries of its log: the shell must discard the
+    /// Reads the page. After a `None`, the core has acted on an incomplete log: the shell must discard the
     /// outputs of that call and stop.
     fn read(&self) -> Option<Vec<u8>>;
 }
@@ -36,13 +36,13 @@ impl Page for Vec<u8> {
     }
 }
 
-/// The size of pages, and where they go.
+/// Page size and backing store.
 #[derive(Clone, Debug)]
 pub struct Paging {
-    /// Entries of a page. More leave less in memory and make a far lookup slower; the default, 256, leaves
-    /// about two bytes an event.
+    /// Entries per page. Larger pages use less memory, but slow down lookups of old entries. The default,
+    /// 256, uses about two bytes per event.
     pub page_entries: NonZeroU16,
-    /// Without one, pages stay in memory, encoded.
+    /// The backing store. If `None`, encoded pages stay in memory.
     pub swap: Option<Arc<dyn Swap>>,
 }
 
@@ -52,28 +52,27 @@ impl Default for Paging {
     }
 }
 
-/// A queue that grows at its end, shrinks at its front and is read anywhere.
+/// A FIFO queue with random access.
 #[derive(Clone, Debug)]
 pub struct Paged<T> {
     paging: Paging,
-    /// Entries that were ever dropped.
+    /// Total number of entries dropped from the front.
     dropped: usize,
-    /// Full pages from the one with the front on, each with its last entry.
+    /// Full pages, oldest first, each with its last entry.
     pages: VecDeque<(T, Arc<dyn Page>)>,
-    /// The page that is not full.
+    /// The last, partial page.
     tail: Vec<T>,
     /// Decoded pages by their number, the most recently used first.
     cached: RefCell<VecDeque<(usize, Vec<T>)>>,
 }
 
 impl<T: Clone + Serialize + DeserializeOwned> Paged<T> {
-    /// An empty queue.
     pub fn new(paging: Paging) -> Paged<T> {
         let (pages, tail, cached) = Default::default();
         Paged { paging, dropped: 0, pages, tail, cached }
     }
 
-    /// For further queues with the same swap.
+    /// Returns the paging settings, for creating queues that share the swap.
     pub fn paging(&self) -> &Paging {
         &self.paging
     }
@@ -82,22 +81,19 @@ impl<T: Clone + Serialize + DeserializeOwned> Paged<T> {
         self.paging.page_entries.get().into()
     }
 
-    /// Entries of the first page that are dropped.
+    /// Returns the number of dropped entries in the first page.
     fn skipped(&self) -> usize {
         self.dropped % self.page_entries()
     }
 
-    /// The number of entries.
     pub fn len(&self) -> usize {
         self.pages.len() * self.page_entries() + self.tail.len() - self.skipped()
     }
 
-    /// Whether there is no entry.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Adds an entry at the end.
     pub fn push(&mut self, entry: T) {
         if self.tail.len() + 1 < self.page_entries() {
             return self.tail.push(entry);
@@ -121,26 +117,25 @@ impl<T: Clone + Serialize + DeserializeOwned> Paged<T> {
         }
     }
 
-    /// Takes the first entry if it `goes`.
-    pub fn pop_front_if(&mut self, goes: impl FnOnce(&T) -> bool) -> Option<T> {
-        let first = self.get(0).filter(goes)?;
+    /// Removes and returns the first entry if it satisfies `predicate`.
+    pub fn pop_front_if(&mut self, predicate: impl FnOnce(&T) -> bool) -> Option<T> {
+        let first = self.get(0).filter(predicate)?;
         self.drop_front();
         Some(first)
     }
 
-    /// The entry so far from the front. Reads one page at most.
+    /// Returns the entry at `index` from the front. Reads at most one page.
     pub fn get(&self, index: usize) -> Option<T> {
         let (at, entries) = (index.checked_add(self.skipped())?, self.page_entries());
         self.with_page(at / entries, |page| page.get(at % entries).cloned())?
     }
 
-    /// All entries, in order.
     pub fn iter(&self) -> impl Iterator<Item = T> {
         (0..).map_while(|index| self.get(index))
     }
 
-    /// As [`slice::partition_point`], of all entries that were ever pushed in such an order. Reads one page at
-    /// most.
+    /// Like [`slice::partition_point`]. All entries ever pushed, including dropped entries, must be
+    /// partitioned by `is_before`. Reads at most one page.
     pub fn partition_point(&self, is_before: impl Fn(&T) -> bool) -> usize {
         let nth = self.pages.partition_point(|(last, _)| is_before(last));
         let within = self.with_page(nth, |page| page.partition_point(is_before)).unwrap_or(0);
@@ -179,25 +174,25 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_answers_as_a_queue_in_memory(
+        fn behaves_like_vec_deque(
             page_entries in 1..6_u16,
             pushes in prop::collection::vec(prop::bool::weighted(0.65), 0..120),
         ) {
             let page_entries = NonZeroU16::new(page_entries).unwrap();
             let mut paged = Paged::new(Paging { page_entries, swap: None });
-            let mut plain = VecDeque::new();
+            let mut model = VecDeque::new();
             for (step, is_push) in pushes.into_iter().enumerate() {
                 if is_push {
                     paged.push(step);
-                    plain.push_back(step);
+                    model.push_back(step);
                 } else {
-                    prop_assert_eq!(paged.pop_front_if(|_| true), plain.pop_front());
+                    prop_assert_eq!(paged.pop_front_if(|_| true), model.pop_front());
                 }
-                prop_assert_eq!(paged.len(), plain.len());
-                prop_assert!(paged.iter().eq(plain.iter().copied()));
-                for sought in [0, step / 2, step, step + 1] {
-                    let is_before = |entry: &usize| *entry < sought;
-                    prop_assert_eq!(paged.partition_point(is_before), plain.partition_point(is_before));
+                prop_assert_eq!(paged.len(), model.len());
+                prop_assert!(paged.iter().eq(model.iter().copied()));
+                for target in [0, step / 2, step, step + 1] {
+                    let is_before = |entry: &usize| *entry < target;
+                    prop_assert_eq!(paged.partition_point(is_before), model.partition_point(is_before));
                 }
             }
         }

@@ -9,33 +9,33 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::NodeId;
 
-/// So many missing events are worth more than one peer.
-pub(crate) const FAR: u64 = 1_000;
-/// Most peers that send at once.
+/// Lag, in events, from which a node catches up from several peers.
+pub(crate) const PARALLEL_LAG_MIN: u64 = 1_000;
+/// Maximum number of peers that send concurrently.
 pub(crate) const PARTS_MAX: usize = 4;
 
-/// Some of all publishers: those whose ids leave `nth` when they are divided by `of`.
+/// A shard of the publishers, selected by node id modulo `count`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Part {
-    /// Which part, from 0.
-    pub nth: u8,
-    /// Into how many parts they are divided.
-    pub of: u8,
+    /// Zero-based shard index.
+    pub index: u8,
+    /// Number of shards.
+    pub count: u8,
 }
 
 impl Default for Part {
     fn default() -> Part {
-        Part::WHOLE
+        Part::ALL
     }
 }
 
 impl Part {
     /// All publishers.
-    pub const WHOLE: Part = Part { nth: 0, of: 1 };
+    pub const ALL: Part = Part { index: 0, count: 1 };
 
-    /// Whether the events of `origin` belong to it. Ids are digests, so parts are about equal.
-    pub(crate) fn has(&self, origin: &NodeId) -> bool {
-        origin.0[0].checked_rem(self.of) == Some(self.nth)
+    /// Returns whether `origin` is in this shard. Ids are digests, so shards are about equal in size.
+    pub(crate) fn contains(&self, origin: &NodeId) -> bool {
+        origin.0[0].checked_rem(self.count) == Some(self.index)
     }
 }
 
@@ -45,14 +45,15 @@ mod tests {
 
     #[test]
     fn every_publisher_is_in_one_part() {
-        for of in 1..=4 {
+        for count in 1..=4 {
             for first in 0..=u8::MAX {
-                let parts = (0..of).filter(|nth| Part { nth: *nth, of }.has(&NodeId([first; 16])));
+                let parts = (0..count)
+                    .filter(|index| Part { index: *index, count }.contains(&NodeId([first; 16])));
                 assert_eq!(parts.count(), 1);
             }
         }
-        assert!(Part::WHOLE.has(&NodeId([7; 16])));
-        // What no correct peer says asks for nothing.
-        assert!(!Part { nth: 0, of: 0 }.has(&NodeId([0; 16])));
+        assert!(Part::ALL.contains(&NodeId([7; 16])));
+        // An invalid shard matches nothing.
+        assert!(!Part { index: 0, count: 0 }.contains(&NodeId([0; 16])));
     }
 }

@@ -5,66 +5,67 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Bytes that are compared at once; shorter parts that moved are sent again.
+/// Match window in bytes. Shorter moved ranges are sent as literals.
 const WINDOW: usize = 8;
-/// Every so many bytes of the base one window is looked for.
+/// Distance in bytes between indexed windows of the base.
 const STRIDE: usize = 4;
-/// Equal windows of the base that are compared further.
-const TRIED_MAX: usize = 4;
-/// Equal bytes after a change that are worth a step of their own.
+/// Maximum number of matching windows to extend.
+const CANDIDATES_MAX: usize = 4;
+/// Minimum length of an in-place match that justifies a copy step.
 const CONTINUED_MIN: usize = 4;
 
-/// New bytes, then bytes of the base.
+/// Literal bytes, followed by a copy from the base.
 #[derive(Serialize, Deserialize)]
 struct Step<'a> {
     new: &'a [u8],
-    /// Where the bytes of the base begin, counted from the end of those before.
-    ahead: i64,
+    /// Start of the copy, relative to the end of the previous copy.
+    offset: i64,
     count: u64,
 }
 
-/// How `new` is made from `base`. O(n log n) in their lengths.
+/// Computes a patch from `base` to `new`. O(n log n) in their lengths.
 pub(crate) fn between(base: &[u8], new: &[u8]) -> Vec<u8> {
     let windows = windows(base);
-    let (mut patch, mut copied_to, mut told, mut at) = (Vec::new(), 0, 0, 0);
+    let (mut patch, mut copied_to, mut emitted, mut at) = (Vec::new(), 0, 0, 0);
     while at < new.len() {
-        let Some((mut from, mut count)) = find(base, &windows, copied_to + at - told, &new[at..])
+        let Some((mut from, mut count)) =
+            find(base, &windows, copied_to + at - emitted, &new[at..])
         else {
             at += 1;
             continue;
         };
-        // What was passed over may belong to it.
-        while at > told && from > 0 && base[from - 1] == new[at - 1] {
+        // Extend the match backwards.
+        while at > emitted && from > 0 && base[from - 1] == new[at - 1] {
             (from, at, count) = (from - 1, at - 1, count + 1);
         }
-        step(&mut patch, &new[told..at], (copied_to, from), count);
+        step(&mut patch, &new[emitted..at], (copied_to, from), count);
         (copied_to, at) = (from + count, at + count);
-        told = at;
+        emitted = at;
     }
-    if told < new.len() {
-        step(&mut patch, &new[told..], (copied_to, copied_to), 0);
+    if emitted < new.len() {
+        step(&mut patch, &new[emitted..], (copied_to, copied_to), 0);
     }
     patch
 }
 
 fn step(patch: &mut Vec<u8>, new: &[u8], (copied_to, from): (usize, usize), count: usize) {
-    let place = |at: usize| i64::try_from(at).unwrap_or(i64::MAX);
-    let step = Step { new, ahead: place(from) - place(copied_to), count: count as u64 };
+    let signed = |at: usize| i64::try_from(at).unwrap_or(i64::MAX);
+    let step = Step { new, offset: signed(from) - signed(copied_to), count: count as u64 };
     // Writing to memory cannot fail.
     *patch = postcard::to_extend(&step, std::mem::take(patch)).unwrap_or_default();
 }
 
-/// Windows of the base and where they stand, in order.
+/// Returns the windows of `base` with their offsets, sorted by content.
 fn windows(base: &[u8]) -> Vec<([u8; WINDOW], usize)> {
-    let places = (0..base.len()).step_by(STRIDE);
+    let offsets = (0..base.len()).step_by(STRIDE);
     let mut windows: Vec<_> =
-        places.filter_map(|at| Some((*base[at..].first_chunk::<WINDOW>()?, at))).collect();
+        offsets.filter_map(|at| Some((*base[at..].first_chunk::<WINDOW>()?, at))).collect();
     windows.sort_unstable();
     windows
 }
 
-/// Where `new` goes on in the base and for how long: at `expected`, as if the bytes before had been
-/// replaced one by one, or at the longest of some equal windows.
+/// Returns the offset and length of a match in `base` for a prefix of `new`. Tries `expected` first, which
+/// assumes an in-place edit, then takes the longest match among a few equal windows.
 fn find(
     base: &[u8],
     windows: &[([u8; WINDOW], usize)],
@@ -81,16 +82,18 @@ fn find(
     }
     let window = new.first_chunk::<WINDOW>()?;
     let first = windows.partition_point(|(other, _)| other < window);
-    let equal = windows[first..].iter().take(TRIED_MAX).take_while(|(other, _)| other == window);
+    let equal =
+        windows[first..].iter().take(CANDIDATES_MAX).take_while(|(other, _)| other == window);
     equal.map(|(_, from)| (*from, common(*from))).max_by_key(|(_, count)| *count)
 }
 
-/// Makes the new content, at most `bytes_max` long; `None` when the patch is for another base, or none.
+/// Applies `patch` to `base`. Returns `None` if the patch is malformed, does not fit `base`, or yields more
+/// than `bytes_max`.
 pub(crate) fn apply(base: &[u8], mut patch: &[u8], bytes_max: usize) -> Option<Vec<u8>> {
     let (mut new, mut copied_to) = (Vec::new(), 0_i64);
     while !patch.is_empty() {
         let (step, rest) = postcard::take_from_bytes::<Step<'_>>(patch).ok()?;
-        let from = copied_to.checked_add(step.ahead)?;
+        let from = copied_to.checked_add(step.offset)?;
         copied_to = from.checked_add(i64::try_from(step.count).ok()?)?;
         let copied = base.get(usize::try_from(from).ok()?..usize::try_from(copied_to).ok()?)?;
         if new.len() + step.new.len() + copied.len() > bytes_max {
@@ -105,7 +108,7 @@ pub(crate) fn apply(base: &[u8], mut patch: &[u8], bytes_max: usize) -> Option<V
     Some(new)
 }
 
-/// The new bytes in a patch, for whoever compares the next content with them too.
+/// Appends a patch's literal bytes to `into`, for use as a dictionary for later patches.
 pub(crate) fn new_bytes(mut patch: &[u8], into: &mut Vec<u8>) {
     while let Ok((step, rest)) = postcard::take_from_bytes::<Step<'_>>(patch) {
         into.extend_from_slice(step.new);
@@ -120,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_changed_number_costs_a_few_bytes() {
+    fn small_edit_yields_small_patch() {
         let old: Vec<u8> = (0..5_000_u32).flat_map(|n| (n * n).to_le_bytes()).collect();
         let mut new = old.clone();
         (new[7_000], new[12_345]) = (1, 2);
@@ -129,12 +132,12 @@ mod tests {
         assert_eq!(apply(&old, &patch, new.len()), Some(new.clone()));
         assert!(patch.len() < 50, "{} bytes", patch.len());
         assert_eq!(apply(&old, &patch, new.len() - 1), None, "longer than allowed");
-        assert_eq!(apply(&old[..9_000], &patch, new.len()), None, "another base");
+        assert_eq!(apply(&old[..9_000], &patch, new.len()), None, "wrong base");
     }
 
     proptest! {
         #[test]
-        fn what_is_applied_is_what_was_compared(
+        fn patch_round_trips(
             old in proptest::collection::vec(0..4_u8, 0..200),
             new in proptest::collection::vec(0..4_u8, 0..200),
             cut in 0..200_usize,
@@ -144,7 +147,7 @@ mod tests {
                 let patch = between(&old, new);
                 prop_assert_eq!(&apply(&old, &patch, new.len()).unwrap(), new);
             }
-            // Whatever somebody sends.
+            // Arbitrary input must not panic.
             let _ = apply(&old, &new, 1_000);
             new_bytes(&new, &mut Vec::new());
         }

@@ -8,25 +8,25 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::absent::Absent;
 use crate::cursor::Cursor;
+use crate::effects::{Due, Effects};
 use crate::event::{BATCH_BYTES_MAX, BATCH_EVENTS_MAX, Batch, Event};
-use crate::fx::{Due, Fx};
 use crate::id::{Dot, NodeId, Stream};
 use crate::input::{Level, Publish};
 use crate::log::Log;
-use crate::output::{Copied, Output, PublishError, Published};
+use crate::output::{DuplicateIdentity, Output, PublishError, Published};
 use crate::time::Time;
 use crate::vector::{STREAMS_MAX, VersionVector};
 
-/// Bytes that one entry of a causal context takes, at most.
+/// Maximum encoded size of a causal context entry.
 const CONTEXT_ENTRY_BYTES_MAX: usize = 32;
 
 #[derive(Debug)]
 enum State {
-    /// Waits for the log, or for its context to arrive here.
+    /// Waiting for the log or for causal dependencies.
     Queued,
-    /// Its batch is being written.
+    /// The event's batch is being written.
     Writing(Dot),
-    /// Durable here; waits for other nodes.
+    /// Locally durable, and waiting for replica acknowledgments.
     Confirming(Dot, BTreeSet<NodeId>),
 }
 
@@ -49,51 +49,51 @@ struct Waiting {
     requests: Vec<u64>,
 }
 
-/// A batch of own events and the requests that each answers.
+/// A batch of locally published events.
 #[derive(Debug)]
 pub(crate) struct OwnBatch {
     pub(crate) batch: Batch,
     pub(crate) trace: Option<String>,
 }
 
-/// Own events on their way into the log, and publishers that wait for an answer.
+/// Locally published events that are not yet durable, and the requests that await a response.
 #[derive(Debug)]
 pub(crate) struct Publisher {
-    /// The life that is written to; it begins with its first event.
+    /// The current stream incarnation, which starts with its first event.
     pub(crate) stream: Stream,
     next_seq: u64,
-    /// The last own event before this life.
-    before: Option<Dot>,
-    /// What the stream's batches so far carry as causal context, and what that implies. Its floor is
-    /// that of the log.
+    /// This node's last event in the previous incarnation.
+    previous: Option<Dot>,
+    /// The causal context that the stream's batches have carried or implied so far. Shares the log's GC
+    /// horizon.
     context: VersionVector,
-    /// What did not fit: the next batches carry it.
-    owed: VersionVector,
-    /// Nobody has said yet which epoch it is: what an old one names is refused everywhere.
-    is_held: bool,
+    /// Dependencies deferred to later batches.
+    deferred: VersionVector,
+    /// Set while the current epoch is unknown, because peers reject events of an expired epoch.
+    is_paused: bool,
     waiting: Vec<Waiting>,
-    /// Causes that are not here.
+    /// Causal dependencies that have not arrived.
     absent: Absent,
     requests: BTreeMap<u64, Request>,
-    /// Requests by the own event that is being written.
+    /// Requests by the event being written.
     writing: BTreeMap<Dot, Vec<u64>>,
     /// Idempotency keys of events queued or being written.
     keys: BTreeMap<[u8; 16], Option<Dot>>,
-    retired: Option<Copied>,
-    /// When each request's time is over. One timer is armed, for the earliest.
+    retired: Option<DuplicateIdentity>,
+    /// Request deadlines. A single timer is armed for the earliest.
     deadlines: BTreeSet<(Time, u64)>,
     armed: Option<Time>,
 }
 
-/// Checks an event against the limits, when so many publishes are `waiting`.
+/// Checks an event against the limits. `waiting` is the number of pending publishes.
 pub(crate) fn admit(
     event: &Event,
     level: Level,
     waiting: usize,
-    fx: &Fx<'_>,
+    fx: &Effects<'_>,
 ) -> Result<(), PublishError> {
-    if let Some((what, actual_bytes, bytes_max)) = event.oversize() {
-        return Err(PublishError::TooLarge { what, actual_bytes, bytes_max });
+    if let Some((subject, actual_bytes, bytes_max)) = event.oversize() {
+        return Err(PublishError::TooLarge { subject, actual_bytes, bytes_max });
     }
     if event.topic.is_empty() {
         return Err(PublishError::EmptyTopic);
@@ -109,15 +109,15 @@ pub(crate) fn admit(
 }
 
 impl Publisher {
-    /// `before` is the last event that an earlier run wrote, `context` what is known where that is.
-    pub(crate) fn new(stream: Stream, before: Option<Dot>, context: VersionVector) -> Publisher {
+    /// `previous` is the last event that an earlier boot wrote, and `context` is that event's causal context.
+    pub(crate) fn new(stream: Stream, previous: Option<Dot>, context: VersionVector) -> Publisher {
         Publisher {
             stream,
             next_seq: 1,
-            before,
+            previous,
             context,
-            owed: VersionVector::new(),
-            is_held: false,
+            deferred: VersionVector::new(),
+            is_paused: false,
             waiting: Vec::new(),
             absent: Absent::default(),
             requests: BTreeMap::new(),
@@ -129,13 +129,13 @@ impl Publisher {
         }
     }
 
-    /// A client publishes. Answered now, or when the event is durable, or when time is over.
+    /// Handles a publish request. Responds immediately, once the event is durable, or on timeout.
     pub(crate) fn publish(
         &mut self,
         publish: Publish,
         (log, staged): (&Log, &VersionVector),
         confirmed: impl FnOnce(&Dot) -> BTreeSet<NodeId>,
-        fx: &mut Fx<'_>,
+        fx: &mut Effects<'_>,
     ) {
         let Publish { request, event, mut context, level, timeout, trace, .. } = publish;
         if let Err(error) = self.check(&event, level, fx) {
@@ -144,14 +144,14 @@ impl Publisher {
         }
         let deadline = fx.now.plus(timeout.min(fx.config.publish_timeout_max));
         let (key, id) = (event.idempotency, event.forwarded_id());
-        // A retry gets the first event, and writes nothing.
+        // A retry returns the original event and writes nothing.
         let first = key.and_then(|key| log.keys.published(&key));
         if let Some(dot) = first.or_else(|| self.stored_elsewhere(&event, level, log)) {
             let state = State::Confirming(dot, confirmed(&dot));
             self.requests.insert(request, Request { deadline, level, retry: true, id, state });
-            self.settle(request, fx);
-        } else if let Some(on_the_way) = key.and_then(|key| self.keys.get(&key).copied()) {
-            let state = match on_the_way {
+            self.try_complete(request, fx);
+        } else if let Some(in_flight) = key.and_then(|key| self.keys.get(&key).copied()) {
+            let state = match in_flight {
                 Some(dot) => {
                     self.writing.entry(dot).or_default().push(request);
                     State::Writing(dot)
@@ -166,7 +166,7 @@ impl Publisher {
             };
             self.requests.insert(request, Request { deadline, level, retry: true, id, state });
         } else {
-            if let Err(error) = self.check_room(log, staged, fx) {
+            if let Err(error) = self.check_capacity(log, staged, fx) {
                 fx.out.push(Output::Published { request, result: Err(error) });
                 return;
             }
@@ -174,8 +174,8 @@ impl Publisher {
                 self.keys.insert(key, None);
             }
             if let Some(context) = &mut context {
-                let patience = (fx.now, fx.config.context_wait_max);
-                self.absent.leave_out(context, (&log.lives, &log.vector), patience);
+                let wait = (fx.now, fx.config.context_wait_max);
+                self.absent.remove_lost(context, (&log.incarnations, &log.vector), wait);
             }
             self.waiting.push(Waiting { event, context, trace, requests: vec![request] });
             let state = State::Queued;
@@ -187,33 +187,36 @@ impl Publisher {
         }
     }
 
-    /// Another host's copy of a forwarded event that is retried after a failover. The next batch depends on it,
-    /// which keeps the order of its publisher. Only own events are confirmed by peers, so other levels write a copy.
+    /// Returns another host's copy of a forwarded event that is retried after a failover. The next batch
+    /// depends on that copy, to preserve publish order. Peers acknowledge only this node's events, so
+    /// replicated levels write a new copy instead.
     fn stored_elsewhere(&mut self, event: &Event, level: Level, log: &Log) -> Option<Dot> {
         let key =
             (level == Level::Local && event.has_derived_key()).then(|| event.scoped_key())??;
-        let dot = log.first_copy(&key).filter(|dot| dot.stream.life.epoch >= log.vector.floor())?;
-        self.owed.advance(dot.stream, dot.seq);
+        let dot = log
+            .first_copy(&key)
+            .filter(|dot| dot.stream.incarnation.epoch >= log.vector.horizon())?;
+        self.deferred.advance(dot.stream, dot.seq);
         Some(dot)
     }
 
     /// Orders the next batch after every event in the log.
     pub(crate) fn follow_all(&mut self, log: &Log) {
-        self.owed.join(log.frontier.events());
+        self.deferred.join(log.frontier.events());
     }
 
-    fn check(&self, event: &Event, level: Level, fx: &Fx<'_>) -> Result<(), PublishError> {
+    fn check(&self, event: &Event, level: Level, fx: &Effects<'_>) -> Result<(), PublishError> {
         match &self.retired {
-            Some(copied) => Err(PublishError::KeyRetired { copied: copied.clone() }),
+            Some(cause) => Err(PublishError::KeyRetired { cause: cause.clone() }),
             None => admit(event, level, self.requests.len(), fx),
         }
     }
 
-    fn check_room(
+    fn check_capacity(
         &self,
         log: &Log,
         staged: &VersionVector,
-        fx: &Fx<'_>,
+        fx: &Effects<'_>,
     ) -> Result<(), PublishError> {
         let (events_max, bytes_max) = (fx.config.log_events_max, fx.config.log_bytes_max);
         if log.is_full(events_max, bytes_max) {
@@ -223,7 +226,7 @@ impl Publisher {
         self.check_stream(staged)
     }
 
-    /// Whether the own stream is one of those that a vector holds, or may become one.
+    /// Checks that this node's stream is already in `staged` or fits within the stream limit.
     fn check_stream(&self, staged: &VersionVector) -> Result<(), PublishError> {
         if staged.get(&self.stream) == 0 && staged.len() >= STREAMS_MAX {
             let (actual, streams_max) = (staged.len(), STREAMS_MAX);
@@ -232,14 +235,14 @@ impl Publisher {
         Ok(())
     }
 
-    /// Refuses what waits when others took the last streams meanwhile.
-    pub(crate) fn refuse_without_stream(&mut self, staged: &VersionVector, fx: &mut Fx<'_>) {
+    /// Rejects queued publishes if other nodes have since exhausted the stream limit.
+    pub(crate) fn enforce_stream_limit(&mut self, staged: &VersionVector, fx: &mut Effects<'_>) {
         if let Err(error) = self.check_stream(staged) {
-            self.refuse_waiting(&error, fx);
+            self.reject_waiting(&error, fx);
         }
     }
 
-    fn refuse_waiting(&mut self, error: &PublishError, fx: &mut Fx<'_>) {
+    fn reject_waiting(&mut self, error: &PublishError, fx: &mut Effects<'_>) {
         for waiting in std::mem::take(&mut self.waiting) {
             if let Some(key) = waiting.event.idempotency {
                 self.keys.remove(&key);
@@ -251,69 +254,74 @@ impl Publisher {
         }
     }
 
-    /// A new epoch: the next event begins another life.
-    pub(crate) fn enter(&mut self, epoch: u32) {
-        if epoch > self.stream.life.epoch {
+    /// Advances to `epoch`. The next event starts a new stream incarnation.
+    pub(crate) fn enter_epoch(&mut self, epoch: u32) {
+        if epoch > self.stream.incarnation.epoch {
             let last = Dot { stream: self.stream, seq: self.last_seq() };
-            self.before = if last.seq > 0 { Some(last) } else { self.before };
-            self.stream.life.epoch = epoch;
+            self.previous = if last.seq > 0 { Some(last) } else { self.previous };
+            self.stream.incarnation.epoch = epoch;
             self.next_seq = 1;
         }
     }
 
-    /// Lives of epochs below `floor` are forgotten. What continues none of them says its whole
-    /// context again.
-    pub(crate) fn forget(&mut self, floor: u32) {
-        let old = self.before.take_if(|before| before.stream.life.epoch < floor);
+    /// Expires the streams below `horizon`. A new incarnation whose predecessor expired resends its full
+    /// context.
+    pub(crate) fn expire(&mut self, horizon: u32) {
+        let old = self.previous.take_if(|previous| previous.stream.incarnation.epoch < horizon);
         if old.is_some() && self.last_seq() == 0 {
             self.context = VersionVector::new();
         }
-        self.context.raise(floor);
-        self.owed.raise(floor);
-        self.absent.forget(floor);
+        self.context.raise_horizon(horizon);
+        self.deferred.raise_horizon(horizon);
+        self.absent.expire(horizon);
     }
 
-    /// Writes nothing until [`Publisher::release`].
-    pub(crate) fn hold(&mut self) {
-        self.is_held = true;
+    /// Suspends writes until [`Publisher::resume`].
+    pub(crate) fn pause(&mut self) {
+        self.is_paused = true;
     }
 
-    /// The present epoch is known, or nobody is there to tell it.
-    pub(crate) fn release(&mut self) {
-        self.is_held = false;
+    /// Resumes writes, once the current epoch is known or there is no peer to learn it from.
+    pub(crate) fn resume(&mut self) {
+        self.is_paused = false;
     }
 
-    /// Takes what can be written now as batches, in the order it was published.
+    /// Drains the events that are ready to be written into batches, in publish order.
     pub(crate) fn take(
         &mut self,
         log: &Log,
         mut lamport: u64,
         context_max: usize,
     ) -> Vec<OwnBatch> {
-        if self.is_held {
+        if self.is_paused {
             return Vec::new();
         }
         let mut ready = Vec::new();
         for waiting in std::mem::take(&mut self.waiting) {
-            match waiting.context.as_ref().map(|c| log.lives.resolve(c, &log.vector)).transpose() {
+            match waiting
+                .context
+                .as_ref()
+                .map(|c| log.incarnations.resolve(c, &log.vector))
+                .transpose()
+            {
                 Ok(context) => ready.push((waiting, context)),
                 Err(_ahead) => self.waiting.push(waiting),
             }
         }
-        let has_causes = !self.owed.is_empty() || ready.iter().any(|(_, seen)| seen.is_some());
+        let has_deps = !self.deferred.is_empty() || ready.iter().any(|(_, seen)| seen.is_some());
         let mut ready = ready.into_iter().peekable();
         let mut batches = Vec::new();
         while ready.peek().is_some() {
-            // A hostile origin may have claimed the end of it: then the origin breaks ties.
+            // A malicious origin may have saturated the clock. Ties are then broken by origin.
             lamport = lamport.saturating_add(1);
             let first_seq = self.next_seq;
             let mut batch = Batch {
                 stream: self.stream,
                 first_seq,
-                continues: (self.before)
+                continues: (self.previous)
                     .filter(|_| first_seq == 1)
-                    // Of a life before the last start, peers may have brought back more.
-                    .map(|b| (b.stream.life, b.seq.max(log.vector.get(&b.stream)))),
+                    // Peers may have restored further events of an earlier boot.
+                    .map(|b| (b.stream.incarnation, b.seq.max(log.vector.get(&b.stream)))),
                 lamport,
                 deps: VersionVector::new(),
                 events: Vec::new(),
@@ -322,7 +330,7 @@ impl Publisher {
                 self.context.advance(parent.stream, parent.seq);
             }
             // No context is ahead of the log here, so this bounds what the batch will carry.
-            let deps = match has_causes {
+            let deps = match has_deps {
                 true => log.vector.delta_from(&self.context).len().min(context_max),
                 false => 0,
             };
@@ -337,7 +345,7 @@ impl Publisher {
                 match &seen {
                     Some(seen) if seen.dominates(&log.vector) => follows_all = true,
                     Some(seen) => context.join(seen),
-                    // Whoever presents no cursor was caused by nothing that anybody could name.
+                    // An event without a cursor has no causal dependencies.
                     None => {}
                 }
                 self.start_writing(waiting.event.idempotency, waiting.requests);
@@ -356,8 +364,8 @@ impl Publisher {
     fn start_writing(&mut self, key: Option<[u8; 16]>, requests: Vec<u64>) {
         let dot = Dot { stream: self.stream, seq: self.next_seq };
         self.next_seq += 1;
-        if let Some(on_the_way) = key.and_then(|key| self.keys.get_mut(&key)) {
-            *on_the_way = Some(dot);
+        if let Some(in_flight) = key.and_then(|key| self.keys.get_mut(&key)) {
+            *in_flight = Some(dot);
         }
         for request in &requests {
             if let Some(request) = self.requests.get_mut(request) {
@@ -367,41 +375,41 @@ impl Publisher {
         self.writing.insert(dot, requests);
     }
 
-    /// What `context` adds to the stream's earlier batches. When it does not fit, the newest events
-    /// are named: who wrote those had seen most of the others. The rest goes with the next batches.
+    /// Returns the part of `context` that earlier batches did not carry. Beyond `entries_max`, keeps the
+    /// newest events, which imply most others, and defers the rest to later batches.
     fn delta(&mut self, context: &VersionVector, log: &Log, entries_max: usize) -> VersionVector {
-        let mut wanted = std::mem::take(&mut self.owed);
-        wanted.join(context);
-        let wanted = log.lives.short(&wanted.delta_from(&self.context));
-        let others = wanted.iter().filter(|(stream, _)| **stream != self.stream);
-        let mut wanted: Vec<(Stream, u64)> = others.map(|(stream, seq)| (*stream, *seq)).collect();
-        if wanted.len() > entries_max {
-            let place = |(stream, seq): &(Stream, u64)| {
-                Reverse(log.locate(&Dot { stream: *stream, seq: *seq }).map(|found| found.local))
+        let mut deps = std::mem::take(&mut self.deferred);
+        deps.join(context);
+        let deps = log.incarnations.compress(&deps.delta_from(&self.context));
+        let others = deps.iter().filter(|(stream, _)| **stream != self.stream);
+        let mut deps: Vec<(Stream, u64)> = others.map(|(stream, seq)| (*stream, *seq)).collect();
+        if deps.len() > entries_max {
+            let position = |(stream, seq): &(Stream, u64)| {
+                Reverse(log.locate(&Dot { stream: *stream, seq: *seq }).map(|found| found.position))
             };
-            wanted.sort_by_cached_key(place);
-            self.owed = wanted.split_off(entries_max).into_iter().collect();
+            deps.sort_by_cached_key(position);
+            self.deferred = deps.split_off(entries_max).into_iter().collect();
         }
-        let delta: VersionVector = wanted.into_iter().collect();
-        self.context.join(&log.lives.whole(&delta));
+        let delta: VersionVector = deps.into_iter().collect();
+        self.context.join(&log.incarnations.expand(&delta));
         delta
     }
 
-    /// The same for all that was delivered here: its newest events imply the rest.
+    /// Like [`Self::delta`], for all delivered events. The log's frontier implies the rest.
     fn delta_to_all(&mut self, log: &Log, entries_max: usize) -> VersionVector {
-        // All that was owed comes before these.
-        self.owed = VersionVector::new();
+        // The frontier implies all deferred dependencies.
+        self.deferred = VersionVector::new();
         let delta = self.delta(log.frontier.events(), log, entries_max);
-        if self.owed.is_empty() {
+        if self.deferred.is_empty() {
             self.context.clone_from(&log.vector);
         }
         delta
     }
 
-    /// An own batch is durable: whoever asked for no more is answered. Returns whether somebody
-    /// waits for other nodes.
-    pub(crate) fn durable(&mut self, batch: &Batch, fx: &mut Fx<'_>) -> bool {
-        let mut wanted = false;
+    /// Completes the requests in `batch` that need only local durability. Returns whether any request needs
+    /// replica acknowledgments.
+    pub(crate) fn on_durable(&mut self, batch: &Batch, fx: &mut Effects<'_>) -> bool {
+        let mut needs_ack = false;
         for (index, event) in batch.events.iter().enumerate() {
             let dot = batch.dot(index);
             if let Some(key) = event.idempotency {
@@ -410,16 +418,16 @@ impl Publisher {
             for id in self.writing.remove(&dot).unwrap_or_default() {
                 if let Some(request) = self.requests.get_mut(&id) {
                     request.state = State::Confirming(dot, BTreeSet::new());
-                    wanted |= matches!(request.level, Level::Replicated { .. });
-                    self.settle(id, fx);
+                    needs_ack |= matches!(request.level, Level::Replicated { .. });
+                    self.try_complete(id, fx);
                 }
             }
         }
-        wanted
+        needs_ack
     }
 
-    /// A node holds everything of `stream` up to `seq` durably.
-    pub(crate) fn confirmed(&mut self, node: NodeId, stream: Stream, seq: u64, fx: &mut Fx<'_>) {
+    /// Records that `node` has persisted `stream` up to `seq`.
+    pub(crate) fn on_ack(&mut self, node: NodeId, stream: Stream, seq: u64, fx: &mut Effects<'_>) {
         let mut touched = Vec::new();
         for (id, request) in &mut self.requests {
             if let State::Confirming(dot, nodes) = &mut request.state
@@ -431,12 +439,12 @@ impl Publisher {
             }
         }
         for id in touched {
-            self.settle(id, fx);
+            self.try_complete(id, fx);
         }
     }
 
-    /// A node holds all that this one holds durably.
-    pub(crate) fn confirmed_all(&mut self, node: NodeId, fx: &mut Fx<'_>) {
+    /// Records that `node` has persisted every locally durable event.
+    pub(crate) fn on_ack_all(&mut self, node: NodeId, fx: &mut Effects<'_>) {
         let mut touched = Vec::new();
         for (id, request) in &mut self.requests {
             if let State::Confirming(_, nodes) = &mut request.state
@@ -445,16 +453,16 @@ impl Publisher {
                 touched.push(*id);
             }
         }
-        touched.into_iter().for_each(|id| self.settle(id, fx));
+        touched.into_iter().for_each(|id| self.try_complete(id, fx));
     }
 
-    fn settle(&mut self, id: u64, fx: &mut Fx<'_>) {
+    fn try_complete(&mut self, id: u64, fx: &mut Effects<'_>) {
         let Some(request) = self.requests.get(&id) else { return };
         let State::Confirming(dot, nodes) = &request.state else { return };
         let (dot, level, retry) = (*dot, request.level, request.retry);
         let published = Published { dot, id: request.id.unwrap_or(dot), level, retry };
-        // Forgotten meanwhile: it is nowhere, and a retry writes it again.
-        if dot.stream.life.epoch < self.context.floor() {
+        // The event has since expired on all nodes. A retry writes it again.
+        if dot.stream.incarnation.epoch < self.context.horizon() {
             return;
         }
         let reached = match level {
@@ -473,7 +481,7 @@ impl Publisher {
         Some(request)
     }
 
-    fn arm(&mut self, fx: &mut Fx<'_>) {
+    fn arm(&mut self, fx: &mut Effects<'_>) {
         let Some((earliest, _)) = self.deadlines.first() else { return };
         if self.armed.is_none_or(|armed| *earliest < armed) {
             self.armed = Some(*earliest);
@@ -481,8 +489,8 @@ impl Publisher {
         }
     }
 
-    /// The earliest deadline is here: everything that is over is answered.
-    pub(crate) fn timer(&mut self, log: &Log, fx: &mut Fx<'_>) {
+    /// Fails all requests whose deadline has passed.
+    pub(crate) fn on_timer(&mut self, log: &Log, fx: &mut Effects<'_>) {
         self.armed = None;
         while let Some((_, id)) = self.deadlines.first().copied().filter(|(at, _)| *at <= fx.now) {
             self.timeout(id, log, fx);
@@ -490,43 +498,43 @@ impl Publisher {
         self.arm(fx);
     }
 
-    fn timeout(&mut self, id: u64, log: &Log, fx: &mut Fx<'_>) {
+    fn timeout(&mut self, id: u64, log: &Log, fx: &mut Effects<'_>) {
         let Some(request) = self.remove(id) else { return };
-        let wanted = match request.level {
+        let required = match request.level {
             Level::Local => 0,
             Level::Replicated { count } => count,
         };
         let error = match request.state {
-            State::Writing(dot) => PublishError::Timeout { dot, confirmed: 0, wanted },
+            State::Writing(dot) => PublishError::Timeout { dot, confirmed: 0, required },
             State::Confirming(dot, nodes) => {
                 let confirmed = u8::try_from(nodes.len()).unwrap_or(u8::MAX);
-                PublishError::Timeout { dot, confirmed, wanted }
+                PublishError::Timeout { dot, confirmed, required }
             }
             State::Queued => self.unqueue(id, log, fx),
         };
         fx.out.push(Output::Published { request: id, result: Err(error) });
     }
 
-    /// Takes back a publish that was not written.
-    fn unqueue(&mut self, id: u64, log: &Log, fx: &Fx<'_>) -> PublishError {
-        let place = self.waiting.iter().position(|waiting| waiting.requests.contains(&id));
+    /// Cancels a queued publish, and returns the error to report.
+    fn unqueue(&mut self, id: u64, log: &Log, fx: &Effects<'_>) -> PublishError {
+        let index = self.waiting.iter().position(|waiting| waiting.requests.contains(&id));
         let mut ahead = None;
-        if let Some(waiting) = place.and_then(|place| self.waiting.get_mut(place)) {
+        if let Some(waiting) = index.and_then(|index| self.waiting.get_mut(index)) {
             if let Some(context) = &waiting.context {
-                ahead = log.lives.resolve(context, &log.vector).err();
-                self.absent.note(log.lives.lacking(context, &log.vector), fx.now);
+                ahead = log.incarnations.resolve(context, &log.vector).err();
+                self.absent.track(log.incarnations.missing(context, &log.vector), fx.now);
             }
             waiting.requests.retain(|request| *request != id);
         }
         let empty = |waiting: &Waiting| waiting.requests.is_empty();
-        for gone in self.waiting.extract_if(.., |waiting| empty(waiting)) {
-            if let Some(key) = gone.event.idempotency {
+        for abandoned in self.waiting.extract_if(.., |waiting| empty(waiting)) {
+            if let Some(key) = abandoned.event.idempotency {
                 self.keys.remove(&key);
             }
         }
         match ahead {
             Some(streams) => PublishError::ContextAhead { streams },
-            // The disk did not take the write before this one in time.
+            // The previous disk write did not complete in time.
             None => PublishError::QueueFull {
                 waiting: self.requests.len(),
                 waiting_max: fx.config.publish_waiting_max,
@@ -534,18 +542,17 @@ impl Publisher {
         }
     }
 
-    /// Another node uses this one's key: from now on nothing is published with it. Returns whether
-    /// that is news.
-    pub(crate) fn retire(&mut self, copied: Copied, fx: &mut Fx<'_>) -> bool {
+    /// Stops publishing, because another node uses this node's key. Returns false if already retired.
+    pub(crate) fn retire(&mut self, cause: DuplicateIdentity, fx: &mut Effects<'_>) -> bool {
         if self.retired.is_some() {
             return false;
         }
-        self.refuse_waiting(&PublishError::KeyRetired { copied: copied.clone() }, fx);
-        self.retired = Some(copied);
+        self.reject_waiting(&PublishError::KeyRetired { cause: cause.clone() }, fx);
+        self.retired = Some(cause);
         true
     }
 
-    /// The last sequence number that was given out on the own stream.
+    /// Returns the last sequence number assigned on this node's stream.
     pub(crate) fn last_seq(&self) -> u64 {
         self.next_seq - 1
     }
@@ -556,11 +563,12 @@ mod tests {
     use super::*;
     use crate::event::{BATCH_FORMAT, SignedBatch};
     use crate::header::BatchHeader;
-    use crate::id::Life;
+    use crate::id::Incarnation;
 
     #[test]
-    fn what_does_not_fit_a_context_goes_with_the_next_batches() {
-        let stream = |n: u8| Stream { origin: NodeId([n; 16]), life: Life::default() };
+    fn excess_dependencies_are_deferred_to_later_batches() {
+        let stream =
+            |n: u8| Stream { origin: NodeId([n; 16]), incarnation: Incarnation::default() };
         let mut publisher = Publisher::new(stream(5), None, VersionVector::new());
         let context: VersionVector =
             [(stream(1), 4), (stream(2), 7), (stream(5), 1)].into_iter().collect();
@@ -588,18 +596,19 @@ mod tests {
             let signed = SignedBatch { format: BATCH_FORMAT, body, key: [0; 32], signature };
             log.append(&BatchHeader::of(&signed, &batch), None);
         }
-        let mut carried = |context: &VersionVector| -> Vec<_> {
+        let mut next_deps = |context: &VersionVector| -> Vec<_> {
             publisher.delta(context, &log, 1).iter().map(|(s, n)| (s.origin.0[0], *n)).collect()
         };
-        assert_eq!(carried(&context), [(2, 7)], "the newest first");
-        let nothing = VersionVector::new();
-        assert_eq!(carried(&nothing), [(1, 4)]);
-        assert_eq!(carried(&nothing), []);
+        assert_eq!(next_deps(&context), [(2, 7)], "the newest first");
+        let empty = VersionVector::new();
+        assert_eq!(next_deps(&empty), [(1, 4)]);
+        assert_eq!(next_deps(&empty), []);
     }
 
     #[test]
-    fn who_follows_all_names_the_newest_events() {
-        let stream = |n: u8| Stream { origin: NodeId([n; 16]), life: Life::default() };
+    fn dependency_on_whole_log_is_encoded_as_frontier() {
+        let stream =
+            |n: u8| Stream { origin: NodeId([n; 16]), incarnation: Incarnation::default() };
         let header = |n: u8, first_seq: u64, deps: &[(u8, u64)]| BatchHeader {
             stream: stream(n),
             first_seq,
@@ -615,18 +624,18 @@ mod tests {
         };
         let mut log = Log::new(BTreeSet::new(), 0, &Default::default());
         let mut publisher = Publisher::new(stream(9), None, VersionVector::new());
-        let mut carried = |log: &Log| -> Vec<_> {
-            let carried = publisher.delta_to_all(log, 10);
-            carried.iter().map(|(stream, seq)| (stream.origin.0[0], *seq)).collect()
+        let mut next_deps = |log: &Log| -> Vec<_> {
+            let next_deps = publisher.delta_to_all(log, 10);
+            next_deps.iter().map(|(stream, seq)| (stream.origin.0[0], *seq)).collect()
         };
-        // Three that follow each other, and one that follows the first alone.
+        // A causal chain of three events, and a fourth that depends only on the first.
         log.append(&header(1, 1, &[]), None);
         log.append(&header(2, 1, &[(1, 1)]), None);
         log.append(&header(3, 1, &[(2, 1)]), None);
         log.append(&header(4, 1, &[(1, 1)]), None);
-        assert_eq!(carried(&log), [(3, 1), (4, 1)]);
-        assert_eq!(carried(&log), []);
+        assert_eq!(next_deps(&log), [(3, 1), (4, 1)]);
+        assert_eq!(next_deps(&log), []);
         log.append(&header(1, 2, &[(4, 1)]), None);
-        assert_eq!(carried(&log), [(1, 2)]);
+        assert_eq!(next_deps(&log), [(1, 2)]);
     }
 }

@@ -12,38 +12,38 @@ use cairn_merkle::Digest;
 use crate::head::BlobRef;
 use crate::patch;
 
-/// Most bytes that are remembered; beyond it the oldest are forgotten. The example's content is 64 KB.
+/// Cache capacity. The oldest entries are evicted first. For scale, the example's content is 64 KB.
 const BYTES_MAX: usize = 256 * 1024;
-/// Longer content is fetched whole.
-const ONE_BYTES_MAX: usize = 48 * 1024;
+/// Maximum size of an entry. Larger content is always fetched in full.
+const ENTRY_BYTES_MAX: usize = 48 * 1024;
 
-/// Most bytes of patches that travel with an announcement. Every node gets them, whatever its channels are.
+/// Maximum size of the patches piggybacked on an announcement, which reaches every node regardless of its
+/// channels.
 const DELTA_BYTES_MAX: usize = 4 * 1024;
-/// Most bundles whose patches are kept until they are needed.
+/// Maximum number of bundles whose piggybacked patches are cached.
 const DELTAS_MAX: usize = 8;
 
-/// The digest of some content, that of its base, and the patch.
+/// Target digest, base digest and patch.
 type Part = (Digest, Digest, Bytes);
 
-/// What is remembered.
 #[derive(Debug, Default)]
-pub(crate) struct Recent {
+pub(crate) struct DeltaCache {
     contents: BTreeMap<Digest, Bytes>,
-    /// By content, from which base it was made last, and how; without a patch nothing is saved by one.
-    made: BTreeMap<Digest, (Digest, Option<Bytes>)>,
+    /// The latest base and patch by target digest. The patch is `None` if it would save too little.
+    patches: BTreeMap<Digest, (Digest, Option<Bytes>)>,
     order: VecDeque<Digest>,
     bytes: usize,
-    /// The version that was opened last: its envelope, and what it consists of.
+    /// The envelope digest and blobs of the most recently opened bundle.
     last: Option<(Digest, Vec<BlobRef>)>,
-    /// By content that is lacking, what it may be made from.
+    /// The candidate base for each missing blob.
     bases: BTreeMap<Digest, Digest>,
-    /// The patches that accompany the newest bundles. Nobody has verified those from peers.
+    /// Piggybacked patches of the newest bundles. Patches from peers are unverified.
     deltas: VecDeque<(Digest, Vec<Part>)>,
 }
 
-impl Recent {
-    /// Content that was checked.
-    pub(crate) fn keep(&mut self, digest: Digest, content: &Bytes) {
+impl DeltaCache {
+    /// Caches verified content.
+    pub(crate) fn insert(&mut self, digest: Digest, content: &Bytes) {
         if let Some(known) = self.contents.get_mut(&digest) {
             // An envelope's digest does not cover its signatures, which a later publisher may have replaced.
             if known.len() == content.len() && known != content {
@@ -51,10 +51,10 @@ impl Recent {
             }
             return;
         }
-        if content.len() > ONE_BYTES_MAX {
+        if content.len() > ENTRY_BYTES_MAX {
             return;
         }
-        // Its own bytes alone: they may be a part of a larger piece of memory.
+        // Copy, because `content` may be a slice of a larger allocation.
         self.contents.insert(digest, Bytes::copy_from_slice(content));
         self.order.push_back(digest);
         self.bytes += content.len();
@@ -64,30 +64,30 @@ impl Recent {
         }
     }
 
-    /// A version was opened: a part that is new in it is likely one that went, but for a few bytes. Of
-    /// several the ones of most equal length belong together.
-    pub(crate) fn opened(&mut self, envelope: Digest, blobs: &[BlobRef]) {
-        let before = self.last.replace((envelope, blobs.to_vec()));
-        let before = before.map(|(_, blobs)| blobs).unwrap_or_default();
+    /// Selects bases for a newly opened bundle. An added blob is probably a small edit of a removed blob, so
+    /// each is paired with the removed blob that is closest in length.
+    pub(crate) fn on_opened(&mut self, envelope: Digest, blobs: &[BlobRef]) {
+        let previous = self.last.replace((envelope, blobs.to_vec()));
+        let previous = previous.map(|(_, blobs)| blobs).unwrap_or_default();
         let without = |all: &[BlobRef], others: &[BlobRef]| -> Vec<BlobRef> {
             let others: BTreeSet<&BlobRef> = others.iter().collect();
             all.iter().filter(|blob| !others.contains(blob)).copied().collect()
         };
-        let (gone, new) = (without(&before, blobs), without(blobs, &before));
+        let (removed, new) = (without(&previous, blobs), without(blobs, &previous));
         self.bases.clear();
         for blob in new {
             let distance = |old: &&BlobRef| old.length_bytes.abs_diff(blob.length_bytes);
-            if let Some(old) = gone.iter().min_by_key(distance) {
+            if let Some(old) = removed.iter().min_by_key(distance) {
                 self.bases.insert(blob.digest, old.digest);
             }
         }
-        self.made.retain(|digest, _| self.contents.contains_key(digest));
+        self.patches.retain(|digest, _| self.contents.contains_key(digest));
     }
 
-    /// A bundle was published here: prepares the patches for its announcement, if they are small.
-    pub(crate) fn published(&mut self, bundle: Digest, blobs: &[BlobRef]) {
+    /// Prepares the patches for announcing a locally published bundle, if they are small.
+    pub(crate) fn on_published(&mut self, bundle: Digest, blobs: &[BlobRef]) {
         let envelope = self.base(&bundle, true).map(|base| (bundle, base));
-        self.opened(bundle, blobs);
+        self.on_opened(bundle, blobs);
         // Each part costs two digests, so many would not fit anyway.
         if parts_bytes(self.bases.len(), 0) > DELTA_BYTES_MAX {
             return;
@@ -96,11 +96,11 @@ impl Recent {
         let parts =
             pairs.filter_map(|(digest, base)| Some((digest, base, self.patch(&base, &digest)?)));
         let parts = parts.collect();
-        self.offered(bundle, parts);
+        self.insert_delta(bundle, parts);
     }
 
     /// Keeps the patches of a bundle that is about to be announced.
-    pub(crate) fn offered(&mut self, bundle: Digest, parts: Vec<Part>) {
+    pub(crate) fn insert_delta(&mut self, bundle: Digest, parts: Vec<Part>) {
         let bytes = parts_bytes(parts.len(), parts.iter().map(|(.., patch)| patch.len()).sum());
         if !parts.is_empty() && bytes <= DELTA_BYTES_MAX && self.delta(&bundle).is_none() {
             self.deltas.truncate(DELTAS_MAX - 1);
@@ -108,12 +108,12 @@ impl Recent {
         }
     }
 
-    /// The patches to send ahead of a bundle's head.
+    /// Returns the patches to send before a bundle's head.
     pub(crate) fn delta(&self, bundle: &Digest) -> Option<&[Part]> {
         self.deltas.iter().find(|(known, _)| known == bundle).map(|(_, parts)| &parts[..])
     }
 
-    /// Applies the patch that was offered for some content of a bundle, once. The caller verifies the result.
+    /// Consumes and applies the piggybacked patch for `blob`. The caller verifies the result.
     pub(crate) fn take_offered(&mut self, bundle: &Digest, blob: BlobRef) -> Option<Bytes> {
         let (_, parts) = self.deltas.iter_mut().find(|(known, _)| known == bundle)?;
         let (_, base, patch) =
@@ -121,16 +121,16 @@ impl Recent {
         self.apply(&base, &patch, blob.length_bytes)
     }
 
-    /// What content that is lacking may be made from, if that is here.
-    pub(crate) fn base(&self, lacking: &Digest, is_envelope: bool) -> Option<Digest> {
+    /// Returns a cached base for `target`.
+    pub(crate) fn base(&self, target: &Digest, is_envelope: bool) -> Option<Digest> {
         let last = self.last.as_ref().map(|(envelope, _)| envelope);
-        let base = if is_envelope { last } else { self.bases.get(lacking) };
+        let base = if is_envelope { last } else { self.bases.get(target) };
         base.filter(|base| self.contents.contains_key(*base)).copied()
     }
 
-    /// How content is made from a base, if both are here and it saves something.
+    /// Returns a patch from `base` to `digest`, if both are cached and it is under half the content's size.
     pub(crate) fn patch(&mut self, base: &Digest, digest: &Digest) -> Option<Bytes> {
-        if let Some((from, patch)) = self.made.get(digest)
+        if let Some((from, patch)) = self.patches.get(digest)
             && from == base
         {
             return patch.clone();
@@ -138,28 +138,27 @@ impl Recent {
         let content = self.contents.get(digest)?;
         let patch = patch::between(self.contents.get(base)?, content);
         let patch = (patch.len() < content.len() / 2).then(|| Bytes::from(patch));
-        self.made(digest, *base, patch.clone());
+        self.cache_patch(digest, *base, patch.clone());
         patch
     }
 
-    /// How content was made: whoever asks next is told the same.
-    pub(crate) fn made(&mut self, digest: &Digest, base: Digest, patch: Option<Bytes>) {
-        self.made.insert(*digest, (base, patch));
+    /// Caches a patch for later requests.
+    pub(crate) fn cache_patch(&mut self, digest: &Digest, base: Digest, patch: Option<Bytes>) {
+        self.patches.insert(*digest, (base, patch));
     }
 
-    /// What was made that way is not what it should be.
-    pub(crate) fn unmade(&mut self, digest: &Digest) {
-        self.made.remove(digest);
+    /// Evicts a patch whose result failed verification.
+    pub(crate) fn invalidate_patch(&mut self, digest: &Digest) {
+        self.patches.remove(digest);
     }
 
-    /// Content of this length, made from a base.
+    /// Applies `patch` to a cached base. The result must be exactly `length` bytes.
     pub(crate) fn apply(&self, base: &Digest, patch: &[u8], length: u32) -> Option<Bytes> {
         let length = usize::try_from(length).ok()?;
         let content = patch::apply(self.contents.get(base)?, patch, length)?;
         (content.len() == length).then(|| Bytes::from(content))
     }
 
-    /// Content that is in memory.
     pub(crate) fn get(&self, digest: &Digest) -> Option<&Bytes> {
         self.contents.get(digest)
     }
@@ -174,8 +173,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_next_version_is_made_from_the_last_one_and_memory_is_bounded() {
-        let mut recent = Recent::default();
+    fn patches_against_previous_version_with_bounded_memory() {
+        let mut recent = DeltaCache::default();
         let blob = |content: &Bytes| BlobRef {
             digest: Digest::of(content),
             length_bytes: u32::try_from(content.len()).unwrap(),
@@ -183,26 +182,26 @@ mod tests {
         let text =
             |n: u32| Bytes::from((0..2_000 + n).flat_map(u32::to_le_bytes).collect::<Vec<u8>>());
         let (same, old, new) = (text(9), text(0), text(1));
-        [&same, &old].into_iter().for_each(|content| recent.keep(Digest::of(content), content));
-        recent.opened(Digest::of(b"1"), &[blob(&same), blob(&old)]);
-        recent.opened(Digest::of(b"2"), &[blob(&same), blob(&new)]);
+        [&same, &old].into_iter().for_each(|content| recent.insert(Digest::of(content), content));
+        recent.on_opened(Digest::of(b"1"), &[blob(&same), blob(&old)]);
+        recent.on_opened(Digest::of(b"2"), &[blob(&same), blob(&new)]);
         assert_eq!(recent.base(&Digest::of(&same), false), None);
         let base = recent.base(&Digest::of(&new), false).unwrap();
         assert_eq!(base, Digest::of(&old));
-        assert_eq!(recent.patch(&base, &Digest::of(&new)), None, "it is not here yet");
-        recent.keep(Digest::of(&new), &new);
+        assert_eq!(recent.patch(&base, &Digest::of(&new)), None, "not cached yet");
+        recent.insert(Digest::of(&new), &new);
         let patch = recent.patch(&base, &Digest::of(&new)).unwrap();
         assert!(patch.len() < 20, "{} bytes", patch.len());
         assert_eq!(recent.apply(&base, &patch, blob(&new).length_bytes), Some(new.clone()));
         assert_eq!(recent.apply(&base, &patch, 10), None, "more than announced");
         let other = Bytes::from(vec![7; 500]);
-        recent.keep(Digest::of(&other), &other);
+        recent.insert(Digest::of(&other), &other);
         assert_eq!(recent.patch(&base, &Digest::of(&other)), None, "nothing in common");
         for n in 0..200 {
             let other = text(100 + n);
-            recent.keep(Digest::of(&other), &other);
+            recent.insert(Digest::of(&other), &other);
         }
         assert!(recent.bytes <= BYTES_MAX && recent.contents.len() == recent.order.len());
-        assert!(recent.get(&base).is_none(), "forgotten");
+        assert!(recent.get(&base).is_none(), "evicted");
     }
 }

@@ -17,31 +17,29 @@ use crate::vector::VersionVector;
 
 /// A bundle whose envelope is stored and was verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HeldBundle {
-    /// Which.
+pub struct StoredBundle {
     pub digest: Digest,
-    /// Length of its envelope.
     pub envelope_bytes: u32,
-    /// What it consists of beside the envelope, held or not.
+    /// All blobs of the bundle, whether stored or not.
     pub blobs: Vec<BlobRef>,
 }
 
-/// The state of a node as its store found it.
+/// A node's state as recovered from its store.
 #[derive(Clone, Debug)]
 pub struct Recovered {
-    /// This node, from the key that [`crate::Sign`] signs with.
+    /// This node's id, derived from the key of [`crate::Sign`].
     pub node: NodeId,
-    /// What it was called before it took a new key: its idempotency keys still count.
+    /// This node's ids before key changes. Their idempotency keys remain valid.
     pub former: Vec<NodeId>,
-    /// This start's number: see [`crate::id::boot`]. The count in it is synced already.
+    /// The boot number (see [`crate::id::boot`]). Its counter is already synced to disk.
     pub boot: u64,
-    /// How long the present epoch had lasted when the node stopped, as far as it was written.
+    /// The last persisted age of the current epoch.
     pub epoch_age: Duration,
-    /// Place of the first batch in `log`.
+    /// Position of the first batch in `log`.
     pub log_first: u64,
-    /// What [`crate::Write::Drop`] left of events that are not in `log` any more.
+    /// The truncated stream prefixes that [`crate::Write::Drop`] recorded.
     pub dropped: Vec<Dropped>,
-    /// The keys of dropped batches by their places, in the order of the log.
+    /// The keys of dropped batches with their positions, in log order.
     pub dropped_keys: Vec<(u64, DroppedKeys)>,
     /// The last [`crate::Write::Evicted`] of each stream.
     pub evicted: BTreeMap<Stream, Evicted>,
@@ -51,26 +49,26 @@ pub struct Recovered {
     pub forwarded: VersionVector,
     /// The highest Lamport time of dropped batches.
     pub lamport: u64,
-    /// How old places of the log were: see [`crate::Write::LogAges`].
+    /// The last [`crate::Write::LogAges`].
     pub log_ages: Vec<(u64, Duration)>,
-    /// See [`crate::Write::Held`]; none of a log that never said so.
-    pub held: Option<u64>,
-    /// Every batch of the log in local order. The indexes of the log are paged as this is.
+    /// The last [`crate::Write::Replicated`], if any.
+    pub replicated: Option<u64>,
+    /// Every batch of the log in local order. The log's indexes use the same paging settings.
     pub log: Paged<BatchHeader>,
     /// The register of every channel, by name.
     pub channels: BTreeMap<String, ChannelRecord>,
-    /// Every notice in force.
+    /// Every notice in effect.
     pub notices: Vec<Notice>,
     /// Every head that was written and not removed.
     pub heads: Vec<BundleHead>,
     /// Every bundle whose envelope is stored.
-    pub bundles: Vec<HeldBundle>,
+    pub bundles: Vec<StoredBundle>,
     /// Every blob that is stored, with its length.
     pub blobs: BTreeMap<Digest, u32>,
 }
 
 impl Recovered {
-    /// The state of a node that starts for the first time.
+    /// Returns the state of a node that starts for the first time.
     pub fn empty(node: NodeId, boot: u64) -> Recovered {
         Recovered {
             node,
@@ -85,7 +83,7 @@ impl Recovered {
             forwarded: VersionVector::new(),
             lamport: 0,
             log_ages: Vec::new(),
-            held: None,
+            replicated: None,
             log: Paged::new(Paging::default()),
             channels: BTreeMap::new(),
             notices: Vec::new(),
@@ -95,3 +93,7 @@ impl Recovered {
         }
     }
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::StoredBundle as HeldBundle;

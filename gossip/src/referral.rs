@@ -1,52 +1,57 @@
 //! Referrals keep the first holder of a large bundle from being the source for every node.
 //!
-//! A node sends each blob to the first few peers that ask for it, and refers later ones to those. Nodes
-//! fetch blobs in random order, so every peer is among the first for some. A peer follows at most one
-//! referral per blob. If that fails, it asks again with a plain request, which is always served.
+//! A node sends each blob to the first few peers that request it, and refers later requesters to them. Nodes
+//! fetch blobs in random order, so every peer is among the first for some blobs. A peer follows at most one
+//! referral per blob. If that fails, it falls back to a plain request, which is always served.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cairn_merkle::Digest;
 
-use crate::fx::Fx;
+use crate::effects::Effects;
 use crate::id::Peer;
 use crate::time::Time;
 
-/// Peers that get a blob from this node before others are referred to them. Fewer spare this node's uplink;
-/// more spread the load over more peers.
+/// Number of peers that are served a blob before referrals start. A lower value saves this node's uplink; a
+/// higher value spreads the load over more peers.
 const RECIPIENTS_MAX: usize = 3;
-/// Most blobs whose recipients are remembered: eight of the largest bundles. When full, all are forgotten.
+/// Maximum number of tracked blobs, enough for eight of the largest bundles. The map is cleared when full.
 const BLOBS_MAX: usize = 16_384;
-/// After so long without a request, the recipients are forgotten: they may have dropped the content.
-const MEMORY: Duration = Duration::from_secs(60);
+/// Idle time after which the recipients expire, because they may have dropped the content.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The peers to which this node has recently sent each blob.
 #[derive(Debug, Default)]
 pub(crate) struct Recipients {
     by_blob: BTreeMap<Digest, Vec<Peer>>,
-    asked_at: Time,
+    last_request: Time,
 }
 
 impl Recipients {
-    /// The peer to refer `asker` to; `None` if this node serves it.
-    pub(crate) fn refer(&mut self, asker: Peer, blob: Digest, fx: &mut Fx<'_>) -> Option<Peer> {
-        if fx.now.since(self.asked_at) > MEMORY || self.by_blob.len() >= BLOBS_MAX {
+    /// Returns the peer to refer `requester` to, or `None` if this node serves the blob.
+    pub(crate) fn refer(
+        &mut self,
+        requester: Peer,
+        blob: Digest,
+        fx: &mut Effects<'_>,
+    ) -> Option<Peer> {
+        if fx.now.since(self.last_request) > IDLE_TIMEOUT || self.by_blob.len() >= BLOBS_MAX {
             self.by_blob.clear();
         }
-        self.asked_at = fx.now;
+        self.last_request = fx.now;
         let recipients = self.by_blob.entry(blob).or_default();
-        if recipients.contains(&asker) {
+        if recipients.contains(&requester) {
             return None;
         }
         if recipients.len() < RECIPIENTS_MAX {
-            recipients.push(asker);
+            recipients.push(requester);
             return None;
         }
         recipients.get(fx.pick(recipients.len())).copied()
     }
 
-    /// Stops referring others to a peer that may be gone.
+    /// Stops referrals to a disconnected peer.
     pub(crate) fn disconnected(&mut self, peer: &Peer) {
         self.by_blob.values_mut().for_each(|recipients| recipients.retain(|one| one != peer));
     }

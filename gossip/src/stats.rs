@@ -1,36 +1,34 @@
-//! Counters of what a replica did, for metrics.
+//! Replica metrics.
 
-/// Monotone counters since the start, and two gauges. Reading them is free.
+/// Monotonic counters since startup, and two gauges. Cheap to read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
-    /// Events published here that are durable.
+    /// Locally published events that are durable.
     pub published: u64,
-    /// Events delivered here, own ones included.
+    /// Delivered events, including locally published events.
     pub delivered: u64,
-    /// Copies of a key that were suppressed.
+    /// Events suppressed because of a duplicate key.
     pub suppressed: u64,
-    /// Batches that arrived although they were known.
+    /// Duplicate batches received.
     pub duplicates: u64,
-    /// Batches that arrived from epochs below the floor, and were refused.
-    pub forgotten: u64,
+    /// Batches rejected because their epoch is below the GC horizon.
+    pub expired: u64,
     /// Batches relayed to other peers.
     pub relayed: u64,
-    /// Batches from peers dropped because a window was full; they come again.
+    /// Received batches dropped because a buffer was full. Anti-entropy resends them.
     pub window_dropped: u64,
-    /// Batches that peers asked us to repair.
+    /// Batches sent to peers as anti-entropy repair.
     pub repaired: u64,
     /// Trie comparisons started.
     pub diffs: u64,
-    /// Pieces of content served to peers.
     pub chunks_served: u64,
-    /// Pieces of content received.
     pub chunks_received: u64,
-    /// Pieces asked for again because nothing came.
-    pub ask_timeouts: u64,
-    /// Things that no correct peer sends.
+    /// Chunk requests retried after a timeout.
+    pub chunk_timeouts: u64,
+    /// Protocol violations by peers.
     pub faults: u64,
-    /// Gauge: bytes of batches that wait for what they depend on.
+    /// Gauge: bytes of batches waiting for causal dependencies.
     pub window_bytes: u64,
-    /// Gauge: bytes of content being put together.
+    /// Gauge: bytes of content being reassembled.
     pub assembly_bytes: u64,
 }

@@ -1,4 +1,4 @@
-//! Node statuses, and which nodes are missing.
+//! Status records of live and down nodes.
 
 use std::time::Duration;
 
@@ -9,30 +9,27 @@ use crate::element::{Element, appended, is_default};
 use crate::id::NodeId;
 use crate::time::Time;
 
-/// Most bytes that a node says about itself. More is cut off by whoever sets it, refused from a
-/// peer.
+/// Maximum size of a node's status. A longer status is truncated if set locally, and rejected if received.
 pub const STATUS_BYTES_MAX: usize = 48 * 1024;
-/// The same limit in agents before 0.2, which drop a frame with a longer status.
+/// The status size limit of agents before 0.2, which drop a frame with a longer status.
 pub const LEGACY_STATUS_BYTES_MAX: usize = 1024;
-/// Most records in one [`Body::Status`](crate::Body::Status).
+/// Maximum number of records in a [`Body::Status`](crate::Body::Status).
 pub const STATUSES_MAX: usize = 32;
 
-/// How long the record of a node that is no member any more is kept, so that people are told who is
-/// missing. A node that was replaced by another one stays in that list for as long; the default, an
-/// hour, is a guess between an outage and a list of ghosts.
-pub const DOWN_KEPT: Duration = Duration::from_secs(3_600);
+/// Retention of a down node's status, so that operators can see which nodes are missing. Replaced nodes stay
+/// listed just as long. One hour is a guess that balances outage visibility against stale entries.
+pub const DOWN_RETENTION: Duration = Duration::from_secs(3_600);
 
-/// The same for an ephemeral node, which is not expected back.
-pub const EPHEMERAL_DOWN_KEPT: Duration = Duration::from_secs(60);
+/// Retention of the status of a down ephemeral node, which is not expected to return.
+pub const EPHEMERAL_DOWN_RETENTION: Duration = Duration::from_secs(60);
 
-/// What a node said about itself.
+/// A node's self-reported status.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeStatus {
-    /// Who.
     pub node: NodeId,
-    /// In which of its runs; the later one wins.
+    /// The node's boot number. The later boot wins.
     pub boot: u64,
-    /// Grows with every change in one life.
+    /// Incremented with every change within a boot.
     pub seq: u64,
     /// Opaque; at most [`STATUS_BYTES_MAX`].
     pub bytes: Bytes,
@@ -43,49 +40,48 @@ pub struct NodeStatus {
 
 impl Element for NodeStatus {
     const IS_INDEPENDENT: bool = true;
-    const WHAT: &'static str = "node status";
+    const NAME: &'static str = "node status";
 }
 
-/// A node that is missing, as one node tells another that may not have known it.
+/// A report of a down node, for peers that may never have known it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Missing {
-    /// For how long. It only grows on the way from node to node, so nobody is missed for ever.
+    /// The downtime. It only grows as the report is relayed, so every report eventually expires.
     pub down_ms: u64,
-    /// What it said last.
+    /// The node's last status.
     pub status: NodeStatus,
 }
 
 impl Element for Missing {
     const IS_INDEPENDENT: bool = true;
-    const WHAT: &'static str = "missing node";
+    const NAME: &'static str = "missing node";
 }
 
-/// Since when a node is no member any more.
+/// The downtime of a former member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Down {
     pub(crate) since: Time,
-    /// How long it had been down by then: others noticed it before this node began.
-    pub(crate) before: Duration,
-    /// It was a member, or had time enough to become one.
-    pub(crate) is_sure: bool,
-    /// It was a member since this node began: nobody else is the witness.
+    /// The downtime before `since`, as observed by peers before this node started.
+    pub(crate) prior_downtime: Duration,
+    /// Whether the node was a member, or its grace period for joining has elapsed.
+    pub(crate) is_confirmed: bool,
+    /// Whether this node observed the failure directly, rather than through a peer's report.
     pub(crate) was_member: bool,
 }
 
 impl Down {
-    /// How long it has been down.
-    pub fn lasts(&self, now: Time) -> Duration {
-        self.before.saturating_add(now.since(self.since))
+    pub fn downtime(&self, now: Time) -> Duration {
+        self.prior_downtime.saturating_add(now.since(self.since))
     }
 
-    /// Whether this node itself had it for a member.
+    /// Returns whether this node knew the down node as a member.
     pub fn was_member(&self) -> bool {
         self.was_member
     }
 }
 
 impl NodeStatus {
-    pub(crate) fn place(&self) -> (u64, u64) {
+    pub(crate) fn version(&self) -> (u64, u64) {
         (self.boot, self.seq)
     }
 }

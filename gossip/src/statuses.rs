@@ -8,8 +8,8 @@
 
 mod backup;
 mod compare;
+mod dissemination;
 mod table;
-mod telling;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,131 +17,130 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use self::table::Table;
+use crate::effects::{Due, Effects};
 use crate::fault::Fault;
 use crate::frame::Body;
-use crate::fx::{Due, Fx};
 use crate::id::{NodeId, Peer};
 use crate::member::Member;
 use crate::output::Class;
 use crate::status::{
-    DOWN_KEPT, LEGACY_STATUS_BYTES_MAX, Missing, NodeStatus, STATUS_BYTES_MAX, STATUSES_MAX,
+    DOWN_RETENTION, LEGACY_STATUS_BYTES_MAX, Missing, NodeStatus, STATUS_BYTES_MAX, STATUSES_MAX,
 };
 use crate::time::Time;
 use crate::tree::Kind;
 use crate::trees::Trees;
 
-/// Shortest pause between two answers to claims about this node: two nodes that run on copies of
-/// one state directory would outbid each other without end.
-const REFUTE_PAUSE: Duration = Duration::from_secs(1);
+/// Minimum interval between refutations. Two nodes that run on copies of one state directory would otherwise
+/// refute each other in a tight loop.
+const REFUTE_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
-/// How long news gathers before it is told: a release that arrives and becomes active is one change, and a
-/// person does not notice.
-const GATHER: Duration = Duration::from_millis(60);
-/// The same for others' news, at each node on their way to the teller.
-const GATHER_RELAYED: Duration = Duration::from_millis(20);
-/// How long a change usually takes to the teller and back.
-const TOLD_WITHIN: Duration = Duration::from_millis(500);
+/// Delay for coalescing local updates, so that a version's arrival and activation are sent as one update. Too
+/// short for users to notice.
+const BATCH_DELAY: Duration = Duration::from_millis(60);
+/// Delay for coalescing relayed updates at each hop toward the aggregator.
+const RELAY_DELAY: Duration = Duration::from_millis(20);
+/// Typical round-trip time of an update through the aggregator.
+const PROPAGATION_TIME: Duration = Duration::from_millis(500);
 
-/// The records of all nodes, this one included once it said something.
+/// The statuses of all nodes, including this node once it has set a status.
 pub(crate) struct Statuses {
     own: NodeStatus,
-    /// The highest place that somebody claimed for this node.
-    outbid: (u64, u64),
-    /// When a claim was last answered.
-    refuted: Option<Time>,
+    /// The highest status version that a peer has attributed to this node.
+    highest_claim: (u64, u64),
+    /// Time of the last refutation.
+    refuted_at: Option<Time>,
     pub(crate) table: Table,
-    /// Whose records are to be told on, and from whom they came.
-    news: BTreeMap<NodeId, Option<Peer>>,
-    /// What peers were told last of those.
-    told: BTreeMap<NodeId, NodeStatus>,
-    /// News will be told in a moment.
-    gathers: bool,
-    /// Until then this node's last change, and those of others with the same cause, may be on their way.
-    quiet_at: Time,
-    /// The way of bulletins.
+    /// Nodes with an update to forward, each with the peer that sent it.
+    pending: BTreeMap<NodeId, Option<Peer>>,
+    /// The last sent status of each pending node, used as its delta base.
+    bases: BTreeMap<NodeId, NodeStatus>,
+    /// Whether the timer for sending pending updates is armed.
+    flush_armed: bool,
+    /// Time until which this node's last update, and correlated updates of other nodes, may be in flight.
+    settled_at: Time,
+    /// The broadcast trees for status batches.
     pub(crate) trees: Trees,
-    /// This node and its run.
-    run: Peer,
-    /// The member that gathers all news and tells them.
-    teller: NodeId,
-    /// How many bulletins this node made.
-    bulletins_count: u64,
-    /// The last bulletin of other tellers: their run, and its number.
-    bulletins: BTreeMap<NodeId, (u64, u64)>,
-    /// Runs that a peer was asked for, and when.
-    asked: BTreeMap<u32, Time>,
+    own_peer: Peer,
+    /// The member that collects all updates and broadcasts them.
+    aggregator: NodeId,
+    /// Number of batches that this node has broadcast.
+    batch_count: u64,
+    /// The boot and sequence number of the last batch from each other aggregator.
+    last_batches: BTreeMap<NodeId, (u64, u64)>,
+    /// Boot ids with an outstanding request, and the time of that request.
+    requested: BTreeMap<u32, Time>,
     /// See [`backup`].
     backups: BTreeMap<NodeId, NodeStatus>,
 }
 
 impl Statuses {
     pub(crate) fn new(own: Peer, is_ephemeral: bool) -> Statuses {
-        let run = own;
+        let own_peer = own;
         let own = NodeStatus {
-            node: run.node,
-            boot: run.boot,
+            node: own_peer.node,
+            boot: own_peer.boot,
             seq: 0,
             bytes: Bytes::new(),
             is_ephemeral,
         };
-        let outbid = own.place();
+        let highest_claim = own.version();
         Statuses {
             own,
-            outbid,
-            refuted: None,
+            highest_claim,
+            refuted_at: None,
             table: Table::new(),
-            news: BTreeMap::new(),
-            told: BTreeMap::new(),
-            gathers: false,
-            quiet_at: Time::ZERO,
-            trees: Trees::new(Kind::Statuses, run.node),
-            run,
-            teller: run.node,
-            bulletins_count: 0,
-            bulletins: BTreeMap::new(),
-            asked: BTreeMap::new(),
+            pending: BTreeMap::new(),
+            bases: BTreeMap::new(),
+            flush_armed: false,
+            settled_at: Time::ZERO,
+            trees: Trees::new(Kind::Statuses, own_peer.node),
+            own_peer,
+            aggregator: own_peer.node,
+            batch_count: 0,
+            last_batches: BTreeMap::new(),
+            requested: BTreeMap::new(),
             backups: BTreeMap::new(),
         }
     }
 
-    /// What this node says from now on. Saying the same again is silence.
-    pub(crate) fn set(&mut self, mut bytes: Bytes, fx: &mut Fx<'_>) {
+    /// Sets this node's status. Does nothing if it is unchanged.
+    pub(crate) fn set(&mut self, mut bytes: Bytes, fx: &mut Effects<'_>) {
         bytes.truncate(STATUS_BYTES_MAX);
         if self.own.seq > 0 && self.own.bytes == bytes {
             return;
         }
-        let (boot, seq) = self.next_place();
+        let (boot, seq) = self.next_version();
         let new = NodeStatus { boot, seq, bytes, ..self.own.clone() };
         let old = std::mem::replace(&mut self.own, new);
-        self.quiet_at = fx.now.plus(TOLD_WITHIN);
-        self.is_news(old, None, fx);
+        self.settled_at = fx.now.plus(PROPAGATION_TIME);
+        self.enqueue(old, None, fx);
     }
 
-    /// What followed `old` is told in a moment.
-    fn is_news(&mut self, old: NodeStatus, from: Option<Peer>, fx: &mut Fx<'_>) {
-        self.news.insert(old.node, from);
+    /// Queues the update that replaced `old`, and arms the flush timer.
+    fn enqueue(&mut self, old: NodeStatus, from: Option<Peer>, fx: &mut Effects<'_>) {
+        self.pending.insert(old.node, from);
         if old.seq > 0 {
-            self.told.entry(old.node).or_insert(old);
+            self.bases.entry(old.node).or_insert(old);
         }
-        if !std::mem::replace(&mut self.gathers, true) {
-            let after = if self.teller == self.run.node {
-                // Until a release is heard of from the longest branches of its tree.
-                GATHER + GATHER_RELAYED * 2 * (self.table.len() + 2).ilog2()
+        if !std::mem::replace(&mut self.flush_armed, true) {
+            let after = if self.aggregator == self.own_peer.node {
+                // Allow for a rollout's updates to arrive from the deepest branches of the tree.
+                BATCH_DELAY + RELAY_DELAY * 2 * (self.table.len() + 2).ilog2()
             } else if from.is_some() {
-                GATHER_RELAYED
+                RELAY_DELAY
             } else {
-                GATHER
+                BATCH_DELAY
             };
             fx.arm(after, Due::Statuses);
         }
     }
 
-    /// A connection stands: the sum of what is known, and who is down and for how long.
-    pub(crate) fn greet(&self, to: Peer, fx: &mut Fx<'_>) {
-        self.compare(to, fx);
+    /// Sends a newly connected peer the status checksum and the down nodes with their downtimes.
+    pub(crate) fn on_connected(&self, to: Peer, fx: &mut Effects<'_>) {
+        self.send_checksum(to, fx);
         let missing =
             self.table.down().filter(|(status, _)| !status.is_ephemeral).map(|(status, down)| {
-                let down_ms = u64::try_from(down.lasts(fx.now).as_millis()).unwrap_or(u64::MAX);
+                let down_ms = u64::try_from(down.downtime(fx.now).as_millis()).unwrap_or(u64::MAX);
                 Missing { down_ms, status: status.clone() }
             });
         let missing: Vec<Missing> = missing.collect();
@@ -150,123 +149,124 @@ impl Statuses {
         }
     }
 
-    /// A peer tells who was missing before this node began. What this node saw itself stands.
-    pub(crate) fn told_missing(
+    /// Merges a peer's list of down nodes. Local observations take precedence.
+    pub(crate) fn on_missing(
         &mut self,
         peer: Peer,
-        told: Vec<Missing>,
+        records: Vec<Missing>,
         alive: &BTreeMap<NodeId, Member>,
-        fx: &mut Fx<'_>,
+        fx: &mut Effects<'_>,
     ) {
-        if let Some(fault) = too_much(told.iter().map(|missing| &missing.status)) {
+        if let Some(fault) = check_limits(records.iter().map(|missing| &missing.status)) {
             return fx.fault(peer, fault);
         }
-        for Missing { down_ms, status } in told {
-            let (node, before) = (status.node, Duration::from_millis(down_ms));
+        for Missing { down_ms, status } in records {
+            let (node, downtime) = (status.node, Duration::from_millis(down_ms));
             let is_missing =
-                node != self.own.node && !alive.contains_key(&node) && before < DOWN_KEPT;
-            if is_missing && self.table.make_room(&node, fx.config.members_max) {
-                self.table.insert_missing(status, before, fx.now);
+                node != self.own.node && !alive.contains_key(&node) && downtime < DOWN_RETENTION;
+            if is_missing && self.table.reserve(&node, fx.config.members_max) {
+                self.table.insert_missing(status, downtime, fx.now);
             }
         }
     }
 
-    /// A peer tells whole records that were lacking here. They go on towards the teller like changes: their
-    /// way there may lead through this node, where they would be no news any more. A node that is not in the
-    /// teller's tree yet is on nobody's way, and asks for all records at once. A full frame is such a
-    /// catch-up too.
-    pub(crate) fn told(
+    /// Handles full records from anti-entropy. They are forwarded toward the aggregator, because the regular
+    /// update may be routed through this node and would then be dropped as a duplicate. A bulk catch-up is
+    /// not forwarded: either the frame is full, or this node is not in the aggregator's tree yet.
+    pub(crate) fn on_records(
         &mut self,
         peer: Peer,
-        told: Vec<NodeStatus>,
+        records: Vec<NodeStatus>,
         alive: &BTreeMap<NodeId, Member>,
-        fx: &mut Fx<'_>,
+        fx: &mut Effects<'_>,
     ) {
-        let is_in_tree = self.teller == self.run.node || self.trees.parent(&self.teller).is_some();
-        let is_catch_up = !is_in_tree || told.len() == STATUSES_MAX;
-        match too_much(told.iter()) {
+        let is_in_tree =
+            self.aggregator == self.own_peer.node || self.trees.parent(&self.aggregator).is_some();
+        let is_catch_up = !is_in_tree || records.len() == STATUSES_MAX;
+        match check_limits(records.iter()) {
             Some(fault) => fx.fault(peer, fault),
-            None => self.heard(peer, told, is_catch_up, alive, fx),
+            None => self.merge(peer, records, is_catch_up, alive, fx),
         }
     }
 
-    /// Takes over newer records. Unless everybody `is_told` already, or finds out by comparing sums, they are
-    /// told on.
-    fn heard(
+    /// Merges newer records and forwards them, unless `is_disseminated`: other nodes already have them or
+    /// will get them through anti-entropy.
+    fn merge(
         &mut self,
         peer: Peer,
-        told: Vec<NodeStatus>,
-        is_told: bool,
+        records: Vec<NodeStatus>,
+        is_disseminated: bool,
         alive: &BTreeMap<NodeId, Member>,
-        fx: &mut Fx<'_>,
+        fx: &mut Effects<'_>,
     ) {
-        for status in told {
+        for status in records {
             if status.node == self.own.node {
                 if self.refute(&status, fx.now) {
-                    // Whole: nobody knows from what it could be made.
-                    self.told.remove(&self.own.node);
-                    let none = NodeStatus { seq: 0, ..self.own.clone() };
-                    self.is_news(none, None, fx);
+                    // Send the full record, because peers have no common delta base.
+                    self.bases.remove(&self.own.node);
+                    let empty = NodeStatus { seq: 0, ..self.own.clone() };
+                    self.enqueue(empty, None, fx);
                 }
                 continue;
             }
             let node = status.node;
-            if self.table.get(&node).is_some_and(|known| known.place() >= status.place())
-                || !self.table.make_room(&node, fx.config.members_max)
+            if self.table.get(&node).is_some_and(|known| known.version() >= status.version())
+                || !self.table.reserve(&node, fx.config.members_max)
             {
                 continue;
             }
-            let none = NodeStatus { seq: 0, bytes: Bytes::new(), ..status };
+            let empty = NodeStatus { seq: 0, bytes: Bytes::new(), ..status };
             let old = self.table.insert(status, alive.contains_key(&node), fx.now);
-            if is_told {
-                self.news.remove(&node);
-                self.told.remove(&node);
+            if is_disseminated {
+                self.pending.remove(&node);
+                self.bases.remove(&node);
             } else {
-                self.is_news(old.unwrap_or(none), Some(peer), fx);
+                self.enqueue(old.unwrap_or(empty), Some(peer), fx);
             }
         }
     }
 
-    /// The membership of the `changed` nodes has changed.
-    pub(crate) fn members(
+    /// Updates the aggregator and the liveness of the `changed` nodes.
+    pub(crate) fn on_members_changed(
         &mut self,
         changed: impl IntoIterator<Item = NodeId>,
         alive: &BTreeMap<NodeId, Member>,
         now: Time,
     ) {
-        self.teller = alive.keys().next().copied().map_or(self.run.node, |n| n.min(self.run.node));
+        self.aggregator =
+            alive.keys().next().copied().map_or(self.own_peer.node, |n| n.min(self.own_peer.node));
         changed
             .into_iter()
             .for_each(|node| self.table.set_member(node, alive.contains_key(&node), now));
     }
 
-    /// Somebody knows more of this node than it ever said: its disk was rewound, or the record was
-    /// forged. What it says now must win all the same, as in SWIM a live member outbids its death.
-    /// Returns whether there is a record to tell.
-    fn refute(&mut self, told: &NodeStatus, now: Time) -> bool {
-        if told.place() <= self.own.place() || *told == self.own {
+    /// Refutes a record of this node that is newer than its own, due to a restored disk or a forgery. As in
+    /// SWIM, the node raises its version above the claim. Returns whether there is a record to send.
+    fn refute(&mut self, claim: &NodeStatus, now: Time) -> bool {
+        if claim.version() <= self.own.version() || *claim == self.own {
             return false;
         }
-        self.outbid = self.outbid.max(told.place());
-        let too_soon = self.refuted.is_some_and(|last| now.since(last) < REFUTE_PAUSE);
+        self.highest_claim = self.highest_claim.max(claim.version());
+        let too_soon = self.refuted_at.is_some_and(|last| now.since(last) < REFUTE_INTERVAL_MIN);
         if self.own.seq == 0 || too_soon {
             return false;
         }
-        self.refuted = Some(now);
-        (self.own.boot, self.own.seq) = self.next_place();
+        self.refuted_at = Some(now);
+        (self.own.boot, self.own.seq) = self.next_version();
         true
     }
 
-    /// Above all that is known of this node; the last place of all has none above it.
-    fn next_place(&self) -> (u64, u64) {
-        let (boot, seq) = self.own.place().max(self.outbid);
+    /// Returns a version above every known version of this node's status, unless the version space is
+    /// exhausted.
+    fn next_version(&self) -> (u64, u64) {
+        let (boot, seq) = self.own.version().max(self.highest_claim);
         match seq.checked_add(1) {
             Some(seq) => (boot, seq),
             None => (boot.saturating_add(1), 1),
         }
     }
 
-    pub(crate) fn of(&self, node: &NodeId) -> Option<&NodeStatus> {
+    pub(crate) fn get(&self, node: &NodeId) -> Option<&NodeStatus> {
         if *node == self.own.node {
             return Some(&self.own).filter(|own| own.seq > 0);
         }
@@ -274,7 +274,7 @@ impl Statuses {
     }
 }
 
-/// Splits records into lists that fit a frame. A long status travels alone, so that an older agent that
+/// Splits records into lists that fit a frame. A long status gets its own frame, so that an older agent that
 /// drops it loses nothing else.
 fn frames<T>(records: Vec<T>, status: impl Fn(&T) -> &NodeStatus) -> Vec<Vec<T>> {
     let is_long = |record: &T| status(record).bytes.len() > LEGACY_STATUS_BYTES_MAX;
@@ -292,9 +292,10 @@ fn frames<T>(records: Vec<T>, status: impl Fn(&T) -> &NodeStatus) -> Vec<Vec<T>>
     frames
 }
 
-/// Why these are not taken from a peer, if they are too many or too long.
-fn too_much<'a>(told: impl ExactSizeIterator<Item = &'a NodeStatus>) -> Option<Fault> {
-    let (count, longest) = (told.len(), told.map(|status| status.bytes.len()).max().unwrap_or(0));
+/// Returns a fault if a peer's records exceed the count or size limit.
+fn check_limits<'a>(records: impl ExactSizeIterator<Item = &'a NodeStatus>) -> Option<Fault> {
+    let (count, longest) =
+        (records.len(), records.map(|status| status.bytes.len()).max().unwrap_or(0));
     let limits = [
         ("node statuses in a frame", count, STATUSES_MAX),
         ("node status bytes", longest, STATUS_BYTES_MAX),
@@ -302,11 +303,11 @@ fn too_much<'a>(told: impl ExactSizeIterator<Item = &'a NodeStatus>) -> Option<F
     limits
         .into_iter()
         .find(|(_, actual, max)| actual > max)
-        .map(|(what, actual, max)| over(what, actual, max))
+        .map(|(subject, actual, max)| over_limit(subject, actual, max))
 }
 
-fn over(what: &'static str, actual: usize, max: usize) -> Fault {
-    Fault::OverLimit { what, actual: actual as u64, max: max as u64 }
+fn over_limit(subject: &'static str, actual: usize, max: usize) -> Fault {
+    Fault::OverLimit { subject, actual: actual as u64, max: max as u64 }
 }
 
 #[cfg(test)]

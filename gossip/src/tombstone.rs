@@ -1,7 +1,7 @@
 //! Tombstones: events which record that every copy of a timer's event was lost.
 //!
-//! A consumer that has not seen the lost event receives a gap in place of the tombstone. A tombstone
-//! is addressed to a channel that cannot exist, so agents before 0.6 deliver it to nobody.
+//! A consumer that has not seen the lost event receives a gap instead of the tombstone. A tombstone is
+//! addressed to a channel that cannot exist, so agents before 0.6 never deliver it.
 
 use crate::event::{EventKey, TIMER_SCOPE};
 use crate::id::Dot;
@@ -10,13 +10,13 @@ use crate::id::Dot;
 pub const TOPIC: &str = "cairn.lost";
 const PREFIX: &str = "lost:";
 
-/// The channel and key of the tombstone for an instant's event.
+/// Returns the channel and key of the tombstone for the timer event at `instant_ms`.
 pub fn address(channel: &str, lost: Dot, instant_ms: u64) -> (String, EventKey) {
     let key = EventKey { scope: format!("{TIMER_SCOPE}{PREFIX}{lost}"), n: instant_ms };
     (format!("{PREFIX}{channel}"), key)
 }
 
-/// The timer's channel and the lost event, if this is the [`address`] of a tombstone.
+/// Parses a tombstone's [`address`] into the timer's channel and the lost event.
 pub fn parse<'a>(channel: &'a str, key: &EventKey) -> Option<(&'a str, Dot)> {
     let lost = key.scope.strip_prefix(TIMER_SCOPE)?.strip_prefix(PREFIX)?;
     Some((channel.strip_prefix(PREFIX)?, lost.parse().ok()?))
@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_address_keeps_its_stored_form() {
+    fn address_format_is_stable() {
         let dot = "abababababababababababababababab-3.9-42";
         let (channel, key) = address("hunt/prod", dot.parse().unwrap(), 7);
         assert_eq!(channel, "lost:hunt/prod");

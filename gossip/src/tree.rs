@@ -2,11 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-/// What trees are for. What waits on its way finds other trees than what does not.
+/// The traffic that a tree carries. Batched and immediate messages have different fastest paths.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Kind {
-    /// Events and records: passed on at once.
-    News,
-    /// What nodes say about themselves: told together, and behind everything else.
+    /// Events and records, which are relayed immediately.
+    Updates,
+    /// Node statuses, which are batched and sent at the lowest priority.
     Statuses,
 }

@@ -1,46 +1,46 @@
 //! Broadcast trees: one spanning tree of links per originating node.
 //!
-//! Plumtree (Leitão, Pereira, Rodrigues: *Epidemic Broadcast Trees*, SRDS 2007) shares one tree among
-//! all nodes. Across regions that adds a detour for every sender except the root, so here each origin
-//! has its own tree: the links over which its first messages arrived first. A node that receives a
-//! duplicate prunes that peer for this origin. Pulses serve as the lazy links: they quickly reveal what
-//! a broken tree failed to deliver, and the peer that repairs it is grafted onto the tree.
+//! Plumtree (Leitão, Pereira, Rodrigues: *Epidemic Broadcast Trees*, SRDS 2007) shares one tree among all
+//! nodes. Across regions that adds a detour for every sender except the root, so here each origin has its own
+//! tree, formed by the links that delivered its messages first. A node that receives a duplicate prunes that
+//! peer for this origin. Heartbeats act as IHave messages: they quickly reveal what a broken tree failed to
+//! deliver, and the peer that repairs it is grafted onto the tree.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::effects::Effects;
 use crate::frame::Body;
-use crate::fx::Fx;
 use crate::id::{NodeId, Peer};
 use crate::output::Class;
 use crate::tree::Kind;
 
-/// Most nodes whose trees are remembered for a link: 64 KB. When there are more all are forgotten, and
-/// learned anew: most of them are gone for good.
+/// Maximum number of origins tracked per link (64 KB). When full, the set is cleared and relearned, because
+/// most of its nodes have left permanently.
 const ORIGINS_MAX: usize = 4_096;
-/// Most nodes in one [`Body::Branch`], so that it fits a frame.
-const NAMED_MAX: usize = 2_048;
+/// Maximum number of origins in a [`Body::GraftOrPrune`], so that it fits a frame.
+const FRAME_ORIGINS_MAX: usize = 2_048;
 
-/// One end of a link.
+/// The Plumtree state of one link.
 #[derive(Debug, Default)]
 struct Link {
-    /// Whose news the peer has sooner from others.
-    unwanted: BTreeSet<NodeId>,
-    /// Whose news it asked for.
-    asked: BTreeSet<NodeId>,
-    /// Whose news we told it to leave out.
-    refused: BTreeSet<NodeId>,
+    /// Origins for which the peer has pruned this link.
+    lazy: BTreeSet<NodeId>,
+    /// Origins for which the peer has grafted this link.
+    grafted: BTreeSet<NodeId>,
+    /// Origins for which this node has pruned the link.
+    pruned: BTreeSet<NodeId>,
 }
 
-/// The part of all trees that a node sees.
+/// This node's view of all broadcast trees.
 #[derive(Debug)]
 pub(crate) struct Trees {
     kind: Kind,
     own: NodeId,
-    /// Of every connection that stands.
+    /// One entry per open connection.
     links: BTreeMap<Peer, Link>,
-    /// From whom a node's news come first.
+    /// For each origin, the peer that delivers its messages first.
     parents: BTreeMap<NodeId, Peer>,
-    /// What peers are to be told: whose news to send or to leave out.
+    /// Unsent grafts (`true`) and prunes (`false`), by peer.
     changes: BTreeMap<(Peer, bool), BTreeSet<NodeId>>,
 }
 
@@ -55,25 +55,25 @@ impl Trees {
         }
     }
 
-    /// A link to a peer stands: neither side has refused anything.
+    /// Adds a link, initially eager in both directions.
     pub(crate) fn connected(&mut self, peer: Peer) {
         self.links.insert(peer, Link::default());
     }
 
-    /// A link ended.
     pub(crate) fn disconnected(&mut self, peer: &Peer) {
         self.links.remove(peer);
         self.changes.retain(|(to, _), _| to != peer);
-        self.unfed(peer);
+        self.remove_parent(peer);
     }
 
-    /// A peer sends no news any more: those that came by it are wanted from all others again.
-    pub(crate) fn unfed(&mut self, peer: &Peer) {
-        self.keep_parents(|parent| parent != peer);
+    /// Handles a peer that stopped pushing: grafts all pruned links for the origins that it delivered.
+    pub(crate) fn remove_parent(&mut self, peer: &Peer) {
+        self.retain_parents(|parent| parent != peer);
     }
 
-    /// The same for every peer that is not alive: the link to a host without power stands for another minute.
-    pub(crate) fn keep_parents(&mut self, is_alive: impl Fn(&Peer) -> bool) {
+    /// Like [`Self::remove_parent`], for every failed parent. The connection to a powered-off host stays open for
+    /// another minute.
+    pub(crate) fn retain_parents(&mut self, is_alive: impl Fn(&Peer) -> bool) {
         let orphans: BTreeSet<NodeId> = self
             .parents
             .extract_if(.., |_, parent| !is_alive(parent))
@@ -83,41 +83,41 @@ impl Trees {
             return;
         }
         for (to, link) in &mut self.links {
-            let wanted = link.refused.extract_if(.., |node| orphans.contains(node));
-            for node in wanted {
-                change(&mut self.changes, *to, node, true);
+            let grafts = link.pruned.extract_if(.., |node| orphans.contains(node));
+            for node in grafts {
+                queue_change(&mut self.changes, *to, node, true);
             }
         }
     }
 
-    /// Whether the news of `origin` go to a peer.
-    pub(crate) fn wants(&self, peer: &Peer, origin: &NodeId) -> bool {
-        self.links.get(peer).is_some_and(|link| !link.unwanted.contains(origin))
+    /// Returns whether messages from `origin` are pushed to `peer`.
+    pub(crate) fn is_eager(&self, peer: &Peer, origin: &NodeId) -> bool {
+        self.links.get(peer).is_some_and(|link| !link.lazy.contains(origin))
     }
 
-    /// Peers that asked for somebody's news.
-    pub(crate) fn asking(&self) -> impl Iterator<Item = Peer> {
-        self.links.iter().filter(|(_, link)| !link.asked.is_empty()).map(|(peer, _)| *peer)
+    /// Returns the peers that have grafted their link for any origin.
+    pub(crate) fn grafted_peers(&self) -> impl Iterator<Item = Peer> {
+        self.links.iter().filter(|(_, link)| !link.grafted.is_empty()).map(|(peer, _)| *peer)
     }
 
-    /// Whether a peer asked for the news of `origin`.
-    pub(crate) fn asks(&self, peer: &Peer, origin: &NodeId) -> bool {
-        self.links.get(peer).is_some_and(|link| link.asked.contains(origin))
+    /// Returns whether `peer` has grafted its link for `origin`.
+    pub(crate) fn is_grafted(&self, peer: &Peer, origin: &NodeId) -> bool {
+        self.links.get(peer).is_some_and(|link| link.grafted.contains(origin))
     }
 
-    /// From whom the news of `origin` come first.
+    /// Returns this node's parent in the tree of `origin`.
     pub(crate) fn parent(&self, origin: &NodeId) -> Option<Peer> {
         self.parents.get(origin).copied()
     }
 
-    /// News of `origin` came, from this peer first.
-    pub(crate) fn first(&mut self, origin: NodeId, from: Peer) {
+    /// Makes `from` the parent for `origin`, because it delivered a message first.
+    pub(crate) fn on_first(&mut self, origin: NodeId, from: Peer) {
         if origin == self.own {
             return;
         }
         let Some(link) = self.links.get_mut(&from) else { return };
-        if link.refused.remove(&origin) {
-            change(&mut self.changes, from, origin, true);
+        if link.pruned.remove(&origin) {
+            queue_change(&mut self.changes, from, origin, true);
         }
         if self.parents.len() >= ORIGINS_MAX && !self.parents.contains_key(&origin) {
             self.parents.clear();
@@ -125,79 +125,79 @@ impl Trees {
         self.parents.insert(origin, from);
     }
 
-    /// The same news came again, from this peer.
-    pub(crate) fn again(&mut self, origin: NodeId, from: Peer) {
+    /// Prunes the link that delivered a duplicate, if `origin` has another parent or is this node.
+    pub(crate) fn on_duplicate(&mut self, origin: NodeId, from: Peer) {
         let has_other = self.parents.get(&origin).is_some_and(|parent| *parent != from);
         let is_late = has_other || origin == self.own;
         let Some(link) = self.links.get_mut(&from).filter(|_| is_late) else { return };
-        if note(&mut link.refused, origin) {
-            change(&mut self.changes, from, origin, false);
+        if insert_bounded(&mut link.pruned, origin) {
+            queue_change(&mut self.changes, from, origin, false);
         }
     }
 
-    /// A tree did not bring news of `origin`; this peer had them. The next ones come from it as well, and
-    /// whoever is later is left out.
-    pub(crate) fn missed(&mut self, origin: NodeId, by: Peer) {
-        if self.parents.get(&origin) == Some(&by) {
+    /// Grafts a peer that had messages which the tree of `origin` failed to deliver. The next duplicate
+    /// prunes the slower link.
+    pub(crate) fn graft(&mut self, origin: NodeId, peer: Peer) {
+        if self.parents.get(&origin) == Some(&peer) {
             return;
         }
-        if let Some(link) = self.links.get_mut(&by) {
-            link.refused.remove(&origin);
-            change(&mut self.changes, by, origin, true);
+        if let Some(link) = self.links.get_mut(&peer) {
+            link.pruned.remove(&origin);
+            queue_change(&mut self.changes, peer, origin, true);
         }
     }
 
-    /// A peer says whose news it wants, or does not.
-    pub(crate) fn told(&mut self, from: &Peer, origins: &[NodeId], wanted: bool) {
+    /// Applies a peer's graft (`eager`) or prune.
+    pub(crate) fn on_graft_or_prune(&mut self, from: &Peer, origins: &[NodeId], eager: bool) {
         let Some(link) = self.links.get_mut(from) else { return };
         for origin in origins {
-            let (now, before) = match wanted {
-                true => (&mut link.asked, &mut link.unwanted),
-                false => (&mut link.unwanted, &mut link.asked),
+            let (add_to, remove_from) = match eager {
+                true => (&mut link.grafted, &mut link.lazy),
+                false => (&mut link.lazy, &mut link.grafted),
             };
-            before.remove(origin);
-            note(now, *origin);
+            remove_from.remove(origin);
+            insert_bounded(add_to, *origin);
         }
     }
 
-    /// Tells peers what changed.
-    pub(crate) fn tell(&mut self, fx: &mut Fx<'_>) {
+    /// Sends the queued grafts and prunes.
+    pub(crate) fn flush(&mut self, fx: &mut Effects<'_>) {
         let kind = self.kind;
-        while let Some(((to, wanted), origins)) = self.changes.pop_first() {
+        while let Some(((to, eager), origins)) = self.changes.pop_first() {
             let origins: Vec<NodeId> = origins.into_iter().collect();
-            for origins in origins.chunks(NAMED_MAX) {
-                let body = Body::Branch { kind, wanted, origins: origins.to_vec() };
+            for origins in origins.chunks(FRAME_ORIGINS_MAX) {
+                let body = Body::GraftOrPrune { kind, eager, origins: origins.to_vec() };
                 fx.send(to, body, Class::Event);
             }
         }
     }
 }
 
-/// Whether it is new.
-fn note(nodes: &mut BTreeSet<NodeId>, node: NodeId) -> bool {
+/// Inserts `node`, clearing the set first if it is full. Returns whether the node is new.
+fn insert_bounded(nodes: &mut BTreeSet<NodeId>, node: NodeId) -> bool {
     if nodes.len() >= ORIGINS_MAX && !nodes.contains(&node) {
         nodes.clear();
     }
     nodes.insert(node)
 }
 
-/// The last word on a node counts.
-fn change(
+/// Queues a graft or prune, and cancels its queued opposite.
+fn queue_change(
     changes: &mut BTreeMap<(Peer, bool), BTreeSet<NodeId>>,
     to: Peer,
     origin: NodeId,
-    wanted: bool,
+    eager: bool,
 ) {
-    if let Some(contrary) = changes.get_mut(&(to, !wanted)) {
-        contrary.remove(&origin);
+    if let Some(opposite) = changes.get_mut(&(to, !eager)) {
+        opposite.remove(&origin);
     }
-    changes.entry((to, wanted)).or_default().insert(origin);
+    changes.entry((to, eager)).or_default().insert(origin);
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fx::Surroundings;
+    use crate::effects::TestEnv;
     use crate::output::Output;
     use crate::time::Time;
 
@@ -205,13 +205,13 @@ mod tests {
         Peer { node: NodeId([n; 16]), boot: 1 }
     }
 
-    /// To whom, whether wanted, whose news.
-    fn told(trees: &mut Trees, around: &mut Surroundings) -> Vec<(u8, bool, Vec<u8>)> {
-        trees.tell(&mut around.fx(Time::ZERO));
-        let sent = around.out.drain(..).filter_map(|output| match output {
+    /// Flushes grafts and prunes, and returns them as (recipient, is a graft, origins).
+    fn drain_sent(trees: &mut Trees, env: &mut TestEnv) -> Vec<(u8, bool, Vec<u8>)> {
+        trees.flush(&mut env.fx(Time::ZERO));
+        let sent = env.out.drain(..).filter_map(|output| match output {
             Output::Send { to, frame, .. } => match frame.body {
-                Body::Branch { wanted, origins, .. } => {
-                    Some((to.node.0[0], wanted, origins.iter().map(|node| node.0[0]).collect()))
+                Body::GraftOrPrune { eager, origins, .. } => {
+                    Some((to.node.0[0], eager, origins.iter().map(|node| node.0[0]).collect()))
                 }
                 _ => None,
             },
@@ -221,72 +221,74 @@ mod tests {
     }
 
     #[test]
-    fn who_is_later_is_left_out_until_the_first_one_is_gone() {
-        let (mut trees, mut around) = (Trees::new(Kind::News, peer(9).node), Surroundings::new());
+    fn duplicate_links_are_pruned_until_parent_disconnects() {
+        let (mut trees, mut env) = (Trees::new(Kind::Updates, peer(9).node), TestEnv::new());
         let (own, origin) = (peer(9).node, peer(7).node);
         [1, 2, 3].into_iter().for_each(|n| trees.connected(peer(n)));
-        trees.first(origin, peer(1));
+        trees.on_first(origin, peer(1));
         for n in [2, 3, 2] {
-            trees.again(origin, peer(n));
+            trees.on_duplicate(origin, peer(n));
         }
-        assert_eq!(told(&mut trees, &mut around), [(2, false, vec![7]), (3, false, vec![7])]);
-        // Its own news never come first from others.
-        trees.again(own, peer(1));
-        assert_eq!(told(&mut trees, &mut around), [(1, false, vec![9])]);
+        assert_eq!(drain_sent(&mut trees, &mut env), [(2, false, vec![7]), (3, false, vec![7])]);
+        // A node's own messages are always duplicates.
+        trees.on_duplicate(own, peer(1));
+        assert_eq!(drain_sent(&mut trees, &mut env), [(1, false, vec![9])]);
         trees.disconnected(&peer(1));
-        assert_eq!(told(&mut trees, &mut around), [(2, true, vec![7]), (3, true, vec![7])]);
-        // Nothing new comes over a link that ended.
-        trees.first(origin, peer(1));
-        trees.again(origin, peer(2));
-        assert_eq!(told(&mut trees, &mut around), []);
+        assert_eq!(drain_sent(&mut trees, &mut env), [(2, true, vec![7]), (3, true, vec![7])]);
+        // A disconnected peer cannot become a parent.
+        trees.on_first(origin, peer(1));
+        trees.on_duplicate(origin, peer(2));
+        assert_eq!(drain_sent(&mut trees, &mut env), []);
     }
 
     #[test]
-    fn whoever_mends_a_broken_tree_becomes_a_part_of_it() {
-        let (mut trees, mut around) = (Trees::new(Kind::News, peer(9).node), Surroundings::new());
+    fn repairing_peer_is_grafted() {
+        let (mut trees, mut env) = (Trees::new(Kind::Updates, peer(9).node), TestEnv::new());
         let origin = peer(7).node;
         [1, 2, 3, 4].into_iter().for_each(|n| trees.connected(peer(n)));
-        trees.first(origin, peer(1));
-        [2, 3].into_iter().for_each(|n| trees.again(origin, peer(n)));
-        told(&mut trees, &mut around);
-        trees.missed(origin, peer(1));
-        assert_eq!(told(&mut trees, &mut around), [], "the first one was only late");
-        trees.missed(origin, peer(3));
-        assert_eq!(told(&mut trees, &mut around), [(3, true, vec![7])]);
-        // This one never sends us anything by itself.
-        trees.missed(origin, peer(4));
-        assert_eq!(told(&mut trees, &mut around), [(4, true, vec![7])]);
+        trees.on_first(origin, peer(1));
+        [2, 3].into_iter().for_each(|n| trees.on_duplicate(origin, peer(n)));
+        drain_sent(&mut trees, &mut env);
+        trees.graft(origin, peer(1));
+        assert_eq!(drain_sent(&mut trees, &mut env), [], "the parent was only late");
+        trees.graft(origin, peer(3));
+        assert_eq!(drain_sent(&mut trees, &mut env), [(3, true, vec![7])]);
+        // Peer 4 was never pruned, but does not push to this node without a graft.
+        trees.graft(origin, peer(4));
+        assert_eq!(drain_sent(&mut trees, &mut env), [(4, true, vec![7])]);
     }
 
     #[test]
-    fn a_peer_gets_what_it_wants() {
-        let mut trees = Trees::new(Kind::News, peer(9).node);
+    fn graft_and_prune_control_eager_push() {
+        let mut trees = Trees::new(Kind::Updates, peer(9).node);
         trees.connected(peer(1));
-        trees.told(&peer(1), &[peer(7).node], false);
+        trees.on_graft_or_prune(&peer(1), &[peer(7).node], false);
         trees.connected(peer(2));
-        let wants = |trees: &Trees, n| trees.wants(&peer(n), &peer(7).node);
-        assert!(!wants(&trees, 1) && wants(&trees, 2) && !wants(&trees, 3));
-        assert!(trees.asking().next().is_none());
-        trees.told(&peer(1), &[peer(7).node], true);
-        assert!(wants(&trees, 1) && trees.asking().eq([peer(1)]));
-        assert!(trees.asks(&peer(1), &peer(7).node) && !trees.asks(&peer(1), &peer(8).node));
+        let is_eager = |trees: &Trees, n| trees.is_eager(&peer(n), &peer(7).node);
+        assert!(!is_eager(&trees, 1) && is_eager(&trees, 2) && !is_eager(&trees, 3));
+        assert!(trees.grafted_peers().next().is_none());
+        trees.on_graft_or_prune(&peer(1), &[peer(7).node], true);
+        assert!(is_eager(&trees, 1) && trees.grafted_peers().eq([peer(1)]));
+        assert!(
+            trees.is_grafted(&peer(1), &peer(7).node) && !trees.is_grafted(&peer(1), &peer(8).node)
+        );
     }
 
     #[test]
-    fn nodes_that_are_long_gone_leave_room_for_others() {
-        let (mut trees, mut around) = (Trees::new(Kind::News, peer(9).node), Surroundings::new());
+    fn tracked_origins_are_bounded() {
+        let (mut trees, mut env) = (Trees::new(Kind::Updates, peer(9).node), TestEnv::new());
         [1, 2].into_iter().for_each(|n| trees.connected(peer(n)));
         for n in 0..3 * u32::try_from(ORIGINS_MAX).unwrap() {
             let mut origin = NodeId([7; 16]);
             origin.0[..4].copy_from_slice(&n.to_be_bytes());
-            trees.first(origin, peer(1));
-            trees.again(origin, peer(2));
-            trees.tell(&mut around.fx(Time::ZERO));
-            assert_eq!(around.out.drain(..).count(), 1, "the later one is left out");
-            trees.told(&peer(1), &[origin], false);
-            assert!(!trees.wants(&peer(1), &origin));
+            trees.on_first(origin, peer(1));
+            trees.on_duplicate(origin, peer(2));
+            trees.flush(&mut env.fx(Time::ZERO));
+            assert_eq!(env.out.drain(..).count(), 1, "the slower link is pruned");
+            trees.on_graft_or_prune(&peer(1), &[origin], false);
+            assert!(!trees.is_eager(&peer(1), &origin));
         }
         let link = &trees.links[&peer(2)];
-        assert!(trees.parents.len() <= ORIGINS_MAX && link.refused.len() <= ORIGINS_MAX);
+        assert!(trees.parents.len() <= ORIGINS_MAX && link.pruned.len() <= ORIGINS_MAX);
     }
 }

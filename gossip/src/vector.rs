@@ -1,53 +1,47 @@
-//! Version vectors: which events of every stream are known, as contiguous prefixes.
+//! Version vectors: the contiguous prefix of known events in each stream.
 
 use std::collections::BTreeMap;
 
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
-use crate::id::{Dot, Life, NodeId, Stream};
+use crate::id::{Dot, Incarnation, NodeId, Stream};
 
-/// Most streams a vector may hold. One more is refused with an error that names the limit; entries
-/// are never dropped to make room, because a dropped entry would let old events in again. What is
-/// below the floor is forgotten by all nodes together.
+/// Maximum number of streams in a vector. Further streams are rejected with an error. Entries are never
+/// evicted, because that would readmit old events. They expire on all nodes together at the GC horizon.
 pub const STREAMS_MAX: usize = 16_384;
 
-/// A run of sequence numbers of one stream, both ends included.
+/// An inclusive range of sequence numbers in one stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct DotRange {
-    /// Whose events.
     pub stream: Stream,
-    /// The first of them.
     pub first: u64,
-    /// The last of them; not below `first`.
+    /// At least `first`.
     pub last: u64,
 }
 
-/// For each stream the last sequence number up to which everything is known.
+/// The highest contiguous sequence number of each stream.
 ///
-/// A join-semilattice: [`join`](VersionVector::join) is commutative, associative and idempotent.
-/// Streams of which nothing is known have no entry, so equal knowledge means equal bytes. Lives of
-/// epochs below the floor have none either: all of them count as known.
+/// A join-semilattice: [`join`](VersionVector::join) is commutative, associative and idempotent. Streams
+/// without known events have no entry, so the encoding is canonical. Streams below the GC horizon have no
+/// entry either, and all their events count as known.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "(u32, Vec<(Stream, u64)>)", into = "(u32, Vec<(Stream, u64)>)")]
 pub struct VersionVector {
-    floor: u32,
+    horizon: u32,
     entries: BTreeMap<Stream, u64>,
 }
 
-/// Bytes that are not a version vector.
+/// An invalid version vector encoding.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum VectorError {
-    /// More streams than a vector may hold; nothing was taken over.
+    /// The vector exceeds [`STREAMS_MAX`].
     #[error("a version vector of {actual} streams, limit {STREAMS_MAX}")]
-    TooManyStreams {
-        /// How many were given.
-        actual: usize,
-    },
-    /// Entries out of order, repeated, of zero length or below the floor; nothing was taken over.
-    #[error("version vector entry {index} is out of order, empty or below the floor")]
+    TooManyStreams { actual: usize },
+    /// An entry is out of order, duplicated, zero or below the GC horizon.
+    #[error("version vector entry {index} is out of order, empty or below the GC horizon")]
     NotCanonical {
-        /// Which entry, from 0.
+        /// Zero-based index of the entry.
         index: usize,
     },
 }
@@ -55,63 +49,60 @@ pub enum VectorError {
 impl TryFrom<(u32, Vec<(Stream, u64)>)> for VersionVector {
     type Error = VectorError;
 
-    fn try_from((floor, entries): (u32, Vec<(Stream, u64)>)) -> Result<Self, VectorError> {
+    fn try_from((horizon, entries): (u32, Vec<(Stream, u64)>)) -> Result<Self, VectorError> {
         if entries.len() > STREAMS_MAX {
             return Err(VectorError::TooManyStreams { actual: entries.len() });
         }
         for (index, (stream, seq)) in entries.iter().enumerate() {
             let ordered = index == 0 || entries[index - 1].0 < *stream;
-            if *seq == 0 || !ordered || stream.life.epoch < floor {
+            if *seq == 0 || !ordered || stream.incarnation.epoch < horizon {
                 return Err(VectorError::NotCanonical { index });
             }
         }
-        Ok(VersionVector { floor, entries: entries.into_iter().collect() })
+        Ok(VersionVector { horizon, entries: entries.into_iter().collect() })
     }
 }
 
 impl From<VersionVector> for (u32, Vec<(Stream, u64)>) {
     fn from(vector: VersionVector) -> Self {
-        (vector.floor, vector.entries.into_iter().collect())
+        (vector.horizon, vector.entries.into_iter().collect())
     }
 }
 
 impl VersionVector {
-    /// The empty vector: nothing is known.
     pub const fn new() -> Self {
-        VersionVector { floor: 0, entries: BTreeMap::new() }
+        VersionVector { horizon: 0, entries: BTreeMap::new() }
     }
 
-    /// The first epoch whose lives are not forgotten.
-    pub fn floor(&self) -> u32 {
-        self.floor
+    /// Returns the GC horizon: the oldest unexpired epoch.
+    pub fn horizon(&self) -> u32 {
+        self.horizon
     }
 
-    /// Forgets the lives of epochs below `floor`; all of them count as known from now on.
-    pub fn raise(&mut self, floor: u32) {
-        if floor > self.floor {
-            self.floor = floor;
-            self.entries.retain(|stream, _| stream.life.epoch >= floor);
+    /// Expires the streams below `horizon`. All their events count as known from now on.
+    pub fn raise_horizon(&mut self, horizon: u32) {
+        if horizon > self.horizon {
+            self.horizon = horizon;
+            self.entries.retain(|stream, _| stream.incarnation.epoch >= horizon);
         }
     }
 
-    /// The last known sequence number of `stream`: 0 for none, the highest there is below the
-    /// floor.
+    /// Returns the last known sequence number of `stream`: 0 if unknown, and `u64::MAX` below the GC horizon.
     pub fn get(&self, stream: &Stream) -> u64 {
-        if stream.life.epoch < self.floor {
+        if stream.incarnation.epoch < self.horizon {
             return u64::MAX;
         }
         self.entries.get(stream).copied().unwrap_or(0)
     }
 
-    /// Whether the event is known.
     pub fn contains(&self, dot: &Dot) -> bool {
         dot.seq <= self.get(&dot.stream)
     }
 
-    /// Raises the entry of `stream` to `seq` unless it is already as high. The caller upholds that
-    /// everything below is known too and that the stream limit is kept.
+    /// Raises the entry of `stream` to at least `seq`. The caller ensures that all earlier events are known
+    /// and that the stream limit is respected.
     pub fn advance(&mut self, stream: Stream, seq: u64) {
-        if seq > 0 && stream.life.epoch >= self.floor {
+        if seq > 0 && stream.incarnation.epoch >= self.horizon {
             let entry = self.entries.entry(stream).or_insert(0);
             *entry = (*entry).max(seq);
         }
@@ -122,21 +113,20 @@ impl VersionVector {
         self.entries.remove(stream);
     }
 
-    /// Takes over everything the other knows: the higher floor and the entry-wise maximum.
-    /// O(size of `other` × log n).
+    /// Merges `other`, taking the higher GC horizon and the entry-wise maximum. O(size of `other` × log n).
     pub fn join(&mut self, other: &VersionVector) {
-        self.raise(other.floor);
+        self.raise_horizon(other.horizon);
         for (stream, seq) in &other.entries {
             self.advance(*stream, *seq);
         }
     }
 
-    /// Whether everything in `other` is known here too.
+    /// Returns whether this vector contains every event in `other`.
     pub fn dominates(&self, other: &VersionVector) -> bool {
         other.entries.iter().all(|(stream, seq)| self.get(stream) >= *seq)
     }
 
-    /// What is known here and missing from `other`, in stream order.
+    /// Returns the ranges that this vector contains and `other` does not, in stream order.
     pub fn missing_from(&self, other: &VersionVector) -> Vec<DotRange> {
         let ahead = |(stream, last): (&Stream, &u64)| {
             let known = other.get(stream);
@@ -145,43 +135,42 @@ impl VersionVector {
         self.entries.iter().filter_map(ahead).collect()
     }
 
-    /// The entries that differ from `base`: what a delta carries. Joined to `base`, it gives a
-    /// vector that dominates this one.
+    /// Returns the entries that are ahead of `base`. Joining them to `base` gives a vector that dominates
+    /// `self`.
     pub fn delta_from(&self, base: &VersionVector) -> VersionVector {
         let ahead = self.entries.iter().filter(|(stream, seq)| base.get(stream) < **seq);
         let entries = ahead.map(|(stream, seq)| (*stream, *seq)).collect();
-        VersionVector { floor: self.floor, entries }
+        VersionVector { horizon: self.horizon, entries }
     }
 
-    /// All entries in stream order.
+    /// Iterates over the entries in stream order.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&Stream, &u64)> + DoubleEndedIterator {
         self.entries.iter()
     }
 
-    /// The entries of one node's lives, oldest first.
-    pub fn of(&self, origin: NodeId) -> impl DoubleEndedIterator<Item = (&Stream, &u64)> {
-        let at = |life| Stream { origin, life };
-        self.entries.range(at(Life::default())..=at(Life { epoch: u32::MAX, boot: u64::MAX }))
+    /// Returns the entries of one node's stream incarnations, oldest first.
+    pub fn by_origin(&self, origin: NodeId) -> impl DoubleEndedIterator<Item = (&Stream, &u64)> {
+        let at = |incarnation| Stream { origin, incarnation };
+        self.entries
+            .range(at(Incarnation::default())..=at(Incarnation { epoch: u32::MAX, boot: u64::MAX }))
     }
 
-    /// How many streams have an entry.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Whether nothing is known.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    /// A digest that is equal exactly for equal vectors. O(n).
+    /// Returns a canonical digest of the vector. O(n).
     pub fn digest(&self) -> Digest {
         let mut bytes = Vec::with_capacity(4 + self.entries.len() * 36);
-        bytes.extend_from_slice(&self.floor.to_le_bytes());
+        bytes.extend_from_slice(&self.horizon.to_le_bytes());
         for (stream, seq) in &self.entries {
             bytes.extend_from_slice(&stream.origin.0);
-            bytes.extend_from_slice(&stream.life.epoch.to_le_bytes());
-            bytes.extend_from_slice(&stream.life.boot.to_le_bytes());
+            bytes.extend_from_slice(&stream.incarnation.epoch.to_le_bytes());
+            bytes.extend_from_slice(&stream.incarnation.boot.to_le_bytes());
             bytes.extend_from_slice(&seq.to_le_bytes());
         }
         Digest::derive("cairn 2026 version vector v2", &[&bytes])

@@ -1,70 +1,70 @@
 //! The active view: the few peers that we keep a connection to and push to.
 //!
-//! Ring neighbours by node id on both sides keep the graph of all views connected; random ones keep
-//! its diameter at about log n (HyParView, Leitão et al., DSN 2007, keeps its view random alone and
-//! repairs connectivity by shuffles). All but [`FAR`] of the random peers are replaced by nearer
-//! members, one at a time, so that updates cross a region in few hops.
+//! The two ring neighbors by node id keep the overlay connected, and random peers keep its diameter at about
+//! log n. (HyParView, Leitão et al., DSN 2007, uses only random peers and repairs connectivity by shuffles.)
+//! All but [`DISTANT_PEERS`] of the random peers are gradually replaced by lower-latency members, so that updates cross
+//! a region in few hops.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::address::Address;
-use crate::fx::{Due, Fx};
+use crate::effects::{Due, Effects};
 use crate::id::{NodeId, Peer};
 use crate::member::Member;
 use crate::membership::ring;
 use crate::output::Output;
 use crate::time::Time;
 
-/// Random peers that stay however far they are: the ways to other regions.
-const FAR: usize = 2;
-/// Shortest pause between two changes for a nearer peer.
-const NEARER_EVERY: Duration = Duration::from_secs(5);
-/// A shorter way than this is near enough. What a busy machine takes to answer is less, too.
-const NEAR: Duration = Duration::from_millis(20);
+/// Number of random peers that are kept regardless of latency, as links to other regions.
+const DISTANT_PEERS: usize = 2;
+/// Minimum interval between replacements of a distant peer.
+const OPTIMIZE_INTERVAL: Duration = Duration::from_secs(5);
+/// Round-trip time below which a peer is not replaced. It also exceeds a busy machine's response delay.
+const NEAR_RTT: Duration = Duration::from_millis(20);
 
 #[derive(Debug)]
 struct Link {
     addr: Address,
     up: bool,
-    /// When it was opened last.
+    /// Time of the latest connect.
     since: Time,
     failures: u32,
     redialling: bool,
 }
 
-/// Peers of the view and the connections that stand.
+/// The active view and all open connections.
 #[derive(Debug, Default)]
 pub(crate) struct View {
     peers: BTreeMap<Peer, Link>,
-    /// Every connection that stands, also those of peers outside the view.
+    /// All connected peers, including peers outside the view.
     open: BTreeSet<Peer>,
-    /// How long members took to answer on a new connection.
+    /// Round-trip times, measured on connect.
     round_trips: BTreeMap<Peer, Duration>,
-    /// When a peer gave way to a nearer one.
-    nearer_at: Time,
+    /// Time at which a distant peer was last replaced.
+    optimized_at: Time,
 }
 
 impl View {
-    /// Fits the view to the members. Returns peers that joined it over a connection that stands.
+    /// Reconciles the view with `members`. Returns the added peers that are already connected.
     pub(crate) fn update(
         &mut self,
         own: NodeId,
         members: &BTreeMap<NodeId, Member>,
-        fx: &mut Fx<'_>,
+        fx: &mut Effects<'_>,
     ) -> Vec<Peer> {
         let max = fx.config.active_view_max.max(2);
-        let stays = |peer: &Peer, link: &Link| {
+        let is_current = |peer: &Peer, link: &Link| {
             members.get(&peer.node).is_some_and(|m| m.peer == *peer && m.addr == link.addr)
         };
-        // Not at every change: in an autoscaled fleet there is one a second.
+        // Prune lazily, because an autoscaled fleet changes every second.
         if self.round_trips.len() > members.len() {
             self.round_trips
                 .retain(|peer, _| members.get(&peer.node).is_some_and(|m| m.peer == *peer));
         }
-        let gone: Vec<_> =
-            self.peers.iter().filter(|(p, link)| !stays(p, link)).map(|(p, _)| *p).collect();
-        for peer in gone {
+        let stale: Vec<_> =
+            self.peers.iter().filter(|(p, link)| !is_current(p, link)).map(|(p, _)| *p).collect();
+        for peer in stale {
             self.drop_peer(peer, fx);
         }
         let ring = ring(own, members);
@@ -89,54 +89,52 @@ impl View {
         joined
     }
 
-    /// A peer answered on a new connection.
-    pub(crate) fn measured(&mut self, peer: Peer, round_trip: Duration) {
+    pub(crate) fn record_rtt(&mut self, peer: Peer, round_trip: Duration) {
         self.round_trips.insert(peer, round_trip);
     }
 
-    /// Takes a nearer member in place of a far one, if there is one. Returns it when its connection stands.
-    pub(crate) fn nearer(
+    /// Replaces a distant peer with a nearer member, if any. Returns the new peer if it is already connected.
+    pub(crate) fn optimize(
         &mut self,
         own: NodeId,
         members: &BTreeMap<NodeId, Member>,
-        fx: &mut Fx<'_>,
+        fx: &mut Effects<'_>,
     ) -> Option<Peer> {
-        if fx.now.since(self.nearer_at) < NEARER_EVERY {
+        if fx.now.since(self.optimized_at) < OPTIMIZE_INTERVAL {
             return None;
         }
-        let (here, farthest) = self.too_far(own, members)?;
+        let (current_rtt, farthest) = self.replacement_candidate(own, members)?;
         let member = |peer: &Peer| members.get(&peer.node).filter(|member| member.peer == *peer);
         let others = self
             .round_trips
             .iter()
-            .filter(|(peer, there)| **there < here / 2 && !self.peers.contains_key(peer));
-        let others = others.filter_map(|(peer, there)| Some((member(peer)?, *there)));
-        let (near, _) = others.min_by_key(|(_, there)| *there)?;
-        self.nearer_at = fx.now;
+            .filter(|(peer, rtt)| **rtt < current_rtt / 2 && !self.peers.contains_key(peer));
+        let others = others.filter_map(|(peer, rtt)| Some((member(peer)?, *rtt)));
+        let (near, _) = others.min_by_key(|(_, rtt)| *rtt)?;
+        self.optimized_at = fx.now;
         self.drop_peer(farthest, fx);
         self.add(near, fx)
     }
 
-    /// The peer that would give way to a nearer member, and its round trip.
-    pub(crate) fn too_far(
+    /// Returns the peer that a nearer member would replace, and its round-trip time.
+    pub(crate) fn replacement_candidate(
         &self,
         own: NodeId,
         members: &BTreeMap<NodeId, Member>,
     ) -> Option<(Duration, Peer)> {
         let ring = ring(own, members);
-        let at_random = |peer: &&Peer| ring.iter().all(|member| member.peer != **peer);
+        let is_random = |peer: &&Peer| ring.iter().all(|member| member.peer != **peer);
         let measured = |peer: &Peer| Some((*self.round_trips.get(peer)?, *peer));
-        let mut far: Vec<_> = self.peers.keys().filter(at_random).filter_map(measured).collect();
+        let mut far: Vec<_> = self.peers.keys().filter(is_random).filter_map(measured).collect();
         far.sort_unstable_by(|one, other| other.cmp(one));
-        far.get(FAR).copied().filter(|(round_trip, _)| *round_trip >= NEAR)
+        far.get(DISTANT_PEERS).copied().filter(|(round_trip, _)| *round_trip >= NEAR_RTT)
     }
 
-    /// Whether it is known how far a member is.
-    pub(crate) fn has_measured(&self, peer: &Peer) -> bool {
+    pub(crate) fn has_rtt(&self, peer: &Peer) -> bool {
         self.round_trips.contains_key(peer)
     }
 
-    fn add(&mut self, member: &Member, fx: &mut Fx<'_>) -> Option<Peer> {
+    fn add(&mut self, member: &Member, fx: &mut Effects<'_>) -> Option<Peer> {
         let (peer, addr) = (member.peer, member.addr.clone());
         if self.peers.contains_key(&peer) {
             return None;
@@ -148,12 +146,12 @@ impl View {
         up.then_some(peer)
     }
 
-    fn drop_peer(&mut self, peer: Peer, fx: &mut Fx<'_>) {
+    fn drop_peer(&mut self, peer: Peer, fx: &mut Effects<'_>) {
         self.peers.remove(&peer);
         fx.out.push(Output::Disconnect { peer });
     }
 
-    /// A connection stands. Returns whether it is one of the view's.
+    /// Records an open connection. Returns whether the peer is in the view.
     pub(crate) fn connected(&mut self, peer: Peer, now: Time) -> bool {
         self.open.insert(peer);
         match self.peers.get_mut(&peer) {
@@ -165,25 +163,24 @@ impl View {
         }
     }
 
-    /// A connection ended or could not be opened: it is opened again after a pause that doubles
-    /// with each failure.
-    pub(crate) fn disconnected(&mut self, peer: Peer, fx: &mut Fx<'_>) {
+    /// Handles a closed or failed connection, and schedules a redial with exponential backoff.
+    pub(crate) fn disconnected(&mut self, peer: Peer, fx: &mut Effects<'_>) {
         self.open.remove(&peer);
         let Some(link) = self.peers.get_mut(&peer) else { return };
-        // One that stood starts over: connections that are killed come back at once.
+        // An established connection resets the backoff, so that it reconnects quickly.
         link.failures = if link.up { 0 } else { link.failures.saturating_add(1) };
         link.up = false;
         if !link.redialling {
             link.redialling = true;
-            let doubled = 2_u32.saturating_pow(link.failures.min(20));
-            let after = fx.config.redial_min.saturating_mul(doubled).min(fx.config.redial_max);
+            let factor = 2_u32.saturating_pow(link.failures.min(20));
+            let after = fx.config.redial_min.saturating_mul(factor).min(fx.config.redial_max);
             let after = fx.jitter(after, 2);
             fx.arm(after, Due::Redial(peer));
         }
     }
 
-    /// The pause before a connection is opened again is over.
-    pub(crate) fn redial(&mut self, peer: Peer, fx: &mut Fx<'_>) {
+    /// Reconnects after the backoff.
+    pub(crate) fn redial(&mut self, peer: Peer, fx: &mut Effects<'_>) {
         if let Some(link) = self.peers.get_mut(&peer) {
             link.redialling = false;
             if !link.up {
@@ -192,42 +189,46 @@ impl View {
         }
     }
 
-    /// Whether the peer is in the view.
     pub(crate) fn contains(&self, peer: &Peer) -> bool {
         self.peers.contains_key(peer)
     }
 
-    /// Peers of the view whose connection stands, in order.
+    /// Returns the connected peers in the view, sorted.
     pub(crate) fn up(&self) -> impl Iterator<Item = Peer> {
         self.peers.iter().filter(|(_, link)| link.up).map(|(peer, _)| *peer)
     }
 
-    /// Those of them that had time to bring what we lack.
+    /// Returns the peers in the view that have been connected for at least `time`.
     pub(crate) fn up_for(&self, time: Duration, now: Time) -> impl Iterator<Item = Peer> {
         let links = self.peers.iter().filter(move |(_, l)| l.up && now.since(l.since) >= time);
         links.map(|(peer, _)| *peer)
     }
 
-    /// At most `count` of them at random.
-    pub(crate) fn some(&self, count: usize, fx: &mut Fx<'_>) -> Vec<Peer> {
+    /// Returns up to `count` random connected peers in the view.
+    pub(crate) fn sample(&self, count: usize, fx: &mut Effects<'_>) -> Vec<Peer> {
         let mut up: Vec<_> = self.up().collect();
-        let mut some = Vec::with_capacity(count.min(up.len()));
-        while some.len() < count && !up.is_empty() {
-            some.push(up.swap_remove(fx.pick(up.len())));
+        let mut chosen = Vec::with_capacity(count.min(up.len()));
+        while chosen.len() < count && !up.is_empty() {
+            chosen.push(up.swap_remove(fx.pick(up.len())));
         }
-        some
+        chosen
     }
 
-    /// The same, but first the neighbours on the ring: when all nodes choose so, none is left out.
-    pub(crate) fn neighbours_first(&self, own: Peer, count: usize, fx: &mut Fx<'_>) -> Vec<Peer> {
+    /// Like [`Self::sample`], but prefers the ring neighbors, so that every node is selected by some peer.
+    pub(crate) fn neighbours_first(
+        &self,
+        own: Peer,
+        count: usize,
+        fx: &mut Effects<'_>,
+    ) -> Vec<Peer> {
         let after = self.up().find(|peer| *peer > own).or(self.up().next());
         let before = self.up().take_while(|peer| *peer < own).last().or(self.up().last());
         let mut chosen = BTreeSet::new();
-        let peers = after.into_iter().chain(before).chain(self.some(count, fx));
+        let peers = after.into_iter().chain(before).chain(self.sample(count, fx));
         peers.filter(|peer| chosen.insert(*peer)).take(count).collect()
     }
 
-    /// Every peer and whether its connection stands, in order.
+    /// Returns all peers in the view, sorted, and whether each is connected.
     pub(crate) fn all(&self) -> Vec<(Member, bool)> {
         let member = |(peer, link): (&Peer, &Link)| {
             (Member { peer: *peer, addr: link.addr.clone() }, link.up)
@@ -241,38 +242,38 @@ mod tests {
     use super::*;
 
     #[test]
-    fn near_members_take_the_places_of_far_ones_but_for_two() {
+    fn near_members_replace_all_but_two_distant_peers() {
         let member = |n: u8| {
             let addr = std::net::SocketAddr::from(([127, 0, 0, n], 7_601)).into();
             (NodeId([n; 16]), Member { peer: Peer { node: NodeId([n; 16]), boot: 1 }, addr })
         };
         let members: BTreeMap<_, _> = (2..=40).map(member).collect();
         let (own, mut view) = (NodeId([1; 16]), View::default());
-        let mut around = crate::fx::Surroundings::new();
-        view.update(own, &members, &mut around.fx(Time::ZERO));
+        let mut env = crate::effects::TestEnv::new();
+        view.update(own, &members, &mut env.fx(Time::ZERO));
         for (n, member) in (2..=40).zip(members.values()) {
-            let far = Duration::from_millis(if n % 3 == 0 { 10 } else { 130 });
-            view.measured(member.peer, far);
+            let rtt = Duration::from_millis(if n % 3 == 0 { 10 } else { 130 });
+            view.record_rtt(member.peer, rtt);
         }
         for seconds in 0..100 {
-            view.nearer(own, &members, &mut around.fx(Time::from_millis(seconds * 1_000)));
+            view.optimize(own, &members, &mut env.fx(Time::from_millis(seconds * 1_000)));
         }
         let near = view.peers.keys().filter(|peer| peer.node.0[0] % 3 == 0).count();
-        assert_eq!((view.peers.len(), near), (8, 4), "two neighbours, two far ones, the rest near");
+        assert_eq!((view.peers.len(), near), (8, 4), "2 ring, 2 distant and 4 near peers");
     }
 
     #[test]
-    fn the_ring_closes() {
+    fn ring_wraps_around() {
         let member = |node| {
             let addr = std::net::SocketAddr::from(([127, 0, 0, 1], 7_601)).into();
             (node, Member { peer: Peer { node, boot: 1 }, addr })
         };
         let members: BTreeMap<_, _> = [1, 3, 9].map(|n| member(NodeId([n; 16]))).into();
-        let around = |n: u8| -> Vec<u8> {
+        let neighbors = |n: u8| -> Vec<u8> {
             ring(NodeId([n; 16]), &members).iter().map(|member| member.peer.node.0[0]).collect()
         };
         for (own, expected) in [(2, vec![3, 1]), (0, vec![1, 9]), (10, vec![1, 9])] {
-            assert_eq!(around(own), expected, "neighbours of {own}");
+            assert_eq!(neighbors(own), expected, "neighbours of {own}");
         }
         let one = members.into_iter().take(1).collect();
         assert_eq!(ring(NodeId([5; 16]), &one).len(), 1);

@@ -9,29 +9,29 @@ use crate::journal::Ready;
 use crate::vector::{STREAMS_MAX, VersionVector};
 
 /// A batch's stream and the sequence number of its first event.
-type Place = (Stream, u64);
+type BatchId = (Stream, u64);
 
-/// A bounded waiting room: by count and by bytes. Nothing waits for ever in the sense that
-/// matters: whoever repairs us sends in a causal order, which needs no waiting room at all.
+/// A reorder buffer, bounded by count and bytes. A full buffer cannot stall delivery, because anti-entropy
+/// repairs in causal order and needs no buffering.
 ///
-/// Each batch waits for one event that it lacks, and is looked at again when that has come. So a
-/// thousand that wait for each other cost no more than a thousand looks.
+/// Each batch waits for one missing event and is rechecked only when that event arrives, so a chain of n
+/// batches costs n checks.
 #[derive(Debug, Default)]
 pub(crate) struct Window {
     streams: BTreeMap<Stream, BTreeMap<u64, Ready>>,
-    /// By the stream waited for: who waits, and for which of its events.
-    awaited: BTreeMap<Stream, BTreeMap<Place, u64>>,
-    /// Streams of which more has come since somebody looked.
-    moved: Vec<Stream>,
-    /// What lacks nothing any more.
-    complete: Vec<Place>,
+    /// For each awaited stream, the blocked batches and the sequence numbers that they need.
+    awaited: BTreeMap<Stream, BTreeMap<BatchId, u64>>,
+    /// Streams that have advanced since they were last checked.
+    advanced: Vec<Stream>,
+    /// Batches whose dependencies are all staged.
+    unblocked: Vec<BatchId>,
     count: usize,
     bytes: usize,
 }
 
 impl Window {
-    /// Keeps a batch until it is ready. False when there is no room: the batch is dropped.
-    pub(crate) fn hold(
+    /// Buffers a batch until its dependencies arrive. Drops it and returns false if the buffer is full.
+    pub(crate) fn insert(
         &mut self,
         ready: Ready,
         staged: &VersionVector,
@@ -41,96 +41,95 @@ impl Window {
         if self.count >= count_max || self.bytes + bytes > bytes_max {
             return false;
         }
-        let place = (ready.batch.stream, ready.batch.first_seq);
-        let lacks = lacks(&ready, staged);
+        let id = (ready.batch.stream, ready.batch.first_seq);
+        let missing = first_missing(&ready, staged);
         self.count += 1;
         self.bytes += bytes;
-        if let Some(before) = self.streams.entry(place.0).or_default().insert(place.1, ready) {
-            self.forget(&before);
+        if let Some(previous) = self.streams.entry(id.0).or_default().insert(id.1, ready) {
+            self.release_capacity(&previous);
         }
-        self.wait(place, lacks);
+        self.wait(id, missing);
         true
     }
 
-    fn wait(&mut self, place: Place, lacks: Option<Dot>) {
-        match lacks {
+    fn wait(&mut self, id: BatchId, missing: Option<Dot>) {
+        match missing {
             Some(dot) => {
-                self.awaited.entry(dot.stream).or_default().insert(place, dot.seq);
+                self.awaited.entry(dot.stream).or_default().insert(id, dot.seq);
             }
-            None => self.complete.push(place),
+            None => self.unblocked.push(id),
         }
     }
 
-    /// The batch that waits to start exactly here.
+    /// Returns the digest of the buffered batch that starts at `first_seq`.
     pub(crate) fn digest_at(&self, stream: Stream, first_seq: u64) -> Option<Digest> {
         Some(self.streams.get(&stream)?.get(&first_seq)?.header.digest)
     }
 
-    /// More of a stream is staged.
-    pub(crate) fn moved(&mut self, stream: Stream) {
+    /// Records that more events of `stream` are staged.
+    pub(crate) fn on_advanced(&mut self, stream: Stream) {
         if self.count > 0 {
-            self.moved.push(stream);
+            self.advanced.push(stream);
         }
     }
 
-    /// Lives of epochs below `floor` are forgotten.
-    pub(crate) fn forgotten(&mut self, floor: u32) {
+    /// Schedules a recheck of the streams below `horizon`.
+    pub(crate) fn expire(&mut self, horizon: u32) {
         let streams = self.awaited.keys().chain(self.streams.keys());
-        self.moved.extend(streams.filter(|stream| stream.life.epoch < floor));
+        self.advanced.extend(streams.filter(|stream| stream.incarnation.epoch < horizon));
     }
 
-    /// Takes one batch that `staged` made ready, which is staged next. Drops those that `staged` has
-    /// overtaken, and those of streams that others left no room for.
+    /// Returns the next unblocked batch, which the caller must stage. Drops batches that `staged` already
+    /// covers or that would exceed the stream limit.
     pub(crate) fn release(&mut self, staged: &VersionVector) -> Option<Ready> {
         loop {
-            if let Some((stream, first_seq)) = self.complete.pop() {
+            if let Some((stream, first_seq)) = self.unblocked.pop() {
                 let Some(ready) = self.take((stream, first_seq)) else { continue };
                 let next = staged.get(&stream).saturating_add(1);
                 if first_seq == next && (next > 1 || staged.len() < STREAMS_MAX) {
-                    self.moved(stream);
-                    // Even when it was the last one.
+                    self.on_advanced(stream);
                     return Some(ready);
                 }
                 continue;
             }
-            let stream = self.moved.pop()?;
-            self.look(stream, staged);
+            let stream = self.advanced.pop()?;
+            self.recheck(stream, staged);
         }
     }
 
-    /// Looks at those that waited for a stream, and drops those of it that are too late.
-    fn look(&mut self, stream: Stream, staged: &VersionVector) {
+    /// Rechecks the batches blocked on `stream`, and drops the stream's obsolete batches.
+    fn recheck(&mut self, stream: Stream, staged: &VersionVector) {
         let reached = staged.get(&stream);
-        let own =
+        let covered =
             self.streams.get(&stream).into_iter().flat_map(|waiting| waiting.range(..=reached));
-        let late: Vec<Place> = own.map(|(first_seq, _)| (stream, *first_seq)).collect();
-        late.into_iter().for_each(|place| drop(self.take(place)));
+        let obsolete: Vec<BatchId> = covered.map(|(first_seq, _)| (stream, *first_seq)).collect();
+        obsolete.into_iter().for_each(|id| drop(self.take(id)));
         let Some(mut waiting) = self.awaited.remove(&stream) else { return };
-        let come: Vec<Place> =
-            waiting.extract_if(.., |_, seq| *seq <= reached).map(|(place, _)| place).collect();
+        let woken: Vec<BatchId> =
+            waiting.extract_if(.., |_, seq| *seq <= reached).map(|(id, _)| id).collect();
         if !waiting.is_empty() {
             self.awaited.insert(stream, waiting);
         }
-        for place in come {
-            let held = self.streams.get(&place.0).and_then(|waiting| waiting.get(&place.1));
-            if let Some(ready) = held {
-                let lacks = lacks(ready, staged);
-                self.wait(place, lacks);
+        for id in woken {
+            let buffered = self.streams.get(&id.0).and_then(|waiting| waiting.get(&id.1));
+            if let Some(ready) = buffered {
+                let missing = first_missing(ready, staged);
+                self.wait(id, missing);
             }
         }
     }
 
-    fn take(&mut self, (stream, first_seq): Place) -> Option<Ready> {
+    fn take(&mut self, (stream, first_seq): BatchId) -> Option<Ready> {
         let waiting = self.streams.get_mut(&stream)?;
         let ready = waiting.remove(&first_seq)?;
         if waiting.is_empty() {
             self.streams.remove(&stream);
         }
-        self.forget(&ready);
+        self.release_capacity(&ready);
         Some(ready)
     }
 
-    fn forget(&mut self, ready: &Ready) {
+    fn release_capacity(&mut self, ready: &Ready) {
         self.count -= 1;
         self.bytes -= ready.signed.body.len();
     }
@@ -140,12 +139,12 @@ impl Window {
     }
 }
 
-/// The first event found that comes before the batch and is not in `staged`.
-fn lacks(ready: &Ready, staged: &VersionVector) -> Option<Dot> {
+/// Returns the batch's first causal dependency that is not in `staged`.
+fn first_missing(ready: &Ready, staged: &VersionVector) -> Option<Dot> {
     let batch = &ready.batch;
-    let before = Dot { stream: batch.stream, seq: batch.first_seq.saturating_sub(1) };
-    let causes = batch.deps.iter().map(|(stream, seq)| Dot { stream: *stream, seq: *seq });
-    [before].into_iter().chain(batch.parent()).chain(causes).find(|dot| !staged.contains(dot))
+    let previous = Dot { stream: batch.stream, seq: batch.first_seq.saturating_sub(1) };
+    let deps = batch.deps.iter().map(|(stream, seq)| Dot { stream: *stream, seq: *seq });
+    [previous].into_iter().chain(batch.parent()).chain(deps).find(|dot| !staged.contains(dot))
 }
 
 #[cfg(test)]
@@ -154,10 +153,10 @@ mod tests {
 
     use super::*;
     use crate::event::{BATCH_FORMAT, Batch, Event, SignedBatch};
-    use crate::id::{Life, NodeId};
+    use crate::id::{Incarnation, NodeId};
 
     fn stream(n: u8) -> Stream {
-        Stream { origin: NodeId([n; 16]), life: Life { epoch: 1, boot: 1 } }
+        Stream { origin: NodeId([n; 16]), incarnation: Incarnation { epoch: 1, boot: 1 } }
     }
 
     fn ready(n: u8, first_seq: u64, deps: &[(u8, u64)]) -> Ready {
@@ -185,7 +184,7 @@ mod tests {
     fn released(window: &mut Window, staged: &mut VersionVector) -> Vec<(u8, u64)> {
         let mut order = Vec::new();
         while let Some(ready) = window.release(staged) {
-            assert!(ready.batch.follows(staged), "{:?}", ready.batch);
+            assert!(ready.batch.is_ready(staged), "{:?}", ready.batch);
             staged.advance(ready.batch.stream, ready.batch.last_seq());
             order.push((ready.batch.stream.origin.0[0], ready.batch.first_seq));
         }
@@ -193,35 +192,35 @@ mod tests {
     }
 
     #[test]
-    fn what_waits_for_each_other_goes_causes_first() {
+    fn batches_are_released_in_causal_order() {
         let (mut window, mut staged) = (Window::default(), VersionVector::new());
         let limits = (10, 10_000);
         for (n, first_seq, deps) in
             [(3, 1, &[(2, 1), (1, 2)][..]), (2, 1, &[(1, 1)]), (1, 2, &[(2, 1)]), (4, 1, &[(9, 1)])]
         {
-            assert!(window.hold(ready(n, first_seq, deps), &staged, limits));
+            assert!(window.insert(ready(n, first_seq, deps), &staged, limits));
         }
         assert_eq!(released(&mut window, &mut staged), []);
         staged.advance(stream(1), 1);
-        window.moved(stream(1));
+        window.on_advanced(stream(1));
         assert_eq!(released(&mut window, &mut staged), [(2, 1), (1, 2), (3, 1)]);
         assert!(window.digest_at(stream(4), 1).is_some() && window.bytes() > 0);
-        // It came another way, or counts as known.
+        // The batch arrived by another path, or was skipped as a gap.
         staged.advance(stream(4), 1);
-        window.moved(stream(4));
+        window.on_advanced(stream(4));
         assert_eq!(released(&mut window, &mut staged), []);
         assert_eq!((window.count, window.bytes), (0, 0));
     }
 
     #[test]
-    fn it_is_bounded_and_forgets_with_the_epochs() {
+    fn buffer_is_bounded_and_expires_old_epochs() {
         let (mut window, mut staged) = (Window::default(), VersionVector::new());
-        assert!(window.hold(ready(1, 2, &[]), &staged, (2, 10_000)));
-        assert!(window.hold(ready(1, 2, &[]), &staged, (2, 10_000)), "the same once more");
-        assert!(window.hold(ready(2, 1, &[(3, 1)]), &staged, (2, 10_000)));
-        assert!(!window.hold(ready(4, 1, &[(3, 1)]), &staged, (2, 10_000)));
-        staged.raise(2);
-        window.forgotten(2);
+        assert!(window.insert(ready(1, 2, &[]), &staged, (2, 10_000)));
+        assert!(window.insert(ready(1, 2, &[]), &staged, (2, 10_000)), "duplicate");
+        assert!(window.insert(ready(2, 1, &[(3, 1)]), &staged, (2, 10_000)));
+        assert!(!window.insert(ready(4, 1, &[(3, 1)]), &staged, (2, 10_000)));
+        staged.raise_horizon(2);
+        window.expire(2);
         assert_eq!(released(&mut window, &mut staged), []);
         assert_eq!((window.count, window.bytes), (0, 0));
     }

@@ -154,10 +154,10 @@ impl Agents {
             writer: "bench".to_owned(),
             reason: "bench".to_owned(),
             time_ms: 1,
-            before: record.map_or(Vec::new(), |record| record.before(&target.digest)),
+            prior: record.map_or(Vec::new(), |record| record.prior_versions(&target.digest)),
             quarantined: Vec::new(),
             plan: None,
-            mandate: None,
+            delegation: None,
             deleted: false,
             lineage: Default::default(),
         };

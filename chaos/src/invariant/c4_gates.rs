@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cairn_gossip::rollout::WHOLE;
+use cairn_gossip::rollout::FULL_SHARE;
 use cairn_gossip::{Directive, NodeId, Rollout, Time};
 
 use super::Violation;
@@ -181,7 +181,7 @@ impl<'a> Passed<'a> {
         let canaries: BTreeSet<NodeId> =
             canaries.map(|node| node.id).chain(self.failures().map(|one| one.node)).collect();
         let share = usize::from(self.rollout.limits.failing_share.unwrap_or(0));
-        let limit = (canaries.len() * share / usize::from(WHOLE))
+        let limit = (canaries.len() * share / usize::from(FULL_SHARE))
             .max(self.rollout.gates.failing_max.into());
         (failed.len() > limit)
             .then(|| format!("the canaries {failed:?} failed, and the limit is {limit}"))

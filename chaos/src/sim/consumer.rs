@@ -230,7 +230,7 @@ impl World {
             && agent.delivered().dominates(&consumer.done)
         {
             consumer.done.advance(stream, seq + 1);
-            consumer.cursor = Some(agent.replica().lives().cursor(&consumer.done));
+            consumer.cursor = Some(agent.replica().incarnations().cursor(&consumer.done));
             self.lose_session(index);
         }
     }

@@ -84,10 +84,10 @@ impl Coordinator {
             writer: "simulation".to_owned(),
             reason: "release".to_owned(),
             time_ms,
-            before: before.map_or(Vec::new(), |record| record.before(&head.bundle.digest)),
+            prior: before.map_or(Vec::new(), |record| record.prior_versions(&head.bundle.digest)),
             quarantined: Vec::new(),
             plan: None,
-            mandate: None,
+            delegation: None,
             deleted: false,
             lineage: Default::default(),
         };
@@ -248,15 +248,15 @@ impl World {
         let is_time = age >= self.faults.epoch_lasts && self.config.is_led;
         if is_time {
             let number = epoch.number + 1;
-            let mut floor = epoch.floor.max(number.saturating_sub(EPOCHS_KEPT));
+            let mut horizon = epoch.horizon.max(number.saturating_sub(EPOCHS_KEPT));
             if self.has(Bug::FloorNeverRises) {
-                floor = 0;
+                horizon = 0;
             }
             if number > self.coordinator.epoch.number {
-                self.coordinator.epoch = Epoch { number, floor };
+                self.coordinator.epoch = Epoch { number, horizon };
             }
             self.trace.fold(self.now, 19, leader as u64, u64::from(number));
-            self.tell(leader, Input::Notice(sign_epoch(Epoch { number, floor })));
+            self.tell(leader, Input::Notice(sign_epoch(Epoch { number, horizon })));
         }
         is_time
     }

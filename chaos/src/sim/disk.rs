@@ -12,7 +12,7 @@ use bytes::Bytes;
 use cairn_core::{ActivationRecord, Owner, Ticket};
 use cairn_gossip::{
     BatchHeader, BundleHead, ChannelRecord, Cursor, Dropped, DroppedKeys, Evicted, FetchedKeys,
-    FleetId, HeldBundle, NodeId, Notice, Paged, Paging, SignedBatch, Stream, VersionVector, id,
+    FleetId, NodeId, Notice, Paged, Paging, SignedBatch, StoredBundle, Stream, VersionVector, id,
 };
 use cairn_merkle::Digest;
 
@@ -176,25 +176,25 @@ impl Disk {
     fn apply(&mut self, change: Change) {
         use cairn_gossip::Write;
         match change {
-            Change::Replica(Write::Batch { local, batch }) => {
+            Change::Replica(Write::Batch { position, batch }) => {
                 // The log is addressed by place: a gap would be a bug of the replica.
                 let next = self.log_first + self.log.len() as u64;
-                debug_assert_eq!(local, next, "log places are contiguous");
+                debug_assert_eq!(position, next, "log places are contiguous");
                 // Only what was verified is written.
                 let header = BatchHeader::read(&batch);
                 debug_assert!(header.is_ok(), "{header:?}");
                 self.log.extend(header.ok().map(|header| (batch, header)));
             }
-            Change::Replica(Write::Forget { first, floor }) => {
+            Change::Replica(Write::Expire { first, horizon }) => {
                 while self.log_first < first && self.log.pop_front().is_some() {
                     self.log_first += 1;
                 }
-                self.dropped.retain(|stream, _| stream.life.epoch >= floor);
-                self.dropped_keys.retain(|(_, batch)| batch.stream.life.epoch >= floor);
-                self.evicted.retain(|stream, _| stream.life.epoch >= floor);
-                self.fetched_keys.retain(|row| row.stream.life.epoch >= floor);
+                self.dropped.retain(|stream, _| stream.incarnation.epoch >= horizon);
+                self.dropped_keys.retain(|(_, batch)| batch.stream.incarnation.epoch >= horizon);
+                self.evicted.retain(|stream, _| stream.incarnation.epoch >= horizon);
+                self.fetched_keys.retain(|row| row.stream.incarnation.epoch >= horizon);
             }
-            Change::Replica(Write::Drop { first, lives, lamport, own, displaced }) => {
+            Change::Replica(Write::Drop { first, streams, lamport, own, displaced }) => {
                 while self.log_first < first
                     && let Some((_, header)) = self.log.pop_front()
                 {
@@ -207,7 +207,7 @@ impl Disk {
                     rows.filter_map(|(place, row)| row.without(place, &displaced)).collect();
                 self.fetched_keys.retain(|row| displaced.keeps(row.kind, row.position));
                 self.lamport = lamport;
-                self.dropped.extend(lives.into_iter().map(|life| (life.stream, life)));
+                self.dropped.extend(streams.into_iter().map(|life| (life.stream, life)));
             }
             Change::Replica(Write::Evicted(stream, summary)) => {
                 drop(self.evicted.insert(stream, summary))
@@ -215,9 +215,9 @@ impl Disk {
             Change::Replica(Write::FetchedKeys(keys)) => self.fetched_keys.push(keys),
             Change::Replica(Write::Forwarded(events)) => self.forwarded = events,
             Change::Replica(Write::LogAges(ages)) => self.log_ages = ages,
-            Change::Replica(Write::Held { before }) => self.held = Some(before),
+            Change::Replica(Write::Replicated { before }) => self.held = Some(before),
             // Nobody publishes it again here.
-            Change::Replica(Write::SetAside { .. }) => {}
+            Change::Replica(Write::DeadLetter { .. }) => {}
             Change::Replica(Write::Notice { kind, name, notice }) => {
                 self.notices.insert((kind, name), notice);
             }
@@ -302,7 +302,7 @@ impl Disk {
     pub(crate) fn recover(&mut self, chance: u32) -> cairn_core::Recovered {
         self.starts += 1;
         let bundles = self.envelopes.iter().filter_map(|(digest, envelope)| {
-            Some(HeldBundle {
+            Some(StoredBundle {
                 digest: *digest,
                 envelope_bytes: envelope.len() as u32,
                 blobs: bundle::open(digest, envelope).ok()?,
@@ -325,7 +325,7 @@ impl Disk {
             forwarded: self.forwarded.clone(),
             lamport: self.lamport,
             log_ages: self.log_ages.clone(),
-            held: self.held,
+            replicated: self.held,
             log,
             channels: self.channels.clone(),
             notices: self.notices.values().cloned().collect(),

@@ -159,7 +159,7 @@ impl Node {
     /// The events that a cursor covers, as far as this node can tell.
     pub(crate) fn seen(&self, cursor: &Cursor) -> Option<VersionVector> {
         let agent = self.agent.as_ref()?;
-        Some(agent.replica().lives().seen(cursor, agent.delivered().floor()))
+        Some(agent.replica().incarnations().seen(cursor, agent.delivered().horizon()))
     }
 
     /// Whether a gap has a cause to skip an event: it is evicted, or a timer's, or of a publisher whose
@@ -167,8 +167,8 @@ impl Node {
     pub(crate) fn may_skip(&self, dot: &Dot, cursor: &Cursor) -> bool {
         let Some(replica) = self.agent.as_ref().map(Agent::replica) else { return false };
         let Some(found) = replica.locate(dot) else { return true };
-        let batch = self.disk.batch(found.local).and_then(|signed| signed.batch().ok());
-        let unresolved = replica.lives().unresolved(cursor, 0);
+        let batch = self.disk.batch(found.position).and_then(|signed| signed.batch().ok());
+        let unresolved = replica.incarnations().unresolved(cursor, 0);
         batch.is_some_and(|batch| {
             batch.events[(dot.seq - found.first_seq) as usize].routing.channel.is_some()
         }) || unresolved
@@ -219,8 +219,8 @@ fn config(index: usize, count: usize, faults: &Faults, bug: Option<Bug>) -> cair
         // These would be most of the work of a simulated day: every new node fetches the retained log, and every
         // change is gossiped by itself.
         gossip.log_events_max = 100;
-        gossip.swim_news_delay = Duration::from_secs(2);
-        gossip.pulse_after_change = Duration::from_secs(2);
+        gossip.swim_update_delay = Duration::from_secs(2);
+        gossip.heartbeat_delay = Duration::from_secs(2);
     }
     gossip.log_events_max = faults.log_events_max.unwrap_or(gossip.log_events_max);
     let periods = faults.periods;
@@ -228,7 +228,7 @@ fn config(index: usize, count: usize, faults: &Faults, bug: Option<Bug>) -> cair
     gossip.probe_rtt *= periods.membership;
     gossip.suspect_timeout *= periods.membership;
     gossip.swim_gossip_period *= periods.membership;
-    gossip.pulse_period *= periods.pulse;
+    gossip.heartbeat_period *= periods.pulse;
     gossip.redial_max *= periods.redial;
     if faults.regions {
         return cairn_core::Config::new(gossip);
@@ -289,7 +289,7 @@ impl World {
             header.first_seq == 1 && (origin == *own || former.contains(&origin))
         };
         for BatchHeader { stream, .. } in log.iter().filter(first) {
-            self.begun.entry(stream.life.epoch).or_default().insert(stream);
+            self.begun.entry(stream.incarnation.epoch).or_default().insert(stream);
         }
         let (verify, sign) = (Box::new(Verifier), Box::new(Signer(node.disk.key)));
         node.agent = Some(Agent::new(config, verify, sign, recovered, seed));

@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     fn packet(bytes: usize) -> Packet {
-        let frame = Frame::new(Body::BlobNone { digest: Digest::default() });
+        let frame = Frame::new(Body::BlobNotFound { digest: Digest::default() });
         Packet { frame, kind: 0, bytes }
     }
 

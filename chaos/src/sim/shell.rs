@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::ephemeral::history_key;
 use cairn_core::{Input, Output};
-use cairn_gossip::{Batch, Body, Class, Frame, Notice, Time, piece};
+use cairn_gossip::{Batch, Body, Class, Frame, Notice, Time, chunk_response};
 
 use super::bugs::Bug;
 use super::bundle;
@@ -30,7 +30,7 @@ impl World {
         if let Some(agent) = &self.nodes[index].agent {
             let stats = agent.replica().stats();
             self.counts.duplicates += stats.duplicates;
-            self.counts.forgotten += stats.forgotten;
+            self.counts.forgotten += stats.expired;
             self.counts.suppressed += stats.suppressed;
         }
     }
@@ -153,8 +153,8 @@ impl World {
                     return;
                 }
                 let content = self.nodes[index].disk.content(&digest);
-                let piece = content.and_then(|bytes| piece(digest, bytes, offset, length));
-                let body = piece.unwrap_or(Body::BlobNone { digest });
+                let piece = content.and_then(|bytes| chunk_response(digest, bytes, offset, length));
+                let body = piece.unwrap_or(Body::BlobNotFound { digest });
                 self.send(index, to, None, Class::Bulk, Frame { trace, body });
             }
             Output::Connect { peer, addr } => {
@@ -181,7 +181,7 @@ impl World {
                 let changes = writes.into_iter().map(Change::Replica).collect();
                 self.submit(index, Asked::Replica(ticket), changes);
             }
-            Output::Delivered { local, batch, .. } => self.delivered(index, local, batch),
+            Output::Delivered { position, batch, .. } => self.delivered(index, position, batch),
             Output::Published { request, result } => self.published(index, request, result),
             Output::ChannelChanged { channel, directive, .. } => self.record(Happened::Accepted {
                 node: self.nodes[index].host,
@@ -202,10 +202,10 @@ impl World {
                 self.counts.alarms += 1;
                 self.trace.say(self.now, || format!("node {index} alarms: {alarm}"));
             }
-            Output::Forgotten { first } => {
-                self.nodes[index].batches.retain(|local, _| *local >= first);
+            Output::Truncated { first } => {
+                self.nodes[index].batches.retain(|position, _| *position >= first);
             }
-            Output::Noticed(notice) => self.switched(index, &notice),
+            Output::NoticeApplied(notice) => self.switched(index, &notice),
             Output::NoticeRefused { fault, .. } => {
                 self.violate("I16", format!("node {index} refuses its own notice: {fault}"));
             }
@@ -222,7 +222,7 @@ impl World {
             }
             Output::Gap { .. }
             | Output::NoticeRevoked(_)
-            | Output::SetAside { .. }
+            | Output::DeadLettered { .. }
             | Output::ProposalRefused { .. }
             | Output::BundleStored { .. }
             | Output::BundleRejected { .. } => {}
@@ -247,9 +247,9 @@ impl World {
 
     fn delivered(&mut self, index: usize, local: u64, batch: Arc<Batch>) {
         let (now, own) = (self.now, self.nodes[index].own);
-        let is_own = (batch.stream.origin, batch.stream.life.boot) == (own.node, own.boot);
+        let is_own = (batch.stream.origin, batch.stream.incarnation.boot) == (own.node, own.boot);
         if is_own && batch.first_seq == 1 {
-            self.begun.entry(batch.stream.life.epoch).or_default().insert(batch.stream);
+            self.begun.entry(batch.stream.incarnation.epoch).or_default().insert(batch.stream);
         }
         if let Some(sightings) = &mut self.sightings {
             for place in 0..batch.events.len() {

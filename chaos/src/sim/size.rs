@@ -25,7 +25,7 @@ impl Sizes {
         let Some(replica) = node.agent.as_ref().map(|agent| agent.replica()) else {
             return;
         };
-        let cursor = replica.lives().cursor(replica.vector());
+        let cursor = replica.incarnations().cursor(replica.vector());
         let cursor_bytes = postcard::to_stdvec(&cursor).map_or(0, |bytes| bytes.len());
         self.add(&Sizes {
             vector: replica.vector().len(),

@@ -18,7 +18,7 @@ impl Tapped {
     /// Whether the control-plane shell performs this output.
     pub(super) fn takes(output: &Output) -> bool {
         use cairn_gossip::Output::{
-            BundleStored, ChannelChanged, NoticeRefused, NoticeRevoked, Noticed,
+            BundleStored, ChannelChanged, NoticeApplied, NoticeRefused, NoticeRevoked,
         };
         matches!(
             output,
@@ -28,7 +28,7 @@ impl Tapped {
                 | Output::Gossip(
                     BundleStored { .. }
                         | ChannelChanged { .. }
-                        | Noticed(_)
+                        | NoticeApplied(_)
                         | NoticeRevoked(_)
                         | NoticeRefused { .. }
                 )
@@ -41,7 +41,7 @@ impl Tapped {
             Input::Connected { peer, .. } | Input::Disconnected { peer } => {
                 Some(Tapped::Link(*peer))
             }
-            Input::Received { from, frame } if matches!(frame.body, Body::Pulse { .. }) => {
+            Input::Received { from, frame } if matches!(frame.body, Body::Heartbeat { .. }) => {
                 Some(Tapped::Pulse(*from))
             }
             _ => None,

@@ -83,7 +83,7 @@ impl Leader {
         if let Some(dot) = replica.first_copy(&key(instant_ms)) {
             self.ledger.fired(Fired { instant_ms, dot });
         }
-        replica.knows_key(&key(instant_ms))
+        replica.contains_key(&key(instant_ms))
     }
 
     /// Updates etcd, if it is in reach, and returns the event to publish next.
@@ -96,7 +96,7 @@ impl Leader {
         let replication = |dot: &Dot| replica.replication(dot);
         if let Some(lost) = self.ledger.lost(replication) {
             let (channel, key) = tombstone::address(CHANNEL, lost.dot, lost.instant_ms as u64);
-            if !replica.knows_key(&key) {
+            if !replica.contains_key(&key) {
                 return Some(event(tombstone::TOPIC, channel, key, false));
             }
             self.ledger.reported(replica.first_copy(&key).unwrap_or(lost.dot));

@@ -160,7 +160,7 @@ impl World {
         };
         if matches!(
             packet.frame.body,
-            Body::Events { .. } | Body::Channel(_) | Body::News { .. } | Body::Notice(_)
+            Body::Events { .. } | Body::Channel(_) | Body::Broadcast { .. } | Body::Notice(_)
         ) {
             link.remember(&packet, now);
         }
@@ -218,7 +218,7 @@ impl World {
         if is_bad
             && !self.calm
             && self.chance.percent(self.faults.corrupt_percent)
-            && let Body::BlobTell { bytes, .. } = &mut frame.body
+            && let Body::BlobChunk { bytes, .. } = &mut frame.body
             && !bytes.is_empty()
         {
             let mut flipped = bytes.to_vec();
@@ -417,11 +417,11 @@ fn must_be_written(body: &Body) -> bool {
     match body {
         Body::Notice(notice) => notice.kind != Notice::KILL,
         Body::Events { .. }
-        | Body::BlobTell { .. }
+        | Body::BlobChunk { .. }
         | Body::Patch { .. }
-        | Body::RecordTell { .. }
+        | Body::RecordResponse { .. }
         | Body::Evicted(_)
-        | Body::Gone { .. } => true,
+        | Body::Gaps { .. } => true,
         _ => false,
     }
 }
@@ -430,20 +430,20 @@ fn kind(body: &Body) -> u64 {
     match body {
         Body::Hello(_) => 0,
         Body::Swim(bytes) => 1 ^ hash_bytes(bytes),
-        Body::Pulse { root, .. } => 2 ^ hash_bytes(&root.0),
+        Body::Heartbeat { root, .. } => 2 ^ hash_bytes(&root.0),
         Body::Summary { page, .. } => 3 + page.entries.len() as u64,
         Body::Events { batches, repair, .. } => {
             let bytes: usize = batches.iter().map(|batch| batch.body.len()).sum();
             4 + (bytes as u64) * 2 + u64::from(*repair)
         }
         Body::Channel(_) => 5,
-        Body::TrieAsk { .. } => 7,
-        Body::TrieTell { .. } => 8,
-        Body::RecordAsk { .. } => 9,
-        Body::RecordTell { .. } => 10,
-        Body::BlobAsk { offset, .. } => 11 + (u64::from(*offset) << 8),
-        Body::BlobTell { offset, .. } => 12 + (u64::from(*offset) << 8),
-        Body::BlobNone { .. } => 13,
+        Body::TrieRequest { .. } => 7,
+        Body::TrieResponse { .. } => 8,
+        Body::RecordRequest { .. } => 9,
+        Body::RecordResponse { .. } => 10,
+        Body::BlobRequest { offset, .. } => 11 + (u64::from(*offset) << 8),
+        Body::BlobChunk { offset, .. } => 12 + (u64::from(*offset) << 8),
+        Body::BlobNotFound { .. } => 13,
         Body::Durable(streams) => 15 + ((streams.len() as u64) << 8),
         // Whatever is added to the messages: its order and its place are in the trace already.
         _ => 16,

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use cairn_gossip::notice::Signed;
 use cairn_gossip::{
-    Batch, BundleHead, Directive, Epoch, Fault, NodeId, Noted, Notice, Sign, Signature,
+    Batch, BundleHead, Directive, Epoch, Fault, NodeId, Notice, NoticeInfo, Sign, Signature,
     SignedBatch, SignedDirective, Verify,
 };
 use cairn_merkle::Digest;
@@ -91,7 +91,7 @@ impl Verify for Verifier {
 
     fn batch(&self, signed: &SignedBatch) -> Result<Batch, Fault> {
         if sign(&signed.key, &signed.body) != signed.signature {
-            return Err(Fault::BadSignature { what: "batch" });
+            return Err(Fault::BadSignature { subject: "batch" });
         }
         let batch = signed.batch()?;
         if NodeId::of_key(&signed.key) != batch.stream.origin {
@@ -100,29 +100,32 @@ impl Verify for Verifier {
         Ok(batch)
     }
 
-    fn notice(&self, notice: &Notice) -> Result<Noted, Fault> {
+    fn notice(&self, notice: &Notice) -> Result<NoticeInfo, Fault> {
         let malformed = |error| Fault::malformed("notice", &error);
         let signed: Signed = postcard::from_bytes(&notice.body).map_err(malformed)?;
         operator("notice", &signed.key, &of_kind(notice.kind, &signed.body), &signed.signature)?;
         if let Some((name, (order, _))) = read_kill(notice) {
-            return Ok(Noted { name, order, epoch: None });
+            return Ok(NoticeInfo { name, order, epoch: None });
         }
         let epoch: Epoch = postcard::from_bytes(&signed.body).map_err(malformed)?;
-        Ok(Noted { name: String::new(), order: u64::from(epoch.number), epoch: Some(epoch) })
+        Ok(NoticeInfo { name: String::new(), order: u64::from(epoch.number), epoch: Some(epoch) })
     }
 }
 
 fn operator(
-    what: &'static str,
+    subject: &'static str,
     key: &[u8; 32],
     body: &[u8],
     signature: &Signature,
 ) -> Result<(), Fault> {
     if *key != OPERATOR {
-        return Err(Fault::KeyNotAllowed { what, reason: "not the simulated operator".to_owned() });
+        return Err(Fault::KeyNotAllowed {
+            subject,
+            reason: "not the simulated operator".to_owned(),
+        });
     }
     if sign(key, body) != *signature {
-        return Err(Fault::BadSignature { what });
+        return Err(Fault::BadSignature { subject });
     }
     Ok(())
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use cairn_gossip::{Directive, FleetId, NodeId, Rollout, Time, Who};
+use cairn_gossip::{Directive, FleetId, NodeId, Rollout, Selector, Time};
 use cairn_merkle::Digest;
 
 use super::Stored;
@@ -141,7 +141,7 @@ impl NodeState {
     #[must_use]
     pub fn is_canary(&self, channel: &str, rollout: &Rollout) -> bool {
         let NodeState { id, zone, labels, has_games, .. } = self;
-        let who = Who { node: id, zone: Some(zone), labels, has_games: *has_games };
+        let who = Selector { node: id, zone: Some(zone), labels, has_games: *has_games };
         self.is_eligible(channel) && rollout.includes(&who)
     }
 }

@@ -2,12 +2,12 @@
 
 use cairn_chaos::history::{Happened, History, Keeping, Quantity};
 use cairn_chaos::invariant::{self, i17_merkle_diff, i18_same_trace};
-use cairn_gossip::{Dot, EventKey, Life, NodeId, Stream, Time, VersionVector};
+use cairn_gossip::{Dot, EventKey, Incarnation, NodeId, Stream, Time, VersionVector};
 use cairn_merkle::{Digest, Trie};
 
 fn dot(origin: u8, seq: u64) -> Dot {
     let origin = NodeId([origin; 16]);
-    let stream = Stream { origin, life: Life { epoch: 0, boot: 1 } };
+    let stream = Stream { origin, incarnation: Incarnation { epoch: 0, boot: 1 } };
     Dot { stream, seq }
 }
 

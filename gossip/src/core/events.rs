@@ -3,30 +3,30 @@
 
 use std::time::Duration;
 
-use super::{Core, EpochSince};
+use super::{Core, EpochAge};
+use crate::effects::{Done, Effects};
 use crate::event::SignedBatch;
 use crate::frame::{VectorPage, pack_events};
-use crate::fx::{Done, Fx};
 use crate::id::{Dot, NodeId, Peer};
 use crate::journal::Ready;
 use crate::notice::Epoch;
-use crate::output::{Class, Copied, Output, Write};
+use crate::output::{Class, DuplicateIdentity, Output, Write};
 use crate::part::Part;
-use crate::receive::{Arrival, Came, Target};
+use crate::receive::{Arrival, ReceiveOutcome, Target};
 
-/// Repaired batches in a frame that are passed on: so few were lost on their way and not while a node was
-/// away, and the rest of a broken tree lacks them as well.
+/// Maximum number of batches in a repair frame that is relayed. A small repair indicates a lost push rather
+/// than downtime, so the nodes downstream in the broken tree are missing the batches too.
 const MISSED_MAX: usize = 4;
 
 impl Core {
-    /// A frame of batches arrived.
-    pub(crate) fn events(
+    /// Handles a frame of event batches.
+    pub(crate) fn on_events(
         &mut self,
         peer: Peer,
         batches: Vec<SignedBatch>,
         (repair, ack): (bool, bool),
         trace: Option<&str>,
-        fx: &mut Fx<'_>,
+        fx: &mut Effects<'_>,
     ) {
         let span = tracing::debug_span!("hop", from = %peer, trace, repair);
         let _entered = span.enter();
@@ -40,70 +40,72 @@ impl Core {
                 verify: self.verify.as_ref(),
                 own: self.own,
             };
-            let (came, foreign) = self.receiver.batch(&signed, arrival, &mut target, fx);
+            let (outcome, foreign) = self.receiver.on_batch(&signed, arrival, &mut target, fx);
             if let Some(seen) = foreign {
-                self.copied(Copied::Resumed { seen }, fx);
+                self.on_key_conflict(DuplicateIdentity::Resumed { seen }, fx);
             }
             let origin = NodeId::of_key(&signed.key);
-            match came {
-                Came::First if repair => {
-                    self.anti.repaired_by(peer, fx.now);
+            match outcome {
+                ReceiveOutcome::Accepted if repair => {
+                    self.anti_entropy.repaired_by(peer, fx.now);
                     if !relays {
-                        self.present.progressed(fx.now);
+                        self.join_point.record_progress(fx.now);
                     }
-                    self.trees.missed(origin, peer);
+                    self.trees.graft(origin, peer);
                 }
-                Came::First => self.trees.first(origin, peer),
-                Came::Again if !repair => self.trees.again(origin, peer),
+                ReceiveOutcome::Accepted => self.trees.on_first(origin, peer),
+                ReceiveOutcome::Duplicate if !repair => self.trees.on_duplicate(origin, peer),
                 _ => {}
             }
-            if came == Came::First && relays {
+            if outcome == ReceiveOutcome::Accepted && relays {
                 relayed.push(signed);
             }
         }
-        // What is durable already.
+        // Acknowledge the batches that are already durable.
         if arrival.ack {
             self.receiver.acknowledge(&self.log, fx);
         }
         if !relayed.is_empty() {
             fx.stats.relayed += relayed.len() as u64;
-            self.push(&relayed, false, self.listeners().filter(|to| *to != peer), trace, fx);
+            self.push(&relayed, false, self.push_candidates().filter(|to| *to != peer), trace, fx);
         }
     }
 
-    /// Sends new batches to those peers that want them from us; to all when they are to confirm them.
+    /// Pushes new batches to the eager peers of their origin, or to all `peers` if `ack` is set.
     fn push(
         &self,
         batches: &[SignedBatch],
         ack: bool,
         peers: impl Iterator<Item = Peer>,
         trace: Option<&str>,
-        fx: &mut Fx<'_>,
+        fx: &mut Effects<'_>,
     ) {
         for to in peers {
-            let wanted = |batch: &&SignedBatch| ack || self.wants(&to, &NodeId::of_key(&batch.key));
-            let wanted = batches.iter().filter(wanted).cloned();
-            for frame in pack_events(wanted, false, ack, trace) {
+            let eager =
+                |batch: &&SignedBatch| ack || self.is_eager(&to, &NodeId::of_key(&batch.key));
+            let eager = batches.iter().filter(eager).cloned();
+            for frame in pack_events(eager, false, ack, trace) {
                 fx.out.push(Output::Send { to, at: None, frame, class: Class::Event });
             }
         }
     }
 
-    /// Starts the next write of the log when there is something to write and none is under way.
-    pub(crate) fn flush(&mut self, fx: &mut Fx<'_>) {
-        while self.journal.idle() {
+    /// Starts the next log write if batches are queued and no write is in flight.
+    pub(crate) fn flush(&mut self, fx: &mut Effects<'_>) {
+        while self.journal.is_idle() {
             let lamport = self.journal.lamport.max(self.log.lamport);
             let context_max = fx.config.context_streams_max;
-            self.publisher.refuse_without_stream(&self.journal.staged, fx);
+            self.publisher.enforce_stream_limit(&self.journal.staged, fx);
             let own = self.publisher.take(&self.log, lamport, context_max);
             let published = !own.is_empty();
             for own in own {
                 match own.batch.encode() {
                     Ok(body) => {
-                        let signed = self.signed(body);
+                        let signed = self.sign_batch(body);
                         self.journal.stage(Ready::new(signed, own.batch, own.trace));
                     }
-                    // The publisher bounds every part of a batch; its requests time out.
+                    // Unreachable: the publisher bounds every part of a batch. The affected requests would
+                    // time out.
                     Err(error) => {
                         debug_assert!(false, "own batch: {error}");
                         tracing::error!(%error, "cannot encode a local batch");
@@ -111,38 +113,40 @@ impl Core {
                 }
             }
             if published {
-                self.receiver.staged([self.publisher.stream], &mut self.journal);
+                self.receiver.on_staged([self.publisher.stream], &mut self.journal);
             }
-            let started = self.journal.write(self.log.next_local(), &mut self.held, fx);
+            let started = self.journal.write(self.log.next_position(), &mut self.replicated, fx);
             if !started || !fx.config.defects.seen_before_fsync {
                 return;
             }
-            self.written(fx);
+            self.on_log_persisted(fx);
         }
     }
 
-    /// A write of the log is durable: only now do its batches count.
-    pub(crate) fn written(&mut self, fx: &mut Fx<'_>) {
-        let batches = self.journal.written();
+    /// Completes a log write. Only now are its batches delivered and acknowledged.
+    pub(crate) fn on_log_persisted(&mut self, fx: &mut Effects<'_>) {
+        let batches = self.journal.finish_write();
         if batches.is_empty() {
             return;
         }
-        let (mut own, mut wanted, mut own_trace) = (Vec::new(), false, None);
-        for (local, ready) in batches {
+        let (mut own, mut needs_ack, mut own_trace) = (Vec::new(), false, None);
+        for (position, ready) in batches {
             let Ready { signed, batch, header, trace } = ready;
             let suppressed = self.log.append(&header, Some(fx.now));
             fx.stats.delivered += suppressed.len() as u64;
             fx.stats.suppressed += suppressed.iter().filter(|copy| **copy).count() as u64;
-            if (batch.stream.origin, batch.stream.life.boot) == (self.own.node, self.own.boot) {
+            if (batch.stream.origin, batch.stream.incarnation.boot)
+                == (self.own.node, self.own.boot)
+            {
                 let span = tracing::debug_span!("publish", stream = %batch.stream, trace);
                 span.in_scope(|| tracing::debug!(first_seq = batch.first_seq, "durable"));
                 fx.stats.published += suppressed.len() as u64;
-                wanted |= self.publisher.durable(&batch, fx);
+                needs_ack |= self.publisher.on_durable(&batch, fx);
                 own_trace = own_trace.or_else(|| trace.clone());
                 own.push(signed);
             }
             fx.out.push(Output::Delivered {
-                local,
+                position,
                 batch,
                 header: Box::new(header),
                 suppressed,
@@ -150,86 +154,86 @@ impl Core {
             });
         }
         if !own.is_empty() {
-            self.push(&own, wanted, self.listeners(), own_trace.as_deref(), fx);
+            self.push(&own, needs_ack, self.push_candidates(), own_trace.as_deref(), fx);
         }
         self.receiver.acknowledge(&self.log, fx);
         self.trim(fx);
         self.changed(fx);
     }
 
-    /// A peer told which events it has.
-    pub(crate) fn summary(
+    /// Handles a page of a peer's version vector.
+    pub(crate) fn on_summary(
         &mut self,
         peer: Peer,
         (part, page): (Part, &VectorPage),
         reply: bool,
-        fx: &mut Fx<'_>,
+        fx: &mut Effects<'_>,
     ) {
         let own = self.own;
-        let known = self.log.lives.whole(&page.entries);
-        for (stream, seq) in known.of(own.node) {
-            self.publisher.confirmed(peer.node, *stream, *seq, fx);
-            self.is_held(&Dot { stream: *stream, seq: *seq });
-            let written = if *stream == self.publisher.stream {
+        let known = self.log.incarnations.expand(&page.entries);
+        for (stream, seq) in known.by_origin(own.node) {
+            self.publisher.on_ack(peer.node, *stream, *seq, fx);
+            self.mark_replicated(&Dot { stream: *stream, seq: *seq });
+            let last_seq = if *stream == self.publisher.stream {
                 self.publisher.last_seq()
             } else {
                 self.log.vector.get(stream)
             };
-            if stream.life.boot == own.boot && *seq > written {
+            if stream.incarnation.boot == own.boot && *seq > last_seq {
                 let seen = Dot { stream: *stream, seq: *seq };
-                self.copied(Copied::Resumed { seen }, fx);
+                self.on_key_conflict(DuplicateIdentity::Resumed { seen }, fx);
             }
         }
         let former: Vec<NodeId> = self.log.own().filter(|node| *node != own.node).collect();
-        for (stream, seq) in former.into_iter().flat_map(|node| known.of(node)) {
-            self.is_held(&Dot { stream: *stream, seq: *seq });
+        for (stream, seq) in former.into_iter().flat_map(|node| known.by_origin(node)) {
+            self.mark_replicated(&Dot { stream: *stream, seq: *seq });
         }
 
-        let lacking = self.anti.summary(peer, (part, page), own.node, &self.log, fx);
-        if lacking && reply {
-            let ours = (self.content.root(), self.present.state(&self.log.vector));
-            self.anti.summarise(peer, ours, &self.log, false, fx);
+        let is_behind = self.anti_entropy.on_summary(peer, (part, page), own.node, &self.log, fx);
+        if is_behind && reply {
+            let ours = (self.content.root(), self.join_point.state(&self.log.vector));
+            self.anti_entropy.request_repair(peer, ours, &self.log, false, fx);
         }
     }
 
-    /// Somebody else runs with this node's key.
-    pub(crate) fn copied(&mut self, copied: Copied, fx: &mut Fx<'_>) {
+    /// Stops publishing and requests a new key, because another process is using this node's key.
+    pub(crate) fn on_key_conflict(&mut self, copied: DuplicateIdentity, fx: &mut Effects<'_>) {
         if self.publisher.retire(copied.clone(), fx) {
             fx.out.push(Output::NewKeyNeeded(copied));
         }
     }
 
-    /// A new epoch is in force: what it makes old is forgotten, and the next own event begins a new
-    /// life.
-    pub(crate) fn enter(&mut self, epoch: Epoch, fx: &mut Fx<'_>) {
+    /// Enters a new epoch and expires the state below its GC horizon. The next local event starts a new
+    /// incarnation.
+    pub(crate) fn enter_epoch(&mut self, epoch: Epoch, fx: &mut Effects<'_>) {
         if epoch.number > self.epoch.number {
-            self.epoch_since = EpochSince { at: fx.now, age: Duration::ZERO };
+            self.epoch_age = EpochAge { at: fx.now, age: Duration::ZERO };
         }
-        // Everything that this node knew of is forgotten: it was alone meanwhile, or is new.
-        let was_away = self.epoch.number < epoch.floor;
+        // All local state has expired: this node was isolated for that long, or is new.
+        let is_stale = self.epoch.number < epoch.horizon;
         self.epoch.number = self.epoch.number.max(epoch.number);
-        self.publisher.enter(self.epoch.number);
-        if epoch.floor > self.epoch.floor {
-            self.epoch.floor = epoch.floor;
-            self.journal.staged.raise(epoch.floor);
-            self.publisher.forget(epoch.floor);
-            self.anti.forget(epoch.floor);
-            self.receiver.forget(epoch.floor, &mut self.journal);
-            self.forget_gaps(epoch.floor);
-            if was_away {
-                let alone = self.held.alone(&self.log, epoch.floor);
-                self.set_aside(&alone, fx);
+        self.publisher.enter_epoch(self.epoch.number);
+        if epoch.horizon > self.epoch.horizon {
+            self.epoch.horizon = epoch.horizon;
+            self.journal.staged.raise_horizon(epoch.horizon);
+            self.publisher.expire(epoch.horizon);
+            self.anti_entropy.expire(epoch.horizon);
+            self.receiver.expire(epoch.horizon, &mut self.journal);
+            self.expire_gaps(epoch.horizon);
+            if is_stale {
+                let unreplicated = self.replicated.expired_unreplicated(&self.log, epoch.horizon);
+                self.dead_letter(&unreplicated, fx);
             }
-            let first = self.log.forget(epoch.floor);
-            drop_before(first, epoch.floor, fx);
+            let first = self.log.expire(epoch.horizon);
+            drop_before(first, epoch.horizon, fx);
         }
     }
 }
 
-/// The log begins at `first` from now on and knows nothing of epochs below `floor`, if that changed.
-pub(crate) fn drop_before(first: Option<u64>, floor: u32, fx: &mut Fx<'_>) {
+/// Truncates the stored log before `first`, if set, and expires the epochs below `horizon`.
+pub(crate) fn drop_before(first: Option<u64>, horizon: u32, fx: &mut Effects<'_>) {
     if let Some(first) = first {
-        fx.persist(vec![Write::Forget { first, floor }], Done::Nothing);
-        fx.out.push(Output::Forgotten { first });
+        fx.persist(vec![Write::Expire { first, horizon }], Done::Nothing);
+        fx.out.push(Output::Truncated { first });
     }
 }

@@ -8,17 +8,17 @@ use cairn_merkle::Digest;
 
 use super::Core;
 use crate::content::ContentKey;
+use crate::effects::{Done, Effects};
 use crate::fault::Fault;
 use crate::frame::{Body, Record};
-use crate::fx::{Done, Fx};
 use crate::id::{NodeId, Peer};
-use crate::notice::{Epoch, NOTICE_BYTES_MAX, NOTICES_MAX, Noted, Notice, Signed};
+use crate::notice::{Epoch, NOTICE_BYTES_MAX, NOTICES_MAX, Notice, NoticeInfo, Signed};
 use crate::output::{Class, Output, Write};
 use crate::verify::Verify;
 
 type Name = (u8, String);
 
-/// Most kill switches that wait for a key list. Beyond it the oldest go, and anti-entropy brings them again.
+/// Maximum number of kill switches waiting for a key list. The oldest are dropped; anti-entropy resends them.
 const UNAUTHORISED_MAX: usize = 128;
 
 #[derive(Debug)]
@@ -28,18 +28,18 @@ struct Register {
     durable: bool,
 }
 
-/// What became of a notice that was offered.
+/// The result of offering a notice to its register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Offered {
-    /// And the epoch that it begins, if it does.
-    Taken(Option<Epoch>),
-    /// Merged with the known one into a third notice.
+enum OfferOutcome {
+    /// Carries the epoch that the notice starts, if any.
+    Accepted(Option<Epoch>),
+    /// The offered and the stored notice were merged into a new one.
     Merged,
-    Same,
-    Lower,
+    Duplicate,
+    Stale,
 }
 
-/// All notices that are in force or on their way to disk.
+/// All notices that are in effect or being persisted.
 #[derive(Debug, Default)]
 pub(crate) struct Notices {
     registers: BTreeMap<Name, Register>,
@@ -48,66 +48,66 @@ pub(crate) struct Notices {
 }
 
 impl Notices {
-    /// Takes over what the store found; what is no longer believed is left out.
-    pub(crate) fn recover(&mut self, notice: Notice, verify: &dyn Verify) -> Option<Recalled> {
+    /// Restores a stored notice, omitting the parts that no longer verify.
+    pub(crate) fn recover(&mut self, notice: Notice, verify: &dyn Verify) -> Option<Restored> {
         let notice = verify.valid_part(&notice).unwrap_or(notice);
         let verified = verify.notice(&notice);
-        let noted = match verified.or_else(|error| stored_epoch(&notice).ok_or(error)) {
-            Ok(noted) => noted,
+        let info = match verified.or_else(|error| stored_epoch(&notice).ok_or(error)) {
+            Ok(info) => info,
             Err(error) => {
                 tracing::warn!(kind = notice.kind, %error, "stored notice rejected");
                 return None;
             }
         };
         let digest = notice.digest();
-        let (name, order) = ((notice.kind, noted.name), (noted.order, digest));
+        let (name, order) = ((notice.kind, info.name), (info.order, digest));
         let key = notice.is_content().then(|| ContentKey::Notice(name.clone()));
         self.registers.insert(name, Register { order, notice, durable: true });
-        Some(Recalled { key, digest, epoch: noted.epoch })
+        Some(Restored { key, digest, epoch: info.epoch })
     }
 
     fn offer(
         &mut self,
         notice: &Notice,
         verify: &dyn Verify,
-        fx: &mut Fx<'_>,
-    ) -> Result<(Name, Offered), Fault> {
-        let over = |what, actual: usize, max: usize| {
-            Err(Fault::OverLimit { what, actual: actual as u64, max: max as u64 })
+        fx: &mut Effects<'_>,
+    ) -> Result<(Name, OfferOutcome), Fault> {
+        let over_limit = |subject, actual: usize, max: usize| {
+            Err(Fault::OverLimit { subject, actual: actual as u64, max: max as u64 })
         };
         if notice.body.len() > NOTICE_BYTES_MAX {
-            return over("notice bytes", notice.body.len(), NOTICE_BYTES_MAX);
+            return over_limit("notice bytes", notice.body.len(), NOTICE_BYTES_MAX);
         }
         let digest = notice.digest();
-        // What we have anyway costs no signature check.
+        // A duplicate costs no signature check.
         let same = self.registers.iter().find(|(_, register)| register.order.1 == digest);
         if let Some((name, _)) = same {
-            return Ok((name.clone(), Offered::Same));
+            return Ok((name.clone(), OfferOutcome::Duplicate));
         }
-        let noted = verify.notice(notice)?;
-        let (name, mut order) = ((notice.kind, noted.name), (noted.order, digest));
-        let (mut notice, mut offered) = (notice.clone(), Offered::Taken(noted.epoch));
+        let info = verify.notice(notice)?;
+        let (name, mut order) = ((notice.kind, info.name), (info.order, digest));
+        let (mut notice, mut offered) = (notice.clone(), OfferOutcome::Accepted(info.epoch));
         match self.registers.get(&name) {
             Some(known) => match verify.merge(&known.notice, &notice) {
-                Some(merged) if merged == known.notice => return Ok((name, Offered::Lower)),
+                Some(merged) if merged == known.notice => return Ok((name, OfferOutcome::Stale)),
                 Some(merged) if merged != notice => {
                     order = (order.0.max(known.order.0), merged.digest());
-                    (notice, offered) = (merged, Offered::Merged);
+                    (notice, offered) = (merged, OfferOutcome::Merged);
                 }
-                None if known.order > order => return Ok((name, Offered::Lower)),
+                None if known.order > order => return Ok((name, OfferOutcome::Stale)),
                 _ => {}
             },
             None if self.count(notice.kind) >= NOTICES_MAX => {
-                return over("notices of a kind", self.count(notice.kind) + 1, NOTICES_MAX);
+                return over_limit("notices of a kind", self.count(notice.kind) + 1, NOTICES_MAX);
             }
             None => {}
         }
         let register = Register { order, notice: notice.clone(), durable: false };
         self.registers.insert(name.clone(), register);
-        let (kind, of) = name.clone();
-        let mut writes = vec![Write::Notice { kind, name: of, notice }];
-        // With it: the age of the one before must not count for this one after a crash.
-        writes.extend(noted.epoch.map(|_| Write::EpochAge(Duration::ZERO)));
+        let (kind, notice_name) = name.clone();
+        let mut writes = vec![Write::Notice { kind, name: notice_name, notice }];
+        // Reset the age in the same write, so that the new epoch cannot inherit the old age after a crash.
+        writes.extend(info.epoch.map(|_| Write::EpochAge(Duration::ZERO)));
         fx.persist(writes, Done::Notice(name.clone(), order.1));
         Ok((name, offered))
     }
@@ -116,7 +116,7 @@ impl Notices {
         self.registers.keys().filter(|(known, _)| *known == kind).count()
     }
 
-    /// The newest epoch that was heard of.
+    /// Returns the newest epoch notice, durable or not.
     pub(crate) fn epoch(&self) -> Option<&Notice> {
         let mut epochs = self.registers.iter().filter(|((kind, _), _)| *kind == Notice::EPOCH);
         epochs.next().map(|(_, register)| &register.notice)
@@ -125,75 +125,74 @@ impl Notices {
     /// The durable notices of a kind, in order of their names.
     pub(crate) fn of_kind(&self, kind: u8) -> impl Iterator<Item = &Notice> {
         let registers =
-            self.registers.iter().filter(move |((of, _), one)| *of == kind && one.durable);
+            self.registers.iter().filter(move |((other, _), one)| *other == kind && one.durable);
         registers.map(|(_, register)| &register.notice)
     }
 
-    /// The notice in force of a kind and name.
-    pub(crate) fn of(&self, name: &Name) -> Option<&Notice> {
+    /// Returns the durable notice with this kind and name.
+    pub(crate) fn get(&self, name: &Name) -> Option<&Notice> {
         self.registers.get(name).filter(|register| register.durable).map(|r| &r.notice)
     }
 }
 
-/// What a notice from our own store says, if it is an epoch. It was believed when it was stored: that
-/// its signer was revoked since takes nobody back to an earlier one.
-fn stored_epoch(notice: &Notice) -> Option<Noted> {
+/// Decodes a stored epoch notice without verifying it again. Revoking its signer must not move the node back
+/// to an earlier epoch.
+fn stored_epoch(notice: &Notice) -> Option<NoticeInfo> {
     let body = (notice.kind == Notice::EPOCH).then_some(&notice.body)?;
     let (signed, _) = postcard::take_from_bytes::<Signed>(body).ok()?;
     let (epoch, _) = postcard::take_from_bytes::<Epoch>(&signed.body).ok()?;
-    Some(Noted { name: String::new(), order: u64::from(epoch.number), epoch: Some(epoch) })
+    Some(NoticeInfo { name: String::new(), order: u64::from(epoch.number), epoch: Some(epoch) })
 }
 
-/// A notice that the store had.
-pub(crate) struct Recalled {
-    /// Its place in the content root, if it has one.
+/// A notice restored from disk.
+pub(crate) struct Restored {
+    /// The notice's key in the content root, if any.
     pub(crate) key: Option<ContentKey>,
     pub(crate) digest: Digest,
     pub(crate) epoch: Option<Epoch>,
 }
 
 impl Core {
-    /// A notice from a peer or, without one, from this node's own shell. News is passed on at
-    /// once, before our own fsync, when it comes along the tree of a node; a peer that is behind hears
-    /// what is in force.
-    pub(crate) fn noticed(
+    /// Handles a notice from a peer, or from the local shell if `from` is `None`. If `tree` gives an origin,
+    /// a new notice is relayed before the local fsync, and the sender of a stale notice gets the current one.
+    pub(crate) fn on_notice(
         &mut self,
         from: Option<Peer>,
         notice: Notice,
-        along: Option<NodeId>,
-        fx: &mut Fx<'_>,
+        tree: Option<NodeId>,
+        fx: &mut Effects<'_>,
     ) {
         if notice.kind > Notice::NEWEST {
-            // A later release's, which keeps and tells it without us.
+            // A kind from a later release, whose nodes store and gossip it among themselves.
             return;
         }
         match (self.notices.offer(&notice, self.verify.as_ref(), fx), from) {
-            (Ok((_, Offered::Taken(epoch))), _) => {
-                // What is written from now on belongs there. What is old is forgotten once the
-                // notice is durable.
-                epoch.iter().for_each(|epoch| self.publisher.enter(epoch.number));
-                match along {
+            (Ok((_, OfferOutcome::Accepted(epoch))), _) => {
+                // New events belong to the new epoch at once. Old state expires only when the notice is
+                // durable.
+                epoch.iter().for_each(|epoch| self.publisher.enter_epoch(epoch.number));
+                match tree {
                     // Flooded: a kill is urgent, and anti-entropy does not repair a lost receipt.
                     Some(_) if matches!(notice.kind, Notice::KILL | Notice::RECEIPT) => {
-                        self.tell_all(&Body::Notice(notice), from, None, fx);
+                        self.flood(&Body::Notice(notice), from, None, fx);
                     }
                     Some(origin) => {
-                        let news = (notice.digest(), &Record::Notice(notice));
-                        self.spread(origin, news, from, None, fx);
+                        let update = (notice.digest(), &Record::Notice(notice));
+                        self.broadcast(origin, update, from, None, fx);
                     }
                     None => {}
                 }
             }
-            (Ok((name, Offered::Merged)), _) => {
+            (Ok((name, OfferOutcome::Merged)), _) => {
                 if let Some(merged) = self.notices.registers.get(&name) {
-                    self.tell_all(&Body::Notice(merged.notice.clone()), None, None, fx);
+                    self.flood(&Body::Notice(merged.notice.clone()), None, None, fx);
                 }
             }
-            (Ok((_, Offered::Same)), Some(peer)) => {
-                along.iter().for_each(|origin| self.heard_again(*origin, &notice.digest(), peer));
+            (Ok((_, OfferOutcome::Duplicate)), Some(peer)) => {
+                tree.iter().for_each(|origin| self.on_duplicate(*origin, &notice.digest(), peer));
             }
-            (Ok((name, Offered::Lower)), Some(peer)) if along.is_some() => {
-                if let Some(higher) = self.notices.of(&name) {
+            (Ok((name, OfferOutcome::Stale)), Some(peer)) if tree.is_some() => {
+                if let Some(higher) = self.notices.get(&name) {
                     let body = Body::Notice(higher.clone());
                     fx.send(peer, body, Class::Directive);
                 }
@@ -208,14 +207,14 @@ impl Core {
                     waiting.truncate(UNAUTHORISED_MAX - 1);
                     waiting.push_front(notice);
                 }
-                self.refuse(peer, fault, fx);
+                self.reject(peer, fault, fx);
             }
             (Err(fault), None) => fx.out.push(Output::NoticeRefused { kind: notice.kind, fault }),
         }
     }
 
     /// Removes the kill switches, timer checkpoints and receipts that no longer verify, as a restart would.
-    pub(crate) fn drop_revoked_notices(&mut self, fx: &mut Fx<'_>) {
+    pub(crate) fn drop_revoked_notices(&mut self, fx: &mut Effects<'_>) {
         self.notices.registers.retain(|_, register| {
             register.notice.is_content() || self.verify.notice(&register.notice).is_ok()
         });
@@ -226,24 +225,24 @@ impl Core {
             self.content.remove(&ContentKey::Notice(name));
             match self.verify.valid_part(&register.notice) {
                 // The shell keeps the old notice until this one is durable, so the rule stays disabled.
-                Some(valid) => self.noticed(None, valid, None, fx),
+                Some(valid) => self.on_notice(None, valid, None, fx),
                 None => fx.out.push(Output::NoticeRevoked(register.notice)),
             }
         }
     }
 
-    /// Takes the kill switches that arrived before the key list that authorises them. Left to anti-entropy, they
-    /// could come after the first activation.
-    pub(crate) fn take_authorised_kills(&mut self, fx: &mut Fx<'_>) {
+    /// Applies the kill switches that arrived before the key list that authorizes them. Anti-entropy might
+    /// resend them only after the first activation.
+    pub(crate) fn apply_pending_kills(&mut self, fx: &mut Effects<'_>) {
         for notice in std::mem::take(&mut self.notices.unauthorised) {
             if self.verify.notice(&notice).is_ok() {
-                self.noticed(None, notice, Some(self.own.node), fx);
+                self.on_notice(None, notice, Some(self.own.node), fx);
             }
         }
     }
 
-    /// A connection stands: what must be known there before anything else.
-    pub(crate) fn greet(&self, peer: Peer, fx: &mut Fx<'_>) {
+    /// Sends the notices that a newly connected peer needs before any other record.
+    pub(crate) fn send_initial_notices(&self, peer: Peer, fx: &mut Effects<'_>) {
         // A new node may need a later key list to verify the kill switches and receipts.
         let has = |kind| self.notices.of_kind(kind).next().is_some();
         let needs_keys = has(Notice::KILL) || has(Notice::RECEIPT);
@@ -252,17 +251,17 @@ impl Core {
         }
         let first = (Notice::KILL, String::new());
         for (_, register) in self.notices.registers.range(first..) {
-            if register.notice.greets() && register.durable {
+            if register.notice.is_sent_on_connect() && register.durable {
                 let body = Body::Notice(register.notice.clone());
                 fx.send(peer, body, Class::Directive);
             }
         }
     }
 
-    /// A notice is durable: it is in force.
-    pub(crate) fn notice_written(&mut self, name: Name, digest: Digest, fx: &mut Fx<'_>) {
+    /// Puts a notice into effect once it is durable.
+    pub(crate) fn on_notice_persisted(&mut self, name: Name, digest: Digest, fx: &mut Effects<'_>) {
         let Some(register) = self.notices.registers.get_mut(&name) else { return };
-        // A higher one may have come meanwhile; its own write follows.
+        // A higher notice may have arrived meanwhile; its own write completes later.
         if register.order.1 != digest {
             return;
         }
@@ -272,10 +271,10 @@ impl Core {
         if is_content {
             self.content.set(ContentKey::Notice(name), digest);
         }
-        let epoch = self.verify.notice(&notice).ok().and_then(|noted| noted.epoch);
-        fx.out.push(Output::Noticed(notice));
+        let epoch = self.verify.notice(&notice).ok().and_then(|info| info.epoch);
+        fx.out.push(Output::NoticeApplied(notice));
         if let Some(epoch) = epoch {
-            self.enter(epoch, fx);
+            self.enter_epoch(epoch, fx);
         }
         if is_content {
             self.changed(fx);

@@ -5,73 +5,75 @@ use crate::member::Member;
 use cairn_merkle::Digest;
 
 use super::Core;
-use super::spread::{Route, TREE_GRACE};
-use crate::bundles::check_named;
-use crate::channel::Offered;
+use super::broadcast::{Route, TREE_GRACE};
+use crate::bundles::check_lengths;
+use crate::channel::OfferOutcome;
 use crate::content::ContentKey;
 use crate::directive::{ChannelRecord, Directive, SignedDirective};
+use crate::effects::{Done, Due, Effects};
 use crate::fault::Fault;
 use crate::frame::{Body, Frame, Record};
-use crate::fx::{Done, Due, Fx};
 use crate::head::{BlobRef, BundleHead};
 use crate::id::{NodeId, Peer};
 use crate::output::{Alarm, Class, Output, ProposeError};
 
-/// Bytes of records in one answer; a frame's limit with room for the rest of it.
+/// Maximum size of the records in one response, with headroom below the frame limit.
 const RECORDS_BYTES_MAX: usize = 40 * 1024;
-/// Bytes that a record other than a channel takes, at most.
+/// Upper bound on the encoded size of a bundle or head record.
 const RECORD_BYTES_MAX: usize = 512;
 
-/// Asks a member whether it holds a bundle. If it does, it answers as in a comparison.
-pub(super) fn locate(digest: Digest, Member { peer, addr }: Member, fx: &mut Fx<'_>) {
-    let frame = Frame::new(Body::RecordAsk { keys: vec![ContentKey::Bundle(digest).digest()] });
+/// Requests a bundle's record from a member, which returns it only if it has the complete bundle.
+pub(super) fn locate(digest: Digest, Member { peer, addr }: Member, fx: &mut Effects<'_>) {
+    let frame = Frame::new(Body::RecordRequest { keys: vec![ContentKey::Bundle(digest).digest()] });
     fx.out.push(Output::Send { to: peer, at: Some(addr), frame, class: Class::Directive });
 }
 
 impl Core {
-    /// An operator proposes a record. It is spread once it is durable, also when the coordinator's watch
-    /// brought it here first.
+    /// Handles an operator's proposal. The record is broadcast once it is durable, even if the coordinator's
+    /// watch delivered it first.
     pub(crate) fn propose(
         &mut self,
         record: ChannelRecord,
         trace: Option<String>,
-        fx: &mut Fx<'_>,
+        fx: &mut Effects<'_>,
     ) {
         let digest = record.newest().map(SignedDirective::digest).unwrap_or_default();
         if let Some(channel) = self.offer_locally(record, trace.clone(), fx) {
             self.proposed.insert(channel.clone(), digest);
-            self.spread_proposed(&channel, trace.as_deref(), fx);
+            self.broadcast_proposed(&channel, trace.as_deref(), fx);
         }
     }
 
-    /// Spreads a channel's durable record, if it is the one that was proposed here: another one may have been
-    /// on its way to disk then.
-    fn spread_proposed(&mut self, channel: &str, trace: Option<&str>, fx: &mut Fx<'_>) {
+    /// Broadcasts a channel's durable record if it was proposed here. Another record's write may complete
+    /// first.
+    fn broadcast_proposed(&mut self, channel: &str, trace: Option<&str>, fx: &mut Effects<'_>) {
         let Some(digest) = self.proposed.get(channel).copied() else { return };
-        let is_it = |record: &&ChannelRecord| record.newest().is_some_and(|d| d.digest() == digest);
-        if let Some(record) = self.channels.record(channel).filter(is_it).cloned() {
+        let is_proposed =
+            |record: &&ChannelRecord| record.newest().is_some_and(|d| d.digest() == digest);
+        if let Some(record) = self.channels.record(channel).filter(is_proposed).cloned() {
             self.proposed.remove(channel);
-            self.spread(self.own.node, (digest, &Record::Channel(record)), None, trace, fx);
+            self.broadcast(self.own.node, (digest, &Record::Channel(record)), None, trace, fx);
         }
     }
 
-    /// Offers a record of the coordinator or an operator. Returns its channel when it is the highest there.
+    /// Offers a record from the coordinator or an operator. Returns its channel if the record is now the
+    /// highest.
     pub(crate) fn offer_locally(
         &mut self,
         record: ChannelRecord,
         trace: Option<String>,
-        fx: &mut Fx<'_>,
+        fx: &mut Effects<'_>,
     ) -> Option<String> {
         let peeked = record.newest().and_then(|newest| Directive::peek(&newest.body));
         let actual = peeked.map_or(0, |(_, generation)| generation);
         let directive = record.newest().map(SignedDirective::digest);
         let (channel, error) = match self.channels.offer(record, trace, self.verify.as_ref(), fx) {
-            Ok((channel, Offered::Taken)) => {
-                self.retain(fx);
+            Ok((channel, OfferOutcome::Accepted)) => {
+                self.retain_bundles(fx);
                 return Some(channel);
             }
-            Ok((channel, Offered::Same)) => return Some(channel),
-            Ok((channel, Offered::Lower)) => {
+            Ok((channel, OfferOutcome::Duplicate)) => return Some(channel),
+            Ok((channel, OfferOutcome::Stale)) => {
                 let current = self.channels.generation(&channel);
                 (channel.clone(), ProposeError::NotHigher { channel, actual, current })
             }
@@ -88,45 +90,45 @@ impl Core {
         None
     }
 
-    /// A peer offers a channel's record. A higher one is passed on at once, before our own fsync
-    /// and outside every budget, by the route that brought it.
-    pub(crate) fn offered(
+    /// Handles a peer's channel record. A higher record is relayed over the route by which it arrived, before
+    /// the local fsync and exempt from flow control.
+    pub(crate) fn on_channel_record(
         &mut self,
         peer: Peer,
         record: ChannelRecord,
         trace: Option<&str>,
         route: Route,
-        fx: &mut Fx<'_>,
+        fx: &mut Effects<'_>,
     ) {
         let span = tracing::debug_span!("hop", from = %peer, trace);
         let _entered = span.enter();
         let owned = trace.map(str::to_owned);
         let digest = record.newest().map(SignedDirective::digest).unwrap_or_default();
         match self.channels.offer(record.clone(), owned, self.verify.as_ref(), fx) {
-            Ok((channel, Offered::Taken)) => {
+            Ok((channel, OfferOutcome::Accepted)) => {
                 match route {
                     Route::Tree(origin) => self.relay(origin, digest, &channel, peer, trace, fx),
-                    Route::Flood => self.tell_all(&Body::Channel(record), Some(peer), trace, fx),
+                    Route::Flood => self.flood(&Body::Channel(record), Some(peer), trace, fx),
                     Route::Repair => fx.arm(TREE_GRACE, Due::Flood(channel.clone())),
                 }
-                self.retain(fx);
-                self.source_of_channel(&channel, peer, trace, fx);
+                self.retain_bundles(fx);
+                self.add_channel_source(&channel, peer, trace, fx);
             }
-            Ok((channel, Offered::Same)) => {
+            Ok((channel, OfferOutcome::Duplicate)) => {
                 if let Route::Tree(origin) = route {
                     self.relay(origin, digest, &channel, peer, trace, fx);
                 }
-                self.source_of_channel(&channel, peer, trace, fx);
+                self.add_channel_source(&channel, peer, trace, fx);
             }
-            Ok((channel, Offered::Lower)) => {
-                // Pushed by somebody who is behind: it hears what is in force.
+            Ok((channel, OfferOutcome::Stale)) => {
+                // The sender is lagging: reply with the current record.
                 if let Some(higher) =
                     self.channels.highest(&channel).filter(|_| route != Route::Repair)
                 {
                     fx.send(peer, Body::Channel(higher.clone()), Class::Directive);
                 }
             }
-            Err(ProposeError::Fault(fault)) => self.refuse(peer, fault, fx),
+            Err(ProposeError::Fault(fault)) => self.reject(peer, fault, fx),
             Err(ProposeError::ChannelLimit { channel, channels_max }) => {
                 fx.out.push(Output::Alarm(Alarm::ChannelLimit { channel, channels_max }));
             }
@@ -134,65 +136,66 @@ impl Core {
         }
     }
 
-    /// Whoever sends a channel's record holds what it names or is about to.
-    fn source_of_channel(
+    /// Adds the sender of a channel record as a source of the bundles that the record references.
+    fn add_channel_source(
         &mut self,
         channel: &str,
         peer: Peer,
         trace: Option<&str>,
-        fx: &mut Fx<'_>,
+        fx: &mut Effects<'_>,
     ) {
-        let mut news = false;
-        for digest in self.channels.chained(channel) {
-            news |= self.bundles.source(digest, peer, trace, fx.config.sources_max);
+        let mut added = false;
+        for digest in self.channels.chain_targets(channel) {
+            added |= self.bundles.add_source(digest, peer, trace, fx.config.sources_max);
         }
-        if news {
+        if added {
             self.transfer.pump(&mut self.bundles, fx);
         }
     }
 
-    /// A channel's register is durable: it is in force.
-    pub(crate) fn channel_written(&mut self, name: &str, fx: &mut Fx<'_>) {
-        let Some(installed) = self.channels.written(name, fx) else { return };
+    /// Puts a channel's record into effect once it is durable.
+    pub(crate) fn on_channel_persisted(&mut self, name: &str, fx: &mut Effects<'_>) {
+        let Some(installed) = self.channels.on_persisted(name, fx) else { return };
         self.channels.advertise(&installed.channel, &mut self.content);
-        self.spread_proposed(name, installed.trace.as_deref(), fx);
-        self.retain(fx);
+        self.broadcast_proposed(name, installed.trace.as_deref(), fx);
+        self.retain_bundles(fx);
         self.changed(fx);
     }
 
-    /// The key list changed: records that it no longer authorises leave the content root.
-    pub(crate) fn keys_changed(&mut self, fx: &mut Fx<'_>) {
+    /// Handles a new key list. Records that it no longer authorizes leave the content root.
+    pub(crate) fn keys_changed(&mut self, fx: &mut Effects<'_>) {
         self.channels.recheck(self.verify.as_ref());
         for name in self.channels.names() {
             self.channels.advertise(name, &mut self.content);
         }
         self.drop_revoked_notices(fx);
-        self.take_authorised_kills(fx);
+        self.apply_pending_kills(fx);
         self.changed(fx);
     }
 
-    /// Sends a small record to every connected peer of the view but the one it came from.
-    pub(crate) fn tell_all(
+    /// Sends a small frame to every connected peer in the view except `from`.
+    pub(crate) fn flood(
         &self,
         body: &Body,
         from: Option<Peer>,
         trace: Option<&str>,
-        fx: &mut Fx<'_>,
+        fx: &mut Effects<'_>,
     ) {
         for to in self.view.up().filter(|to| from.is_none_or(|from| from != *to)) {
             fx.send_traced(to, body.clone(), Class::Directive, trace);
         }
     }
 
-    /// Fits bundles to what is named and known, and starts fetching what is lacking.
-    pub(crate) fn retain(&mut self, fx: &mut Fx<'_>) {
+    /// Recomputes the retained bundles and starts fetching missing content.
+    pub(crate) fn retain_bundles(&mut self, fx: &mut Effects<'_>) {
         let before = self.content.root();
-        let wanted = fx.config.fetch_only.as_deref().map(|only| self.channels.named(Some(only)));
+        let wanted =
+            fx.config.fetch_only.as_deref().map(|only| self.channels.referenced(Some(only)));
         let is_wanted = |digest: &Digest| {
             wanted.as_ref().is_none_or(|wanted| wanted.contains_key(digest))
                 || self.prefetched.contains(digest)
         };
-        self.bundles.retain(&self.channels.named(None), is_wanted, &mut self.content, fx);
+        self.bundles.retain(&self.channels.referenced(None), is_wanted, &mut self.content, fx);
         if self.content.root() != before {
             self.changed(fx);
         }
@@ -200,115 +203,124 @@ impl Core {
         self.transfer.pump(&mut self.bundles, fx);
     }
 
-    /// A peer announces a bundle.
-    pub(crate) fn head(
+    /// Handles a peer's announcement of a bundle.
+    pub(crate) fn on_head(
         &mut self,
         peer: Peer,
         head: BundleHead,
         trace: Option<&str>,
-        along: Option<NodeId>,
-        fx: &mut Fx<'_>,
+        tree: Option<NodeId>,
+        fx: &mut Effects<'_>,
     ) {
         if self.bundles.knows(&head) {
-            along.iter().for_each(|origin| self.heard_again(*origin, &head.digest(), peer));
+            tree.iter().for_each(|origin| self.on_duplicate(*origin, &head.digest(), peer));
         } else {
-            let checked = check_named(&head.bundle, &head.ruleset);
+            let checked = check_lengths(&head.bundle, &head.ruleset);
             if let Err(fault) = checked.and_then(|()| self.verify.head(&head)) {
-                self.refuse(peer, fault, fx);
+                self.reject(peer, fault, fx);
                 return;
             }
-            if self.bundles.head(head.clone(), Done::Nothing, fx) {
-                if let Some(origin) = along {
-                    let news = (head.digest(), &Record::Head(head.clone()));
-                    self.spread(origin, news, Some(peer), trace, fx);
+            if self.bundles.insert_head(head.clone(), Done::Nothing, fx) {
+                if let Some(origin) = tree {
+                    let update = (head.digest(), &Record::Head(head.clone()));
+                    self.broadcast(origin, update, Some(peer), trace, fx);
                 }
-                self.retain(fx);
+                self.retain_bundles(fx);
             }
         }
         let digest = head.bundle.digest;
-        if self.bundles.source(&digest, peer, trace, fx.config.sources_max) {
+        if self.bundles.add_source(&digest, peer, trace, fx.config.sources_max) {
             self.transfer.pump(&mut self.bundles, fx);
         }
     }
 
-    /// Takes a head from the coordinator. Peers find it by comparing roots.
-    pub(crate) fn announced(&mut self, head: BundleHead, fx: &mut Fx<'_>) {
+    /// Accepts a head from the coordinator. Peers learn of it through anti-entropy.
+    pub(crate) fn on_coordinator_head(&mut self, head: BundleHead, fx: &mut Effects<'_>) {
         let checked =
-            check_named(&head.bundle, &head.ruleset).and_then(|()| self.verify.head(&head));
-        if checked.is_ok() && self.bundles.head(head, Done::Nothing, fx) {
-            self.retain(fx);
+            check_lengths(&head.bundle, &head.ruleset).and_then(|()| self.verify.head(&head));
+        if checked.is_ok() && self.bundles.insert_head(head, Done::Nothing, fx) {
+            self.retain_bundles(fx);
         }
     }
 
-    /// A peer holds a bundle in full.
-    pub(crate) fn have(
+    /// Records that a peer has a complete bundle.
+    pub(crate) fn add_holder(
         &mut self,
         peer: Peer,
         digest: Digest,
         trace: Option<&str>,
-        fx: &mut Fx<'_>,
+        fx: &mut Effects<'_>,
     ) {
-        self.bundles.source(&digest, peer, trace, fx.config.sources_max);
-        self.bundles.holder(&digest, peer, fx.config.sources_max);
-        if self.bundles.lacks(&digest) {
-            self.transfer.willing(peer);
+        self.bundles.add_source(&digest, peer, trace, fx.config.sources_max);
+        self.bundles.add_holder(&digest, peer, fx.config.sources_max);
+        if self.bundles.is_missing(&digest) {
+            self.transfer.clear_backoff(peer);
             self.transfer.pump(&mut self.bundles, fx);
         }
     }
 
-    /// A bundle was added at this node and is durable.
+    /// Registers a locally added bundle, which is already durable.
     pub(crate) fn bundle_added(
         &mut self,
         head: BundleHead,
         blobs: Vec<BlobRef>,
         trace: Option<String>,
-        fx: &mut Fx<'_>,
+        fx: &mut Effects<'_>,
     ) {
         let digest = head.bundle.digest;
-        let checked = check_named(&head.bundle, &head.ruleset);
+        let checked = check_lengths(&head.bundle, &head.ruleset);
         if let Err(fault) = checked.and_then(|()| self.verify.head(&head)) {
             fx.out.push(Output::BundleRejected { digest, reason: fault.to_string() });
             return;
         }
-        self.transfer.recent.published(digest, &blobs);
+        self.transfer.recent.on_published(digest, &blobs);
         self.bundles.added(&head, blobs);
-        let is_news = self.bundles.head(head, Done::Head(digest, trace.clone()), fx);
-        self.retain(fx);
-        if self.bundles.lacks(&digest) {
+        let is_new = self.bundles.insert_head(head, Done::Head(digest, trace.clone()), fx);
+        self.retain_bundles(fx);
+        if self.bundles.is_missing(&digest) {
             let reason =
                 "newer bundles fill the retention limit, and no channel references it".to_owned();
             fx.out.push(Output::BundleRejected { digest, reason });
             return;
         }
-        if !is_news {
+        if !is_new {
             self.announce_bundle(digest, trace.as_deref(), fx);
         }
     }
 
-    /// A bundle that was added here and its head are durable: only now do others hear of it. A
-    /// start without the head would drop the bundle, and whoever had heard would look for it in
-    /// vain.
-    pub(crate) fn announce_bundle(&mut self, digest: Digest, trace: Option<&str>, fx: &mut Fx<'_>) {
+    /// Broadcasts the head of a locally added bundle. The head must be durable first: a restart without it
+    /// would drop the bundle, leaving peers without a source.
+    pub(crate) fn announce_bundle(
+        &mut self,
+        digest: Digest,
+        trace: Option<&str>,
+        fx: &mut Effects<'_>,
+    ) {
         let Some(head) = self.bundles.head_of(&digest).cloned() else { return };
-        self.spread(self.own.node, (head.digest(), &Record::Head(head)), None, trace, fx);
+        self.broadcast(self.own.node, (head.digest(), &Record::Head(head)), None, trace, fx);
     }
 
-    /// An envelope or a blob that was fetched is durable.
-    pub(crate) fn content_written(&mut self, digest: Digest, envelope: bool, fx: &mut Fx<'_>) {
-        let Some(length_bytes) = self.transfer.written(&digest) else { return };
+    /// Completes the write of a fetched envelope or blob.
+    pub(crate) fn on_content_persisted(
+        &mut self,
+        digest: Digest,
+        envelope: bool,
+        fx: &mut Effects<'_>,
+    ) {
+        let Some(length_bytes) = self.transfer.on_persisted(&digest) else { return };
         let blob = (!envelope).then_some(BlobRef { digest, length_bytes });
         let envelope = envelope.then_some(digest);
-        if self.bundles.durable(envelope, blob, &mut self.content, fx) {
+        if self.bundles.mark_durable(envelope, blob, &mut self.content, fx) {
             self.changed(fx);
         }
         self.transfer.pump(&mut self.bundles, fx);
     }
 
-    /// A peer asks for the records behind trie keys.
-    pub(crate) fn record_ask(&mut self, peer: Peer, keys: &[Digest], fx: &mut Fx<'_>) {
-        if keys.len() > fx.config.record_asks_max {
-            let (actual, max) = (keys.len() as u64, fx.config.record_asks_max as u64);
-            fx.fault(peer, Fault::OverLimit { what: "requested record count", actual, max });
+    /// Responds with the records for the requested trie keys.
+    pub(crate) fn on_record_request(&mut self, peer: Peer, keys: &[Digest], fx: &mut Effects<'_>) {
+        if keys.len() > fx.config.record_requests_max {
+            let (actual, max) = (keys.len() as u64, fx.config.record_requests_max as u64);
+            fx.fault(peer, Fault::OverLimit { subject: "requested record count", actual, max });
             return;
         }
         let (mut records, mut bytes) = (Vec::new(), 0);
@@ -319,7 +331,7 @@ impl Core {
                 }
                 Some(ContentKey::Bundle(digest)) => self.bundles.record(digest),
                 Some(ContentKey::Notice(name)) => {
-                    self.notices.of(name).cloned().map(Record::Notice)
+                    self.notices.get(name).cloned().map(Record::Notice)
                 }
                 Some(ContentKey::Head(digest)) => {
                     self.bundles.head_of(digest).cloned().map(Record::Head)
@@ -330,42 +342,48 @@ impl Core {
             let length = match &record {
                 Record::Channel(record) => record.chain.iter().map(|d| d.body.len() + 128).sum(),
                 Record::Notice(notice) => notice.body.len() + 16,
-                Record::Bundle(_) | Record::Named(_) | Record::Head(_) => RECORD_BYTES_MAX,
+                Record::Bundle(_) | Record::Referenced(_) | Record::Head(_) => RECORD_BYTES_MAX,
             };
             if bytes + length > RECORDS_BYTES_MAX {
                 let records = std::mem::take(&mut records);
-                fx.send(peer, Body::RecordTell { records }, Class::Directive);
+                fx.send(peer, Body::RecordResponse { records }, Class::Directive);
                 bytes = 0;
             }
             bytes += length;
             records.push(record);
         }
-        fx.send(peer, Body::RecordTell { records }, Class::Directive);
+        fx.send(peer, Body::RecordResponse { records }, Class::Directive);
     }
 
-    /// Records that came along the tree of a node, or that a comparison asked for: of those only
-    /// directives are passed on, because others find the difference themselves.
-    pub(crate) fn record_tell(
+    /// Handles records from the broadcast tree of an origin, or from anti-entropy if `tree` is `None`. In the
+    /// latter case only directives are relayed, because other nodes detect the difference themselves.
+    pub(crate) fn on_records(
         &mut self,
         peer: Peer,
         records: Vec<Record>,
-        along: Option<NodeId>,
+        tree: Option<NodeId>,
         trace: Option<&str>,
-        fx: &mut Fx<'_>,
+        fx: &mut Effects<'_>,
     ) {
         for record in records {
             match record {
                 Record::Channel(record) => {
-                    self.offered(peer, record, trace, along.map_or(Route::Repair, Route::Tree), fx);
+                    self.on_channel_record(
+                        peer,
+                        record,
+                        trace,
+                        tree.map_or(Route::Repair, Route::Tree),
+                        fx,
+                    );
                 }
                 Record::Bundle(head) => {
                     let digest = head.bundle.digest;
-                    self.head(peer, head, trace, along, fx);
-                    self.have(peer, digest, trace, fx);
+                    self.on_head(peer, head, trace, tree, fx);
+                    self.add_holder(peer, digest, trace, fx);
                 }
-                Record::Head(head) => self.head(peer, head, trace, along, fx),
-                Record::Notice(notice) => self.noticed(Some(peer), notice, along, fx),
-                Record::Named(named) => self.have(peer, named.digest, trace, fx),
+                Record::Head(head) => self.on_head(peer, head, trace, tree, fx),
+                Record::Notice(notice) => self.on_notice(Some(peer), notice, tree, fx),
+                Record::Referenced(bundle) => self.add_holder(peer, bundle.digest, trace, fx),
             }
         }
     }

@@ -9,11 +9,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::directive::lineage::Lineage;
-use crate::directive::policy::Mandate;
-use crate::directive::rollout::{Limits, WHOLE};
+use crate::directive::policy::DelegationProof;
+use crate::directive::rollout::{FULL_SHARE, Limits};
 use crate::fault::Fault;
 
-const MANDATE: u16 = 1;
+const DELEGATION: u16 = 1;
 const PROGRESS_DEADLINE: u16 = 2;
 const FAILING_SHARE: u16 = 3;
 const WIDENED: u16 = 5;
@@ -30,7 +30,7 @@ pub(super) type Fields = Vec<(u16, Bytes)>;
 /// The fields that this release knows.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Extensions {
-    pub(super) mandate: Option<Box<Mandate>>,
+    pub(super) delegation: Option<Box<DelegationProof>>,
     pub(super) limits: Limits,
     pub(super) widened: u16,
     pub(super) deleted: bool,
@@ -40,7 +40,7 @@ pub(super) struct Extensions {
 impl Extensions {
     pub(super) fn encode(&self) -> Fields {
         [
-            field(MANDATE, self.mandate.as_ref()),
+            field(DELEGATION, self.delegation.as_ref()),
             field(PROGRESS_DEADLINE, self.limits.progress_deadline_ms),
             field(FAILING_SHARE, self.limits.failing_share),
             field(WIDENED, (self.widened > 0).then_some(self.widened)),
@@ -56,27 +56,29 @@ impl Extensions {
         .collect()
     }
 
-    pub(super) fn decode(what: &'static str, fields: &Fields) -> Result<Extensions, Fault> {
+    pub(super) fn decode(subject: &'static str, fields: &Fields) -> Result<Extensions, Fault> {
         if !fields.is_sorted_by(|(a, _), (b, _)| a < b) {
-            return Err(Fault::malformed(what, &"its fields are repeated or out of order"));
+            return Err(Fault::malformed(subject, &"its fields are repeated or out of order"));
         }
         let mut found = Extensions::default();
         for (tag, bytes) in fields {
             match *tag {
-                MANDATE => found.mandate = Some(value(what, bytes)?),
-                PROGRESS_DEADLINE => found.limits.progress_deadline_ms = Some(value(what, bytes)?),
-                FAILING_SHARE => found.limits.failing_share = Some(share(what, bytes)?),
-                WIDENED => found.widened = share(what, bytes)?,
+                DELEGATION => found.delegation = Some(value(subject, bytes)?),
+                PROGRESS_DEADLINE => {
+                    found.limits.progress_deadline_ms = Some(value(subject, bytes)?)
+                }
+                FAILING_SHARE => found.limits.failing_share = Some(share(subject, bytes)?),
+                WIDENED => found.widened = share(subject, bytes)?,
                 DELETED => found.deleted = true,
-                EVALUATIONS_MIN => found.limits.evaluations_min = Some(value(what, bytes)?),
+                EVALUATIONS_MIN => found.limits.evaluations_min = Some(value(subject, bytes)?),
                 IGNORES_GAMES => found.limits.ignores_games = true,
-                LINE => found.lineage.line = Some(value(what, bytes)?),
+                LINE => found.lineage.line = Some(value(subject, bytes)?),
                 EXPECTS_RECEIPT => found.lineage.expects_receipt = true,
-                UNREPORTED => found.lineage.unreported = value(what, bytes)?,
+                UNREPORTED => found.lineage.unreported = value(subject, bytes)?,
                 optional if optional.is_multiple_of(2) => {}
                 required => {
                     let reason = format!("it has field {required} of a later release; upgrade");
-                    return Err(Fault::Malformed { what, reason });
+                    return Err(Fault::Malformed { subject, reason });
                 }
             }
         }
@@ -89,14 +91,16 @@ fn field(tag: u16, value: Option<impl Serialize>) -> Option<(u16, Bytes)> {
     Some((tag, postcard::to_stdvec(&value?).unwrap_or_default().into()))
 }
 
-fn value<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T, Fault> {
-    postcard::from_bytes(bytes).map_err(|error| Fault::malformed(what, &error))
+fn value<T: DeserializeOwned>(subject: &'static str, bytes: &[u8]) -> Result<T, Fault> {
+    postcard::from_bytes(bytes).map_err(|error| Fault::malformed(subject, &error))
 }
 
-fn share(what: &'static str, bytes: &[u8]) -> Result<u16, Fault> {
-    match value(what, bytes)? {
-        share @ ..=WHOLE => Ok(share),
-        share => Err(Fault::OverLimit { what: "share", actual: share.into(), max: WHOLE.into() }),
+fn share(subject: &'static str, bytes: &[u8]) -> Result<u16, Fault> {
+    match value(subject, bytes)? {
+        share @ ..=FULL_SHARE => Ok(share),
+        share => {
+            Err(Fault::OverLimit { subject: "share", actual: share.into(), max: FULL_SHARE.into() })
+        }
     }
 }
 
@@ -117,8 +121,8 @@ mod tests {
     }
 
     #[test]
-    fn a_share_above_the_whole_is_rejected() {
-        let fields = Extensions { widened: WHOLE + 1, ..Extensions::default() }.encode();
+    fn share_above_100_percent_is_rejected() {
+        let fields = Extensions { widened: FULL_SHARE + 1, ..Extensions::default() }.encode();
         assert!(matches!(Extensions::decode("directive", &fields), Err(Fault::OverLimit { .. })));
     }
 }

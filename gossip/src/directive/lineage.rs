@@ -1,6 +1,6 @@
 //! A channel's line: the earlier versions to which a rollback can move.
 //!
-//! [`Directive::before`] cannot serve as the line. It decides retention, on which all releases must agree, so it also
+//! [`Directive::prior`] cannot serve as the line. It decides retention, on which all releases must agree, so it also
 //! has the versions that rollbacks abandoned, and only eight in all.
 
 use cairn_merkle::Digest;
@@ -9,13 +9,13 @@ use serde::{Deserialize, Serialize};
 use crate::directive::Directive;
 use crate::head::BundleRef;
 
-/// Most versions in a line: more than Helm keeps revisions, or controllers retain releases.
+/// Maximum length of a line. It exceeds Helm's revision history and the controllers' version retention.
 pub const LINE_MAX: usize = 24;
 
 /// The extension fields for rollbacks. Agents before 0.6 skip them. In a leader's directive, those of its plan apply.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lineage {
-    /// The line, unless it is [`Directive::before`] without the quarantined versions.
+    /// The line, unless it is [`Directive::prior`] without the quarantined versions.
     pub line: Option<Vec<BundleRef>>,
     /// This is a rollback whose command sends a receipt once it has reported success.
     pub expects_receipt: bool,
@@ -27,18 +27,15 @@ pub struct Lineage {
 /// A rollback whose command has not reported success.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unreported {
-    /// The digest of its directive.
     pub directive: Digest,
-    /// The public key that signed it.
+    /// The public key that signed the directive.
     pub key: Digest,
-    /// The actor of its directive.
     pub actor: String,
-    /// The reason of its directive.
     pub reason: String,
 }
 
 impl Directive {
-    /// The versions of the line before the target, latest first.
+    /// Returns the rollback candidates that precede the target, latest first.
     pub fn line(&self) -> Vec<BundleRef> {
         let plan = self.plan.as_ref().and_then(|plan| Directive::decode(&plan.body).ok());
         let source = plan.as_ref().filter(|plan| plan.format > 1).unwrap_or(self);
@@ -46,7 +43,7 @@ impl Directive {
             let is_good = |version: &&BundleRef| {
                 source.quarantined.iter().all(|one| one.version.digest != version.digest)
             };
-            source.before.iter().filter(is_good).cloned().collect()
+            source.prior.iter().filter(is_good).cloned().collect()
         });
         line.retain(|version| version.digest != self.target.digest);
         line

@@ -1,8 +1,7 @@
 //! Policies: what an operator authorizes another key, such as the Kubernetes bridge's, to release.
 //!
-//! A directive signed by such a key carries a delegation proof, the [`Mandate`]: the policy and the
-//! publisher's own announcement of the version. A node can therefore verify it at any time with
-//! only the key list.
+//! A directive signed by such a key carries a [`DelegationProof`]: the policy and the publisher's own announcement of
+//! the version. A node can therefore verify it at any time with only the key list.
 //!
 //! Every node enforces the policy's channels and publishers. Steps, freezes and the quarantine are checked
 //! against the preceding directive of the chain.
@@ -15,9 +14,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::directive::extension::{Extensions, Fields};
-use crate::directive::rollout::{CONTROLLER, Gates, Limits, Rollout, STEPS_MAX, Step, WHOLE};
+use crate::directive::rollout::{CONTROLLER, FULL_SHARE, Gates, Limits, Rollout, STEPS_MAX, Step};
 use crate::directive::{
-    CHAIN_MAX, ChannelRecord, DIRECTIVE_FORMAT, Directive, EXTENDED_FORMAT, MANDATED_FORMAT,
+    CHAIN_MAX, ChannelRecord, DELEGATED_FORMAT, DIRECTIVE_FORMAT, Directive, EXTENDED_FORMAT,
     Quarantined, SignedDirective,
 };
 use crate::fault::Fault;
@@ -28,58 +27,57 @@ use crate::notice::Signed;
 pub const POLICY_FORMAT: u8 = 1;
 /// The format of a policy with extension fields.
 const EXTENDED_POLICY_FORMAT: u8 = 2;
-/// Most bytes of an encoded policy, so that a directive has room for it. A larger one is refused.
+/// Maximum size of an encoded policy, so that it fits in a directive. Larger policies are rejected.
 pub const POLICY_BYTES_MAX: usize = 1_536;
 
-/// Most directives in a row that bridges signed: the one below them vouches for what they say was live.
+/// Maximum number of consecutive bridge directives. The chain must keep one directive of another signer,
+/// against which their lists of prior versions are checked.
 pub const BRIDGED_MAX: usize = CHAIN_MAX - 1;
-/// How many generations above a bridge's directive whoever leads confirms it: above all that bridges can put
-/// on what stood before.
-const CONFIRMED_ABOVE: u64 = CHAIN_MAX as u64;
+/// Generation offset of the leader's confirmation, which must outrank every directive that bridges can add to
+/// the earlier record.
+const CONFIRMATION_OFFSET: u64 = CHAIN_MAX as u64;
 
-/// What a key may release.
+/// The releases that a delegated key is authorized to make.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Policy {
-    /// Its format; [`Policy::encode`] writes the lowest that fits.
+    /// [`Policy::encode`] writes the lowest format that fits.
     pub format: u8,
-    /// The only key that may sign under it.
+    /// The only key that may sign under this policy.
     pub key: [u8; 32],
     /// `<ruleset>/<name>`, or `<ruleset>/*` for every channel of a rule set.
     pub channels: Vec<String>,
-    /// Whose versions it may make live; nobody named: every publisher's.
+    /// The publishers whose versions may be released. Empty allows all.
     pub publishers: Vec<[u8; 32]>,
-    /// How a version goes that was not live before; absent: as the key's holder likes.
-    pub pace: Option<Pace>,
+    /// The required strategy for a version that was never live. `None` allows any.
+    pub strategy: Option<RolloutStrategy>,
 }
 
-/// The steps of a release, whoever is in them and whatever it brings.
+/// The parameters of a staged rollout, independent of its version and nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Pace {
-    /// Whom each step adds.
+pub struct RolloutStrategy {
     pub steps: Vec<Step>,
-    /// How long a step must hold before the next one, in milliseconds.
+    /// Time for which a step must stay healthy before the next starts.
     pub bake_ms: u32,
-    /// When it goes back by itself.
+    /// The thresholds for automatic rollback.
     pub gates: Gates,
-    /// Whether an operator takes the further steps.
+    /// Whether steps need manual promotion.
     pub paused: bool,
-    /// Further limits.
     #[serde(skip)]
     pub limits: Limits,
 }
 
-/// What lets a key that is no operator's sign a directive.
+/// Proof that an operator authorized another key to sign a directive.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Mandate {
+pub struct DelegationProof {
     /// An encoded [`Policy`], signed by an operator.
     pub policy: Signed,
     /// The announcement of the version that the directive makes live, signed by its publisher.
     pub head: BundleHead,
 }
 
-impl Pace {
-    /// Whether a release begins as this wants it.
-    fn fits(&self, rollout: &Rollout) -> bool {
+impl RolloutStrategy {
+    /// Returns whether `rollout` is the first step of this strategy.
+    fn matches(&self, rollout: &Rollout) -> bool {
         rollout.step == 0
             && self.steps == rollout.steps
             && self.bake_ms == rollout.bake_ms
@@ -89,20 +87,20 @@ impl Pace {
             && rollout.widened == 0
     }
 
-    /// Its steps, for people.
+    /// Formats the steps as a comma-separated list.
     #[must_use]
-    pub fn shown(&self) -> String {
+    pub fn format_steps(&self) -> String {
         self.steps.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
     }
 }
 
 impl Policy {
-    /// The bytes that an operator signs.
+    /// Returns the bytes to sign.
     ///
     /// # Errors
-    /// [`Fault::OverLimit`] above [`POLICY_BYTES_MAX`], and steps that no release can have.
+    /// The policy exceeds [`POLICY_BYTES_MAX`], or its steps are invalid.
     pub fn encode(&self) -> Result<Bytes, Fault> {
-        let limits = self.pace.as_ref().map(|pace| pace.limits).unwrap_or_default();
+        let limits = self.strategy.as_ref().map(|strategy| strategy.limits).unwrap_or_default();
         let fields = Extensions { limits, ..Extensions::default() }.encode();
         let encoded = match fields.is_empty() {
             true => postcard::to_stdvec(&Policy { format: POLICY_FORMAT, ..self.clone() }),
@@ -116,26 +114,24 @@ impl Policy {
         Ok(Bytes::from(bytes))
     }
 
-    /// Reads a policy; who signed it is the caller's question.
-    ///
-    /// # Errors
-    /// A [`Fault`] that names what was wrong. Never panics.
+    /// Decodes and validates a policy. The caller verifies the signature. Never panics.
     pub fn decode(bytes: &[u8]) -> Result<Policy, Fault> {
-        let what = "policy";
-        let read = match bytes.first() {
+        let subject = "policy";
+        let decoded = match bytes.first() {
             None | Some(&POLICY_FORMAT) => postcard::take_from_bytes(bytes)
                 .map(|(policy, rest)| ((policy, Fields::new()), rest)),
             Some(&EXTENDED_POLICY_FORMAT) => postcard::take_from_bytes::<(Policy, Fields)>(bytes),
             Some(&format) => {
                 let (actual, supported) = (u16::from(format), u16::from(EXTENDED_POLICY_FORMAT));
-                return Err(Fault::UnknownFormat { what, actual, supported });
+                return Err(Fault::UnknownFormat { subject, actual, supported });
             }
         };
-        let ((mut policy, fields), rest) = read.map_err(|error| Fault::malformed(what, &error))?;
-        let Extensions { limits, .. } = Extensions::decode(what, &fields)?;
-        policy.pace.iter_mut().for_each(|pace| pace.limits = limits);
+        let ((mut policy, fields), rest) =
+            decoded.map_err(|error| Fault::malformed(subject, &error))?;
+        let Extensions { limits, .. } = Extensions::decode(subject, &fields)?;
+        policy.strategy.iter_mut().for_each(|strategy| strategy.limits = limits);
         if !rest.is_empty() {
-            return Err(Fault::Trailing { what, extra_bytes: rest.len() });
+            return Err(Fault::Trailing { subject, extra_bytes: rest.len() });
         }
         policy.check(bytes.len())?;
         Ok(policy)
@@ -144,21 +140,20 @@ impl Policy {
     fn check(&self, encoded_bytes: usize) -> Result<(), Fault> {
         if encoded_bytes > POLICY_BYTES_MAX {
             let (actual, max) = (encoded_bytes as u64, POLICY_BYTES_MAX as u64);
-            return Err(Fault::OverLimit { what: "policy bytes", actual, max });
+            return Err(Fault::OverLimit { subject: "policy bytes", actual, max });
         }
-        let Some(pace) = &self.pace else { return Ok(()) };
-        if pace.steps.last() == Some(&Step::Part(WHOLE)) && pace.steps.len() <= STEPS_MAX {
+        let Some(strategy) = &self.strategy else { return Ok(()) };
+        if strategy.steps.last() == Some(&Step::Part(FULL_SHARE))
+            && strategy.steps.len() <= STEPS_MAX
+        {
             return Ok(());
         }
-        let reason = format!("its steps are {}", pace.shown());
-        Err(Fault::Malformed { what: "policy", reason })
+        let reason = format!("invalid steps {}", strategy.format_steps());
+        Err(Fault::Malformed { subject: "policy", reason })
     }
 
-    /// Whether `key` may sign `directive`, whose version `head` announces. What stood on the channel
-    /// before is looked at by `Directive::follows`.
-    ///
-    /// # Errors
-    /// What it does not allow.
+    /// Checks that `key` may sign `directive`, whose version `head` announces. [`Directive::check_follows`] checks
+    /// the directive against its predecessor.
     pub fn allows(
         &self,
         key: &[u8; 32],
@@ -178,8 +173,10 @@ impl Policy {
             return Err("break-glass requires an operator key".to_owned());
         }
         if head.bundle != directive.target || head.ruleset != ruleset {
-            let (found, named) = (&head.bundle.version, &directive.target.version);
-            return Err(format!("it activates {named} but carries the announcement of {found}"));
+            let (announced, target) = (&head.bundle.version, &directive.target.version);
+            return Err(format!(
+                "it activates {target} but carries the announcement of {announced}"
+            ));
         }
         if !self.publishers.is_empty() && !self.publishers.contains(&head.key) {
             let version = &head.bundle.version;
@@ -196,30 +193,28 @@ pub fn covers(patterns: &[String], channel: &str) -> bool {
 }
 
 impl Directive {
-    /// Whether this may come after `older`. An operator's own may come after anything.
-    ///
-    /// # Errors
-    /// What its signer may not do there.
-    pub fn follows(&self, older: &Directive) -> Result<(), String> {
-        let is_glass = self.freeze && self.plan.is_some();
-        if self.mandate.is_none() && !is_glass {
+    /// Checks that this directive's signer may write it after `older`. Operators are unrestricted.
+    pub fn check_follows(&self, older: &Directive) -> Result<(), String> {
+        let is_reapplied = self.freeze && self.plan.is_some();
+        if self.delegation.is_none() && !is_reapplied {
             return Ok(());
         }
-        let was_live =
-            |version: &BundleRef| older.standing().any(|known| known.digest == version.digest);
-        // Directives of the first release do not say what was live before them.
-        if older.format > 1 && !self.before.iter().all(was_live) {
+        let was_live = |version: &BundleRef| {
+            older.stable_versions().any(|known| known.digest == version.digest)
+        };
+        // Format 1 does not list previously live versions.
+        if older.format > 1 && !self.prior.iter().all(was_live) {
             return Err("it names versions that were never live".to_owned());
         }
-        let Some(mandate) = &self.mandate else { return Ok(()) };
-        let policy = Policy::decode(&mandate.policy.body).map_err(|fault| fault.to_string())?;
-        if self.format == MANDATED_FORMAT
+        let Some(delegation) = &self.delegation else { return Ok(()) };
+        let policy = Policy::decode(&delegation.policy.body).map_err(|fault| fault.to_string())?;
+        if self.format == DELEGATED_FORMAT
             && older.generation.checked_add(1) != Some(self.generation)
         {
             let (own, before) = (self.generation, older.generation);
             return Err(format!("bridge generation {own} does not directly follow {before}"));
         }
-        self.keeps_quarantine(older)?;
+        self.check_quarantine(older)?;
         let line = older.line();
         let is_known = |version: &BundleRef| was_live(version) || line.contains(version);
         if older.format > 1 && !self.lineage.line.iter().flatten().all(is_known) {
@@ -231,7 +226,7 @@ impl Directive {
         if self.freeze != older.freeze && !(self.break_glass && self.freeze) {
             return Err("freezing or unfreezing a channel requires an operator key".to_owned());
         }
-        if !self.rollout.as_ref().is_none_or(|rollout| was_live(&rollout.from)) {
+        if !self.rollout.as_ref().is_none_or(|rollout| was_live(&rollout.baseline)) {
             return Err(
                 "nodes outside the canary would run a version that was never live".to_owned()
             );
@@ -243,16 +238,21 @@ impl Directive {
         if older.freeze {
             return Err("the channel is frozen".to_owned());
         }
-        match &policy.pace {
-            Some(pace) if !self.rollout.as_ref().is_some_and(|rollout| pace.fits(rollout)) => {
-                Err(format!("the policy requires a staged rollout with steps {}", pace.shown()))
+        match &policy.strategy {
+            Some(strategy)
+                if !self.rollout.as_ref().is_some_and(|rollout| strategy.matches(rollout)) =>
+            {
+                Err(format!(
+                    "the policy requires a staged rollout with steps {}",
+                    strategy.format_steps()
+                ))
             }
             _ => Ok(()),
         }
     }
 
-    /// Whether what people or gates went back from stays away: only what this one leaves may join it.
-    fn keeps_quarantine(&self, older: &Directive) -> Result<(), String> {
+    /// Checks that the quarantine is preserved. Only the version being replaced may be added to it.
+    fn check_quarantine(&self, older: &Directive) -> Result<(), String> {
         let digests =
             |list: &[Quarantined]| list.iter().map(|one| one.version.digest).collect::<Vec<_>>();
         let (known, target) = (digests(&older.quarantined), &self.target);
@@ -262,20 +262,20 @@ impl Directive {
                 "{version} was rolled back; releasing it again requires an operator key"
             ));
         }
-        let left = Quarantined::new(&older.target, "");
-        let with_left = digests(&left.onto(older.quarantined.clone(), &target.digest));
+        let replaced = Quarantined::new(&older.target, "");
+        let extended = digests(&replaced.prepend_to(older.quarantined.clone(), &target.digest));
         let own = digests(&self.quarantined);
-        // Directives of the first release have no such list.
-        if older.format == 1 || own == known || own == with_left {
+        // Format 1 has no quarantine list.
+        if older.format == 1 || own == known || own == extended {
             return Ok(());
         }
         Err("it changes the list of quarantined versions".to_owned())
     }
 
-    /// Whether a channel may begin with this, which a bridge signed: there is nothing before it.
-    fn begins(&self) -> Result<(), String> {
+    /// Checks that this bridge directive is valid as the first of a channel.
+    fn check_first(&self) -> Result<(), String> {
         let is_first = self.generation == 1
-            && self.before.is_empty()
+            && self.prior.is_empty()
             && self.quarantined.is_empty()
             && self.rollout.is_none()
             && !self.freeze;
@@ -286,34 +286,34 @@ impl Directive {
         }
     }
 
-    /// What whoever leads puts on record above this directive of a bridge, whose signed form is `signed`:
-    /// the same. None when it goes through steps, which the leader signs anyway, or is no bridge's.
-    pub fn confirmed(&self, signed: &SignedDirective, time_ms: u64) -> Option<Directive> {
-        (self.format == MANDATED_FORMAT && self.rollout.is_none()).then(|| Directive {
+    /// Builds the leader's confirmation of this bridge directive, whose signed form is `signed`. Returns
+    /// `None` for other directives, and for a staged rollout, whose steps the leader signs anyway.
+    pub fn confirmation(&self, signed: &SignedDirective, time_ms: u64) -> Option<Directive> {
+        (self.format == DELEGATED_FORMAT && self.rollout.is_none()).then(|| Directive {
             format: DIRECTIVE_FORMAT,
-            generation: self.generation.saturating_add(CONFIRMED_ABOVE),
+            generation: self.generation.saturating_add(CONFIRMATION_OFFSET),
             previous: Some(signed.digest()),
             writer: CONTROLLER.to_owned(),
             time_ms,
             plan: Some(Box::new(signed.clone())),
-            mandate: None,
+            delegation: None,
             ..self.clone()
         })
     }
 
-    /// Whether this only confirms `plan`.
-    pub(crate) fn confirms(&self, plan: &Directive) -> Result<(), String> {
-        let same = Directive {
+    /// Checks that this directive confirms `plan` without changing it.
+    pub(crate) fn check_confirms(&self, plan: &Directive) -> Result<(), String> {
+        let expected = Directive {
             format: self.format,
-            generation: plan.generation.saturating_add(CONFIRMED_ABOVE),
+            generation: plan.generation.saturating_add(CONFIRMATION_OFFSET),
             previous: self.previous,
             writer: self.writer.clone(),
             time_ms: self.time_ms,
             plan: self.plan.clone(),
-            mandate: None,
+            delegation: None,
             ..plan.clone()
         };
-        if *self == same {
+        if *self == expected {
             Ok(())
         } else {
             Err("it differs from the directive that the bridge signed".to_owned())
@@ -322,44 +322,49 @@ impl Directive {
 }
 
 impl ChannelRecord {
-    /// The newest directive when whoever leads should confirm it: a bridge put it on record, and the next
-    /// ones of bridges would soon stand on nothing but their own.
+    /// Returns the newest directive if the leader should confirm it, because the chain would soon consist
+    /// only of bridge directives.
     pub fn unconfirmed(&self) -> Option<&SignedDirective> {
         let chain = self.chain.iter().map_while(|signed| Directive::decode(&signed.body).ok());
-        let bridged: Vec<_> = chain.take_while(|one| one.format == MANDATED_FORMAT).collect();
+        let bridged: Vec<_> = chain.take_while(|one| one.format == DELEGATED_FORMAT).collect();
         let is_due = bridged.len() > 1 || bridged.len() == self.chain.len();
         self.newest().filter(|_| is_due && bridged.first().is_some_and(|one| one.rollout.is_none()))
     }
 }
 
-/// Whether somebody else vouches for what bridges signed in a chain, newest first.
-pub(crate) fn is_vouched(chain: &[Directive]) -> Result<(), String> {
-    if chain.len() > BRIDGED_MAX && chain.iter().all(|one| one.format == MANDATED_FORMAT) {
+/// Checks that a chain (newest first) is anchored by another signer than a bridge, or by a valid first
+/// directive.
+pub(crate) fn check_anchored(chain: &[Directive]) -> Result<(), String> {
+    if chain.len() > BRIDGED_MAX && chain.iter().all(|one| one.format == DELEGATED_FORMAT) {
         return Err(format!(
             "{BRIDGED_MAX} consecutive generations were signed by a bridge: the leader must \
              confirm them with controller.key, or an operator must release next"
         ));
     }
-    let first = chain.last().filter(|one| one.format == MANDATED_FORMAT && one.previous.is_none());
-    first.map_or(Ok(()), Directive::begins)
+    let first = chain.last().filter(|one| one.format == DELEGATED_FORMAT && one.previous.is_none());
+    first.map_or(Ok(()), Directive::check_first)
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{DelegationProof as Mandate, RolloutStrategy as Pace};
 
 #[cfg(test)]
 mod tests {
     use cairn_merkle::Digest;
 
     use super::*;
-    use crate::directive::{DIRECTIVE_FORMAT, MANDATED_FORMAT};
+    use crate::directive::{DELEGATED_FORMAT, DIRECTIVE_FORMAT};
     use crate::signature::Signature;
 
     fn version(n: u8) -> BundleRef {
         BundleRef { digest: Digest([n; 32]), version: format!("{n}.0.0"), envelope_bytes: 1 }
     }
 
-    fn pace() -> Pace {
-        let gates = Gates { failing_max: 0, refused_max: 100, p99_us_max: None };
-        Pace {
-            steps: vec![Step::Part(100), Step::Part(WHOLE)],
+    fn strategy() -> RolloutStrategy {
+        let gates = Gates { failing_max: 0, error_rate_max: 100, p99_us_max: None };
+        RolloutStrategy {
+            steps: vec![Step::Part(100), Step::Part(FULL_SHARE)],
             bake_ms: 9,
             gates,
             paused: false,
@@ -367,10 +372,10 @@ mod tests {
         }
     }
 
-    fn through(from: u8, pace: Pace) -> Option<Rollout> {
-        let Pace { steps, bake_ms, gates, paused, limits } = pace;
+    fn staged(from: u8, strategy: RolloutStrategy) -> Option<Rollout> {
+        let RolloutStrategy { steps, bake_ms, gates, paused, limits } = strategy;
         Some(Rollout {
-            from: version(from),
+            baseline: version(from),
             steps,
             step: 0,
             salt: 1,
@@ -382,7 +387,7 @@ mod tests {
         })
     }
 
-    /// Version 3 is live, 2 and 1 were before it.
+    /// Returns a directive with version 3 live, preceded by 2 and 1.
     fn older() -> Directive {
         Directive {
             format: DIRECTIVE_FORMAT,
@@ -397,22 +402,22 @@ mod tests {
             writer: String::new(),
             reason: String::new(),
             time_ms: 0,
-            before: vec![version(2), version(1)],
+            prior: vec![version(2), version(1)],
             quarantined: Vec::new(),
             plan: None,
-            mandate: None,
+            delegation: None,
             deleted: false,
             lineage: Default::default(),
         }
     }
 
-    fn bridged(target: u8, pace: Option<Pace>) -> Directive {
+    fn bridged(target: u8, strategy: Option<RolloutStrategy>) -> Directive {
         let policy = Policy {
             format: POLICY_FORMAT,
             key: [1; 32],
             channels: vec!["hunt/prod".to_owned()],
             publishers: Vec::new(),
-            pace,
+            strategy,
         };
         let body = policy.encode().unwrap();
         assert_eq!(Policy::decode(&body), Ok(policy));
@@ -425,61 +430,64 @@ mod tests {
             signature: Signature::default(),
         };
         Directive {
-            format: MANDATED_FORMAT,
+            format: DELEGATED_FORMAT,
             generation: 8,
             target: version(target),
-            before: crate::directive::before(
-                older().standing().cloned().collect(),
+            prior: crate::directive::prior_versions(
+                older().stable_versions().cloned().collect(),
                 &version(target).digest,
             ),
-            mandate: Some(Box::new(Mandate { policy, head })),
+            delegation: Some(Box::new(DelegationProof { policy, head })),
             ..older()
         }
     }
 
     #[test]
-    fn a_new_version_keeps_the_pace_and_an_old_one_is_back_at_once() {
+    fn strategy_applies_to_new_versions_but_not_to_rollbacks() {
         let older = older();
-        assert_eq!(bridged(9, None).follows(&older), Ok(()));
-        for back in [1, 2] {
-            assert_eq!(bridged(back, Some(pace())).follows(&older), Ok(()));
+        assert_eq!(bridged(9, None).check_follows(&older), Ok(()));
+        for rollback in [1, 2] {
+            assert_eq!(bridged(rollback, Some(strategy())).check_follows(&older), Ok(()));
         }
-        let new = bridged(9, Some(pace()));
-        assert!(new.follows(&older).unwrap_err().contains("1%,100%"));
-        let kept = Directive { rollout: through(3, pace()), ..new.clone() };
-        assert_eq!(kept.follows(&older), Ok(()));
-        let hasty = Directive { rollout: through(3, Pace { bake_ms: 0, ..pace() }), ..new.clone() };
-        assert!(hasty.follows(&older).is_err());
-        let elsewhere = Directive { rollout: through(8, pace()), ..new.clone() };
-        assert!(elsewhere.follows(&older).is_err(), "the other nodes would go to 8.0.0");
-        // What never was live does not become an old version by being called one.
-        let invented = Directive { before: vec![version(9)], ..bridged(2, Some(pace())) };
-        assert!(invented.follows(&older).is_err());
+        let new = bridged(9, Some(strategy()));
+        assert!(new.check_follows(&older).unwrap_err().contains("1%,100%"));
+        let compliant = Directive { rollout: staged(3, strategy()), ..new.clone() };
+        assert_eq!(compliant.check_follows(&older), Ok(()));
+        let unbaked = Directive {
+            rollout: staged(3, RolloutStrategy { bake_ms: 0, ..strategy() }),
+            ..new.clone()
+        };
+        assert!(unbaked.check_follows(&older).is_err());
+        let bad_baseline = Directive { rollout: staged(8, strategy()), ..new.clone() };
+        assert!(bad_baseline.check_follows(&older).is_err(), "baseline 8.0.0 was never live");
+        // A bridge cannot pass off a new version as previously live.
+        let forged = Directive { prior: vec![version(9)], ..bridged(2, Some(strategy())) };
+        assert!(forged.check_follows(&older).is_err());
     }
 
     #[test]
     fn a_bridge_rolls_back_along_the_line_but_cannot_extend_it() {
-        let (mut long, mut back) = (older(), bridged(8, Some(pace())));
+        let (mut long, mut rollback) = (older(), bridged(8, Some(strategy())));
         long.lineage.line = Some([2, 1, 8].map(version).into());
-        assert!(back.follows(&older()).is_err());
-        assert_eq!(back.follows(&long), Ok(()));
-        back.lineage.line = Some(vec![version(9)]);
-        assert!(back.follows(&long).unwrap_err().contains("its line"));
+        assert!(rollback.check_follows(&older()).is_err());
+        assert_eq!(rollback.check_follows(&long), Ok(()));
+        rollback.lineage.line = Some(vec![version(9)]);
+        assert!(rollback.check_follows(&long).unwrap_err().contains("its line"));
     }
 
     #[test]
-    fn a_frozen_channel_stays_frozen_and_takes_old_versions_alone() {
+    fn bridge_can_only_roll_back_a_frozen_channel() {
         let frozen = Directive { freeze: true, ..older() };
-        let back = bridged(2, None);
-        assert!(back.follows(&frozen).is_err(), "it would end the freeze");
-        assert_eq!(Directive { freeze: true, ..back }.follows(&frozen), Ok(()));
-        assert!(Directive { freeze: true, ..bridged(9, None) }.follows(&frozen).is_err());
-        assert!(Directive { freeze: true, ..bridged(9, None) }.follows(&older()).is_err());
+        let rollback = bridged(2, None);
+        assert!(rollback.check_follows(&frozen).is_err(), "it would end the freeze");
+        assert_eq!(Directive { freeze: true, ..rollback }.check_follows(&frozen), Ok(()));
+        assert!(Directive { freeze: true, ..bridged(9, None) }.check_follows(&frozen).is_err());
+        assert!(Directive { freeze: true, ..bridged(9, None) }.check_follows(&older()).is_err());
     }
 
     #[test]
-    fn a_policy_is_read_whole_or_not_at_all() {
-        let body = &bridged(9, Some(pace())).mandate.unwrap().policy.body;
+    fn decode_rejects_trailing_bytes_truncation_and_unknown_formats() {
+        let body = &bridged(9, Some(strategy())).delegation.unwrap().policy.body;
         let longer = [&body[..], b"more"].concat();
         assert!(matches!(Policy::decode(&longer), Err(Fault::Trailing { .. })));
         assert!(matches!(Policy::decode(&[3]), Err(Fault::UnknownFormat { actual: 3, .. })));

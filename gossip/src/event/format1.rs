@@ -1,6 +1,6 @@
-//! The event format of release 0.1: always readable, no longer written.
+//! The event format of the initial 0.1.0 build: always readable, no longer written.
 //!
-//! Its stream incarnations were numbered from 1 and had no epochs; they map to [`Life`]s of epoch
+//! Its stream incarnations were numbered from 1 and had no epochs; they map to [`Incarnation`]s of epoch
 //! 0.
 
 use bytes::Bytes;
@@ -8,7 +8,7 @@ use serde::Deserialize;
 
 use crate::event::{Batch, Event, EventKey, Routing};
 use crate::fault::Fault;
-use crate::id::{Life, NodeId, Stream};
+use crate::id::{Incarnation, NodeId, Stream};
 use crate::signature::Signature;
 use crate::vector::VersionVector;
 
@@ -20,8 +20,8 @@ struct OldStream {
 
 impl From<OldStream> for Stream {
     fn from(old: OldStream) -> Stream {
-        let life = Life { epoch: 0, boot: u64::from(old.incarnation) };
-        Stream { origin: old.origin, life }
+        let incarnation = Incarnation { epoch: 0, boot: u64::from(old.incarnation) };
+        Stream { origin: old.origin, incarnation }
     }
 }
 
@@ -59,19 +59,19 @@ impl From<OldEvent> for Event {
     }
 }
 
-/// A signed batch of format 1, as it lies in a log.
+/// A signed batch of format 1, as stored in a log.
 #[derive(Deserialize)]
 pub struct OldSignedBatch {
     /// The encoded batch.
     pub body: Bytes,
     /// The origin's public key.
     pub key: [u8; 32],
-    /// Over `body`.
+    /// Covers `body`.
     pub signature: Signature,
 }
 
-/// The stream and the first sequence number of an encoded batch.
-pub(crate) fn place(body: &[u8]) -> Result<(Stream, u64), postcard::Error> {
+/// Decodes only the stream and the first sequence number of a batch.
+pub(crate) fn peek(body: &[u8]) -> Result<(Stream, u64), postcard::Error> {
     let ((stream, first_seq), _) = postcard::take_from_bytes::<(OldStream, u64)>(body)?;
     Ok((stream.into(), first_seq))
 }
@@ -80,12 +80,14 @@ pub(crate) fn batch(body: &[u8]) -> Result<Batch, Fault> {
     let (old, rest) =
         postcard::take_from_bytes::<OldBatch>(body).map_err(|e| Fault::malformed("batch", &e))?;
     if !rest.is_empty() {
-        return Err(Fault::Trailing { what: "batch", extra_bytes: rest.len() });
+        return Err(Fault::Trailing { subject: "batch", extra_bytes: rest.len() });
     }
     let (stream, deps) = (Stream::from(old.stream), VersionVector::from(old.deps));
-    // The first batch of a life named all earlier ones of its origin.
-    let earlier = deps.of(stream.origin).rfind(|(earlier, _)| earlier.life < stream.life);
-    let continues = earlier.map(|(earlier, seq)| (earlier.life, *seq));
+    // In format 1, an incarnation's first batch depends on all earlier incarnations of its origin.
+    let earlier = deps
+        .by_origin(stream.origin)
+        .rfind(|(earlier, _)| earlier.incarnation < stream.incarnation);
+    let continues = earlier.map(|(earlier, seq)| (earlier.incarnation, *seq));
     let continues = continues.filter(|_| old.first_seq == 1);
     let (first_seq, lamport) = (old.first_seq, old.lamport);
     let events = old.events.into_iter().map(Event::from).collect();

@@ -4,40 +4,25 @@ use bytes::Bytes;
 
 use super::{Body, FLAG_TRACE, FRAME_BYTES_MAX, Frame, KINDS, TRACE_BYTES_MAX};
 
-/// Kind and flags.
-const HEAD_BYTES: usize = 2;
+/// Size of the kind and the flags.
+const HEADER_BYTES: usize = 2;
 
-/// Bytes from a peer that are not a frame. Our state is unchanged; the connection is closed.
+/// An invalid frame from a peer. Local state is unchanged; the connection is closed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
     /// The announced length is beyond the limit; nothing was allocated for it.
     #[error("a frame of {actual_bytes} bytes, limit {frame_bytes_max}")]
-    TooLarge {
-        /// What its length field says.
-        actual_bytes: u64,
-        /// [`FRAME_BYTES_MAX`].
-        frame_bytes_max: usize,
-    },
+    TooLarge { actual_bytes: u64, frame_bytes_max: usize },
     /// A frame too short to have a kind and flags.
-    #[error("a frame of {actual_bytes} bytes, at least {HEAD_BYTES} are needed")]
-    TooShort {
-        /// What its length field says.
-        actual_bytes: usize,
-    },
-    /// The kind is known but the rest is not what belongs to it.
+    #[error("a frame of {actual_bytes} bytes, at least {HEADER_BYTES} are needed")]
+    TooShort { actual_bytes: usize },
+    /// The kind is known, but the rest of the frame cannot be decoded.
     #[error("a frame of kind {kind} and {actual_bytes} bytes is malformed: {reason}")]
-    Malformed {
-        /// Its kind.
-        kind: u8,
-        /// Its length.
-        actual_bytes: usize,
-        /// What the decoder said.
-        reason: String,
-    },
+    Malformed { kind: u8, actual_bytes: usize, reason: String },
 }
 
 impl FrameError {
-    /// What to do about it.
+    /// Returns troubleshooting advice for the operator.
     pub fn hint(&self) -> &'static str {
         match self {
             FrameError::TooLarge { .. } | FrameError::TooShort { .. } => {
@@ -51,23 +36,23 @@ impl FrameError {
 }
 
 impl Frame {
-    /// The whole frame with its length, ready to be written.
+    /// Encodes the frame, including its length prefix.
     ///
     /// # Errors
-    /// [`FrameError`] when we made a frame that no peer reads: the senders in this crate keep below
-    /// the limit.
+    /// The frame exceeds the size limit. The senders in this crate stay below it.
     pub fn encode(&self) -> Result<Bytes, FrameError> {
-        let (mut head, mut flags) = (vec![0; 4 + HEAD_BYTES], 0);
+        let (mut header, mut flags) = (vec![0; 4 + HEADER_BYTES], 0);
         if let Some(trace) = &self.trace {
             let length = u8::try_from(trace.len()).unwrap_or(u8::MAX);
             flags |= FLAG_TRACE;
-            head.push(length);
-            head.extend(trace.bytes().take(usize::from(length)));
+            header.push(length);
+            header.extend(trace.bytes().take(usize::from(length)));
         }
-        let fields = head.len() - 1;
-        // The kind is written in front of its fields: there stands the last byte of the head.
-        let last = head.pop().unwrap_or_default();
-        let mut bytes = postcard::to_extend(&self.body, head).map_err(|error| {
+        let fields = header.len() - 1;
+        // postcard writes the kind before the fields. Let it occupy the header's last byte, then restore that
+        // byte.
+        let last = header.pop().unwrap_or_default();
+        let mut bytes = postcard::to_extend(&self.body, header).map_err(|error| {
             FrameError::Malformed { kind: 0, actual_bytes: 0, reason: error.to_string() }
         })?;
         let kind = std::mem::replace(&mut bytes[fields], last);
@@ -78,12 +63,8 @@ impl Frame {
         Ok(Bytes::from(bytes))
     }
 
-    /// Decodes what follows the length field; `None` is what a later release may say. The bytes are
-    /// used up.
-    ///
-    /// # Errors
-    /// A [`FrameError`] with the values. Never panics, allocates at most a small multiple of
-    /// `bytes`.
+    /// Decodes the bytes after the length field, overwriting some of them. Returns `None` for an unknown kind
+    /// or flag. Never panics, and allocates at most a small multiple of the input size.
     pub fn decode(bytes: &mut [u8]) -> Result<Option<Frame>, FrameError> {
         let actual_bytes = bytes.len();
         if actual_bytes > FRAME_BYTES_MAX {
@@ -97,7 +78,7 @@ impl Frame {
             return Ok(None);
         }
         let malformed = |reason: String| FrameError::Malformed { kind, actual_bytes, reason };
-        let (mut trace, mut fields) = (None, HEAD_BYTES);
+        let (mut trace, mut fields) = (None, HEADER_BYTES);
         if flags & FLAG_TRACE != 0 {
             let (length, text) =
                 rest.split_first().ok_or_else(|| malformed("no trace context".into()))?;
@@ -114,20 +95,20 @@ impl Frame {
         }
         // postcard reads the kind in front of its fields.
         bytes[fields - 1] = kind;
-        let (body, _later) = postcard::take_from_bytes::<Body>(&bytes[fields - 1..])
+        let (body, _trailing) = postcard::take_from_bytes::<Body>(&bytes[fields - 1..])
             .map_err(|error| malformed(error.to_string()))?;
         Ok(Some(Frame { trace, body }))
     }
 }
 
-/// Checks a frame's length field: how many bytes to read after it.
+/// Validates a frame's length field and returns the number of bytes that follow it.
 ///
 /// # Errors
 /// [`FrameError::TooLarge`] or [`FrameError::TooShort`], before anything is allocated.
 pub fn body_length(field: [u8; 4]) -> Result<usize, FrameError> {
     let actual_bytes = u64::from(u32::from_le_bytes(field));
     match usize::try_from(actual_bytes) {
-        Ok(short) if short < HEAD_BYTES => Err(FrameError::TooShort { actual_bytes: short }),
+        Ok(short) if short < HEADER_BYTES => Err(FrameError::TooShort { actual_bytes: short }),
         Ok(length) if length <= FRAME_BYTES_MAX => Ok(length),
         _ => Err(too_large(actual_bytes)),
     }
@@ -142,7 +123,7 @@ mod tests {
     use cairn_merkle::Digest;
 
     use super::*;
-    use crate::frame::SILENCE;
+    use crate::frame::KEEPALIVE;
     use crate::notice::Notice;
 
     fn decoded(bytes: &[u8]) -> Result<Option<Frame>, FrameError> {
@@ -153,7 +134,7 @@ mod tests {
     fn frames_round_trip_with_and_without_a_trace() {
         let bodies = [
             Body::Swim(Bytes::from_static(b"packet")),
-            Body::BlobNone { digest: Digest::of(b"x") },
+            Body::BlobNotFound { digest: Digest::of(b"x") },
             Body::Notice(Notice { kind: 1, body: Bytes::new() }),
         ];
         for (body, trace) in bodies
@@ -166,14 +147,14 @@ mod tests {
             let length = body_length([bytes[0], bytes[1], bytes[2], bytes[3]]).unwrap();
             assert_eq!(length, bytes.len() - 4);
             for end in 4..bytes.len() {
-                assert!(decoded(&bytes[..end]).is_err(), "cut at {end}");
+                assert!(decoded(&bytes[..end]).is_err(), "truncated at {end}");
             }
         }
     }
 
     #[test]
-    fn what_a_later_release_says_is_passed_over() {
-        let frame = Frame::new(Body::BlobNone { digest: Digest::of(b"x") });
+    fn unknown_fields_kinds_and_flags_are_skipped() {
+        let frame = Frame::new(Body::BlobNotFound { digest: Digest::of(b"x") });
         let bytes = frame.encode().unwrap().to_vec();
         let longer = [&bytes[..], b"a later field"].concat();
         assert_eq!(decoded(&longer), Ok(Some(frame)));
@@ -184,8 +165,8 @@ mod tests {
         };
         assert_eq!(with(4, KINDS), Ok(None), "an unknown kind");
         assert_eq!(with(5, 4), Ok(None), "an unknown flag");
-        assert_eq!(decoded(&SILENCE), Ok(None));
-        // The last kind is known: the count is right.
+        assert_eq!(decoded(&KEEPALIVE), Ok(None));
+        // `KINDS` matches the last variant.
         let last = Frame::new(Body::Lamport(1)).encode().unwrap();
         assert_eq!(last[4], KINDS - 1);
     }

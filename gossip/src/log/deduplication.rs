@@ -1,11 +1,11 @@
-//! The log's keys, and what it retains of evicted events.
+//! The log's deduplication keys, and the metadata that it retains for evicted events.
 
 use serde::{Deserialize, Serialize};
 
 use super::Log;
 use crate::dropped::DroppedKeys;
 use crate::event::EventKey;
-use crate::evicted::{ASKED_MAX, EvictedPage, FetchedKeys, Label, PAGE_KEYS_MAX};
+use crate::evicted::{EvictedPage, FetchedKeys, Label, PAGE_KEYS_MAX, REQUEST_STREAMS_MAX};
 use crate::header::BatchHeader;
 use crate::id::{Dot, Stream};
 use crate::keys::{FirstCopy, KeyDigest, KeyKind, NOT_IN_LOG};
@@ -13,7 +13,7 @@ use crate::vector::DotRange;
 
 /// Consecutive events of one batch that have the same label.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(super) struct Run {
+pub(super) struct LabelRun {
     pub(super) position: u64,
     pub(super) label: Label,
     pub(super) count: u32,
@@ -27,7 +27,7 @@ impl Log {
             .map(|one| Label::new(&one.topic, one.channel.as_deref()))
             .collect();
         let runs = labels.chunk_by(PartialEq::eq);
-        self.labels.extend(runs.map(|run| Run {
+        self.labels.extend(runs.map(|run| LabelRun {
             position,
             label: run[0],
             count: run.len() as u32,
@@ -43,7 +43,7 @@ impl Log {
         idempotency: &[(u32, KeyDigest)],
     ) -> Vec<u32> {
         let dot = |index: u32| Dot { seq: first.seq + u64::from(index), ..first };
-        // An idempotency key is a promise of one agent.
+        // Idempotency keys are scoped to the agent that accepted the event.
         if self.own.contains(&first.stream.origin) {
             for (index, key) in idempotency {
                 self.keys.insert_published(*key, dot(*index), position);
@@ -56,7 +56,7 @@ impl Log {
     }
 
     /// Restores the keys of an evicted batch. Call it before appending the retained ones.
-    pub(crate) fn recall(&mut self, position: u64, batch: &DroppedKeys) {
+    pub(crate) fn restore_keys(&mut self, position: u64, batch: &DroppedKeys) {
         let first = Dot { stream: batch.stream, seq: batch.first_seq };
         self.index_keys((position, first), &batch.keys, &batch.idempotency);
     }
@@ -73,22 +73,23 @@ impl Log {
         copies.collect()
     }
 
-    /// Takes the summary of a gap, if a peer supplied one. Returns the keys to store and index.
-    pub(crate) fn describe_gap(
+    /// Stores the summary of a gap, if a peer supplied one. Returns the keys to persist and index.
+    pub(crate) fn record_gap(
         &mut self,
         DotRange { stream, first, last }: DotRange,
         page: Option<EvictedPage>,
     ) -> Vec<FetchedKeys> {
-        let position = self.next_local();
+        let position = self.next_position();
         let ours = self.evicted.entry(stream).or_default();
-        ours.lacks_keys |= page.as_ref().is_none_or(|page| page.through < last);
+        ours.keys_missing |= page.as_ref().is_none_or(|page| page.through < last);
         let Some(EvictedPage { keys, mut summary, .. }) = page else { return Vec::new() };
-        summary.lacks_keys |= ours.lacks_keys;
+        summary.keys_missing |= ours.keys_missing;
         *ours = summary;
         let mut rows = Vec::new();
         for kind in [KeyKind::Event, KeyKind::Forwarded] {
-            let inside =
-                keys.iter().filter(|(seq, of, _)| *of == kind && (first..=last).contains(seq));
+            let inside = keys
+                .iter()
+                .filter(|(seq, key_kind, _)| *key_kind == kind && (first..=last).contains(seq));
             let inside: Vec<_> = inside.map(|(seq, _, key)| (*seq, *key)).collect();
             let row = |keys: &[_]| FetchedKeys { kind, position, stream, keys: keys.to_vec() };
             rows.extend(inside.chunks(PAGE_KEYS_MAX).map(row));
@@ -96,17 +97,21 @@ impl Log {
         rows
     }
 
-    /// Describes the evicted events that follow each of `asked`, as far as that fits a frame.
-    pub(crate) fn evicted_pages(&mut self, asked: &[Dot]) -> Vec<EvictedPage> {
+    /// Returns the keys and labels of the evicted events after each `requested` dot, as far as they fit a
+    /// frame.
+    pub(crate) fn evicted_pages(&mut self, requested: &[Dot]) -> Vec<EvictedPage> {
         let (mut pages, mut budget) = (Vec::new(), PAGE_KEYS_MAX);
-        let unexpired = asked.iter().filter(|after| after.stream.life.epoch >= self.gone.floor());
-        for &after in unexpired.take(ASKED_MAX) {
+        let unexpired = requested
+            .iter()
+            .filter(|after| after.stream.incarnation.epoch >= self.dropped.horizon());
+        for &after in unexpired.take(REQUEST_STREAMS_MAX) {
             let summary = self.evicted.get(&after.stream).cloned().unwrap_or_default();
-            let Some(room @ 1..) = budget.checked_sub(summary.weight()) else { break };
-            let (mut keys, gone) = (self.keys.after(after, room), self.gone.get(&after.stream));
-            keys.retain(|(seq, ..)| *seq <= gone);
-            budget = room - keys.len();
-            let through = keys.last().filter(|_| budget == 0).map_or(gone, |(seq, ..)| *seq);
+            let Some(capacity @ 1..) = budget.checked_sub(summary.weight()) else { break };
+            let (mut keys, dropped) =
+                (self.keys.after(after, capacity), self.dropped.get(&after.stream));
+            keys.retain(|(seq, ..)| *seq <= dropped);
+            budget = capacity - keys.len();
+            let through = keys.last().filter(|_| budget == 0).map_or(dropped, |(seq, ..)| *seq);
             pages.push(EvictedPage { after, through, keys, summary });
         }
         pages
@@ -116,7 +121,7 @@ impl Log {
     pub(crate) fn limit_keys(&mut self, keys_max: usize) -> Vec<Stream> {
         let mut streams = self.keys.limit(keys_max);
         streams.retain(|stream| {
-            !std::mem::replace(&mut self.evicted.entry(*stream).or_default().lacks_keys, true)
+            !std::mem::replace(&mut self.evicted.entry(*stream).or_default().keys_missing, true)
         });
         streams
     }
@@ -126,18 +131,18 @@ impl Log {
     pub(crate) fn missing_keys(&self) -> Option<(KeyKind, u64)> {
         KeyKind::ALL.into_iter().find_map(|kind| {
             let has_holes =
-                kind == KeyKind::Event && self.evicted.values().any(|one| one.lacks_keys);
+                kind == KeyKind::Event && self.evicted.values().any(|one| one.keys_missing);
             let from = self.keys.complete_from(kind).or(has_holes.then_some(0))?;
             Some((kind, from.max(self.first)))
         })
     }
 
     /// Whether an event with this key was delivered, in the log or not.
-    pub(crate) fn knows_key(&self, key: &EventKey) -> bool {
+    pub(crate) fn contains_key(&self, key: &EventKey) -> bool {
         self.keys.first(key.indexed()).is_some()
     }
 
-    /// The event that won this key, while it is in the log.
+    /// Returns the first event with this key, if it is still in the log.
     pub(crate) fn first_copy(&self, key: &EventKey) -> Option<Dot> {
         self.dot_of(self.keys.first(key.indexed())?)
     }

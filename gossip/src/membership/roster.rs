@@ -1,4 +1,4 @@
-//! The live members, kept up to date from foca's notifications without a pass over all of them.
+//! The set of live members, updated incrementally from foca's notifications.
 
 use std::collections::BTreeMap;
 
@@ -6,22 +6,21 @@ use super::Member;
 use crate::id::{NodeId, Peer};
 use crate::identity::Identity;
 
-/// See the [module](self).
 #[derive(Default)]
 pub(super) struct Roster {
-    /// The newest run of each other node.
+    /// The latest boot of each other node.
     pub(super) members: BTreeMap<NodeId, Member>,
-    /// Runs that foca holds for alive but that are not members: earlier runs of a node, which are not yet declared
-    /// down, and nodes beyond the limit.
+    /// Peers that foca considers alive but that are not members: earlier boots that are not yet declared
+    /// down, and nodes beyond the member limit.
     pub(super) spare: BTreeMap<Peer, Member>,
-    /// [`Identity::rejoins`], where that is not 0.
+    /// Nonzero values of [`Identity::rejoins`].
     rejoins: BTreeMap<Peer, u32>,
     /// The nodes whose entry in `members` has changed.
     pub(super) changed: Vec<NodeId>,
 }
 
 impl Roster {
-    /// A run is alive. Returns false if it does not fit within `members_max`.
+    /// Records that a peer is alive. Returns false if it would exceed `members_max`.
     pub(super) fn up(&mut self, identity: Identity, own: NodeId, members_max: usize) -> bool {
         let Identity { peer, addr, rejoins } = identity;
         self.rejoins.extend((rejoins > 0).then_some((peer, rejoins)));
@@ -37,7 +36,7 @@ impl Roster {
         fits
     }
 
-    /// A run is down. Another run of its node, or a node that did not fit, takes its place.
+    /// Removes a failed peer, and promotes another boot of its node or a node that exceeded the limit.
     pub(super) fn down(&mut self, peer: Peer, own: NodeId) {
         self.rejoins.remove(&peer);
         if self.spare.remove(&peer).is_some()
@@ -47,12 +46,13 @@ impl Roster {
         }
         self.members.remove(&peer.node);
         self.changed.push(peer.node);
-        let is_free = |run: &&Peer| run.node != own && !self.members.contains_key(&run.node);
+        let is_eligible =
+            |spare: &&Peer| spare.node != own && !self.members.contains_key(&spare.node);
         let next = self
             .spare
             .keys()
-            .filter(is_free)
-            .max_by_key(|run| (run.node == peer.node, **run))
+            .filter(is_eligible)
+            .max_by_key(|spare| (spare.node == peer.node, **spare))
             .copied();
         if let Some(next) = next.and_then(|next| self.spare.remove(&next)) {
             self.changed.push(next.peer.node);
@@ -60,7 +60,7 @@ impl Roster {
         }
     }
 
-    /// A run has refuted its death under a new identity.
+    /// Records the new identity of a peer that rejoined after being declared down.
     pub(super) fn renamed(&mut self, identity: &Identity) {
         if identity.rejoins > 0
             && (self.contains(&identity.peer) || self.spare.contains_key(&identity.peer))
@@ -73,7 +73,7 @@ impl Roster {
         self.members.get(&peer.node).is_some_and(|member| member.peer == *peer)
     }
 
-    /// The identity under which foca knows a member.
+    /// Returns a member's foca identity.
     pub(super) fn identity(&self, peer: &Peer) -> Option<Identity> {
         let addr = self.members.get(&peer.node).filter(|member| member.peer == *peer)?.addr.clone();
         Some(Identity { peer: *peer, rejoins: self.rejoins.get(peer).copied().unwrap_or(0), addr })

@@ -1,43 +1,43 @@
-//! Anti-entropy for statuses: two nodes compare what they know, and the lagging one catches up.
+//! Anti-entropy for statuses: two nodes compare checksums, and the lagging node catches up.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::table::{RANGES, Sums, range_of};
+use super::table::{Checksums, RANGES, range_of};
 use super::{Statuses, frames};
-use crate::changes::run;
+use crate::changes::boot_id;
+use crate::effects::Effects;
 use crate::frame::Body;
-use crate::fx::Fx;
 use crate::id::Peer;
 use crate::output::Class;
 use crate::status::NodeStatus;
 use crate::time::Time;
 
-/// How long a peer may take to tell what it was asked for, before another one is.
-const ANSWERS_WITHIN: Duration = Duration::from_millis(500);
-/// Most runs in a [`Body::StatusKnown`], so that they fit a frame. The rest follow in others.
-const RUNS_MAX: usize = 4_096;
-/// Most runs that one [`Body::StatusAsk`] asks for. The rest are asked of other peers.
-const ASKED_MAX: usize = 1_024;
-/// From this many records on, the sums of ranges cost less than listing all runs at each difference.
-const RANGES_FROM: usize = 256;
+/// Timeout for a status request, after which another peer may be tried.
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
+/// Maximum number of entries in a [`Body::StatusVersions`], so that it fits a frame. Longer lists are split.
+const VERSIONS_MAX: usize = 4_096;
+/// Maximum number of boot ids in a [`Body::StatusRequest`]. The rest are requested from other peers.
+const REQUEST_IDS_MAX: usize = 1_024;
+/// Table size from which range checksums cost less than listing all versions on each mismatch.
+const RANGES_THRESHOLD: usize = 256;
 
 impl Statuses {
-    /// This node's record, once it has one.
+    /// Returns this node's status, once set.
     fn own(&self) -> Option<&NodeStatus> {
         Some(&self.own).filter(|own| own.seq > 0)
     }
 
-    /// The records whose runs have this short name.
-    pub(super) fn of_run(&self, name: u32) -> impl Iterator<Item = &NodeStatus> + Clone {
-        self.table.of_run(name).chain(self.own().filter(|own| run(&own.node, own.boot) == name))
+    /// Returns the records with this boot id.
+    pub(super) fn by_boot_id(&self, id: u32) -> impl Iterator<Item = &NodeStatus> + Clone {
+        self.table.by_boot_id(id).chain(self.own().filter(|own| boot_id(&own.node, own.boot) == id))
     }
 
-    /// The sum of the live nodes' records, and of each range. Two nodes have the same, but for chance, exactly when
-    /// they know the same records.
-    fn sums(&self) -> (u64, [[u8; 4]; RANGES]) {
-        let mut sums: Sums = self.table.sums;
+    /// Returns the checksum of all live nodes' records, and of each range. Barring collisions, equal
+    /// checksums mean equal records.
+    fn checksums(&self) -> (u64, [[u8; 4]; RANGES]) {
+        let mut sums: Checksums = self.table.checksums;
         self.own().into_iter().for_each(|own| sums.add(own));
         (
             sums.0.into_iter().fold(0, u64::wrapping_add),
@@ -45,75 +45,83 @@ impl Statuses {
         )
     }
 
-    /// Whether nothing is about to be told: then a difference is one.
-    pub(crate) fn is_quiet(&self, now: Time) -> bool {
-        !self.gathers && now >= self.quiet_at
+    /// Returns whether no update is pending or in flight, so that a mismatch indicates real divergence.
+    pub(crate) fn is_settled(&self, now: Time) -> bool {
+        !self.flush_armed && now >= self.settled_at
     }
 
-    /// Sends the sum of what is known.
-    pub(crate) fn compare(&self, to: Peer, fx: &mut Fx<'_>) {
-        let (sum, ranges) = self.sums();
-        let ranges = if self.table.len() < RANGES_FROM { &[] } else { ranges.as_flattened() };
-        fx.send(to, Body::StatusSum { sum, ranges: Bytes::copy_from_slice(ranges) }, Class::Bulk);
+    pub(crate) fn send_checksum(&self, to: Peer, fx: &mut Effects<'_>) {
+        let (sum, ranges) = self.checksums();
+        let ranges = if self.table.len() < RANGES_THRESHOLD { &[] } else { ranges.as_flattened() };
+        fx.send(
+            to,
+            Body::StatusChecksum { sum, ranges: Bytes::copy_from_slice(ranges) },
+            Class::Bulk,
+        );
     }
 
-    /// A peer's sum: whoever sees a difference says what it has.
-    pub(crate) fn compared(&self, peer: Peer, sum: u64, ranges: &[u8], fx: &mut Fx<'_>) {
-        let ((own_sum, ours), (theirs, _)) = (self.sums(), ranges.as_chunks());
+    /// Handles a peer's checksum. On a mismatch, responds with the versions in the differing ranges.
+    pub(crate) fn on_checksum(&self, peer: Peer, sum: u64, ranges: &[u8], fx: &mut Effects<'_>) {
+        let ((own_sum, ours), (theirs, _)) = (self.checksums(), ranges.as_chunks());
         if sum == own_sum {
             return;
         }
         let differing = (0..RANGES).filter(|range| theirs.get(*range) != ours.get(*range));
         let records = differing.flat_map(|range| {
-            let own = self.own().filter(|own| range_of(run(&own.node, own.boot)) == range);
+            let own = self.own().filter(|own| range_of(boot_id(&own.node, own.boot)) == range);
             self.table.alive_in(range).chain(own)
         });
-        let mut places: Vec<_> =
-            records.map(|status| (run(&status.node, status.boot), status.seq)).collect();
-        places.sort_unstable();
-        // An empty list says that the peer's own record is missing.
-        for part in places.chunks(RUNS_MAX).chain(places.is_empty().then_some(&[][..])) {
-            fx.send(peer, Body::StatusKnown(part.to_vec()), Class::Bulk);
+        let mut versions: Vec<_> =
+            records.map(|status| (boot_id(&status.node, status.boot), status.seq)).collect();
+        versions.sort_unstable();
+        // An empty list signals that the peer's own record is missing.
+        for part in versions.chunks(VERSIONS_MAX).chain(versions.is_empty().then_some(&[][..])) {
+            fx.send(peer, Body::StatusVersions(part.to_vec()), Class::Bulk);
         }
     }
 
-    /// A peer says which records it has: we ask for those that we lack. It is told our own unless it lists that:
-    /// perhaps nobody else has it, and few would ever ask here.
-    pub(crate) fn others_know(&mut self, peer: Peer, places: &[(u32, u64)], fx: &mut Fx<'_>) {
-        let lacks = |same: &&[(u32, u64)]| {
-            let known = same.iter().take(1).flat_map(|(run, _)| self.of_run(*run));
+    /// Requests the missing or outdated records in a peer's version list. Also pushes this node's status if
+    /// unlisted, because it may exist nowhere else and few peers pull from this node.
+    pub(crate) fn on_versions(
+        &mut self,
+        peer: Peer,
+        versions: &[(u32, u64)],
+        fx: &mut Effects<'_>,
+    ) {
+        let is_missing = |group: &&[(u32, u64)]| {
+            let known = group.iter().take(1).flat_map(|(id, _)| self.by_boot_id(*id));
             let is_older = |one: &NodeStatus| {
-                one.node != self.own.node && same.iter().any(|(_, seq)| one.seq < *seq)
+                one.node != self.own.node && group.iter().any(|(_, seq)| one.seq < *seq)
             };
-            known.clone().count() < same.len() || known.clone().any(is_older)
+            known.clone().count() < group.len() || known.clone().any(is_older)
         };
-        let lacking = places.chunk_by(|one, other| one.0 == other.0).filter(lacks);
-        let lacking: Vec<u32> = lacking.filter_map(|same| Some(same.first()?.0)).collect();
-        self.ask(peer, lacking, fx);
-        let own = (run(&self.own.node, self.own.boot), self.own.seq);
-        if self.own.seq > 0 && self.is_quiet(fx.now) && !places.contains(&own) {
+        let missing = versions.chunk_by(|one, other| one.0 == other.0).filter(is_missing);
+        let missing: Vec<u32> = missing.filter_map(|group| Some(group.first()?.0)).collect();
+        self.request(peer, missing, fx);
+        let own = (boot_id(&self.own.node, self.own.boot), self.own.seq);
+        if self.own.seq > 0 && self.is_settled(fx.now) && !versions.contains(&own) {
             fx.send(peer, Body::Status(vec![self.own.clone()]), Class::Bulk);
         }
     }
 
-    /// Asks a peer for whole records, unless another one was asked a moment ago.
-    pub(super) fn ask(&mut self, peer: Peer, runs: Vec<u32>, fx: &mut Fx<'_>) {
-        let (now, asked_max) = (fx.now, fx.config.members_max);
-        self.asked.retain(|_, at| now.since(*at) < ANSWERS_WITHIN);
-        let is_new = |run: &u32| {
-            self.asked.len() < asked_max
-                && !self.asked.contains_key(run)
-                && self.asked.insert(*run, now).is_none()
+    /// Requests full records from `peer`, except those with an outstanding request.
+    pub(super) fn request(&mut self, peer: Peer, ids: Vec<u32>, fx: &mut Effects<'_>) {
+        let (now, requested_max) = (fx.now, fx.config.members_max);
+        self.requested.retain(|_, at| now.since(*at) < REQUEST_TIMEOUT);
+        let is_new = |id: &u32| {
+            self.requested.len() < requested_max
+                && !self.requested.contains_key(id)
+                && self.requested.insert(*id, now).is_none()
         };
-        let runs: Vec<u32> = runs.into_iter().filter(is_new).take(ASKED_MAX).collect();
-        if !runs.is_empty() {
-            fx.send(peer, Body::StatusAsk(runs), Class::Bulk);
+        let ids: Vec<u32> = ids.into_iter().filter(is_new).take(REQUEST_IDS_MAX).collect();
+        if !ids.is_empty() {
+            fx.send(peer, Body::StatusRequest(ids), Class::Bulk);
         }
     }
 
-    /// A peer asks for whole records.
-    pub(crate) fn asked_for(&self, peer: Peer, asked: &[u32], fx: &mut Fx<'_>) {
-        let statuses = asked.iter().take(RUNS_MAX).flat_map(|run| self.of_run(*run));
+    /// Responds to a request for full records.
+    pub(crate) fn on_request(&self, peer: Peer, ids: &[u32], fx: &mut Effects<'_>) {
+        let statuses = ids.iter().take(VERSIONS_MAX).flat_map(|id| self.by_boot_id(*id));
         for part in frames(statuses.cloned().collect(), |status| status) {
             fx.send(peer, Body::Status(part), Class::Bulk);
         }

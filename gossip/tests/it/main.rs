@@ -1,16 +1,16 @@
 //! The integration tests, in one binary because each additional binary links all dependencies
 //! again.
 
-mod bridged;
+mod broadcast;
 mod bundles;
-mod catching_up;
-mod frozen;
+mod catch_up;
+mod delegation;
+mod golden_files;
 mod large;
-mod laws;
 mod limits;
 mod members;
 mod net;
+mod properties;
 mod replicas;
 mod retention;
 mod soak;
-mod spread;

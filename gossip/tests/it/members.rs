@@ -3,9 +3,9 @@
 use cairn_gossip::{Alarm, Body, Frame, Input, NodeId, Peer};
 use cairn_merkle::Digest;
 
-use crate::net::{Disk, Net, addr, stranger};
+use crate::net::{Disk, Net, addr, fake_peer};
 
-/// Tells node 1 of members that the test does not run.
+/// Sends node 1 a list of `count` fake members.
 fn introduce(net: &mut Net, count: u32) {
     let entries = (0..count).flat_map(|n| {
         let peer = Peer { node: NodeId::of_key(Digest::of(&n.to_le_bytes()).as_bytes()), boot: 1 };
@@ -14,15 +14,15 @@ fn introduce(net: &mut Net, count: u32) {
         postcard::to_extend(&member, Vec::new()).unwrap()
     });
     let frame = Frame::new(Body::Members { after: None, through: None, list: entries.collect() });
-    net.input(1, Input::Received { from: stranger(99), frame });
+    net.input(1, Input::Received { from: fake_peer(99), frame });
 }
 
 #[test]
-fn a_joining_node_fetches_a_long_list_in_pages() {
+fn joining_node_fetches_member_list_in_pages() {
     let mut net = Net::new(1, |_| {});
     introduce(&mut net, 5_000);
     net.boot(2, Disk::default());
-    net.until(1_000, "it knows all", |net| net.nodes[&2].replica.members().len() == 5_002);
+    net.until(1_000, "full list", |net| net.nodes[&2].replica.members().len() == 5_002);
     assert!(net.sent["members"].0 > 1, "{:?}", net.sent);
 }
 

@@ -1,29 +1,29 @@
-//! A few replicas together: published events arrive exactly once on every node, despite loss.
+//! Multi-replica tests: published events arrive exactly once on every node, despite loss.
 
 use std::time::Duration;
 
-use crate::net::{self, Net, directive, event, node, sign, stranger};
-use cairn_gossip::status::DOWN_KEPT;
+use crate::net::{self, Net, directive, event, fake_peer, node, sign};
+use cairn_gossip::status::DOWN_RETENTION;
 use cairn_gossip::{
-    Alarm, Body, Copied, Cursor, Epoch, EventKey, Frame, Input, Level, NodeId, Notice, Output,
-    Publish, PublishError, SignedBatch,
+    Alarm, Body, Cursor, DuplicateIdentity, Epoch, EventKey, Frame, Input, Level, NodeId, Notice,
+    Output, Publish, PublishError, SignedBatch,
 };
 
-pub(crate) fn plain(_: &mut cairn_gossip::Config) {}
+pub(crate) fn default_config(_: &mut cairn_gossip::Config) {}
 
 pub(crate) fn joined(count: u8) -> Net {
-    let mut net = Net::new(count, plain);
+    let mut net = Net::new(count, default_config);
     net.until(10_000, "all join", Net::joined);
     net
 }
 
 #[test]
-fn an_event_reaches_everybody_at_once() {
+fn event_is_pushed_to_all_nodes() {
     let mut net = joined(5);
     net.publish(3, 1, event("dragon"), Level::Local);
-    let took = net
+    let elapsed = net
         .until(100, "all deliver", |net| net.nodes.values().all(|node| node.delivered.len() == 1));
-    assert!(took <= 10, "two syncs and two hops took {took} ms");
+    assert!(elapsed <= 10, "two syncs and two hops took {elapsed} ms");
     net.check_deliveries(1);
     assert!(net.vectors_agree());
 }
@@ -44,14 +44,14 @@ fn lost_frames_are_repaired() {
 }
 
 #[test]
-fn a_partition_heals_and_nothing_comes_twice() {
+fn partition_heals_without_duplicates() {
     let mut net = joined(5);
     net.partition(&[1, 2], &[3, 4, 5]);
     for request in 0..200 {
         net.publish(if request % 2 == 0 { 1 } else { 4 }, request, event("t"), Level::Local);
         net.run(50);
     }
-    net.cut.clear();
+    net.blocked.clear();
     net.until(15_000, "halves agree", |net| {
         net.vectors_agree() && net.nodes.values().all(|node| node.delivered.len() == 200)
     });
@@ -60,7 +60,7 @@ fn a_partition_heals_and_nothing_comes_twice() {
 }
 
 #[test]
-fn a_crashed_node_comes_back_with_what_it_synced() {
+fn crashed_node_recovers_synced_events() {
     let mut net = joined(3);
     for request in 0..50 {
         net.publish(2, request, event("t"), Level::Local);
@@ -77,12 +77,12 @@ fn a_crashed_node_comes_back_with_what_it_synced() {
     net.until(10_000, "agree", Net::vectors_agree);
     net.publish(2, 1_000, event("t"), Level::Local);
     net.run(20);
-    assert_eq!(net.nodes[&2].replica.stream().life.boot >> 32, 2);
+    assert_eq!(net.nodes[&2].replica.stream().incarnation.boot >> 32, 2);
     net.until(1_000, "the new stream arrives", Net::vectors_agree);
 }
 
 #[test]
-fn a_thousand_missed_events_are_repaired_once() {
+fn missed_events_are_repaired_without_redundancy() {
     let mut net = joined(4);
     let disk = net.crash(4);
     let mut big = event("t");
@@ -97,17 +97,17 @@ fn a_thousand_missed_events_are_repaired_once() {
     net.until(5_000, "the others agree", Net::vectors_agree);
     let before: u64 = net.nodes.values().map(|node| node.replica.stats().repaired).sum();
     net.boot(4, disk);
-    let took = net.until(5_000, "agree", Net::vectors_agree);
+    let elapsed = net.until(5_000, "agree", Net::vectors_agree);
     let batches = net.nodes[&1].disk.log.len() as u64;
     let repaired: u64 =
         net.nodes.values().map(|node| node.replica.stats().repaired).sum::<u64>() - before;
     assert!(repaired <= batches + batches / 4, "{repaired} batches sent for {batches} missed");
-    assert!(took < 2_000, "took {took} ms");
+    assert!(elapsed < 2_000, "took {elapsed} ms");
     assert_eq!(net.nodes[&4].delivered.len(), 1_000);
 }
 
 #[test]
-fn a_retry_gets_the_first_event() {
+fn retry_returns_original_event() {
     let mut net = joined(3);
     let mut keyed = event("t");
     keyed.idempotency = Some([7; 16]);
@@ -118,10 +118,10 @@ fn a_retry_gets_the_first_event() {
     let first = net.nodes[&1].published[&1].clone().unwrap();
     assert!(!first.retry);
     for request in [2, 3] {
-        let again = net.nodes[&1].published[&request].clone().unwrap();
-        assert_eq!((again.dot, again.retry), (first.dot, true));
+        let retried = net.nodes[&1].published[&request].clone().unwrap();
+        assert_eq!((retried.dot, retried.retry), (first.dot, true));
     }
-    // Also after a restart; and a retry writes nothing.
+    // Deduplication survives a restart, and a retry writes nothing.
     let disk = net.crash(1);
     let length = disk.log.len();
     net.boot(1, disk);
@@ -132,7 +132,7 @@ fn a_retry_gets_the_first_event() {
 }
 
 #[test]
-fn a_level_is_met_or_its_outcome_is_unknown() {
+fn durability_level_is_met_or_times_out() {
     let mut net = joined(3);
     net.publish(1, 1, event("t"), Level::Replicated { count: 2 });
     net.run(2);
@@ -140,16 +140,16 @@ fn a_level_is_met_or_its_outcome_is_unknown() {
     net.until(100, "confirmed", |net| net.nodes[&1].published.contains_key(&1));
     assert!(net.nodes[&1].published[&1].is_ok());
     net.publish(1, 2, event("t"), Level::Replicated { count: 3 });
-    net.until(6_000, "time is over", |net| net.nodes[&1].published.contains_key(&2));
+    net.until(6_000, "timed out", |net| net.nodes[&1].published.contains_key(&2));
     let error = net.nodes[&1].published[&2].clone().unwrap_err();
-    assert!(matches!(error, PublishError::Timeout { confirmed: 2, wanted: 3, .. }), "{error}");
+    assert!(matches!(error, PublishError::Timeout { confirmed: 2, required: 3, .. }), "{error}");
     net.publish(1, 3, event("t"), Level::Replicated { count: 9 });
     let error = net.nodes[&1].published[&3].clone().unwrap_err();
     assert!(matches!(error, PublishError::LevelTooHigh { actual: 9, count_max: 7 }));
 }
 
 #[test]
-fn a_lost_push_is_confirmed_through_repair() {
+fn lost_push_is_acknowledged_through_repair() {
     let mut net = joined(3);
     net.lose_one_in = 1;
     net.publish(1, 1, event("t"), Level::Replicated { count: 2 });
@@ -160,43 +160,43 @@ fn a_lost_push_is_confirmed_through_repair() {
 }
 
 #[test]
-fn a_retry_learns_what_peers_hold_although_nothing_differs() {
+fn retry_of_already_replicated_event_is_acknowledged() {
     let mut net = joined(3);
     let mut keyed = event("t");
     keyed.idempotency = Some([7; 16]);
     net.publish(1, 1, keyed.clone(), Level::Local);
-    net.until(1_000, "all hold it", |net| net.nodes.values().all(|n| n.delivered.len() == 1));
+    net.until(1_000, "replicated", |net| net.nodes.values().all(|n| n.delivered.len() == 1));
     net.publish(1, 2, keyed, Level::Replicated { count: 2 });
     net.until(6_000, "answered", |net| net.nodes[&1].published.contains_key(&2));
     assert!(net.nodes[&1].published[&2].is_ok(), "{:?}", net.nodes[&1].published[&2]);
 }
 
 #[test]
-fn a_proposal_behind_another_write_is_announced_at_once() {
+fn proposal_behind_pending_write_is_broadcast_promptly() {
     let mut net = joined(3);
     let head = net.add_bundle(1, 1, &[1]);
     net.run(100);
     let one = directive(None, 1, &head.bundle);
     let two = directive(Some(&one), 2, &head.bundle);
-    // The others know the first record already, so nobody answers to it.
-    net.cut.extend([(2, 1), (3, 1)]);
+    // The peers already have the first record, so it triggers no response.
+    net.blocked.extend([(2, 1), (3, 1)]);
     net.input(2, Input::Propose { record: one.clone(), trace: None });
     net.run(50);
-    net.cut.clear();
+    net.blocked.clear();
     let from = Input::Received { from: net.peer(2), frame: Frame::new(Body::Channel(one)) };
     net.input(1, from);
     net.input(1, Input::Propose { record: two, trace: None });
-    let took = net.until(1_000, "all have it", |net| {
+    let elapsed = net.until(1_000, "replicated", |net| {
         let directive = |node: &net::Node| node.replica.directive("hunt/prod").cloned();
         net.nodes.values().all(|node| directive(node).is_some_and(|d| d.generation == 2))
     });
-    assert!(took <= 20, "{took} ms: it waited for a pulse");
+    assert!(elapsed <= 20, "{elapsed} ms: delayed until a heartbeat");
 }
 
 #[test]
-fn a_rewound_node_is_believed_again() {
+fn status_of_restored_node_is_accepted() {
     let mut net = joined(3);
-    let said = |net: &Net| {
+    let seen_status = |net: &Net| {
         let status = net.nodes[&2].replica.status(&node(1));
         status.map(|status| status.bytes.clone())
     };
@@ -204,18 +204,18 @@ fn a_rewound_node_is_believed_again() {
     for text in ["one", "two", "three"] {
         net.input(1, Input::SetStatus(text.into()));
     }
-    net.until(100, "told", |net| said(net) == Some("three".into()));
+    net.until(100, "received", |net| seen_status(net) == Some("three".into()));
     net.crash(1);
-    // The copy counts fewer starts than the run that ended, and says less than it did.
+    // The restored disk has a lower boot count, and the new status has a lower sequence number.
     let mut old = old;
     old.starts -= 1;
     net.boot(1, old);
     net.input(1, Input::SetStatus("four".into()));
-    net.until(10_000, "believed", |net| said(net) == Some("four".into()));
+    net.until(10_000, "accepted", |net| seen_status(net) == Some("four".into()));
 }
 
 #[test]
-fn a_context_that_is_not_here_is_waited_for() {
+fn publish_waits_for_missing_causal_context() {
     let mut net = joined(3);
     net.partition(&[1], &[2, 3]);
     net.publish(2, 1, event("t"), Level::Local);
@@ -236,15 +236,15 @@ fn a_context_that_is_not_here_is_waited_for() {
     let error = net.nodes[&1].published[&1].clone().unwrap_err();
     assert!(matches!(error, PublishError::ContextAhead { streams: 1 }), "{error}");
     assert!(net.nodes[&1].disk.log.is_empty());
-    net.cut.clear();
+    net.blocked.clear();
     net.until(15_000, "published", |net| net.nodes[&1].published.contains_key(&2));
     net.until(1_000, "agree", Net::vectors_agree);
     net.check_deliveries(2);
 }
 
-/// Not what its node has seen meanwhile: that would name every publisher there is.
+/// Depending on everything that the node has seen would reference every publisher.
 #[test]
-fn an_event_names_what_its_publisher_presents() {
+fn event_depends_only_on_publisher_cursor() {
     let mut net = joined(2);
     net.publish(1, 1, event("cause"), Level::Local);
     net.until(1_000, "delivered", |net| net.nodes[&2].delivered.len() == 1);
@@ -256,12 +256,12 @@ fn an_event_names_what_its_publisher_presents() {
         net.input(2, Input::Publish(publish));
         net.run(50);
     }
-    let named = |place: usize| net.nodes[&2].disk.log[place].batch().unwrap().deps.len();
-    assert_eq!((named(1), named(2)), (0, 1));
+    let deps_count = |index: usize| net.nodes[&2].disk.log[index].batch().unwrap().deps.len();
+    assert_eq!((deps_count(1), deps_count(2)), (0, 1));
 }
 
 #[test]
-fn one_copy_of_a_key_is_shown() {
+fn duplicate_keys_are_suppressed() {
     let mut net = joined(4);
     let mut fired = event("timer");
     fired.key = Some(EventKey { scope: "timer".into(), n: 1 });
@@ -272,13 +272,13 @@ fn one_copy_of_a_key_is_shown() {
         net.nodes.values().all(|node| node.delivered.len() == 4)
     });
     for node in net.nodes.values() {
-        assert_eq!(node.shown.len(), 1);
-        assert_eq!(node.replica.first_copy(&fired.key.clone().unwrap()), Some(node.shown[0]));
+        assert_eq!(node.visible.len(), 1);
+        assert_eq!(node.replica.first_copy(&fired.key.clone().unwrap()), Some(node.visible[0]));
     }
 }
 
 #[test]
-fn equivocation_is_an_alarm_and_the_first_stays() {
+fn equivocation_raises_alarm_and_keeps_first_batch() {
     let mut net = joined(2);
     net.publish(1, 1, event("one"), Level::Local);
     net.until(100, "delivered", |net| net.nodes[&2].delivered.len() == 1);
@@ -299,43 +299,43 @@ fn equivocation_is_an_alarm_and_the_first_stays() {
     assert_eq!(net.nodes[&2].disk.log, vec![first]);
 }
 
-/// A restored disk forgot what peers know. What it accepts next stands beside that, and both arrive.
+/// A restored disk is missing events that peers have. New events fork the stream, and both branches are
+/// delivered.
 #[test]
-fn a_rewound_disk_loses_nothing_and_repeats_nothing() {
+fn restored_disk_causes_no_loss_or_duplicates() {
     let mut net = joined(3);
     net.publish(1, 1, event("t"), Level::Local);
     net.run(50);
     let old = net.nodes[&1].disk.clone();
     net.publish(1, 2, event("t"), Level::Local);
-    net.until(1_000, "spread", |net| net.nodes[&2].delivered.len() == 2);
+    net.until(1_000, "replicated", |net| net.nodes[&2].delivered.len() == 2);
     net.crash(1);
     net.boot(1, old);
-    // Before it hears from anybody.
+    // Publish before any contact with peers.
     net.publish(1, 3, event("t"), Level::Local);
     net.until(15_000, "agree", |net| net.vectors_agree() && net.joined());
     assert_eq!(net.nodes[&2].delivered.len(), 3);
-    assert!(net.nodes.values().all(|node| node.copied.is_none()));
+    assert!(net.nodes.values().all(|node| node.duplicate.is_none()));
     let vector = net.nodes[&3].replica.vector();
-    let short = net.nodes[&3].replica.lives().short(vector);
-    assert_eq!((vector.len(), short.len()), (2, 2), "the life that went on stays listed");
+    let compact = net.nodes[&3].replica.incarnations().compress(vector);
+    assert_eq!((vector.len(), compact.len()), (2, 2), "both branches stay listed");
 }
 
 #[test]
-fn a_copy_of_a_running_node_takes_a_new_key() {
+fn clone_of_running_node_retires_its_key() {
     let mut net = joined(3);
     let copy = net.nodes[&1].disk.clone();
     net.boot(101, copy);
-    net.until(15_000, "noticed", |net| net.nodes[&101].copied.is_some());
-    assert!(matches!(net.nodes[&101].copied, Some(Copied::Running { .. })));
-    assert!(net.nodes[&1].copied.is_none(), "the first one stays who it is");
+    net.until(15_000, "detected", |net| net.nodes[&101].duplicate.is_some());
+    assert!(matches!(net.nodes[&101].duplicate, Some(DuplicateIdentity::Running { .. })));
+    assert!(net.nodes[&1].duplicate.is_none(), "the original keeps its key");
     net.publish(101, 3, event("t"), Level::Local);
     let error = net.nodes[&101].published[&3].clone().unwrap_err();
     assert!(matches!(error, PublishError::KeyRetired { .. }));
 }
 
-/// However often publishers start, a vector's short form has one entry each.
 #[test]
-fn restarts_leave_one_entry_a_publisher() {
+fn compact_vector_has_one_entry_per_publisher_after_restarts() {
     let mut net = joined(3);
     for request in 0..20 {
         net.publish(2, request, event("t"), Level::Local);
@@ -348,36 +348,35 @@ fn restarts_leave_one_entry_a_publisher() {
     net.check_deliveries_of(3, 21);
     let replica = &net.nodes[&3].replica;
     assert_eq!(replica.vector().len(), 21);
-    let short = replica.lives().short(replica.vector());
-    assert_eq!(short.len(), 2);
-    assert_eq!(replica.lives().whole(&short), *replica.vector());
+    let compact = replica.incarnations().compress(replica.vector());
+    assert_eq!(compact.len(), 2);
+    assert_eq!(replica.incarnations().expand(&compact), *replica.vector());
 }
 
-pub(crate) fn epoch(number: u32, floor: u32) -> Input {
-    let body = postcard::to_stdvec(&Epoch { number, floor }).unwrap().into();
+pub(crate) fn epoch(number: u32, horizon: u32) -> Input {
+    let body = postcard::to_stdvec(&Epoch { number, horizon }).unwrap().into();
     Input::Notice(Notice { kind: Notice::EPOCH, body })
 }
 
-fn enter(net: &mut Net, number: u32, floor: u32) {
-    net.input(1, epoch(number, floor));
-    net.until(5_000, "all enter", |net| {
+fn enter_epoch(net: &mut Net, number: u32, horizon: u32) {
+    net.input(1, epoch(number, horizon));
+    net.until(5_000, "new epoch on all nodes", |net| {
         net.nodes.values().all(|node| node.replica.epoch(net.now).0.number == number)
     });
 }
 
-/// Whoever is new to an old cluster hears which epoch it is before it writes: what it published at
-/// once would be refused by everybody.
+/// A new node learns the current epoch before writing, because peers reject events of an expired epoch.
 #[test]
-fn a_new_host_publishes_in_the_present_epoch() {
+fn new_node_publishes_in_current_epoch() {
     let mut net = Net::new(3, |config| config.epoch_wait = Duration::from_secs(1));
     net.until(10_000, "all join", Net::joined);
-    enter(&mut net, 6, 2);
+    enter_epoch(&mut net, 6, 2);
     net.boot(4, net::Disk::default());
     net.publish(4, 1, event("t"), Level::Local);
     net.until(500, "written", |net| net.nodes[&4].published.contains_key(&1));
-    assert_eq!(net.nodes[&4].published[&1].clone().unwrap().dot.stream.life.epoch, 6);
+    assert_eq!(net.nodes[&4].published[&1].clone().unwrap().dot.stream.incarnation.epoch, 6);
     net.until(15_000, "agree", |net| net.vectors_agree() && net.nodes[&1].delivered.len() == 1);
-    // Alone it waits for nobody longer than that.
+    // An isolated node waits at most `epoch_wait`.
     let disk = net.crash(4);
     net.partition(&[4], &[1, 2, 3]);
     net.boot(4, disk);
@@ -388,9 +387,9 @@ fn a_new_host_publishes_in_the_present_epoch() {
     assert!(net.nodes[&4].published[&2].is_ok());
 }
 
-/// Whoever was away for too long hears from everybody that they know its events. They do not.
+/// Peers' version vectors cover all expired streams, which must not count as an acknowledgment.
 #[test]
-fn nobody_confirms_what_is_forgotten() {
+fn expired_events_are_not_acknowledged() {
     let mut net = joined(3);
     net.partition(&[1], &[2, 3]);
     let mut keyed = event("t");
@@ -400,7 +399,7 @@ fn nobody_confirms_what_is_forgotten() {
     assert_eq!(net.nodes[&1].disk.log.len(), 1);
     net.input(2, epoch(6, 2));
     net.run(50);
-    net.cut.clear();
+    net.blocked.clear();
     net.until(15_000, "answered", |net| net.nodes[&1].published.contains_key(&1));
     let error = net.nodes[&1].published[&1].clone().unwrap_err();
     assert!(matches!(error, PublishError::Timeout { .. }), "{error}");
@@ -408,75 +407,75 @@ fn nobody_confirms_what_is_forgotten() {
     net.publish(1, 2, keyed, Level::Replicated { count: 1 });
     net.until(1_000, "written again", |net| net.nodes[&1].published.contains_key(&2));
     let published = net.nodes[&1].published[&2].clone().unwrap();
-    assert_eq!((published.retry, published.dot.stream.life.epoch), (false, 6));
+    assert_eq!((published.retry, published.dot.stream.incarnation.epoch), (false, 6));
     assert!(net.nodes[&3].delivered.len() <= 1);
 }
 
-/// A new epoch begins new lives; what is below its floor is forgotten by all and refused for good.
+/// A new epoch starts new stream incarnations. Streams below its GC horizon are permanently rejected.
 #[test]
-fn old_epochs_are_forgotten_together() {
+fn old_epochs_expire_on_all_nodes() {
     let mut net = joined(3);
     net.publish(2, 1, event("old"), Level::Local);
-    net.until(1_000, "spread", |net| net.nodes[&3].delivered.len() == 1);
-    let away = net.crash(3);
+    net.until(1_000, "replicated", |net| net.nodes[&3].delivered.len() == 1);
+    let offline = net.crash(3);
     let old = net.nodes[&2].disk.log[0].clone();
-    enter(&mut net, 1, 0);
+    enter_epoch(&mut net, 1, 0);
     net.publish(2, 2, event("new"), Level::Local);
-    net.until(1_000, "spread", |net| net.nodes[&1].delivered.len() == 2);
-    assert_eq!(net.nodes[&2].replica.stream().life.epoch, 1);
-    enter(&mut net, 2, 1);
+    net.until(1_000, "replicated", |net| net.nodes[&1].delivered.len() == 2);
+    assert_eq!(net.nodes[&2].replica.stream().incarnation.epoch, 1);
+    enter_epoch(&mut net, 2, 1);
     net.run(100);
     assert_eq!(net.nodes[&1].disk.log.len(), 1, "the old event is gone");
     assert_eq!(net.nodes[&1].replica.vector().len(), 1);
-    // It comes again, from somebody who was away and from nobody.
+    // Both a non-member and a rejoining node offer the expired event again.
     let body = Body::Events { batches: vec![old], repair: true, ack: false };
-    net.input(1, Input::Received { from: stranger(9), frame: Frame::new(body) });
-    net.boot(3, away);
+    net.input(1, Input::Received { from: fake_peer(9), frame: Frame::new(body) });
+    net.boot(3, offline);
     net.until(15_000, "agree", |net| net.vectors_agree() && net.roots_agree());
     assert_eq!(net.nodes[&1].delivered.len(), 2);
-    assert!(net.nodes[&1].replica.stats().forgotten > 0);
-    assert_eq!(net.nodes[&3].delivered.len(), 1, "only the new one");
+    assert!(net.nodes[&1].replica.stats().expired > 0);
+    assert_eq!(net.nodes[&3].delivered.len(), 1, "only the new event");
 }
 
 #[test]
-fn who_was_away_hears_what_is_off_before_anything_newer() {
+fn rejoining_node_receives_kill_switches_before_directives() {
     let mut net = joined(3);
-    let away = net.crash(3);
+    let offline = net.crash(3);
     let head = net.add_bundle(1, 1, &[10]);
     let record = directive(None, 1, &head.bundle);
     net.input(1, Input::Propose { record, trace: None });
-    let body = postcard::to_stdvec(&Epoch { number: 1, floor: 0 }).unwrap().into();
+    let body = postcard::to_stdvec(&Epoch { number: 1, horizon: 0 }).unwrap().into();
     net.input(1, Input::Notice(Notice { kind: Notice::KILL, body }));
-    let off = |net: &Net, n| net.nodes[&n].replica.notice(Notice::KILL, "").is_some();
-    let heard = |net: &Net, n| net.nodes[&n].replica.directive("hunt/prod").is_some();
-    net.until(1_000, "two has both", |net| off(net, 2) && heard(net, 2));
-    net.boot(3, away);
-    net.until(5_000, "three is back", |net| off(net, 3) || heard(net, 3));
-    assert!(off(&net, 3));
-    net.until(5_000, "three has both", |net| heard(net, 3));
+    let has_kill = |net: &Net, n| net.nodes[&n].replica.notice(Notice::KILL, "").is_some();
+    let has_directive = |net: &Net, n| net.nodes[&n].replica.directive("hunt/prod").is_some();
+    net.until(1_000, "node 2 has both", |net| has_kill(net, 2) && has_directive(net, 2));
+    net.boot(3, offline);
+    net.until(5_000, "node 3 rejoins", |net| has_kill(net, 3) || has_directive(net, 3));
+    assert!(has_kill(&net, 3));
+    net.until(5_000, "node 3 has both", |net| has_directive(net, 3));
 }
 
-/// An agent of an earlier release does not know them: nodes with and without are not different.
+/// Older agents do not support timer checkpoints, so checkpoints must not cause a root mismatch.
 #[test]
-fn how_far_timers_are_reaches_everybody_and_changes_no_root() {
+fn timer_checkpoints_replicate_outside_content_root() {
     let mut net = joined(3);
-    let away = net.crash(3);
+    let offline = net.crash(3);
     let root = net.nodes[&1].replica.root();
-    let handled = |number| {
-        let body = postcard::to_stdvec(&Epoch { number, floor: 0 }).unwrap().into();
+    let checkpoint = |number| {
+        let body = postcard::to_stdvec(&Epoch { number, horizon: 0 }).unwrap().into();
         Notice { kind: Notice::TIMERS, body }
     };
-    let knows = |net: &Net, n, notice| {
+    let has_notice = |net: &Net, n, notice| {
         net.nodes[&n].replica.notice(Notice::TIMERS, "").is_some_and(|known| *known == notice)
     };
     for number in 1..=2 {
-        net.input(1, Input::Notice(handled(number)));
+        net.input(1, Input::Notice(checkpoint(number)));
     }
-    net.until(1_000, "two has the later one", |net| knows(net, 2, handled(2)));
+    net.until(1_000, "node 2 is current", |net| has_notice(net, 2, checkpoint(2)));
     let disk = net.crash(2);
     net.boot(2, disk);
-    net.boot(3, away);
-    net.until(5_000, "three is told", |net| knows(net, 3, handled(2)));
+    net.boot(3, offline);
+    net.until(5_000, "node 3 is current", |net| has_notice(net, 3, checkpoint(2)));
     assert!(net.nodes.values().all(|node| node.replica.root() == root));
 }
 
@@ -497,17 +496,17 @@ fn equal_inputs_give_equal_outputs() {
 }
 
 #[test]
-fn an_idle_cluster_is_quiet() {
+fn idle_cluster_sends_few_frames() {
     let mut net = joined(5);
     net.run(10_000);
     let before = net.frames;
     net.run(10_000);
-    let a_second = (net.frames - before) / 10 / 5;
-    assert!(a_second <= 4, "{a_second} frames a second and node");
+    let rate = (net.frames - before) / 10 / 5;
+    assert!(rate <= 4, "{rate} frames/s per node");
 }
 
 #[test]
-fn the_planted_bugs_show() {
+fn seeded_defects_are_observable() {
     // Deduplicate per connection: a batch that comes from two peers is delivered twice.
     let mut net = Net::new(4, |config| config.defects.dedupe_per_connection = true);
     net.until(10_000, "all join", Net::joined);
@@ -519,7 +518,7 @@ fn the_planted_bugs_show() {
     net.publish(1, 1, event("t"), Level::Local);
     assert!(net.nodes[&1].published[&1].is_ok());
     assert!(net.crash(1).log.is_empty());
-    // A lower generation is taken.
+    // A lower generation is accepted.
     let mut net = Net::new(1, |config| config.defects.accept_lower_generation = true);
     let head = net.add_bundle(1, 1, &[1]);
     for generation in [2, 1] {
@@ -531,12 +530,12 @@ fn the_planted_bugs_show() {
 }
 
 #[test]
-fn a_stranger_cannot_speak_for_a_member() {
+fn non_member_cannot_impersonate_member() {
     let mut net = joined(2);
     let mut out = Vec::new();
     let mut packets = Vec::new();
     net.run(10);
-    // A packet that node 1 sends, on a connection that says it is node 7's.
+    // Replay node 1's packets on a connection from node 7.
     let replica = &mut net.nodes.get_mut(&1).unwrap().replica;
     replica.handle(Input::Start, net.now, &mut out);
     packets.extend(out.iter().filter_map(|output| match output {
@@ -544,15 +543,15 @@ fn a_stranger_cannot_speak_for_a_member() {
         _ => None,
     }));
     for frame in packets {
-        let received = Input::Received { from: stranger(7), frame };
+        let received = Input::Received { from: fake_peer(7), frame };
         net.input(2, received);
     }
     assert_eq!(net.nodes[&2].replica.members().len(), 2);
 }
 
-/// Who is missing is told, by those who knew it, until it is back or an hour has gone.
+/// Peers report a down node until it rejoins or an hour has passed.
 #[test]
-fn who_is_down_is_known_and_forgotten_in_the_end() {
+fn down_node_is_reported_until_it_rejoins_or_expires() {
     let down = |net: &Net, n: u8| -> Vec<NodeId> {
         net.nodes[&n].replica.down().iter().map(|(status, _)| status.node).collect()
     };
@@ -561,39 +560,39 @@ fn who_is_down_is_known_and_forgotten_in_the_end() {
     net.run(1_000);
     assert_eq!(down(&net, 1), []);
     let disk = net.crash(3);
-    net.until(60_000, "its loss is noticed", |net| down(net, 1).len() + down(net, 2).len() == 2);
+    net.until(60_000, "failure detected", |net| down(net, 1).len() + down(net, 2).len() == 2);
     let (status, since) = net.nodes[&1].replica.down()[0];
     let status = status.clone();
     assert_eq!((status.node, status.bytes.as_ref()), (node(3), &b"three"[..]));
-    // A node that comes later is told, and for how long.
+    // A node that joins later learns of the failure and the downtime.
     let other = net.crash(2);
     net.boot(2, other);
-    net.until(10_000, "two is back", |net| net.nodes[&1].replica.members().len() == 2);
-    net.until(5_000, "two hears of three", |net| down(net, 2) == [node(3)]);
-    let lasts = |n: u8| net.nodes[&n].replica.down()[0].1.lasts(net.now).as_secs();
-    assert!(lasts(1).abs_diff(lasts(2)) <= 1, "{} and {} s", lasts(1), lasts(2));
-    assert_eq!(net.nodes[&1].replica.down()[0].1, since, "since when does not move");
-    // Back: nobody is down.
+    net.until(10_000, "node 2 rejoins", |net| net.nodes[&1].replica.members().len() == 2);
+    net.until(5_000, "node 2 learns of the failure", |net| down(net, 2) == [node(3)]);
+    let downtime = |n: u8| net.nodes[&n].replica.down()[0].1.downtime(net.now).as_secs();
+    assert!(downtime(1).abs_diff(downtime(2)) <= 1, "{} and {} s", downtime(1), downtime(2));
+    assert_eq!(net.nodes[&1].replica.down()[0].1, since, "the failure time is stable");
+    // Rejoining clears the entry.
     net.boot(3, disk);
-    net.until(20_000, "three is back", |net| down(net, 1).is_empty());
-    // Away for good: forgotten.
+    net.until(20_000, "node 3 rejoins", |net| down(net, 1).is_empty());
+    // The entry of a permanently failed node expires.
     net.crash(3);
-    net.until(60_000, "its loss is noticed", |net| !down(net, 1).is_empty());
-    net.run(u64::try_from(DOWN_KEPT.as_millis()).unwrap() + 60_000);
+    net.until(60_000, "failure detected", |net| !down(net, 1).is_empty());
+    net.run(u64::try_from(DOWN_RETENTION.as_millis()).unwrap() + 60_000);
     assert_eq!(down(&net, 1), []);
 }
 
 #[test]
-fn fifty_nodes_hear_of_an_event_in_a_few_hops() {
+fn event_reaches_fifty_nodes_in_few_hops() {
     let mut net = joined(50);
     net.run(2_000);
     for request in 0..20 {
         let before = net.nodes[&7].delivered.len();
         net.publish(7, request, event("t"), Level::Local);
-        let took = net.until(1_000, "all deliver", |net| {
+        let elapsed = net.until(1_000, "all deliver", |net| {
             net.nodes.values().all(|node| node.delivered.len() == before + 1)
         });
-        assert!(took <= 15, "{took} ms");
+        assert!(elapsed <= 15, "{elapsed} ms");
     }
     net.run(2_000);
     let repaired: u64 = net.nodes.values().map(|node| node.replica.stats().repaired).sum();

@@ -15,7 +15,7 @@ fn joined(configure: fn(&mut Config)) -> Net {
     net
 }
 
-/// Sixty events in a minute at the first node, each with keys.
+/// Publishes one keyed event per second at node 1, for a minute.
 fn publish_for_a_minute(net: &mut Net) {
     for n in 0..60_u8 {
         let mut keyed = event("t");
@@ -27,70 +27,72 @@ fn publish_for_a_minute(net: &mut Net) {
 }
 
 #[test]
-fn the_log_makes_room_and_who_was_away_hears_of_the_gap() {
+fn full_log_evicts_and_rejoining_node_receives_gap() {
     let mut net = joined(|config| config.log_events_max = 20);
-    let away = net.crash(3);
+    let offline = net.crash(3);
     publish_for_a_minute(&mut net);
     assert!((0..60).all(|request| net.nodes[&1].published[&request].is_ok()));
     let kept = net.nodes[&1].disk.log.len();
     assert!((18..=20).contains(&kept), "{kept} events are kept");
-    net.boot(3, away);
+    net.boot(3, offline);
     net.until(15_000, "agree", |net| net.vectors_agree() && net.joined());
     let third = &net.nodes[&3];
-    let missed = third.gaps.iter().map(|life| life.seq).max().unwrap();
+    let missed = third.gaps.iter().map(|gap| gap.seq).max().unwrap();
     assert_eq!(missed + third.delivered.len() as u64, 60);
     assert!(missed >= 40, "{missed}");
 
-    // A restart forgets neither what there was nor the keys of what is gone, oldest keys excepted.
+    // A restart preserves the version vector, and all but the oldest keys of evicted events.
     let disk = net.crash(1);
     net.boot(1, disk);
     assert!(net.vectors_agree());
-    let mut again = event("t");
-    again.idempotency = Some([59; 16]);
-    net.publish(1, 100, again, Level::Local);
+    let mut retry = event("t");
+    retry.idempotency = Some([59; 16]);
+    net.publish(1, 100, retry, Level::Local);
     assert!(net.nodes[&1].published[&100].clone().unwrap().retry);
-    let seen = Cursor::from(&net.nodes[&2].replica.lives().short(net.nodes[&2].replica.vector()));
-    let known = net.nodes[&3].replica.lives().seen(&seen, 0);
+    let seen = Cursor::from(
+        &net.nodes[&2].replica.incarnations().compress(net.nodes[&2].replica.vector()),
+    );
+    let known = net.nodes[&3].replica.incarnations().seen(&seen, 0);
     assert_eq!(&known, net.nodes[&3].replica.vector());
 }
 
 #[test]
-fn what_one_node_still_has_is_no_gap() {
+fn no_gap_while_any_peer_retains_events() {
     let mut net = joined(|config| {
         if config.addr != addr(2) {
             config.log_events_max = 20;
         }
     });
-    let away = net.crash(3);
+    let offline = net.crash(3);
     publish_for_a_minute(&mut net);
     assert!(net.nodes[&1].disk.log.len() <= 20 && net.nodes[&2].disk.log.len() == 60);
-    net.boot(3, away);
+    net.boot(3, offline);
     net.until(15_000, "agree", |net| net.vectors_agree() && net.joined());
     assert_eq!((net.nodes[&3].gaps.len(), net.nodes[&3].delivered.len()), (0, 60));
 }
 
-/// The first link of a node that starts says little: the holder may be the next one.
+/// The first peer's report is inconclusive, because the next peer to connect may have the events.
 #[test]
-fn a_gap_waits_for_members_that_are_not_linked_yet() {
+fn gap_waits_for_unconnected_members() {
     let mut net = joined(|config| {
         if config.addr != addr(2) {
             config.log_events_max = 20;
         }
     });
-    let away = net.crash(3);
+    let offline = net.crash(3);
     publish_for_a_minute(&mut net);
     net.partition(&[2], &[3]);
-    net.boot(3, away);
+    net.boot(3, offline);
     net.run(8_000);
     assert!(net.nodes[&3].delivered.is_empty() && net.nodes[&3].gaps.is_empty());
-    net.cut.clear();
+    net.blocked.clear();
     net.until(15_000, "agree", Net::vectors_agree);
     assert_eq!((net.nodes[&3].gaps.len(), net.nodes[&3].delivered.len()), (0, 60));
 }
 
-/// Who doubts a gap, because somebody who may fill it is out of reach, cannot take what comes after it.
+/// A gap stays unconfirmed while a peer that may fill it is unreachable, and blocks all later events.
 #[test]
-fn what_comes_after_a_doubted_gap_is_not_sent_over_and_over() {
+fn events_behind_unconfirmed_gap_are_not_resent_repeatedly() {
     let mut net = Net::new(4, |config| config.log_age_max = Duration::from_secs(60));
     net.until(10_000, "all join", Net::joined);
     net.publish(1, 1, event("old"), Level::Local);
@@ -109,36 +111,36 @@ fn what_comes_after_a_doubted_gap_is_not_sent_over_and_over() {
     net.partition(&[4], &[5]);
     net.boot(5, Disk::default());
     net.run(20_000);
-    assert!(net.nodes[&5].delivered.is_empty(), "the fourth may still have the first event");
+    assert!(net.nodes[&5].delivered.is_empty(), "node 4 may still have the first event");
     let sent = sent(&net) - before;
     assert!(sent <= 4 * 50, "{sent} batches sent for 50 by at most four peers");
     net.until(30_000, "agree", Net::vectors_agree);
     assert_eq!((net.nodes[&5].gaps.len(), net.nodes[&5].delivered.len()), (1, 50));
 }
 
-/// One faulty member silences nobody: neither at the others nor at the publisher itself.
+/// One faulty member cannot suppress a publisher's events, either at other nodes or at the publisher.
 #[test]
-fn what_one_peer_says_of_a_running_publisher_is_no_gap() {
+fn single_gap_report_for_live_publisher_is_ignored() {
     let mut net = joined(|_| {});
     net.publish(1, 1, event("t"), Level::Local);
     net.until(5_000, "delivered", |net| net.nodes[&2].delivered.len() == 1);
     let stream = net.nodes[&2].delivered[0].stream;
-    let lives = vec![Dropped { stream, seq: u64::MAX, parent: None }];
+    let gaps = vec![Dropped { stream, seq: u64::MAX, parent: None }];
     for _ in 0..8 {
         for n in [1, 2] {
             let frame =
-                Frame::new(Body::Gone { lamport: 0, lives: lives.clone(), has_keys: false });
+                Frame::new(Body::Gaps { lamport: 0, incarnations: gaps.clone(), has_keys: false });
             net.input(n, Input::Received { from: net.peer(3), frame });
         }
         net.run(5_000);
     }
     net.publish(1, 2, event("t"), Level::Local);
     net.until(5_000, "delivered", |net| net.nodes[&2].delivered.len() == 2);
-    assert!(net.nodes.values().all(|node| node.gaps.is_empty() && node.copied.is_none()));
+    assert!(net.nodes.values().all(|node| node.gaps.is_empty() && node.duplicate.is_none()));
 }
 
 #[test]
-fn a_new_node_fetches_the_keys_of_evicted_events_or_knows_that_it_lacks_them() {
+fn new_node_fetches_evicted_keys_or_reports_them_missing() {
     let key = |n| cairn_gossip::EventKey { scope: "season".into(), n };
     let mut net = joined(|config| {
         config.log_age_max = Duration::from_secs(20);
@@ -164,14 +166,14 @@ fn a_new_node_fetches_the_keys_of_evicted_events_or_knows_that_it_lacks_them() {
         let disk = net.crash(n);
         net.boot(n, disk);
         let replica = &net.nodes[&n].replica;
-        assert_eq!((0..5_000).filter(|n| replica.knows_key(&key(*n))).count(), known);
+        assert_eq!((0..5_000).filter(|n| replica.contains_key(&key(*n))).count(), known);
         assert_eq!(replica.missing_keys(cairn_gossip::Time::ZERO).is_some(), known == 0);
     }
 }
 
-/// Keys of dropped events are bounded on the disk as in memory, also where no epoch ever passes.
+/// The key limit applies on disk as in memory, even if the epoch never advances.
 #[test]
-fn old_keys_leave_the_disk() {
+fn stored_keys_are_bounded() {
     let mut net = joined(|config| (config.log_events_max, config.keys_max) = (20, 30));
     publish_for_a_minute(&mut net);
     let keys = |n: u8| net.nodes[&n].disk.dropped_keys.len();
@@ -179,48 +181,48 @@ fn old_keys_leave_the_disk() {
 }
 
 #[test]
-fn own_events_stay_until_another_node_has_them() {
+fn own_events_are_retained_until_replicated() {
     let mut net = joined(|config| {
         (config.log_events_max, config.log_age_max) = (20, Duration::from_secs(20));
     });
     net.partition(&[1], &[2, 3]);
     publish_for_a_minute(&mut net);
-    // They are older than events become, and there is no room for more.
-    let taken = net.nodes[&1].published.values().filter(|result| result.is_ok()).count();
+    // The events are past their retention period, and the log is full.
+    let accepted = net.nodes[&1].published.values().filter(|result| result.is_ok()).count();
     let last = net.nodes[&1].published[&59].clone();
     assert!(matches!(last, Err(PublishError::LogFull { .. })), "{last:?}");
-    assert_eq!((taken, net.nodes[&1].disk.log.len()), (20, 20));
-    net.cut.clear();
+    assert_eq!((accepted, net.nodes[&1].disk.log.len()), (20, 20));
+    net.blocked.clear();
     net.until(30_000, "agree", Net::vectors_agree);
-    assert_eq!(net.nodes[&2].delivered.len(), taken);
+    assert_eq!(net.nodes[&2].delivered.len(), accepted);
     assert!(net.nodes.values().all(|node| node.gaps.is_empty()));
-    // The others have them, so there is room again.
+    // Replicated events can be evicted, so publishing resumes.
     net.run(15_000);
     net.publish(1, 100, event("t"), Level::Local);
     net.run(1_000);
     assert!(net.nodes[&1].published[&100].is_ok());
 }
 
-/// Then it is all that is left, or an operator decides.
+/// After the isolation limit, either the node is the sole survivor or an operator must intervene.
 #[test]
-fn a_node_that_stays_alone_sets_aside_what_only_it_has_and_makes_room() {
+fn isolated_node_dead_letters_unreplicated_events() {
     let mut net = joined(|config| {
         config.log_age_max = Duration::from_secs(20);
-        config.alone_max = Duration::from_secs(60);
+        config.isolation_max = Duration::from_secs(60);
     });
     net.partition(&[1], &[2, 3]);
-    net.publish(1, 1, event("cut off"), Level::Local);
+    net.publish(1, 1, event("partitioned"), Level::Local);
     net.run(50_000);
-    assert_eq!((net.nodes[&1].disk.log.len(), net.nodes[&1].disk.aside.len()), (1, 0));
+    assert_eq!((net.nodes[&1].disk.log.len(), net.nodes[&1].disk.dead_letters.len()), (1, 0));
     net.run(50_000);
-    assert_eq!((net.nodes[&1].disk.log.len(), net.nodes[&1].disk.aside.len()), (0, 1));
+    assert_eq!((net.nodes[&1].disk.log.len(), net.nodes[&1].disk.dead_letters.len()), (0, 1));
     net.publish(1, 2, event("alone"), Level::Local);
     net.run(50_000);
-    assert_eq!((net.nodes[&1].disk.log.len(), net.nodes[&1].disk.aside.len()), (0, 1));
+    assert_eq!((net.nodes[&1].disk.log.len(), net.nodes[&1].disk.dead_letters.len()), (0, 1));
 }
 
 #[test]
-fn old_events_go_by_age_and_a_new_node_goes_on_without_them() {
+fn new_node_skips_events_expired_by_age() {
     let mut net = joined(|config| config.log_age_max = Duration::from_secs(20));
     net.publish(1, 1, event("old"), Level::Local);
     net.run(45_000);
@@ -233,10 +235,9 @@ fn old_events_go_by_age_and_a_new_node_goes_on_without_them() {
     assert_eq!(net.nodes[&4].delivered[0].seq, 2);
 }
 
-/// What a node took alone for so long that all others forgot its epoch is not lost, and only that is put
-/// aside.
+/// Events whose epoch expired during a partition are preserved as dead letters, unless already replicated.
 #[test]
-fn events_of_a_node_that_was_alone_for_too_long_are_set_aside() {
+fn unreplicated_events_below_horizon_are_dead_lettered() {
     let mut net = joined(|_| {});
     net.publish(1, 1, event("shared"), Level::Local);
     net.run(5_000);
@@ -247,20 +248,20 @@ fn events_of_a_node_that_was_alone_for_too_long_are_set_aside() {
     net.input(2, epoch(6, 2));
     net.run(50);
     net.boot(1, disk);
-    net.cut.clear();
-    net.until(15_000, "heard", |net| !net.nodes[&1].disk.aside.is_empty());
-    let aside = &net.nodes[&1].disk.aside;
-    let topics = aside.iter().map(|batch| batch.batch().unwrap().events[0].topic.clone());
+    net.blocked.clear();
+    net.until(15_000, "dead-lettered", |net| !net.nodes[&1].disk.dead_letters.is_empty());
+    let dead_letters = &net.nodes[&1].disk.dead_letters;
+    let topics = dead_letters.iter().map(|batch| batch.batch().unwrap().events[0].topic.clone());
     assert_eq!(topics.collect::<Vec<_>>(), ["alone"]);
     net.until(15_000, "agree", |net| net.vectors_agree() && net.roots_agree());
 }
 
-/// So its new consumers start from now, not from what it still has to catch up with.
+/// New consumers on the node therefore start at the join point instead of replaying the backlog.
 #[test]
-fn who_joins_knows_what_there_is_before_it_has_it() {
+fn joining_node_learns_join_point_before_catching_up() {
     let mut net = joined(|config| config.epoch_wait = Duration::from_secs(1));
     net.until(10_000, "all settle", |net| {
-        net.nodes.values().all(|node| node.replica.has_compared())
+        net.nodes.values().all(|node| node.replica.has_join_point())
     });
     let large = Event { payload: vec![1; 16_000].into(), ..event("t") };
     for request in 0..100 {
@@ -268,10 +269,10 @@ fn who_joins_knows_what_there_is_before_it_has_it() {
         net.run(20);
     }
     net.boot(4, Disk::default());
-    assert!(!net.nodes[&4].replica.has_compared());
-    net.until(5_000, "told", |net| net.nodes[&4].replica.has_compared());
+    assert!(!net.nodes[&4].replica.has_join_point());
+    net.until(5_000, "join point known", |net| net.nodes[&4].replica.has_join_point());
     let replica = &net.nodes[&4].replica;
-    assert!(replica.vector().is_empty(), "nothing is here yet");
+    assert!(replica.vector().is_empty(), "no events fetched yet");
     assert_eq!(replica.ahead(), *net.nodes[&1].replica.vector());
     net.until(15_000, "agree", Net::vectors_agree);
     assert!(net.nodes[&4].replica.ahead().is_empty());

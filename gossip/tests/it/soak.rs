@@ -6,9 +6,9 @@ use cairn_gossip::{Dot, EventKey, Level};
 
 use crate::net::{Net, directive, event};
 
-struct Chance(u64);
+struct Rng(u64);
 
-impl Chance {
+impl Rng {
     fn below(&mut self, n: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -19,17 +19,17 @@ impl Chance {
 }
 
 fn soak(seed: u64) {
-    let mut chance = Chance(seed);
+    let mut rng = Rng(seed);
     let mut net = Net::new(5, |_| {});
-    net.lose_one_in = [0, 5, 20][usize::try_from(chance.below(3)).unwrap()];
+    net.lose_one_in = [0, 5, 20][usize::try_from(rng.below(3)).unwrap()];
     let mut down = Vec::new();
     let mut acknowledged: BTreeSet<Dot> = BTreeSet::new();
     let (mut record, mut bundles, mut request) = (None, 0, 0);
     for _ in 0..300 {
-        net.run(chance.below(80));
-        let n = u8::try_from(chance.below(5)).unwrap() + 1;
+        net.run(rng.below(80));
+        let n = u8::try_from(rng.below(5)).unwrap() + 1;
         let up = net.nodes.contains_key(&n);
-        match chance.below(40) {
+        match rng.below(40) {
             0 if up && down.len() < 2 => {
                 let published = net.nodes[&n].published.values();
                 acknowledged.extend(published.filter_map(|r| r.as_ref().ok()).map(|p| p.dot));
@@ -41,7 +41,7 @@ fn soak(seed: u64) {
                 }
             }
             3 => net.partition(&[n], &[n % 5 + 1, (n + 1) % 5 + 1]),
-            4 | 5 => net.cut.clear(),
+            4 | 5 => net.blocked.clear(),
             6 if up && bundles < 8 => {
                 bundles += 1;
                 let head = net.add_bundle(n, bundles, &[10_000, 70_000]);
@@ -53,8 +53,8 @@ fn soak(seed: u64) {
             _ if up => {
                 request += 1;
                 let mut event = event("t");
-                if chance.below(5) == 0 {
-                    event.key = Some(EventKey { scope: "k".into(), n: chance.below(10) });
+                if rng.below(5) == 0 {
+                    event.key = Some(EventKey { scope: "k".into(), n: rng.below(10) });
                 }
                 net.publish(n, request, event, Level::Local);
             }
@@ -64,7 +64,7 @@ fn soak(seed: u64) {
     while let Some((n, disk)) = down.pop() {
         net.boot(n, disk);
     }
-    net.cut.clear();
+    net.blocked.clear();
     net.lose_one_in = 0;
     net.until(30_000, &format!("agreement, seed {seed}"), |net| {
         net.vectors_agree() && net.roots_agree()
@@ -73,7 +73,7 @@ fn soak(seed: u64) {
     for (n, node) in &net.nodes {
         let published = node.published.values().filter_map(|r| r.as_ref().ok());
         acknowledged.extend(published.map(|p| p.dot));
-        // The log of a node: each event once, each stream in order, dependencies first.
+        // Each log must contain every event once, in stream order and causal order.
         let mut seen = cairn_gossip::VersionVector::new();
         for signed in &node.disk.log {
             let batch = signed.batch().unwrap();
@@ -83,14 +83,14 @@ fn soak(seed: u64) {
         }
         assert_eq!(&seen, node.replica.vector());
         assert!(node.alarms.is_empty(), "seed {seed} node {n}: {:?}", node.alarms);
-        assert!(node.copied.is_none());
+        assert!(node.duplicate.is_none());
     }
     let vector = net.nodes[&1].replica.vector();
     assert!(acknowledged.iter().all(|dot| vector.contains(dot)), "seed {seed}: an event is lost");
 }
 
 #[test]
-fn faults_end_and_everybody_agrees() {
+fn replicas_converge_after_random_faults() {
     let only = std::env::var("SOAK_SEED").ok().and_then(|seed| seed.parse().ok());
     let count = std::env::var("SOAK_SEEDS").ok().and_then(|count| count.parse().ok());
     match only {

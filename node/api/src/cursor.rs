@@ -59,13 +59,14 @@ pub fn decode(text: &str) -> Result<Cursor, Problem> {
 
 #[cfg(test)]
 mod tests {
-    use cairn_gossip::{Life, NodeId, Stream};
+    use cairn_gossip::{Incarnation, NodeId, Stream};
 
     use super::*;
 
     #[test]
     fn a_cursor_of_the_first_release_is_read() {
-        let stream = Stream { origin: NodeId([7; 16]), life: Life { epoch: 0, boot: 3 } };
+        let stream =
+            Stream { origin: NodeId([7; 16]), incarnation: Incarnation { epoch: 0, boot: 3 } };
         let seen: VersionVector = [(stream, 300)].into_iter().collect();
         // One stream: its origin, its third life, event 300.
         let old = [&[1, 1][..], &[7; 16], &[3, 0xac, 0x02]].concat();

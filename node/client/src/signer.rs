@@ -7,7 +7,7 @@ use cairn_bundle::key::SecretKey;
 use cairn_bundle::trust::Role;
 
 use cairn_gossip::notice::Signed;
-use cairn_gossip::{BundleHead, BundleRef, Mandate, Pace, Policy};
+use cairn_gossip::{BundleHead, BundleRef, DelegationProof, Policy, RolloutStrategy};
 use cairn_trust::directory;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -47,8 +47,8 @@ impl Signer {
     }
 
     /// The steps that a new version has to go through, if it has to.
-    pub fn pace(&self) -> Option<Pace> {
-        Policy::decode(&self.policy.as_ref()?.body).ok()?.pace
+    pub fn pace(&self) -> Option<RolloutStrategy> {
+        Policy::decode(&self.policy.as_ref()?.body).ok()?.strategy
     }
 
     /// What lets a bridge's key release `target`; `None` for an operator's key.
@@ -59,14 +59,14 @@ impl Signer {
         &self,
         client: &Client,
         target: &BundleRef,
-    ) -> Result<Option<Mandate>, Failure> {
+    ) -> Result<Option<DelegationProof>, Failure> {
         let Some(policy) = self.policy.clone() else { return Ok(None) };
         let path = format!("/v1/heads/{}", target.digest);
         let answer = client.send(Method::GET, &path, &[], Bytes::new()).await?.success()?;
         let head: BundleHead = postcard::from_bytes(&answer.body).map_err(|error| {
             Failure::internal(format!("cannot decode the version's signed head: {error}"))
         })?;
-        Ok(Some(Mandate { policy, head }))
+        Ok(Some(DelegationProof { policy, head }))
     }
 }
 

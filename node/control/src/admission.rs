@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use cairn_gossip::directive::{EXTENDED_FORMAT, Lineage, ROLLBACK};
-use cairn_gossip::rollout::PLAN_REACH;
+use cairn_gossip::rollout::PLAN_SPAN;
 use cairn_gossip::{ChannelRecord, Directive, SignedDirective, Verify};
 use cairn_merkle::Digest;
 use cairn_types::channels::{Channel, Rollback};
@@ -196,8 +196,8 @@ impl Known {
         else {
             return Ok(());
         };
-        let is_restricted =
-            directive.mandate.is_some() || [ROLLBACK, BRIDGE].contains(&directive.writer.as_str());
+        let is_restricted = directive.delegation.is_some()
+            || [ROLLBACK, BRIDGE].contains(&directive.writer.as_str());
         if current.freeze && is_restricted && !self.is_back(directive, base) {
             return Err(Refusal::Invalid(format!(
                 "the channel is frozen, and {} is not an earlier version of its line",
@@ -206,7 +206,7 @@ impl Known {
         }
         let without_line = |one| Directive { lineage: Lineage::default(), plan: None, ..one };
         if !self.before_0_6.is_empty()
-            && without_line(directive.clone()).follows(&without_line(current)).is_err()
+            && without_line(directive.clone()).check_follows(&without_line(current)).is_err()
         {
             let feature = "a bridge's rollback by more than eight versions";
             return Err(Refusal::Outdated {
@@ -227,7 +227,7 @@ impl Known {
         let (generation, highest) = (directive.generation, self.floor.max(expected));
         let presumed = if generation > self.presumed_floor { self.presumed_floor } else { 0 };
         if generation <= expected
-            || generation.saturating_sub(highest.max(presumed)) > PLAN_REACH + 1
+            || generation.saturating_sub(highest.max(presumed)) > PLAN_SPAN + 1
         {
             return Err(Refusal::Invalid(format!(
                 "generation {generation} does not follow {expected}"
@@ -383,12 +383,12 @@ mod tests {
         let (first, record) = change(None, 1, ROLLOUT);
         let staged = |ignores_games| Directive {
             rollout: Some(Rollout {
-                from: first.target.clone(),
+                baseline: first.target.clone(),
                 steps: vec!["100%".parse().unwrap()],
                 step: 0,
                 salt: 0,
                 bake_ms: 1,
-                gates: Gates { failing_max: 0, refused_max: 0, p99_us_max: None },
+                gates: Gates { failing_max: 0, error_rate_max: 0, p99_us_max: None },
                 paused: false,
                 limits: Limits { ignores_games, ..Limits::default() },
                 widened: 0,

@@ -11,7 +11,8 @@ use cairn_bundle::trust::Role;
 use cairn_gossip::notice::Signed;
 use cairn_gossip::policy::covers;
 use cairn_gossip::{
-    BundleHead, ChannelRecord, Directive, Fault, Mandate, Noted, Notice, Policy, SignedDirective,
+    BundleHead, ChannelRecord, DelegationProof, Directive, Fault, Notice, NoticeInfo, Policy,
+    SignedDirective,
 };
 use cairn_merkle::Digest;
 
@@ -47,7 +48,7 @@ impl Document {
     }
 
     fn denied(self, reason: String) -> Fault {
-        Fault::KeyNotAllowed { what: self.name(), reason }
+        Fault::KeyNotAllowed { subject: self.name(), reason }
     }
 }
 
@@ -92,7 +93,7 @@ pub fn directive(keys: &impl Keys, signed: &SignedDirective) -> Result<Directive
             signed_by(keys, Role::Controller, signed)?;
             let plan = decided(keys, plan, Directive::decode(&plan.body))?;
             let directive = read?;
-            directive.carries_on(&plan).map_err(|reason| Document::Directive.denied(reason))?;
+            directive.check_plan(&plan).map_err(|reason| Document::Directive.denied(reason))?;
             directive
         }
     };
@@ -110,11 +111,11 @@ fn decided(
     signed: &SignedDirective,
     read: Result<Directive, Fault>,
 ) -> Result<Directive, Fault> {
-    let is_mandated = read.as_ref().is_ok_and(|directive| directive.mandate.is_some());
+    let is_mandated = read.as_ref().is_ok_and(|directive| directive.delegation.is_some());
     signed_by(keys, if is_mandated { Role::Bridge } else { Role::Operator }, signed)?;
     let directive = read?;
     in_scope(keys, Document::Directive, &signed.key, &directive.channel)?;
-    if let Some(Mandate { policy, head }) = directive.mandate.as_deref() {
+    if let Some(DelegationProof { policy, head }) = directive.delegation.as_deref() {
         keys.verify(Document::Policy, Role::Operator, policy, &Digest::of(&policy.body))?;
         in_scope(keys, Document::Policy, &policy.key, &directive.channel)?;
         keys.publisher(head)?;
@@ -166,7 +167,7 @@ pub fn countersign(
 /// Whether a directive depends on a scoped key, which agents before 0.2 do not accept.
 pub fn is_scoped(keys: &impl Keys, signed: &SignedDirective) -> bool {
     let Ok(directive) = Directive::decode(&signed.body) else { return false };
-    let delegator = directive.mandate.map(|mandate| mandate.policy.key);
+    let delegator = directive.delegation.map(|mandate| mandate.policy.key);
     delegator.iter().chain([&signed.key]).any(|key| keys.scope(key).is_some())
 }
 
@@ -174,7 +175,7 @@ pub fn is_scoped(keys: &impl Keys, signed: &SignedDirective) -> bool {
 ///
 /// # Errors
 /// The first reason why not.
-pub fn receipt(keys: &impl Keys, notice: &Notice) -> Result<Noted, Fault> {
+pub fn receipt(keys: &impl Keys, notice: &Notice) -> Result<NoticeInfo, Fault> {
     let (receipt, signed) = Receipt::decode(notice)?;
     let verify = |role| keys.verify(Document::Receipt, role, &signed, &Digest::of(&signed.body));
     verify(Role::Operator).or_else(|fault| verify(Role::Bridge).map_err(|_| fault))?;

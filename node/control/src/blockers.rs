@@ -98,7 +98,7 @@ pub(crate) fn content(replica: &Replica, supply: &Supply, channel: &str) -> Opti
         directive.quarantined.iter().any(|one| one.version.digest == version.digest)
     };
     let previous =
-        directive.standing().find(|version| !is_target(version) && !is_quarantined(version));
+        directive.stable_versions().find(|version| !is_target(version) && !is_quarantined(version));
     let mut needed = std::iter::once(&directive.target).chain(previous);
     let missing = needed.find(|version| supply.is_missing(replica, &version.digest))?;
     let (version, role) = (

@@ -8,7 +8,7 @@ mod site;
 mod writer;
 
 use cairn_gossip::rollout::CONTROLLER;
-use cairn_gossip::{BundleRef, Pace};
+use cairn_gossip::{BundleRef, RolloutStrategy};
 use cairn_types::channels::Channel;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -44,7 +44,7 @@ pub struct Request {
     /// `spec.version`, if the override names another version.
     pub held_back: Option<String>,
     /// The steps of `spec.rollout`, or why they are invalid.
-    pub pace: Option<Result<Pace, Report>>,
+    pub pace: Option<Result<RolloutStrategy, Report>>,
 }
 
 /// The condition of a request.
@@ -172,7 +172,7 @@ impl Request {
         now: &Channel,
         status: &Status,
         target: BundleRef,
-        policy: Option<Pace>,
+        policy: Option<RolloutStrategy>,
         seed: u32,
     ) -> Result<Option<Change>, Report> {
         let ends_steps = now.rollout.is_some() && self.pace.is_none();
@@ -212,7 +212,7 @@ impl Request {
                 if (&policy.steps, policy.bake_ms) != (&asked.steps, asked.bake_ms) =>
             {
                 let message =
-                    format!("spec.rollout: the bridge's policy requires {}", policy.shown());
+                    format!("spec.rollout: the bridge's policy requires {}", policy.format_steps());
                 return Err(Report::stalls("Refused", message));
             }
             (Some(policy), Some(asked)) if policy != asked => {
@@ -440,7 +440,7 @@ mod tests {
         let strategy = Strategy { pace: policy.clone(), status: &status(""), seed: 0 };
         let unknown = BundleRef { digest: Digest([9; 32]), ..before.clone() };
         let running = cairn_gossip::Rollout {
-            from: before.clone(),
+            baseline: before.clone(),
             ..strategy.plan(&now, &unknown).unwrap()
         };
         now.rollout = Some((&running).into());
@@ -462,12 +462,15 @@ mod tests {
         let now = channel(WRITER, "x");
         let policy = crate::command::plan::pace(Vec::new(), std::time::Duration::ZERO).unwrap();
         let target = BundleRef { digest: Digest([9; 32]), ..now.versions[0].clone() };
-        let change = |asked: Pace| {
+        let change = |asked: RolloutStrategy| {
             let request = Request { pace: Some(Ok(asked)), ..request("2.0.0", 1) };
             request.change(&now, &status(""), target.clone(), Some(policy.clone()), 0)
         };
         assert!(change(policy.clone()).is_ok());
-        assert_eq!(change(Pace { paused: true, ..policy.clone() }).unwrap_err().reason, "Refused");
+        assert_eq!(
+            change(RolloutStrategy { paused: true, ..policy.clone() }).unwrap_err().reason,
+            "Refused"
+        );
     }
 
     #[test]

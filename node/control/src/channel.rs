@@ -14,8 +14,10 @@ pub(crate) fn directive<'a>(replica: &'a Replica, channel: &str) -> Option<&'a D
 
 /// The name of a version that a node serves on a channel.
 pub(crate) fn version_name(replica: &Replica, channel: &str, digest: &Digest) -> Option<String> {
-    let named =
-        replica.directive(channel).into_iter().flat_map(|one| one.standing().chain([&one.target]));
+    let named = replica
+        .directive(channel)
+        .into_iter()
+        .flat_map(|one| one.stable_versions().chain([&one.target]));
     let mut known = named.chain(replica.head(digest).map(|head| &head.bundle));
     known.find(|version| version.digest == *digest).map(|version| version.version.clone())
 }

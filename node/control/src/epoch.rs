@@ -37,7 +37,7 @@ pub(crate) fn due(current: Epoch, age: Duration, wall_age: Option<Duration>) -> 
     let expired = if since_jump < EPOCHS_KEPT - 1 { 0 } else { current.number - (EPOCHS_KEPT - 1) };
     is_due.then_some(Epoch {
         number: current.number.saturating_add(1),
-        floor: current.floor.max(expired),
+        horizon: current.horizon.max(expired),
     })
 }
 
@@ -45,7 +45,7 @@ pub(crate) fn due(current: Epoch, age: Duration, wall_age: Option<Duration>) -> 
 pub(crate) fn replacement(current: Epoch, serial: u64) -> Epoch {
     Epoch {
         number: current.number.saturating_add(1).max(first_of_list(serial)),
-        floor: current.floor,
+        horizon: current.horizon,
     }
 }
 
@@ -55,22 +55,22 @@ mod tests {
 
     #[test]
     fn an_epoch_is_due_by_either_clock_and_expires_the_oldest() {
-        let (current, next) = (Epoch { number: 9, floor: 5 }, Epoch { number: 10, floor: 6 });
+        let (current, next) = (Epoch { number: 9, horizon: 5 }, Epoch { number: 10, horizon: 6 });
         assert_eq!(due(current, LASTS / 2, Some(LASTS)), None);
         assert_eq!(due(current, LASTS, None), Some(next));
         assert_eq!(due(current, Duration::ZERO, Some(2 * LASTS)), Some(next));
-        assert_eq!(due(Epoch::default(), FIRST_AFTER, None), Some(Epoch { number: 1, floor: 0 }));
+        assert_eq!(due(Epoch::default(), FIRST_AFTER, None), Some(Epoch { number: 1, horizon: 0 }));
     }
 
     #[test]
     fn a_replacement_outranks_every_epoch_of_earlier_lists_and_keeps_the_retention() {
-        let mut epoch = replacement(Epoch { number: 9, floor: 5 }, 3);
+        let mut epoch = replacement(Epoch { number: 9, horizon: 5 }, 3);
         assert!(epoch.number > epoch_max(2) && epoch.number < epoch_max(3));
         let first = epoch.number;
         for _ in 1..EPOCHS_KEPT {
             epoch = due(epoch, LASTS, None).unwrap();
-            assert_eq!(epoch.floor, 5);
+            assert_eq!(epoch.horizon, 5);
         }
-        assert_eq!(due(epoch, LASTS, None).unwrap().floor, first);
+        assert_eq!(due(epoch, LASTS, None).unwrap().horizon, first);
     }
 }

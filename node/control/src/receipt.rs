@@ -10,7 +10,7 @@
 use bytes::Bytes;
 use cairn_gossip::directive::Unreported;
 use cairn_gossip::notice::Signed;
-use cairn_gossip::{ChannelRecord, Directive, Fault, Noted, Notice, Replica};
+use cairn_gossip::{ChannelRecord, Directive, Fault, Notice, NoticeInfo, Replica};
 use cairn_merkle::Digest;
 use cairn_types::channels::{Channel, Rollback};
 use serde::{Deserialize, Serialize};
@@ -46,22 +46,22 @@ impl Receipt {
     pub(crate) fn decode(notice: &Notice) -> Result<(Receipt, Signed), Fault> {
         if notice.body.len() > BYTES_MAX {
             let (actual, max) = (notice.body.len() as u64, BYTES_MAX as u64);
-            return Err(Fault::OverLimit { what: "receipt bytes", actual, max });
+            return Err(Fault::OverLimit { subject: "receipt bytes", actual, max });
         }
         let malformed = |error| Fault::malformed(WHAT, &error);
         let signed: Signed = postcard::from_bytes(&notice.body).map_err(malformed)?;
         match postcard::take_from_bytes::<(u8, Receipt)>(&signed.body).map_err(malformed)?.0 {
             (FORMAT, receipt) => Ok((receipt, signed)),
             (other, _) => Err(Fault::UnknownFormat {
-                what: WHAT,
+                subject: WHAT,
                 actual: other.into(),
                 supported: FORMAT.into(),
             }),
         }
     }
 
-    pub(crate) fn noted(&self, key: &[u8; 32]) -> Noted {
-        Noted { name: register(&self.channel, key), order: self.order, epoch: None }
+    pub(crate) fn noted(&self, key: &[u8; 32]) -> NoticeInfo {
+        NoticeInfo { name: register(&self.channel, key), order: self.order, epoch: None }
     }
 }
 

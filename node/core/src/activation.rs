@@ -18,7 +18,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_gossip::{BundleRef, Directive, NodeId, Who};
+use cairn_gossip::{BundleRef, Directive, NodeId, Selector};
 use cairn_merkle::Digest;
 
 use crate::config::Config;
@@ -144,9 +144,9 @@ impl Activation {
     }
 
     /// What decides whether this node takes part in a rollout's step.
-    pub(crate) fn who(&self) -> Who<'_> {
+    pub(crate) fn who(&self) -> Selector<'_> {
         let Activation { node, labels, has_games, .. } = self;
-        Who { node, zone: self.zone.as_deref(), labels, has_games: *has_games }
+        Selector { node, zone: self.zone.as_deref(), labels, has_games: *has_games }
     }
 
     /// A directive is accepted and on its way to the disk. When nothing but a write is left until its
@@ -220,7 +220,7 @@ impl Activation {
                 && !channel.fallbacks.contains(&version.digest)
                 && directive.quarantined.iter().all(|one| one.version.digest != version.digest)
         };
-        let Some(version) = directive.standing().find(is_usable) else { return };
+        let Some(version) = directive.stable_versions().find(is_usable) else { return };
         let is_stuck = |one: &&mut Candidate| {
             !channel.live
                 && one.step == Step::Waiting

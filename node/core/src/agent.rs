@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairn_gossip::{
-    BundleRef, Cursor, Directive, NodeId, Replica, Sign, Time, Verify, VersionVector, Who,
+    BundleRef, Cursor, Directive, NodeId, Replica, Selector, Sign, Time, Verify, VersionVector,
 };
 
 use crate::activation::Activation;
@@ -107,7 +107,7 @@ impl Agent {
         for (local, header) in (first..).zip(headers.iter()) {
             agent.log.push(local, &header, &[], |key| agent.replica.first_copy(key));
         }
-        agent.log.raise(agent.replica.vector().floor());
+        agent.log.raise(agent.replica.vector().horizon());
         agent.epoch = agent.replica.epoch(Time::ZERO).0.number;
         agent
     }
@@ -115,8 +115,8 @@ impl Agent {
     /// Drops the state of the epochs that the replica has expired. Returns whether the epoch
     /// changed.
     fn raise(&mut self, now: Time, out: &mut Vec<Output>) -> bool {
-        let floor = self.replica.vector().floor();
-        let is_higher = floor > self.log.delivered().floor();
+        let floor = self.replica.vector().horizon();
+        let is_higher = floor > self.log.delivered().horizon();
         if is_higher {
             let knows_all = self.epoch >= floor;
             self.consumers.raise(floor, knows_all.then_some(&self.log), out);
@@ -130,7 +130,7 @@ impl Agent {
         self.list_running();
         let (log, replica) = (&self.log, &self.replica);
         // The present is the fleet's: this node may still be catching up with it.
-        self.consumers.open(open, || log.lives.cursor(&replica.present()), log, out);
+        self.consumers.open(open, || log.lives.cursor(&replica.fleet_vector()), log, out);
     }
 
     fn list_running(&mut self) {
@@ -142,7 +142,7 @@ impl Agent {
     fn observe(&mut self, now: Time) {
         self.consumers.node = NodeState {
             now,
-            epoch: self.replica.stream().life.epoch,
+            epoch: self.replica.stream().incarnation.epoch,
             era: self.replica.era(),
             is_synchronized: self.replica.is_synchronized(),
             has_peers: self.replica.others_count() > 0,
@@ -171,7 +171,7 @@ impl Agent {
             }
             Input::Open { session, subscription, wall_ms } => {
                 let open = Open { session, subscription, wall_ms };
-                if !self.consumers.needs_peer(&open, self.replica.has_compared()) {
+                if !self.consumers.needs_peer(&open, self.replica.has_join_point()) {
                     self.open(open, out);
                 } else if self.early.len() < EARLY_MAX {
                     self.early.push((open, now.plus(self.join_wait_max)));
@@ -237,17 +237,18 @@ impl Agent {
         let mut made = std::mem::take(&mut self.made);
         for output in told.drain(..) {
             match &output {
-                cairn_gossip::Output::Delivered { local, header, suppressed, .. } => {
-                    self.log.push(*local, header, suppressed, |key| self.replica.first_copy(key));
+                cairn_gossip::Output::Delivered { position, header, suppressed, .. } => {
+                    self.log
+                        .push(*position, header, suppressed, |key| self.replica.first_copy(key));
                     log_changed = true;
                 }
-                cairn_gossip::Output::Forgotten { first } => {
+                cairn_gossip::Output::Truncated { first } => {
                     self.log.forget(*first);
                     log_changed = true;
                 }
-                cairn_gossip::Output::Gap { lives, copies } => {
+                cairn_gossip::Output::Gap { streams, copies } => {
                     copies.iter().for_each(|(first, copy)| self.log.add_copy(*first, *copy));
-                    lives.iter().for_each(|life| self.log.skip(life));
+                    streams.iter().for_each(|life| self.log.skip(life));
                     log_changed = true;
                 }
                 cairn_gossip::Output::ChannelChanged { directive, record, .. } => {
@@ -281,7 +282,7 @@ impl Agent {
             }
             self.consumers.pump(&self.log, out);
         }
-        let has_compared = self.replica.has_compared();
+        let has_compared = self.replica.has_join_point();
         let ready =
             self.early.extract_if(.., |(open, _)| !self.consumers.needs_peer(open, has_compared));
         ready.collect::<Vec<_>>().into_iter().for_each(|(open, _)| self.open(open, out));
@@ -315,7 +316,7 @@ impl Agent {
 
     /// What decides whether this node takes part in a rollout's step.
     #[must_use]
-    pub fn who(&self) -> Who<'_> {
+    pub fn who(&self) -> Selector<'_> {
         self.activation.who()
     }
 

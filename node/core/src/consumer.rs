@@ -111,7 +111,7 @@ impl Consumers {
     /// Whether a peer must first tell where this session starts, or which epoch it is.
     pub(crate) fn needs_peer(&self, open: &Open, has_compared: bool) -> bool {
         match &open.subscription.cursor {
-            Some(cursor) => cursor.floor() > self.node.epoch && !self.node.is_synchronized,
+            Some(cursor) => cursor.horizon() > self.node.epoch && !self.node.is_synchronized,
             None => !has_compared && !self.knows(&open.subscription.name),
         }
     }
@@ -190,7 +190,7 @@ impl Consumers {
         });
         cursor.subscribed.take_if(|start| !is_recent(start.at_ms));
         let limit_ms = wall_ms.saturating_add(INSTANT_AHEAD_MS_MAX);
-        cursor.forget_instants_after(if self.defects.forget_instants { 0 } else { limit_ms });
+        cursor.clear_instants_after(if self.defects.forget_instants { 0 } else { limit_ms });
         cursor
     }
 
@@ -335,7 +335,7 @@ impl Consumers {
             !entry.is_lost && self.absent.is_lost(slot, entry.seq, (now, self.cursor_lost_after))
         };
         let overdue: Vec<_> = log.lacking(cursor).into_iter().filter(is_overdue).collect();
-        let cursor_epoch = overdue.iter().map(|(slot, _)| slot.0).fold(cursor.floor(), u32::max);
+        let cursor_epoch = overdue.iter().map(|(slot, _)| slot.0).fold(cursor.horizon(), u32::max);
         if !is_synchronized
             && (cursor_epoch > epoch || log.unresolved(cursor).iter().any(is_overdue))
         {
@@ -350,7 +350,7 @@ impl Consumers {
         }
         if self.defects.cut_lost_incarnations {
             let lost = log.unresolved(cursor).into_iter().filter(|(_, entry)| entry.is_lost);
-            lost.for_each(|(slot, _)| cursor.cut(&slot, 0));
+            lost.for_each(|(slot, _)| cursor.rewind(&slot, 0));
         }
         Ok(())
     }
@@ -377,7 +377,7 @@ impl Consumers {
         let mut awaiting = position.awaited().next().map(|_| position.cursor.clone());
         if let Some(cursor) = &mut awaiting {
             if !self.defects.polls_wait_forever {
-                self.absent.note(position.awaited(), self.node.now);
+                self.absent.track(position.awaited(), self.node.now);
             }
             self.settle(cursor, log)?;
         }
@@ -408,7 +408,7 @@ impl Consumers {
             else {
                 continue;
             };
-            self.absent.note(session.position.awaited(), self.node.now);
+            self.absent.track(session.position.awaited(), self.node.now);
             let streams = session.position.awaited().count();
             self.end(id, ConsumerError::CursorAhead { streams }, out);
         }
@@ -438,16 +438,16 @@ impl Consumers {
     /// unless this node was away for so long that it cannot say what consumers missed.
     pub(crate) fn raise(&mut self, floor: u32, log: Option<&Log>, out: &mut Vec<Output>) {
         if let Some(log) = log {
-            let old = log.delivered().iter().filter(|(stream, _)| stream.life.epoch < floor);
+            let old = log.delivered().iter().filter(|(stream, _)| stream.incarnation.epoch < floor);
             let old: VersionVector = old.map(|(stream, seq)| (*stream, *seq)).collect();
             let has_all = |at: &Cursor| log.seen(at).dominates(&old);
             self.cursors.raise(floor, has_all, out);
         }
-        self.absent.forget(floor);
+        self.absent.expire(floor);
         for session in self.sessions.values_mut() {
-            session.position.cursor.raise(floor);
-            session.position.seen.raise(floor);
-            session.acked.raise(floor);
+            session.position.cursor.raise_horizon(floor);
+            session.position.seen.raise_horizon(floor);
+            session.acked.raise_horizon(floor);
         }
     }
 

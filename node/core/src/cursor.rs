@@ -202,7 +202,7 @@ impl Cursors {
         let mut raised = Vec::new();
         for (name, consumer) in &mut self.known {
             if let Some(at) = consumer.at.as_mut().filter(|at| has_all(at)) {
-                at.raise(floor);
+                at.raise_horizon(floor);
                 consumer.is_stale = true;
                 raised.push(name.clone());
             }

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_gossip::cursor::{Entry, Slot};
 use cairn_gossip::{
-    BatchHeader, Cursor, Dot, DotRange, Dropped, EventKey, Evicted, Lives, Paged, Paging, Places,
-    Stream, VersionVector, era, tombstone,
+    BatchHeader, Cursor, Dot, DotRange, Dropped, EventKey, Evicted, Incarnations, Paged, Paging,
+    PositionIndex, Stream, VersionVector, era, tombstone,
 };
 use serde::{Deserialize, Serialize};
 
@@ -71,10 +71,10 @@ pub(crate) struct Log {
     /// Place of the first item.
     start: usize,
     items: Paged<Item>,
-    places: Places,
+    places: PositionIndex,
     /// Everything that was ever in `items`, as a vector.
     delivered: VersionVector,
-    pub(crate) lives: Lives,
+    pub(crate) lives: Incarnations,
     /// The names of topics and channels.
     names: Vec<String>,
     name_ids: BTreeMap<String, u32>,
@@ -97,9 +97,9 @@ impl Log {
         Log {
             start: 0,
             items: Paged::new(paging.clone()),
-            places: Places::new(paging.clone()),
+            places: PositionIndex::new(paging.clone()),
             delivered: VersionVector::new(),
-            lives: Lives::default(),
+            lives: Incarnations::default(),
             names: Vec::new(),
             name_ids: BTreeMap::new(),
             copies: BTreeMap::new(),
@@ -123,8 +123,8 @@ impl Log {
     ) {
         let BatchHeader { stream, first_seq, .. } = *header;
         // A batch that expired while it was written keeps its place, and counts as seen.
-        if first_seq == 1 && stream.life.epoch >= self.delivered.floor() {
-            self.lives.began(stream, header.parent);
+        if first_seq == 1 && stream.incarnation.epoch >= self.delivered.horizon() {
+            self.lives.insert(stream, header.parent);
         }
         let mut keys = header.keys.iter().peekable();
         for (index, event) in (0_u32..).zip(&header.events) {
@@ -199,8 +199,8 @@ impl Log {
 
     /// Events that are not here count as delivered: they were dropped, or nobody has them.
     pub(crate) fn skip(&mut self, life: &Dropped) {
-        if !self.lives.knows(&life.stream) {
-            self.lives.began(life.stream, life.parent);
+        if !self.lives.contains(&life.stream) {
+            self.lives.insert(life.stream, life.parent);
         }
         self.delivered.advance(life.stream, life.seq);
         self.gone.advance(life.stream, life.seq);
@@ -224,36 +224,36 @@ impl Log {
         &self.gone
     }
 
-    /// See [`Lives::seen`].
+    /// See [`Incarnations::seen`].
     pub(crate) fn seen(&self, cursor: &Cursor) -> VersionVector {
-        self.lives.seen(cursor, self.delivered.floor())
+        self.lives.seen(cursor, self.delivered.horizon())
     }
 
-    /// See [`Lives::unresolved`].
+    /// See [`Incarnations::unresolved`].
     pub(crate) fn unresolved(&self, cursor: &Cursor) -> Vec<(Slot, Entry)> {
-        self.lives.unresolved(cursor, self.delivered.floor())
+        self.lives.unresolved(cursor, self.delivered.horizon())
     }
 
     /// Removes a cursor's expired and implied entries.
     pub(crate) fn compact(&self, cursor: &mut Cursor) {
-        cursor.raise(self.delivered.floor());
+        cursor.raise_horizon(self.delivered.horizon());
         self.lives.compact(cursor);
     }
 
-    /// See [`Lives::lacking`].
+    /// See [`Incarnations::missing`].
     pub(crate) fn lacking(&self, cursor: &Cursor) -> Vec<(Slot, Entry)> {
-        self.lives.lacking(cursor, &self.delivered)
+        self.lives.missing(cursor, &self.delivered)
     }
 
     /// Lives of epochs below `floor` are forgotten; all of them count as delivered.
     pub(crate) fn raise(&mut self, floor: u32) {
-        self.delivered.raise(floor);
-        self.lives.forget(floor);
-        self.gone.raise(floor);
-        self.evicted.retain(|stream, _| stream.life.epoch >= floor);
+        self.delivered.raise_horizon(floor);
+        self.lives.expire(floor);
+        self.gone.raise_horizon(floor);
+        self.evicted.retain(|stream, _| stream.incarnation.epoch >= floor);
         self.copies.retain(|first, copies| {
-            copies.retain(|dot| dot.stream.life.epoch >= floor);
-            first.stream.life.epoch >= floor && !copies.is_empty()
+            copies.retain(|dot| dot.stream.incarnation.epoch >= floor);
+            first.stream.incarnation.epoch >= floor && !copies.is_empty()
         });
     }
 

@@ -4,7 +4,7 @@ use cairn_client::signer::Signer;
 use cairn_client::{channel, directive};
 use cairn_control::command::guard::{self, Snapshot};
 use cairn_control::command::{self, Author, Caller, Change, ROLLBACK, Strategy, line};
-use cairn_gossip::{BundleRef, Pace};
+use cairn_gossip::{BundleRef, RolloutStrategy};
 use cairn_types::channels::Channel;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -155,7 +155,7 @@ async fn apply(
     mut operation: Operation<'_>,
     from: Option<&str>,
     target: BundleRef,
-    pace: Option<Pace>,
+    pace: Option<RolloutStrategy>,
     break_glass: bool,
 ) -> Result<Exit, Failure> {
     let status: Status = operation.client.read("/v1/status").await?;

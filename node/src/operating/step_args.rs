@@ -5,7 +5,7 @@ use std::time::Duration;
 use cairn_control::command::gates::{Failing, GateOptions, deadline_ms, evaluations};
 use cairn_control::command::plan;
 use cairn_gossip::rollout::Share;
-use cairn_gossip::{Pace, Step};
+use cairn_gossip::{RolloutStrategy, Step};
 use cairn_types::duration;
 use cairn_types::failure::Failure;
 
@@ -51,7 +51,7 @@ impl StepArgs {
     ///
     /// # Errors
     /// Exit code 2 for a flag that has no effect without steps, and for a bake time that is too long.
-    pub fn pace(&self, is_staged: bool) -> Result<Option<Pace>, Failure> {
+    pub fn pace(&self, is_staged: bool) -> Result<Option<RolloutStrategy>, Failure> {
         if self.steps.is_empty() && !is_staged {
             return match self.first_flag() {
                 None => Ok(None),

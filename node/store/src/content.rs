@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use bytes::Bytes;
-use cairn_gossip::{BlobRef, HeldBundle};
+use cairn_gossip::{BlobRef, StoredBundle};
 use cairn_merkle::Digest;
 
 use crate::dir::{StateDir, sync_dir};
@@ -119,7 +119,7 @@ impl StateDir {
     pub(super) fn recover(
         &self,
         open: OpenEnvelope<'_>,
-    ) -> Result<(Vec<HeldBundle>, BTreeMap<Digest, u32>), StoreError> {
+    ) -> Result<(Vec<StoredBundle>, BTreeMap<Digest, u32>), StoreError> {
         let mut bundles = Vec::new();
         let mut wanted = BTreeMap::new();
         for (digest, path) in self.listed(Kind::Bundle)? {
@@ -127,7 +127,7 @@ impl StateDir {
             match (open(&digest, &bytes), u32::try_from(bytes.len())) {
                 (Ok(blobs), Ok(envelope_bytes)) => {
                     wanted.extend(blobs.iter().map(|blob| (blob.digest, blob.length_bytes)));
-                    bundles.push(HeldBundle { digest, envelope_bytes, blobs });
+                    bundles.push(StoredBundle { digest, envelope_bytes, blobs });
                 }
                 (opened, _) => {
                     let reason = opened.err().unwrap_or_else(|| "too long".to_owned());

@@ -114,7 +114,7 @@ impl Store {
             forwarded: recorded.meta.forwarded,
             lamport: recorded.meta.lamport,
             log_ages: recorded.meta.log_ages,
-            held: recorded.meta.held,
+            replicated: recorded.meta.held,
             channels: recorded.channels,
             notices: recorded.notices,
             heads: recorded.heads,

@@ -11,7 +11,7 @@ use cairn_core::ActivationRecord;
 use cairn_gossip::event::BATCH_FORMAT;
 use cairn_gossip::{
     Batch, BlobRef, BundleHead, BundleRef, ChannelRecord, Cursor, Directive, Dropped, Event,
-    EventKey, Life, NodeId, Notice, Sign, Signature, SignedBatch, SignedDirective, Stream,
+    EventKey, Incarnation, NodeId, Notice, Sign, Signature, SignedBatch, SignedDirective, Stream,
     VersionVector, Write,
 };
 use cairn_merkle::Digest;
@@ -52,7 +52,7 @@ impl Opened {
     }
 
     fn batch(&self, first_seq: u64) -> SignedBatch {
-        let stream = Stream { origin: self.identity.node(), life: Life::default() };
+        let stream = Stream { origin: self.identity.node(), incarnation: Incarnation::default() };
         let event = Event {
             topic: "t".to_owned(),
             payload: Bytes::from(vec![first_seq as u8; 10]),
@@ -104,12 +104,14 @@ fn everything_that_was_durable_is_there_after_every_prefix() {
         let opened = open(&state).unwrap();
         let (head, envelope, blob) = bundle(b"fragment");
         let digest = head.bundle.digest;
-        let stream = Stream { origin: NodeId([7; 16]), life: Life::default() };
+        let stream = Stream { origin: NodeId([7; 16]), incarnation: Incarnation::default() };
         let cursor = Cursor::from(&VersionVector::from_iter([(stream, 5)]));
         let live = ActivationRecord { generation: 3, digest, version: "1.0.0".to_owned() };
         for step in 0..steps {
             match step {
-                0 => opened.write(vec![Write::Batch { local: 0, batch: opened.batch(1) }], vec![]),
+                0 => {
+                    opened.write(vec![Write::Batch { position: 0, batch: opened.batch(1) }], vec![])
+                }
                 1 => {
                     let name = "hunt/prod".to_owned();
                     opened.write(vec![Write::Channel { name, record: record(1) }], vec![]);
@@ -123,7 +125,7 @@ fn everything_that_was_durable_is_there_after_every_prefix() {
                     vec![],
                 ),
                 3 => opened.write(
-                    vec![Write::Batch { local: 1, batch: opened.batch(3) }],
+                    vec![Write::Batch { position: 1, batch: opened.batch(3) }],
                     vec![cairn_core::Write::Cursor {
                         name: "game".to_owned(),
                         cursor: cursor.clone(),
@@ -222,18 +224,20 @@ fn a_damaged_log_ends_where_the_damage_is_and_own_events_are_kept_aside() {
     let state = dir.path().join("state");
     let opened = open(&state).unwrap();
     // What stood at place 1 is lost.
-    let batches = [0, 2, 3].map(|local| Write::Batch { local, batch: opened.batch(local * 2 + 1) });
+    let batches =
+        [0, 2, 3].map(|position| Write::Batch { position, batch: opened.batch(position * 2 + 1) });
     opened.write(batches.into(), vec![]);
     drop(opened);
     let opened = open(&state).unwrap();
     assert_eq!(opened.recovered.replica.log.len(), 1);
-    opened.write(vec![Write::Batch { local: 1, batch: opened.batch(3) }], vec![]);
+    opened.write(vec![Write::Batch { position: 1, batch: opened.batch(3) }], vec![]);
     let aside = opened.store.inner.journal.aside().unwrap();
     assert_eq!(aside, [((0, 0, 5), opened.batch(5)), ((0, 0, 7), opened.batch(7))]);
     // Others have their places by now, and are put aside as well: none takes the place of another.
-    let batches = [2, 3].map(|local| Write::Batch { local, batch: opened.batch(local * 2 + 5) });
+    let batches =
+        [2, 3].map(|position| Write::Batch { position, batch: opened.batch(position * 2 + 5) });
     opened.write(batches.into(), vec![]);
-    opened.write(vec![Write::SetAside { places: vec![2, 3] }], vec![]);
+    opened.write(vec![Write::DeadLetter { positions: vec![2, 3] }], vec![]);
     let aside = opened.store.inner.journal.aside().unwrap();
     assert_eq!(aside.iter().map(|(key, _)| key.2).collect::<Vec<_>>(), [5, 7, 9, 11]);
     drop(opened);
@@ -247,7 +251,8 @@ fn no_damaged_page_keeps_a_store_from_opening() {
     let dir = tempfile::tempdir().unwrap();
     let state = dir.path().join("state");
     let opened = open(&state).unwrap();
-    let batches = (0..40).map(|local| Write::Batch { local, batch: opened.batch(local * 2 + 1) });
+    let batches =
+        (0..40).map(|position| Write::Batch { position, batch: opened.batch(position * 2 + 1) });
     opened.write(batches.collect(), vec![]);
     opened.write(vec![Write::Channel { name: "hunt/prod".to_owned(), record: record(1) }], vec![]);
     drop(opened);
@@ -339,14 +344,16 @@ fn what_is_forgotten_leaves_no_gap() {
     let dir = tempfile::tempdir().unwrap();
     let state = dir.path().join("state");
     let opened = open(&state).unwrap();
-    let batches = [0, 1, 2].map(|local| Write::Batch { local, batch: opened.batch(local * 2 + 1) });
+    let batches =
+        [0, 1, 2].map(|position| Write::Batch { position, batch: opened.batch(position * 2 + 1) });
     opened.write(batches.into(), vec![]);
     let notice = Notice { kind: Notice::EPOCH, body: Bytes::from_static(b"7") };
     let age = std::time::Duration::from_secs(5);
     for first in [2, 3] {
         let name = String::new();
         let noted = Write::Notice { kind: notice.kind, name, notice: notice.clone() };
-        opened.write(vec![noted, Write::Forget { first, floor: 0 }, Write::EpochAge(age)], vec![]);
+        opened
+            .write(vec![noted, Write::Expire { first, horizon: 0 }, Write::EpochAge(age)], vec![]);
     }
     drop(opened);
     let again = open(&state).unwrap();
@@ -367,29 +374,30 @@ fn what_is_dropped_stays_known_until_its_epoch_is_forgotten() {
         batch.events[0].idempotency = Some([first_seq as u8; 16]);
         SignedBatch { body: batch.encode().unwrap(), ..signed }
     };
-    let batches = [0, 1, 2].map(|local| Write::Batch { local, batch: batch(local * 2 + 1) });
+    let batches =
+        [0, 1, 2].map(|local| Write::Batch { position: local, batch: batch(local * 2 + 1) });
     opened.write(batches.into(), vec![]);
     let node = opened.identity.node();
-    let stream = Stream { origin: node, life: Life::default() };
+    let stream = Stream { origin: node, incarnation: Incarnation::default() };
     let life = Dropped { stream, seq: 4, parent: None };
     let ages = vec![(2, std::time::Duration::from_secs(60))];
-    let (lives, own) = (vec![life], vec![node]);
+    let (streams, own) = (vec![life], vec![node]);
     let dropped = Write::Drop {
         first: 2,
-        lives,
+        streams,
         lamport: 9,
         own: own.clone(),
         displaced: Default::default(),
     };
-    let aside = Write::SetAside { places: vec![0] };
+    let aside = Write::DeadLetter { positions: vec![0] };
     opened.write(vec![aside, dropped, Write::LogAges(ages.clone())], vec![]);
-    opened.write(vec![Write::Held { before: 1 }], vec![]);
+    opened.write(vec![Write::Replicated { before: 1 }], vec![]);
     drop(opened);
 
     let again = open(&state).unwrap();
     let found = &again.recovered.replica;
     assert_eq!((found.log_first, found.log.len(), found.lamport), (2, 1, 9));
-    assert_eq!((&found.dropped, &found.log_ages, found.held), (&vec![life], &ages, Some(1)));
+    assert_eq!((&found.dropped, &found.log_ages, found.replicated), (&vec![life], &ages, Some(1)));
     let numbers = found.dropped_keys.iter().map(|(place, batch)| (*place, batch.keys[0].1.n));
     assert_eq!(numbers.collect::<Vec<_>>(), [(0, 1), (1, 3)]);
     assert_eq!(found.dropped_keys[0].1.idempotency, [(0, [1; 16])]);
@@ -401,7 +409,7 @@ fn what_is_dropped_stays_known_until_its_epoch_is_forgotten() {
     // Keys are bounded, also where no epoch passes.
     let dropped = Write::Drop {
         first: 2,
-        lives: vec![],
+        streams: vec![],
         lamport: 9,
         own,
         displaced: cairn_gossip::Displaced([0..1, 0..0, 0..1]),
@@ -412,7 +420,7 @@ fn what_is_dropped_stays_known_until_its_epoch_is_forgotten() {
     let places = again.recovered.replica.dropped_keys.iter().map(|(place, _)| *place);
     assert_eq!(places.collect::<Vec<_>>(), [1]);
 
-    again.write(vec![Write::Forget { first: 3, floor: 1 }], vec![]);
+    again.write(vec![Write::Expire { first: 3, horizon: 1 }], vec![]);
     drop(again);
     let found = open(&state).unwrap().recovered.replica;
     assert!(found.dropped.is_empty() && found.dropped_keys.is_empty() && found.log.is_empty());
@@ -538,10 +546,10 @@ fn a_channels_history_is_longer_than_its_record_and_has_an_end() {
             writer: String::new(),
             reason: String::new(),
             time_ms: 0,
-            before: Vec::new(),
+            prior: Vec::new(),
             quarantined: Vec::new(),
             plan: None,
-            mandate: None,
+            delegation: None,
             deleted: false,
             lineage: Default::default(),
         };

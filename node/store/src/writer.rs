@@ -206,22 +206,22 @@ impl Inner {
             for one in group {
                 for write in &one.replica {
                     match write {
-                        Write::Batch { local, batch } => tx.batch(*local, batch)?,
+                        Write::Batch { position, batch } => tx.batch(*position, batch)?,
                         Write::Channel { name, record } => tx.channel(name, record)?,
                         Write::Head(head) => tx.head(head)?,
                         Write::Notice { kind, name, notice } => tx.notice(*kind, name, notice)?,
-                        Write::Forget { first, floor } => tx.forget(*first, *floor)?,
-                        Write::Drop { first, lives, lamport, own, displaced } => {
+                        Write::Expire { first, horizon } => tx.forget(*first, *horizon)?,
+                        Write::Drop { first, streams, lamport, own, displaced } => {
                             tx.drop_events(*first, own, displaced)?;
                             tx.displace_fetched(displaced)?;
-                            tx.skip(*first, lives, *lamport)?;
+                            tx.skip(*first, streams, *lamport)?;
                         }
                         Write::Evicted(stream, summary) => tx.evicted(stream, summary)?,
                         Write::FetchedKeys(keys) => tx.fetched_keys(keys)?,
                         Write::Forwarded(events) => tx.forwarded(events)?,
                         Write::LogAges(ages) => tx.log_ages(ages)?,
-                        Write::Held { before } => tx.held(*before)?,
-                        Write::SetAside { places } => tx.set_aside(places)?,
+                        Write::Replicated { before } => tx.held(*before)?,
+                        Write::DeadLetter { positions } => tx.set_aside(positions)?,
                         Write::EpochAge(age) => tx.epoch_age(*age)?,
                         Write::RemoveBundle { digest, .. } => tx.remove_head(digest)?,
                         Write::Envelope { .. } | Write::Blob { .. } => {}

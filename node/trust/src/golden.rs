@@ -48,7 +48,7 @@ fn handshake_proof() {
 #[test]
 fn epoch_with_start_time_and_revocations() {
     let (start, age) = (UNIX_EPOCH + Duration::from_secs(1_800_000_000), Duration::from_secs(60));
-    let written = sign_epoch(Epoch { number: 12, floor: 8 }, 2, &key(), start);
+    let written = sign_epoch(Epoch { number: 12, horizon: 8 }, 2, &key(), start);
     let notice = Notice { kind: 1, body: golden("epoch.bin", &written.body).into() };
     assert_eq!(notice, written);
     assert_eq!((epoch_age(&notice, start + age), epoch_revocations(&notice)), (Some(age), 2));

@@ -23,6 +23,6 @@ impl Verifier {
     /// If it is not a controller's evidence for this channel.
     pub fn rollout_evidence(&self, channel: &str, value: &[u8]) -> Result<Evidence, Fault> {
         Evidence::decode(channel, &KIND.verify(self, value)?)
-            .map_err(|reason| Fault::Malformed { what: KIND.what, reason })
+            .map_err(|reason| Fault::Malformed { subject: KIND.what, reason })
     }
 }

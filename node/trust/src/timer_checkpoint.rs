@@ -16,7 +16,7 @@ use bytes::Bytes;
 use cairn_bundle::key::SecretKey;
 use cairn_control::timers::ledger::Progress;
 use cairn_gossip::directive::CHANNEL_BYTES_MAX;
-use cairn_gossip::{Fault, Noted, Notice};
+use cairn_gossip::{Fault, Notice, NoticeInfo};
 use serde::{Deserialize, Serialize};
 
 use crate::controller_record::Kind;
@@ -57,14 +57,16 @@ impl Handled {
             }
             Some((format, _)) => {
                 let (actual, supported) = (u16::from(*format), u16::from(HANDLED_FORMAT));
-                return Err(Fault::UnknownFormat { what: WHAT, actual, supported });
+                return Err(Fault::UnknownFormat { subject: WHAT, actual, supported });
             }
-            None => return Err(Fault::Malformed { what: WHAT, reason: "it is empty".to_owned() }),
+            None => {
+                return Err(Fault::Malformed { subject: WHAT, reason: "it is empty".to_owned() });
+            }
         };
         let named = handled.channel.len();
         if named > CHANNEL_BYTES_MAX {
             let (actual, max) = (named as u64, CHANNEL_BYTES_MAX as u64);
-            return Err(Fault::OverLimit { what: "channel bytes", actual, max });
+            return Err(Fault::OverLimit { subject: "channel bytes", actual, max });
         }
         Ok(handled)
     }
@@ -105,16 +107,16 @@ impl Verifier {
             Ok(((PROGRESS_FORMAT, of, progress), _later)) if of == channel => Ok(progress),
             _ => {
                 let reason = format!("not a record of format {PROGRESS_FORMAT} for {channel}");
-                Err(Fault::Malformed { what: WHAT, reason })
+                Err(Fault::Malformed { subject: WHAT, reason })
             }
         }
     }
 }
 
-impl From<&Handled> for Noted {
-    fn from(handled: &Handled) -> Noted {
+impl From<&Handled> for NoticeInfo {
+    fn from(handled: &Handled) -> NoticeInfo {
         let order = u64::try_from(handled.until_ms).unwrap_or(0);
-        Noted { name: handled.channel.clone(), order, epoch: None }
+        NoticeInfo { name: handled.channel.clone(), order, epoch: None }
     }
 }
 
@@ -172,7 +174,7 @@ mod tests {
         let noted = verifier.notice(&notice).unwrap();
         assert_eq!((noted.name.as_str(), noted.order), ("hunt/prod", 1_700_000_000_000));
         let before_1970 = Handled { until_ms: -1, ..handled() };
-        assert_eq!(Noted::from(&before_1970).order, 0);
+        assert_eq!(NoticeInfo::from(&before_1970).order, 0);
         for at in 0..notice.body.len() {
             let mut forged = notice.body.to_vec();
             forged[at] ^= 1;

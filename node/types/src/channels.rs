@@ -131,7 +131,7 @@ impl Channel {
         for (step, signed) in chain.iter_mut().zip(signed).skip(1) {
             let directive = Directive::decode(&signed.body).ok();
             if let Some(rollout) = directive.and_then(|directive| directive.rollout) {
-                let BundleRef { digest, version, envelope_bytes } = rollout.from;
+                let BundleRef { digest, version, envelope_bytes } = rollout.baseline;
                 (step.digest, step.version, step.envelope_bytes) =
                     (digest, version, envelope_bytes);
             }
@@ -157,7 +157,7 @@ impl Channel {
             let mut older =
                 record.chain.iter().skip(1).flat_map(|one| Directive::decode(&one.body));
             let left = older.find(|older| older.target != *live)?;
-            left.rollout.filter(|rollout| rollout.from == *live)?;
+            left.rollout.filter(|rollout| rollout.baseline == *live)?;
             good([&left.target], &quarantined).next().cloned()
         });
         Ok(Channel {
@@ -243,15 +243,15 @@ pub struct Rollout {
 
 impl From<&cairn_gossip::Rollout> for Rollout {
     fn from(rollout: &cairn_gossip::Rollout) -> Rollout {
-        let Gates { failing_max, refused_max, p99_us_max } = rollout.gates;
+        let Gates { failing_max, error_rate_max, p99_us_max } = rollout.gates;
         Rollout {
-            from: rollout.from.clone(),
+            from: rollout.baseline.clone(),
             steps: rollout.steps.iter().map(ToString::to_string).collect(),
             step: rollout.step + 1,
             bake_ms: rollout.bake_ms,
             paused: rollout.paused,
             failing_max,
-            refused_max,
+            refused_max: error_rate_max,
             p99_us_max,
             salt: rollout.salt,
             failing_share: rollout.limits.failing_share,
@@ -269,14 +269,14 @@ impl Rollout {
     /// # Errors
     /// A step that does not read.
     pub fn planned(&self) -> Result<cairn_gossip::Rollout, String> {
-        let (failing_max, refused_max) = (self.failing_max, self.refused_max);
+        let (failing_max, error_rate_max) = (self.failing_max, self.refused_max);
         Ok(cairn_gossip::Rollout {
-            from: self.from.clone(),
+            baseline: self.from.clone(),
             steps: self.steps.iter().map(|step| step.parse()).collect::<Result<_, String>>()?,
             step: self.step.saturating_sub(1),
             salt: self.salt,
             bake_ms: self.bake_ms,
-            gates: Gates { failing_max, refused_max, p99_us_max: self.p99_us_max },
+            gates: Gates { failing_max, error_rate_max, p99_us_max: self.p99_us_max },
             paused: self.paused,
             limits: Limits {
                 failing_share: self.failing_share,
@@ -364,7 +364,7 @@ impl Step {
                 .detail(fault.to_string())
         })?;
         let plan = directive.plan.as_ref().and_then(|plan| Directive::decode(&plan.body).ok());
-        let mandate = plan.and_then(|plan| plan.mandate).or(directive.mandate);
+        let mandate = plan.and_then(|plan| plan.delegation).or(directive.delegation);
         Ok(Step {
             policy: mandate.map(|mandate| Digest::of(&mandate.policy.body)),
             signer: Signer::of(signed),

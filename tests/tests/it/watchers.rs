@@ -75,11 +75,11 @@ fn etcd(fleet: &Fleet) -> Result<std::sync::Arc<Etcd>> {
 fn back(fleet: &Fleet, record: &ChannelRecord) -> Result<(ChannelRecord, String)> {
     let newest = record.newest().context("an empty record")?;
     let before = Directive::decode(&newest.body)?;
-    let target = before.before.first().cloned().context("nothing to go back to")?;
+    let target = before.prior.first().cloned().context("nothing to go back to")?;
     let directive = Directive {
         generation: before.generation + 1,
         previous: Some(newest.digest()),
-        before: record.before(&target.digest),
+        prior: record.prior_versions(&target.digest),
         target: target.clone(),
         ..before
     };

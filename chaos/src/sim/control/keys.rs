@@ -10,7 +10,7 @@ use cairn_control::kill::Register;
 use cairn_gossip::notice::Signed;
 use cairn_gossip::policy::covers;
 use cairn_gossip::{
-    Batch, BundleHead, ChannelRecord, Directive, Fault, Noted, Notice, SignedBatch,
+    Batch, BundleHead, ChannelRecord, Directive, Fault, Notice, NoticeInfo, SignedBatch,
     SignedDirective, Verify,
 };
 use cairn_merkle::Digest;
@@ -141,12 +141,12 @@ impl KeyList {
     }
 
     fn revokes_directive(&self, signed: &SignedDirective) -> bool {
-        let Ok(Directive { plan, mandate, .. }) = Directive::decode(&signed.body) else {
+        let Ok(Directive { plan, delegation, .. }) = Directive::decode(&signed.body) else {
             return true;
         };
         !self.authorises(&signed.key, &signed.digest())
             || plan.is_some_and(|plan| self.revokes_directive(&plan))
-            || mandate
+            || delegation
                 .is_some_and(|one| !self.authorises(&one.policy.key, &Digest::of(&one.policy.body)))
     }
 
@@ -168,15 +168,15 @@ impl Keys for KeyList {
         signed: &Signed,
         digest: &Digest,
     ) -> Result<(), Fault> {
-        let what = document.name();
+        let subject = document.name();
         let has_role = Key(signed.key).holder().is_some_and(|holder| holder.role() == role);
         if !has_role || !self.authorises(&signed.key, digest) {
             let reason = format!("key list {} has no such {role:?} key", self.serial);
-            return Err(Fault::KeyNotAllowed { what, reason });
+            return Err(Fault::KeyNotAllowed { subject, reason });
         }
         match trust::sign(&signed.key, &signed.body) == signed.signature {
             true => Ok(()),
-            false => Err(Fault::BadSignature { what }),
+            false => Err(Fault::BadSignature { subject }),
         }
     }
 
@@ -229,11 +229,11 @@ impl Verify for Verifier {
         trust::Verifier.batch(signed)
     }
 
-    fn notice(&self, notice: &Notice) -> Result<Noted, Fault> {
+    fn notice(&self, notice: &Notice) -> Result<NoticeInfo, Fault> {
         match KeyList::of(notice) {
-            Some(list) => Ok(Noted { order: list.serial, ..Noted::default() }),
+            Some(list) => Ok(NoticeInfo { order: list.serial, ..NoticeInfo::default() }),
             None if notice.kind == Notice::KILL => {
-                authority::kill(&*self.list(), notice).map(|register| Noted::from(&register))
+                authority::kill(&*self.list(), notice).map(|register| NoticeInfo::from(&register))
             }
             None if notice.kind == Notice::RECEIPT => authority::receipt(&*self.list(), notice),
             None => trust::Verifier.notice(notice),

@@ -45,7 +45,7 @@ impl Cluster {
     }
 
     fn output(&mut self, slot: usize, output: Output) {
-        use cairn_gossip::Output::{BundleStored, ChannelChanged, NoticeRevoked, Noticed};
+        use cairn_gossip::Output::{BundleStored, ChannelChanged, NoticeApplied, NoticeRevoked};
         match output {
             Output::Stage { channel, generation, digest } => {
                 return self.stage(slot, channel, generation, digest);
@@ -56,7 +56,7 @@ impl Cluster {
                 self.record_changed(slot, &channel, record)
             }
             Output::Gossip(BundleStored { .. }) => return self.changed(slot, Pass::Content),
-            Output::Gossip(Noticed(notice)) => self.noticed(slot, &notice),
+            Output::Gossip(NoticeApplied(notice)) => self.noticed(slot, &notice),
             Output::Gossip(NoticeRevoked(notice)) => self.notice_revoked(slot, &notice),
             _ => return,
         }

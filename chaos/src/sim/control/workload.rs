@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cairn_control::command::plan;
-use cairn_gossip::{BundleRef, Directive, Pace, Step, Time};
+use cairn_gossip::{BundleRef, Directive, RolloutStrategy, Step, Time};
 
 use super::CHANNELS;
 use super::client::{Intent, RULES, Request};
@@ -214,7 +214,7 @@ impl Cluster {
 
     fn rollback(&mut self, current: &Directive, is_bridge: bool) -> Option<Intent> {
         let reach = if self.chance.percent(75) { 3 } else { usize::MAX };
-        let retained: Vec<BundleRef> = current.standing().take(reach).cloned().collect();
+        let retained: Vec<BundleRef> = current.stable_versions().take(reach).cloned().collect();
         let target = self.pick(&retained)?;
         let is_blocked = self.etcd.health != EtcdHealth::Healthy;
         let break_glass = self.chance.percent(if is_blocked { 70 } else { 10 });
@@ -242,7 +242,7 @@ impl Cluster {
         Some(Intent::Kill { rule, lasts_ms })
     }
 
-    pub(super) fn pace(&mut self) -> Option<Pace> {
+    pub(super) fn pace(&mut self) -> Option<RolloutStrategy> {
         let mut steps = vec![match self.chance.below(6) {
             0 => Step::Zone(self.pick(&ZONES)?.to_owned()),
             1 => Step::Label(LABEL.to_owned()),

@@ -1,15 +1,15 @@
-//! The disk of a replica.
+//! A replica's simulated disk.
 
 use bytes::Bytes;
 use cairn_gossip::{
-    BatchHeader, BundleHead, ChannelRecord, Dropped, DroppedKeys, Evicted, FetchedKeys, HeldBundle,
-    Notice, Paged, Paging, Peer, Recovered, SignedBatch, Stream, Write,
+    BatchHeader, BundleHead, ChannelRecord, Dropped, DroppedKeys, Evicted, FetchedKeys, Notice,
+    Paged, Paging, Peer, Recovered, SignedBatch, StoredBundle, Stream, Write,
 };
 use cairn_merkle::Digest;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// What survives a crash.
+/// The state that survives a crash.
 #[derive(Clone, Default)]
 pub(crate) struct Disk {
     pub(crate) starts: u32,
@@ -21,8 +21,8 @@ pub(crate) struct Disk {
     fetched_keys: Vec<FetchedKeys>,
     lamport: u64,
     log_ages: Vec<(u64, Duration)>,
-    held: Option<u64>,
-    pub(crate) aside: Vec<SignedBatch>,
+    replicated: Option<u64>,
+    pub(crate) dead_letters: Vec<SignedBatch>,
     pub(crate) notices: BTreeMap<(u8, String), Notice>,
     pub(crate) channels: BTreeMap<String, ChannelRecord>,
     pub(crate) heads: BTreeMap<Digest, BundleHead>,
@@ -33,34 +33,35 @@ pub(crate) struct Disk {
 impl Disk {
     pub(super) fn apply(&mut self, write: Write) {
         match write {
-            Write::Batch { local, batch } => {
+            Write::Batch { position: local, batch } => {
                 assert_eq!(local, self.log_first + self.log.len() as u64, "the log has no gaps");
                 self.log.push(batch);
             }
-            Write::Forget { first, floor } => {
+            Write::Expire { first, horizon } => {
                 self.log.drain(..usize::try_from(first - self.log_first).unwrap());
                 self.log_first = first;
-                self.dropped.retain(|stream, _| stream.life.epoch >= floor);
-                self.dropped_keys.retain(|(_, batch)| batch.stream.life.epoch >= floor);
+                self.dropped.retain(|stream, _| stream.incarnation.epoch >= horizon);
+                self.dropped_keys.retain(|(_, batch)| batch.stream.incarnation.epoch >= horizon);
             }
-            Write::Drop { first, lives, lamport, own, displaced } => {
+            Write::Drop { first, streams, lamport, own, displaced } => {
                 let old = self.log.drain(..usize::try_from(first - self.log_first).unwrap());
-                for (place, old) in (self.log_first..).zip(old) {
+                for (position, old) in (self.log_first..).zip(old) {
                     let header = BatchHeader::read(&old).unwrap();
                     let keys = DroppedKeys::of(&header, &own);
-                    self.dropped_keys.extend(keys.map(|keys| (place, keys)));
+                    self.dropped_keys.extend(keys.map(|keys| (position, keys)));
                 }
                 let rows = self.dropped_keys.drain(..);
                 self.dropped_keys =
-                    rows.filter_map(|(place, row)| row.without(place, &displaced)).collect();
+                    rows.filter_map(|(position, row)| row.without(position, &displaced)).collect();
                 (self.log_first, self.lamport) = (first, lamport);
-                self.dropped.extend(lives.into_iter().map(|life| (life.stream, life)));
+                self.dropped.extend(streams.into_iter().map(|prefix| (prefix.stream, prefix)));
             }
             Write::LogAges(ages) => self.log_ages = ages,
-            Write::Held { before } => self.held = Some(before),
-            Write::SetAside { places } => {
-                let at = |place: u64| usize::try_from(place - self.log_first).unwrap();
-                self.aside.extend(places.into_iter().map(|place| self.log[at(place)].clone()));
+            Write::Replicated { before } => self.replicated = Some(before),
+            Write::DeadLetter { positions } => {
+                let at = |position: u64| usize::try_from(position - self.log_first).unwrap();
+                self.dead_letters
+                    .extend(positions.into_iter().map(|position| self.log[at(position)].clone()));
             }
             Write::Evicted(stream, summary) => drop(self.evicted.insert(stream, summary)),
             Write::FetchedKeys(keys) => self.fetched_keys.push(keys),
@@ -89,7 +90,7 @@ impl Disk {
     }
 
     pub(crate) fn recovered(&self, own: Peer) -> Recovered {
-        let bundles = self.envelopes.iter().map(|(digest, bytes)| HeldBundle {
+        let bundles = self.envelopes.iter().map(|(digest, bytes)| StoredBundle {
             digest: *digest,
             envelope_bytes: u32::try_from(bytes.len()).unwrap(),
             blobs: postcard::from_bytes(bytes).unwrap(),
@@ -106,7 +107,7 @@ impl Disk {
             fetched_keys: self.fetched_keys.clone(),
             lamport: self.lamport,
             log_ages: self.log_ages.clone(),
-            held: self.held,
+            replicated: self.replicated,
             notices: self.notices.values().cloned().collect(),
             log,
             channels: self.channels.clone(),

@@ -1,12 +1,12 @@
-//! The keys of replicas.
+//! Fake signing and verification.
 
 use cairn_gossip::{
-    Batch, BundleHead, Directive, Epoch, Fault, NodeId, Noted, Notice, Sign, Signature,
+    Batch, BundleHead, Directive, Epoch, Fault, NodeId, Notice, NoticeInfo, Sign, Signature,
     SignedBatch, SignedDirective, Verify,
 };
 use cairn_merkle::Digest;
 
-/// Signs by a hash that everybody can make: enough to see whether the core asks.
+/// Uses a plain hash as the signature, which suffices to test that the core verifies.
 #[derive(Clone)]
 pub(crate) struct Keys(pub [u8; 32]);
 
@@ -47,14 +47,19 @@ impl Verify for Keys {
         Ok(batch)
     }
 
-    fn notice(&self, notice: &Notice) -> Result<Noted, Fault> {
+    fn notice(&self, notice: &Notice) -> Result<NoticeInfo, Fault> {
         let epoch: Epoch =
             postcard::from_bytes(&notice.body).map_err(|e| Fault::malformed("epoch", &e))?;
         let (name, order) = (String::new(), u64::from(epoch.number));
-        Ok(Noted { name, order, epoch: (notice.kind == Notice::EPOCH).then_some(epoch) })
+        Ok(NoticeInfo { name, order, epoch: (notice.kind == Notice::EPOCH).then_some(epoch) })
     }
 }
 
-fn check(what: &'static str, key: &[u8; 32], body: &[u8], by: Signature) -> Result<(), Fault> {
-    if sign(key, body) == by { Ok(()) } else { Err(Fault::BadSignature { what }) }
+fn check(
+    subject: &'static str,
+    key: &[u8; 32],
+    body: &[u8],
+    signature: Signature,
+) -> Result<(), Fault> {
+    if sign(key, body) == signature { Ok(()) } else { Err(Fault::BadSignature { subject }) }
 }

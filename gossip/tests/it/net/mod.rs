@@ -1,4 +1,4 @@
-//! A few replicas on virtual time: a network that delays and loses, disks that sync late.
+//! A simulated cluster on virtual time, with message delay, message loss and fsync latency.
 
 mod disk;
 mod keys;
@@ -9,19 +9,19 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_gossip::{
-    Address, Alarm, BlobRef, Body, BundleHead, BundleRef, ChannelRecord, Config, Copied, Directive,
-    Dot, Dropped, Event, Frame, Input, Level, NodeId, Output, Peer, Publish, PublishError,
-    Published, Replica, Signature, SignedDirective, Time, Token, VersionVector, Write, frame, id,
-    piece,
+    Address, Alarm, BlobRef, Body, BundleHead, BundleRef, ChannelRecord, Config, Directive, Dot,
+    Dropped, DuplicateIdentity, Event, Frame, Input, Level, NodeId, Output, Peer, Publish,
+    PublishError, Published, Replica, Signature, SignedDirective, Time, Token, VersionVector,
+    Write, chunk_response, frame, id,
 };
 use cairn_merkle::Digest;
 
 pub(crate) use disk::Disk;
 pub(crate) use keys::{Keys, sign};
 
-enum Happening {
+enum SimEvent {
     Input(Box<Input>),
-    /// A write reaches the disk, and only then its completion the replica.
+    /// Applies the writes to the disk, and then notifies the replica.
     Synced(u64, Vec<Write>),
 }
 
@@ -29,44 +29,44 @@ pub(crate) struct Node {
     pub(crate) replica: Replica,
     pub(crate) disk: Disk,
     pub(crate) delivered: Vec<Dot>,
-    pub(crate) shown: Vec<Dot>,
+    pub(crate) visible: Vec<Dot>,
     pub(crate) published: BTreeMap<u64, Result<Published, PublishError>>,
     pub(crate) stored: BTreeSet<Digest>,
     pub(crate) rejected: Vec<(Digest, String)>,
     pub(crate) alarms: Vec<Alarm>,
     pub(crate) refused: Vec<String>,
-    pub(crate) copied: Option<Copied>,
+    pub(crate) duplicate: Option<DuplicateIdentity>,
     pub(crate) gaps: Vec<Dropped>,
-    pub(crate) asked: u64,
-    /// Bytes of content that it has sent.
+    pub(crate) chunk_requests: u64,
+    /// Bytes of content sent.
     pub(crate) served_bytes: usize,
-    /// When its uplink has sent them.
+    /// Time at which the uplink becomes idle.
     uplink_free: Time,
-    life: u64,
+    process_id: u64,
 }
 
 pub(crate) struct Net {
     pub(crate) nodes: BTreeMap<u8, Node>,
     pub(crate) now: Time,
-    queue: BTreeMap<(Time, u64), (u8, u64, Happening)>,
+    queue: BTreeMap<(Time, u64), (u8, u64, SimEvent)>,
     order: u64,
-    pub(crate) cut: BTreeSet<(u8, u8)>,
-    /// How late timers fire, and how late frames are read, in microseconds.
-    pub(crate) lateness: (u64, u64),
-    /// Does nothing any more, while its links stand.
+    pub(crate) blocked: BTreeSet<(u8, u8)>,
+    /// Extra delay of timers and of received frames, in microseconds.
+    pub(crate) lag: (u64, u64),
+    /// A node that processes nothing, but keeps its connections open.
     pub(crate) hung: Option<u8>,
     pub(crate) links: BTreeSet<(u8, u8)>,
-    /// One frame in so many is lost; 0 for none.
+    /// Drops one in this many frames; 0 disables loss.
     pub(crate) lose_one_in: u64,
-    chance: u64,
+    rng: u64,
     pub(crate) frames: u64,
-    /// By kind, how many frames and bytes were sent.
+    /// Frames and bytes sent, by frame kind.
     pub(crate) sent: BTreeMap<&'static str, (u64, u64)>,
     pub(crate) configure: fn(&mut Config),
     pub(crate) corrupt: Option<u8>,
-    /// How long each node's uplink takes for a kilobyte of content, in microseconds.
+    /// Uplink transmission time per kilobyte of content.
     pub(crate) micros_per_kilobyte: u64,
-    /// Nodes that speak protocol 3.
+    /// Nodes that are limited to protocol 3.
     pub(crate) older: BTreeSet<u8>,
     pub(crate) trace: Vec<u64>,
 }
@@ -75,7 +75,7 @@ pub(crate) fn addr(n: u8) -> Address {
     SocketAddr::from(([10, 0, 0, n], 7000)).into()
 }
 
-/// The key of a node. Node 100 + n runs on a copy of node n's directory.
+/// Returns a node's key. Node 100 + n is a clone of node n.
 fn key(n: u8) -> [u8; 32] {
     [n % 100; 32]
 }
@@ -84,8 +84,8 @@ pub(crate) fn node(n: u8) -> NodeId {
     NodeId::of_key(&key(n))
 }
 
-/// Somebody who is no node of the net.
-pub(crate) fn stranger(n: u8) -> Peer {
+/// Returns a peer that is not part of the simulated cluster.
+pub(crate) fn fake_peer(n: u8) -> Peer {
     Peer { node: node(n), boot: 1 }
 }
 
@@ -101,12 +101,12 @@ impl Net {
             now: Time::ZERO,
             queue: BTreeMap::new(),
             order: 0,
-            cut: BTreeSet::new(),
+            blocked: BTreeSet::new(),
             links: BTreeSet::new(),
             lose_one_in: 0,
-            lateness: (0, 0),
+            lag: (0, 0),
             hung: None,
-            chance: 88_172_645_463_325_252,
+            rng: 88_172_645_463_325_252,
             frames: 0,
             sent: BTreeMap::new(),
             configure,
@@ -129,80 +129,80 @@ impl Net {
         (self.configure)(&mut config);
         let keys = Keys(key(n));
         let recovered = disk.recovered(own);
-        let life = self.order;
+        let process_id = self.order;
         let seed = u64::from(n) * 1_000 + u64::from(disk.starts);
         let replica = Replica::new(config, Box::new(keys.clone()), Box::new(keys), recovered, seed);
         let node = Node {
             replica,
             disk,
             delivered: Vec::new(),
-            shown: Vec::new(),
+            visible: Vec::new(),
             published: BTreeMap::new(),
             stored: BTreeSet::new(),
             rejected: Vec::new(),
             alarms: Vec::new(),
             refused: Vec::new(),
-            copied: None,
+            duplicate: None,
             gaps: Vec::new(),
-            asked: 0,
+            chunk_requests: 0,
             served_bytes: 0,
             uplink_free: Time::ZERO,
-            life,
+            process_id,
         };
         self.nodes.insert(n, node);
         self.order += 1;
         self.input(n, Input::Start);
     }
 
-    /// The run of a node that is up.
+    /// Returns the id and boot of a running node.
     pub(crate) fn peer(&self, n: u8) -> Peer {
         self.nodes[&n].replica.own()
     }
 
-    fn up(&self, peer: Peer) -> Option<u8> {
+    fn index_of(&self, peer: Peer) -> Option<u8> {
         let found = self.nodes.iter().find(|(_, node)| node.replica.own() == peer);
         found.map(|(n, _)| *n)
     }
 
-    /// The connection between two nodes ends; whoever is up hears of it.
-    fn part(&mut self, a: u8, b: u8) {
+    /// Closes the connection between two nodes and notifies them.
+    fn disconnect(&mut self, a: u8, b: u8) {
         if !self.links.remove(&(a.min(b), a.max(b))) {
             return;
         }
         for (n, other) in [(a, b), (b, a)] {
             if self.nodes.contains_key(&n) && self.nodes.contains_key(&other) {
                 let input = Input::Disconnected { peer: self.peer(other) };
-                self.later(n, 1_000, Happening::Input(Box::new(input)));
+                self.schedule(n, 1_000, SimEvent::Input(Box::new(input)));
             }
         }
     }
 
-    /// The node stops; what was not synced is lost.
+    /// Stops a node and returns its disk. Unsynced writes are lost.
     pub(crate) fn crash(&mut self, n: u8) -> Disk {
-        (1..=u8::MAX).for_each(|other| self.part(n, other));
+        (1..=u8::MAX).for_each(|other| self.disconnect(n, other));
         let node = self.nodes.remove(&n).unwrap();
         node.disk
     }
 
     pub(crate) fn partition(&mut self, a: &[u8], b: &[u8]) {
         for (x, y) in a.iter().flat_map(|x| b.iter().map(|y| (*x, *y))) {
-            self.cut.extend([(x, y), (y, x)]);
-            self.part(x, y);
+            self.blocked.extend([(x, y), (y, x)]);
+            self.disconnect(x, y);
         }
     }
 
     fn random(&mut self, below: u64) -> u64 {
-        self.chance ^= self.chance << 13;
-        self.chance ^= self.chance >> 7;
-        self.chance ^= self.chance << 17;
-        self.chance % below
+        self.rng ^= self.rng << 13;
+        self.rng ^= self.rng >> 7;
+        self.rng ^= self.rng << 17;
+        self.rng % below
     }
 
-    fn later(&mut self, n: u8, micros: u64, happening: Happening) {
+    fn schedule(&mut self, n: u8, micros: u64, event: SimEvent) {
         let Some(node) = self.nodes.get(&n) else { return };
         let at = self.now.plus(Duration::from_micros(micros));
         self.order += 1;
-        self.queue.insert((at, self.order), (n, node.life, happening));
+        self.queue.insert((at, self.order), (n, node.process_id, event));
     }
 
     pub(crate) fn run(&mut self, millis: u64) {
@@ -212,14 +212,16 @@ impl Net {
             if at > end {
                 break;
             }
-            let (n, life, happening) = entry.remove();
+            let (n, process_id, event) = entry.remove();
             self.now = at;
-            if self.hung == Some(n) || self.nodes.get(&n).is_none_or(|node| node.life != life) {
+            if self.hung == Some(n)
+                || self.nodes.get(&n).is_none_or(|node| node.process_id != process_id)
+            {
                 continue;
             }
-            match happening {
-                Happening::Input(input) => self.input(n, *input),
-                Happening::Synced(ticket, writes) => {
+            match event {
+                SimEvent::Input(input) => self.input(n, *input),
+                SimEvent::Synced(ticket, writes) => {
                     let disk = &mut self.nodes.get_mut(&n).unwrap().disk;
                     writes.into_iter().for_each(|write| disk.apply(write));
                     self.input(n, Input::Persisted { ticket });
@@ -229,15 +231,20 @@ impl Net {
         self.now = end;
     }
 
-    /// Runs until `done`, at most `millis`; panics after that.
-    pub(crate) fn until(&mut self, millis: u64, what: &str, done: impl Fn(&Net) -> bool) -> u64 {
+    /// Runs until `done` and returns the elapsed milliseconds. Panics after `millis`.
+    pub(crate) fn until(
+        &mut self,
+        millis: u64,
+        condition: &str,
+        done: impl Fn(&Net) -> bool,
+    ) -> u64 {
         for elapsed in 0..millis {
             if done(self) {
                 return elapsed;
             }
             self.run(1);
         }
-        panic!("not within {millis} ms: {what}");
+        panic!("not within {millis} ms: {condition}");
     }
 
     pub(crate) fn input(&mut self, n: u8, input: Input) {
@@ -253,17 +260,17 @@ impl Net {
         match output {
             Output::Send { to, at, frame, .. } => {
                 let dialled = at.map(|at| number(&at));
-                if let Some(to) = self.up(to).or(dialled) {
+                if let Some(to) = self.index_of(to).or(dialled) {
                     self.send(n, to, frame);
                 }
             }
             Output::SendEvents { to, batches } => {
                 let disk = &self.nodes[&n].disk;
-                let batch = |local: &u64| {
-                    disk.log[usize::try_from(local - disk.log_first).unwrap()].clone()
+                let batch = |position: &u64| {
+                    disk.log[usize::try_from(position - disk.log_first).unwrap()].clone()
                 };
                 let batches: Vec<_> = batches.iter().map(batch).collect();
-                let Some(to) = self.up(to) else { return };
+                let Some(to) = self.index_of(to) else { return };
                 for frame in frame::pack_events(batches, true, true, None) {
                     self.send(n, to, frame);
                 }
@@ -271,15 +278,15 @@ impl Net {
             Output::SendBlob { to, digest, offset, length, trace } => {
                 let disk = &self.nodes[&n].disk;
                 let content = disk.envelopes.get(&digest).or(disk.blobs.get(&digest)).cloned();
-                let mut content = content.expect("a held blob is on disk");
+                let mut content = content.expect("a stored blob is on disk");
                 if self.corrupt == Some(n) {
                     let mut damaged = content.to_vec();
                     damaged.iter_mut().for_each(|byte| *byte ^= 1);
                     content = Bytes::from(damaged);
                 }
-                let body = piece(digest, &content, offset, length);
-                let body = body.unwrap_or(Body::BlobNone { digest });
-                if let Some(to) = self.up(to) {
+                let body = chunk_response(digest, &content, offset, length);
+                let body = body.unwrap_or(Body::BlobNotFound { digest });
+                if let Some(to) = self.index_of(to) {
                     self.send(n, to, Frame { trace, body });
                 }
             }
@@ -287,36 +294,36 @@ impl Net {
             Output::Find { addr } => {
                 let found = number(&addr);
                 self.connect(n, found, None);
-                if self.nodes.contains_key(&found) && !self.cut.contains(&(n, found)) {
+                if self.nodes.contains_key(&found) && !self.blocked.contains(&(n, found)) {
                     let input = Input::Found { seed: addr, peer: self.peer(found) };
-                    self.later(n, 1_001, Happening::Input(Box::new(input)));
+                    self.schedule(n, 1_001, SimEvent::Input(Box::new(input)));
                 }
             }
             Output::Disconnect { .. } => {}
             Output::Arm { token, at } => self.arm(n, token, at),
             Output::Persist { ticket, writes } => {
                 let delay = 1_000 + self.random(1_000);
-                // Writes are applied in the order they were asked for.
-                self.later(n, delay.max(1), Happening::Synced(ticket, Vec::new()));
+                // Writes are applied in submission order.
+                self.schedule(n, delay.max(1), SimEvent::Synced(ticket, Vec::new()));
                 let last = self.order;
                 let at = self.now.plus(Duration::from_micros(delay));
-                let queued = self.queue.iter().filter(|(_, (who, _, _))| *who == n);
+                let queued = self.queue.iter().filter(|(_, (target, _, _))| *target == n);
                 let after = queued
-                    .filter(|(key, (_, _, h))| key.1 != last && matches!(h, Happening::Synced(..)))
+                    .filter(|(key, (_, _, h))| key.1 != last && matches!(h, SimEvent::Synced(..)))
                     .map(|(key, _)| key.0)
                     .max();
                 let entry = self.queue.remove(&(at, last)).unwrap();
                 let at = after.map_or(at, |after| after.max(at));
-                let happening = Happening::Synced(ticket, writes);
-                self.queue.insert((at, last), (entry.0, entry.1, happening));
+                let event = SimEvent::Synced(ticket, writes);
+                self.queue.insert((at, last), (entry.0, entry.1, event));
             }
-            Output::Delivered { local, batch, suppressed, .. } => {
+            Output::Delivered { position, batch, suppressed, .. } => {
                 let node = self.nodes.get_mut(&n).unwrap();
-                let _ = local;
+                let _ = position;
                 for (index, suppressed) in suppressed.iter().enumerate() {
                     node.delivered.push(batch.dot(index));
                     if !suppressed {
-                        node.shown.push(batch.dot(index));
+                        node.visible.push(batch.dot(index));
                     }
                 }
             }
@@ -334,7 +341,7 @@ impl Net {
                     Err("wrong envelope".to_owned())
                 };
                 let opened = Input::EnvelopeOpened { digest, result };
-                self.later(n, 100, Happening::Input(Box::new(opened)));
+                self.schedule(n, 100, SimEvent::Input(Box::new(opened)));
             }
             Output::BundleStored { digest, .. } => {
                 self.nodes.get_mut(&n).unwrap().stored.insert(digest);
@@ -342,14 +349,14 @@ impl Net {
             Output::BundleRejected { digest, reason } => {
                 self.nodes.get_mut(&n).unwrap().rejected.push((digest, reason));
             }
-            Output::NewKeyNeeded(copied) => {
-                self.nodes.get_mut(&n).unwrap().copied = Some(copied);
+            Output::NewKeyNeeded(duplicate) => {
+                self.nodes.get_mut(&n).unwrap().duplicate = Some(duplicate);
             }
-            Output::Gap { lives, .. } => self.nodes.get_mut(&n).unwrap().gaps.extend(lives),
-            Output::Noticed(_)
+            Output::Gap { streams, .. } => self.nodes.get_mut(&n).unwrap().gaps.extend(streams),
+            Output::NoticeApplied(_)
             | Output::NoticeRevoked(_)
-            | Output::Forgotten { .. }
-            | Output::SetAside { .. } => {}
+            | Output::Truncated { .. }
+            | Output::DeadLettered { .. } => {}
             Output::NoticeRefused { fault, .. } => {
                 self.nodes.get_mut(&n).unwrap().refused.push(fault.to_string());
             }
@@ -358,22 +365,22 @@ impl Net {
     }
 
     fn arm(&mut self, n: u8, token: Token, at: Time) {
-        let micros = u64::try_from(at.since(self.now).as_micros()).unwrap() + 1 + self.lateness.0;
-        self.later(n, micros, Happening::Input(Box::new(Input::Timer(token))));
+        let micros = u64::try_from(at.since(self.now).as_micros()).unwrap() + 1 + self.lag.0;
+        self.schedule(n, micros, SimEvent::Input(Box::new(Input::Timer(token))));
     }
 
-    /// Dials a node; who is `wanted` may have ended, or moved away from there.
-    fn connect(&mut self, n: u8, to: u8, wanted: Option<Peer>) {
-        let reachable = self.nodes.contains_key(&to) && !self.cut.contains(&(n, to)) && n != to;
+    /// Dials a node. The `expected` peer may have stopped or changed its address.
+    fn connect(&mut self, n: u8, to: u8, expected: Option<Peer>) {
+        let reachable = self.nodes.contains_key(&to) && !self.blocked.contains(&(n, to)) && n != to;
         if reachable && self.links.insert((n.min(to), n.max(to))) {
             for (n, other) in [(n, to), (to, n)] {
                 let input = Input::Connected { peer: self.peer(other), addr: addr(other) };
-                self.later(n, 1_000, Happening::Input(Box::new(input)));
+                self.schedule(n, 1_000, SimEvent::Input(Box::new(input)));
             }
         }
         let found = reachable.then(|| self.peer(to));
-        if let Some(peer) = wanted.filter(|wanted| found != Some(*wanted)) {
-            self.later(n, 1_000, Happening::Input(Box::new(Input::Disconnected { peer })));
+        if let Some(peer) = expected.filter(|expected| found != Some(*expected)) {
+            self.schedule(n, 1_000, SimEvent::Input(Box::new(Input::Disconnected { peer })));
         }
     }
 
@@ -382,18 +389,18 @@ impl Net {
         let is_older = self.older.contains(&n) || self.older.contains(&to);
         let frame = is_older.then(|| frame.downgraded(3)).flatten().unwrap_or(frame);
         let mut queued = 0;
-        if let Body::BlobTell { bytes, .. } = &frame.body {
+        if let Body::BlobChunk { bytes, .. } = &frame.body {
             let node = self.nodes.get_mut(&n).unwrap();
-            let takes =
+            let transmit_time =
                 Duration::from_micros(bytes.len() as u64 * self.micros_per_kilobyte / 1_000);
             node.served_bytes += bytes.len();
-            node.uplink_free = node.uplink_free.max(self.now).plus(takes);
+            node.uplink_free = node.uplink_free.max(self.now).plus(transmit_time);
             queued = u64::try_from(node.uplink_free.since(self.now).as_micros()).unwrap();
         }
-        if matches!(frame.body, Body::BlobAsk { .. }) {
-            self.nodes.get_mut(&n).unwrap().asked += 1;
+        if matches!(frame.body, Body::BlobRequest { .. }) {
+            self.nodes.get_mut(&n).unwrap().chunk_requests += 1;
         }
-        // Through the codec, so that every frame is known to fit and to survive.
+        // Encode and decode, to check that every frame fits and round-trips.
         let bytes = frame.encode().expect("frames fit");
         assert!(!is_older || bytes[4] < 33, "protocol 3 has no kind {}", bytes[4]);
         let sent = self.sent.entry(frame::KIND_NAMES[usize::from(bytes[4])]).or_default();
@@ -402,7 +409,7 @@ impl Net {
         self.trace.push(bytes.iter().fold(0xcbf2_9ce4_8422_2325, fnv));
         let frame = Frame::decode(&mut bytes[4..].to_vec()).unwrap().unwrap();
         let lost = self.lose_one_in > 0 && self.random(self.lose_one_in) == 0;
-        if lost || self.cut.contains(&(n, to)) {
+        if lost || self.blocked.contains(&(n, to)) {
             return;
         }
         if !self.links.contains(&(n.min(to), n.max(to))) {
@@ -410,9 +417,9 @@ impl Net {
         }
         // As on a real link, nothing overtakes a notice: it has the highest priority.
         let jitter = self.random(if matches!(frame.body, Body::Notice(_)) { 1 } else { 500 });
-        let delay = 1_000 + jitter + self.lateness.1 + queued;
+        let delay = 1_000 + jitter + self.lag.1 + queued;
         let received = Input::Received { from: self.peer(n), frame };
-        self.later(to, delay, Happening::Input(Box::new(received)));
+        self.schedule(to, delay, SimEvent::Input(Box::new(received)));
     }
 
     pub(crate) fn publish(&mut self, n: u8, request: u64, event: Event, level: Level) {
@@ -443,12 +450,12 @@ impl Net {
     pub(crate) fn joined(&self) -> bool {
         self.nodes.values().all(|node| {
             node.replica.members().len() == self.nodes.len()
-                && node.replica.view().iter().all(|(_, up)| *up)
+                && node.replica.view().iter().all(|(_, is_up)| *is_up)
                 && !node.replica.view().is_empty()
         })
     }
 
-    /// Every node delivered every event once, in an order that respects each stream.
+    /// Asserts that every node delivered every event exactly once, in stream order.
     pub(crate) fn check_deliveries(&self, expected: usize) {
         self.nodes.keys().for_each(|n| self.check_deliveries_of(*n, expected));
     }
@@ -479,7 +486,7 @@ pub(crate) fn bundle_digest(envelope: &[u8]) -> Digest {
     Digest::derive("cairn test bundle", &[envelope])
 }
 
-/// A bundle of blobs filled by `seed`: its head, what it consists of, its content.
+/// Generates a bundle from `seed`. Returns its head, blob references, envelope and blob contents.
 pub(crate) fn bundle(seed: u8, sizes: &[usize]) -> (BundleHead, Vec<BlobRef>, Bytes, Vec<Bytes>) {
     let contents: Vec<Bytes> = (0_u8..)
         .zip(sizes)
@@ -488,12 +495,12 @@ pub(crate) fn bundle(seed: u8, sizes: &[usize]) -> (BundleHead, Vec<BlobRef>, By
             Bytes::from((0..*size).map(mix).collect::<Vec<u8>>())
         })
         .collect();
-    let (head, blobs, envelope) = sealed(seed, &contents);
+    let (head, blobs, envelope) = seal(seed, &contents);
     (head, blobs, envelope, contents)
 }
 
-/// What announces these contents, and their envelope.
-fn sealed(seed: u8, contents: &[Bytes]) -> (BundleHead, Vec<BlobRef>, Bytes) {
+/// Returns the signed head, blob references and envelope for `contents`.
+fn seal(seed: u8, contents: &[Bytes]) -> (BundleHead, Vec<BlobRef>, Bytes) {
     let blobs: Vec<BlobRef> = (contents.iter())
         .map(|content| BlobRef {
             digest: Digest::of(content),
@@ -517,11 +524,11 @@ fn sealed(seed: u8, contents: &[Bytes]) -> (BundleHead, Vec<BlobRef>, Bytes) {
 }
 
 pub(crate) fn directive(
-    before: Option<&ChannelRecord>,
+    base: Option<&ChannelRecord>,
     generation: u64,
     target: &BundleRef,
 ) -> ChannelRecord {
-    let previous = before.and_then(ChannelRecord::newest).map(SignedDirective::digest);
+    let previous = base.and_then(ChannelRecord::newest).map(SignedDirective::digest);
     let directive = Directive {
         format: cairn_gossip::directive::DIRECTIVE_FORMAT,
         channel: "hunt/prod".into(),
@@ -535,27 +542,27 @@ pub(crate) fn directive(
         writer: "test".into(),
         reason: "test".into(),
         time_ms: 0,
-        before: before.map_or(Vec::new(), |record| record.before(&target.digest)),
+        prior: base.map_or(Vec::new(), |record| record.prior_versions(&target.digest)),
         quarantined: Vec::new(),
         plan: None,
-        mandate: None,
+        delegation: None,
         deleted: false,
         lineage: Default::default(),
     };
     let body = directive.encode().unwrap();
     let key = [8; 32];
     let signature = sign(&key, &body);
-    ChannelRecord::following(before, SignedDirective { body, key, signature })
+    ChannelRecord::following(base, SignedDirective { body, key, signature })
 }
 
 impl Net {
-    /// A bundle of many parts, of which one differs in two bytes from version to version.
+    /// Publishes a bundle of many blobs, one of which differs in two bytes between versions.
     pub(crate) fn add_version(&mut self, n: u8, number: u8) -> BundleHead {
         let (_, _, _, mut contents) = bundle(0, &[&[7_000][..], &[200; 80]].concat());
         let mut changed = contents[0].to_vec();
         (changed[3_000], changed[3_001]) = (number, 255);
         contents[0] = Bytes::from(changed);
-        let (head, blobs, envelope) = sealed(number, &contents);
+        let (head, blobs, envelope) = seal(number, &contents);
         for content in &contents {
             let (digest, bytes) = (Digest::of(content), content.clone());
             self.input(n, Input::Content { digest, bytes });

@@ -40,11 +40,11 @@ impl Batches {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use cairn_gossip::{Life, NodeId, Stream, VersionVector};
+    use cairn_gossip::{Incarnation, NodeId, Stream, VersionVector};
 
     #[test]
     fn memory_is_bounded_and_the_newest_read_stays() {
-        let stream = Stream { origin: NodeId([1; 16]), life: Life::default() };
+        let stream = Stream { origin: NodeId([1; 16]), incarnation: Incarnation::default() };
         let deps = VersionVector::new();
         let (first_seq, lamport, events) = (1, 1, Vec::new());
         let batch = Batch { stream, first_seq, continues: None, lamport, deps, events };

@@ -204,9 +204,9 @@ impl Consumers {
     pub(super) fn event(&self, replica: &Replica, dot: &Dot) -> Option<Event> {
         let place = replica.locate(dot)?;
         let index = usize::try_from(dot.seq.checked_sub(place.first_seq)?).ok()?;
-        let batch = match self.batches.find(place.local) {
+        let batch = match self.batches.find(place.position) {
             Some(batch) => batch,
-            None => Arc::new(self.store.batch(place.local).ok()??.batch().ok()?),
+            None => Arc::new(self.store.batch(place.position).ok()??.batch().ok()?),
         };
         batch.events.get(index).cloned()
     }

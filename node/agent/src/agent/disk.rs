@@ -144,20 +144,20 @@ impl Disk {
         let is_kept = matches!(
             body,
             Body::Events { .. }
-                | Body::BlobTell { .. }
+                | Body::BlobChunk { .. }
                 | Body::Patch { .. }
-                | Body::RecordTell { .. }
-                | Body::Gone { .. }
+                | Body::RecordResponse { .. }
+                | Body::Gaps { .. }
                 | Body::Evicted(_)
         );
         let can_wait = |notice: &Notice| notice.kind != Notice::KILL;
         let is_kept = is_kept
             || match body {
                 Body::Notice(notice) => can_wait(notice),
-                Body::News { records, .. } => records.iter().all(|record| match record {
+                Body::Broadcast { records, .. } => records.iter().all(|record| match record {
                     Record::Channel(_) => false,
                     Record::Notice(notice) => can_wait(notice),
-                    Record::Bundle(_) | Record::Named(_) | Record::Head(_) => true,
+                    Record::Bundle(_) | Record::Referenced(_) | Record::Head(_) => true,
                 }),
                 _ => false,
             };

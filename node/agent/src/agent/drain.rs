@@ -17,7 +17,7 @@ pub(super) struct Drain {
 impl Drain {
     /// Begins a shutdown that waits up to `timeout` for a peer to hold this node's events.
     pub(super) fn begin(replica: &Replica, timeout: Option<Duration>, now: Time) -> Drain {
-        let last = timeout.and_then(|_| replica.unheld().last());
+        let last = timeout.and_then(|_| replica.unreplicated().last());
         Drain {
             deadline: now.plus(timeout.unwrap_or_default()),
             position: last.map_or(0, |(position, _)| position + 1),
@@ -36,13 +36,13 @@ impl Drain {
         now: Time,
     ) -> Option<String> {
         let reason = "shutdown requested".to_owned();
-        if replica.held_before() >= self.position {
+        if replica.replicated_before() >= self.position {
             return Some(reason);
         }
         if now < self.deadline && !all_others_leave() {
             return None;
         }
-        let events: usize = replica.unheld().map(|(_, count)| count as usize).sum();
+        let events: usize = replica.unreplicated().map(|(_, count)| count as usize).sum();
         tracing::warn!(
             events,
             "stopping with events that no peer has confirmed; restart this agent with the same \

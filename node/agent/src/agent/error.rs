@@ -236,9 +236,11 @@ impl From<cairn_gossip::PublishError> for PublishError {
         use cairn_gossip::PublishError as Core;
         let (reason, hint) = (error.to_string(), error.hint());
         match error {
-            Core::TooLarge { what, actual_bytes, bytes_max } => {
-                PublishError::Limit { what, actual: actual_bytes as u64, limit: bytes_max as u64 }
-            }
+            Core::TooLarge { subject, actual_bytes, bytes_max } => PublishError::Limit {
+                what: subject,
+                actual: actual_bytes as u64,
+                limit: bytes_max as u64,
+            },
             Core::LogFull { bytes, bytes_max, .. } => {
                 PublishError::LogFull { actual_bytes: bytes, limit_bytes: bytes_max }
             }

@@ -111,7 +111,7 @@ impl Peers {
         frame: &Frame,
         fx: &mut Fx,
     ) {
-        if matches!(&frame.body, Body::BlobTell { bytes, .. } if bytes.len() >= deflate::BYTES_MIN)
+        if matches!(&frame.body, Body::BlobChunk { bytes, .. } if bytes.len() >= deflate::BYTES_MIN)
         {
             let frame = frame.clone();
             return self.send_off_loop(&to, move || frame, fx);
@@ -145,11 +145,11 @@ impl Peers {
         let store = self.store.clone();
         let read = move || {
             let body = match store.piece(&digest, offset, length) {
-                Ok(Some((total, bytes))) => Body::BlobTell { digest, total, offset, bytes },
-                Ok(None) => Body::BlobNone { digest },
+                Ok(Some((total, bytes))) => Body::BlobChunk { digest, total, offset, bytes },
+                Ok(None) => Body::BlobNotFound { digest },
                 Err(error) => {
                     tracing::error!(%error, "cannot read content for a peer");
-                    Body::BlobNone { digest }
+                    Body::BlobNotFound { digest }
                 }
             };
             Frame { trace, body }

@@ -142,7 +142,7 @@ impl Retention {
             consumers,
             consumers_max,
             set_aside: self.set_aside,
-            short: replica.log_is_short(),
+            short: replica.log_is_size_limited(),
             problem: None,
         };
         status.problem = Trouble::of(&status).map(|trouble| trouble.describe(&status));
@@ -189,7 +189,7 @@ impl Retention {
             Ok(aside) => aside,
             Err(error) => return tracing::error!(%error, "cannot read dead-lettered events"),
         };
-        for (key, batch) in aside.into_iter().filter(|(_, b)| b.stream.life.boot == boot) {
+        for (key, batch) in aside.into_iter().filter(|(_, b)| b.stream.incarnation.boot == boot) {
             let (reply, answer) = oneshot::channel();
             publishers.publish(
                 events(batch).map(|(dot, event)| again(dot, event)).collect(),

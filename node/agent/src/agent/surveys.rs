@@ -76,7 +76,7 @@ impl Surveys {
         self.next_id += 1;
         let (id, (sender, replies)) = (self.next_id, mpsc::channel(panel.waiting.len().max(1)));
         self.open.insert(id, sender);
-        let frame = Frame::new(Body::Question { id, body: question.encode().into() });
+        let frame = Frame::new(Body::Query { id, body: question.encode().into() });
         for respondent in panel.waiting.values() {
             match &respondent.route {
                 Some((peer, addr)) => peers.send(*peer, Some(addr), Class::Event, &frame, fx),

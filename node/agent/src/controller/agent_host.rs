@@ -77,7 +77,7 @@ impl AgentHost {
 
 /// The version that most nodes serve: during a release in steps the one that it leaves.
 fn served(directive: &Directive) -> &BundleRef {
-    directive.rollout.as_ref().map_or(&directive.target, |rollout| &rollout.from)
+    directive.rollout.as_ref().map_or(&directive.target, |rollout| &rollout.baseline)
 }
 
 /// The payload of an event that a timer caused. Field order is part of the format.

@@ -9,7 +9,7 @@ use cairn_bundle::ir::{Except, Missed, Schedule, TimerDef};
 use cairn_control::timers::events::key;
 use cairn_control::timers::ledger::{Fired, Progress};
 use cairn_control::timers::{Epoch, Skipped, Timer, View};
-use cairn_gossip::{Dot, Life, NodeId, Replication, Stream};
+use cairn_gossip::{Dot, Incarnation, NodeId, Replication, Stream};
 use cairn_merkle::Digest;
 use futures::future::BoxFuture;
 use futures::{FutureExt, stream};
@@ -51,7 +51,7 @@ struct Fake {
 }
 
 fn dot(seq: u64) -> Dot {
-    Dot { stream: Stream { origin: NodeId([1; 16]), life: Life::default() }, seq }
+    Dot { stream: Stream { origin: NodeId([1; 16]), incarnation: Incarnation::default() }, seq }
 }
 
 impl Host for Fake {

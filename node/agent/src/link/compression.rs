@@ -43,7 +43,7 @@ mod tests {
     fn a_compressed_frame_of_protocol_4_is_read() {
         let sample = include_bytes!("frozen/compressed-4.bin");
         let bytes = Bytes::from(b"level: 1\n".repeat(1_000));
-        let body = Body::BlobTell { digest: Digest([3; 32]), total: 9_000, offset: 0, bytes };
+        let body = Body::BlobChunk { digest: Digest([3; 32]), total: 9_000, offset: 0, bytes };
         let mut expanded = expand(&sample[4..]).unwrap().unwrap();
         assert_eq!(Frame::decode(&mut expanded), Ok(Some(Frame::new(body))));
     }

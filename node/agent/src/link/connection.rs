@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use cairn_gossip::Peer;
-use cairn_gossip::frame::{HEARD, SILENCE};
+use cairn_gossip::frame::{KEEPALIVE, KEEPALIVE_ACK};
 use cairn_trust::tls::SecureStream;
 use tokio::io::{AsyncWrite, AsyncWriteExt as _, ReadHalf, WriteHalf};
 use tokio::sync::{Notify, mpsc};
@@ -72,7 +72,7 @@ impl Connection {
                 Err(_) => return LinkError::Timeout { what: "send a frame", limit: idle },
             };
             // An answer to our silence is no wish of the other side.
-            if body != HEARD[4..] {
+            if body != KEEPALIVE_ACK[4..] {
                 heard.store(true, Ordering::Relaxed);
             }
             let Some(frame) = frame else { continue };
@@ -101,8 +101,8 @@ impl Connection {
                 let spoke = heard.swap(false, Ordering::Relaxed);
                 // Who keeps a link says so, and the other side leaves it open.
                 match self.kept.load(Ordering::Relaxed) {
-                    true => taken.push(Bytes::from_static(&SILENCE)),
-                    false if spoke => taken.push(Bytes::from_static(&HEARD)),
+                    true => taken.push(Bytes::from_static(&KEEPALIVE)),
+                    false if spoke => taken.push(Bytes::from_static(&KEEPALIVE_ACK)),
                     // The other side has the same period: what it says may just have missed this one.
                     false if !was_quiet => {
                         was_quiet = true;

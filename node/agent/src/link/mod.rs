@@ -522,7 +522,7 @@ impl LinkQueue {
     /// again. Content is compressed for a peer that can read that, so call it on a thread that may block.
     pub fn offer(&self, class: Class, frames: &[Frame]) {
         for frame in frames {
-            let compresses = self.protocol >= 4 && matches!(frame.body, Body::BlobTell { .. });
+            let compresses = self.protocol >= 4 && matches!(frame.body, Body::BlobChunk { .. });
             let pushed = frame.encode().map(|bytes| {
                 self.queue
                     .push(class, if compresses { compression::compress(bytes) } else { bytes })

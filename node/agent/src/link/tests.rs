@@ -98,7 +98,7 @@ impl End {
 }
 
 fn frame(byte: u8) -> Frame {
-    Frame::new(Body::BlobNone { digest: Digest([byte; 32]) })
+    Frame::new(Body::BlobNotFound { digest: Digest([byte; 32]) })
 }
 
 /// A member of the cluster that says what it likes once TLS stands.
@@ -124,9 +124,11 @@ async fn closed_after(stream: &mut (impl AsyncReadExt + AsyncWriteExt + Unpin), 
 #[tokio::test]
 async fn a_peer_gets_bulletins_in_the_protocol_that_it_speaks() {
     let mut one = end(1, limits()).await;
-    let (teller, number, sayings) = (one.own, 1, cairn_gossip::changes::Sayings::default());
-    let packed = Frame::new(Body::PackedBulletin { teller, number, packed: (&sayings).into() });
-    let plain = Frame::new(Body::Bulletin { teller, number, sayings });
+    let (aggregator, number, updates) =
+        (one.own, 1, cairn_gossip::changes::StatusUpdates::default());
+    let packed =
+        Frame::new(Body::PackedStatusBatch { aggregator, number, packed: (&updates).into() });
+    let plain = Frame::new(Body::StatusBatch { aggregator, number, updates });
     let mut streams = [member(&one).await, member(&one).await];
     for (stream, (protocol, expected)) in streams.iter_mut().zip([(2, &plain), (3, &packed)]) {
         let identity = Identity::from_seed([protocol; 32]);
@@ -146,7 +148,7 @@ async fn a_peer_gets_bulletins_in_the_protocol_that_it_speaks() {
 async fn content_is_compressed_only_for_a_peer_of_protocol_4() {
     let mut one = end(1, limits()).await;
     let bytes = b"level: 1\n".repeat(1_000).into();
-    let body = Body::BlobTell { digest: Digest([3; 32]), total: 9_000, offset: 0, bytes };
+    let body = Body::BlobChunk { digest: Digest([3; 32]), total: 9_000, offset: 0, bytes };
     let content = Frame { trace: Some("trace".to_owned()), body };
     let mut streams = [member(&one).await, member(&one).await, member(&one).await];
     for (stream, protocol) in streams.iter_mut().zip([2, 3, 4]) {
@@ -322,7 +324,7 @@ async fn who_breaks_a_rule_loses_its_own_connection() {
     // Honest peers notice nothing, and what only a later release understands is skipped.
     let mut stream = member(&one).await;
     let mut bytes = greeting(&stream, &stranger, good(1));
-    bytes.extend(cairn_gossip::frame::SILENCE);
+    bytes.extend(cairn_gossip::frame::KEEPALIVE);
     bytes.extend(frame(7).encode().unwrap());
     stream.write_all(&bytes).await.unwrap();
     stream.flush().await.unwrap();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cairn_gossip::rollout::Move;
+use cairn_gossip::rollout::RolloutAction;
 use cairn_merkle::Digest;
 use cairn_types::channels::Step;
 
@@ -14,7 +14,7 @@ fn version(major: u8) -> BundleRef {
     BundleRef { digest: Digest([major; 32]), version: format!("{major}.0.0"), envelope_bytes: 1 }
 }
 
-fn pace() -> Pace {
+fn pace() -> RolloutStrategy {
     plan::pace(Vec::new(), Duration::ZERO).unwrap()
 }
 
@@ -58,7 +58,7 @@ impl Incident {
         self.write(&command(&self.now()).unwrap(), &author);
     }
 
-    fn lead(&mut self, way: Move) {
+    fn lead(&mut self, way: RolloutAction) {
         self.channel.lead(way);
         self.history.insert(0, self.now().chain.remove(0));
     }
@@ -75,9 +75,9 @@ fn an_unrequested_rollout_returns_to_its_baseline_whoever_has_moved_it() {
     let restarted = Site::new("east", "games");
     let moves: [fn(&mut Incident); 6] = [
         |_| (),
-        |incident| incident.lead(Move::On),
+        |incident| incident.lead(RolloutAction::Advance),
         |incident| incident.operate(|now| command::promote(now, false)),
-        |incident| incident.lead(Move::On),
+        |incident| incident.lead(RolloutAction::Advance),
         |incident| incident.operate(|now| command::pause(now, true)),
         |incident| incident.operate(|now| command::freeze(now, true)),
     ];
@@ -114,7 +114,7 @@ fn only_the_unfinished_rollouts_of_its_own_site_concern_a_bridge() {
         let rollout = plan::rollout(now, &status(""), &version(2), pace(), 0)?;
         Ok(Change { rollout: Some(rollout), ..Change::to(version(2), ROLLOUT) })
     });
-    incident.lead(Move::On);
+    incident.lead(RolloutAction::Advance);
     assert!(incident.withdrawal(&site(), None).is_none(), "a person's");
     incident.history.drain(1..3);
     assert!(incident.withdrawal(&site(), None).is_none(), "a gap in the history");
@@ -155,7 +155,7 @@ fn a_distant_rollback_is_immediate_unless_old_agents_would_reject_that() {
 fn the_status_names_the_live_version_the_way_back_and_an_override() {
     let mut incident = Incident::after([1]);
     incident.apply(&staged(2), 2);
-    incident.lead(Move::Back);
+    incident.lead(RolloutAction::RollBack);
     incident.apply(&request("3.0.0", 3), 3);
     let now = incident.now();
     let explained = |one: Request| one.explain(report(&now, &status(""), &one.version), &now);

@@ -1,9 +1,9 @@
 //! The next directive of a channel, built from what an agent reports about the current one.
 
-use cairn_gossip::directive::{BEFORE_MAX, EXTENDED_FORMAT, Lineage, before, released};
+use cairn_gossip::directive::{EXTENDED_FORMAT, Lineage, PRIOR_MAX, prior_versions, unquarantine};
 use cairn_gossip::policy::BRIDGED_MAX;
-use cairn_gossip::rollout::PLAN_REACH;
-use cairn_gossip::{BundleRef, Directive, Mandate, Quarantined, Rollout};
+use cairn_gossip::rollout::PLAN_SPAN;
+use cairn_gossip::{BundleRef, DelegationProof, Directive, Quarantined, Rollout};
 use cairn_types::channels::Channel;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -73,7 +73,7 @@ impl Change {
         &self,
         now: &Channel,
         author: &Author,
-        mandate: Option<Mandate>,
+        mandate: Option<DelegationProof>,
     ) -> Result<Directive, Failure> {
         let is_rollback =
             [ROLLBACK, BRIDGE].contains(&self.writer) && line::is_back(now, &self.target.digest);
@@ -82,7 +82,7 @@ impl Change {
         }
         let deleted = self.writer == DELETE;
         let restarts = now.revoked || now.deleted || deleted;
-        let skipped = if mandate.is_none() && self.outranks_others(now) { PLAN_REACH } else { 0 };
+        let skipped = if mandate.is_none() && self.outranks_others(now) { PLAN_SPAN } else { 0 };
         let mut directive = Directive {
             format: 0,
             channel: now.channel.clone(),
@@ -96,17 +96,21 @@ impl Change {
             writer: self.writer.to_owned(),
             reason: author.reason.clone(),
             time_ms: author.time_ms,
-            before: if deleted { Vec::new() } else { before(now.standing(), &self.target.digest) },
+            prior: if deleted {
+                Vec::new()
+            } else {
+                prior_versions(now.standing(), &self.target.digest)
+            },
             quarantined: self.quarantined(now, &author.reason),
             plan: None,
-            mandate: mandate.map(Box::new),
+            delegation: mandate.map(Box::new),
             deleted,
             lineage: Lineage::default(),
         };
         if !deleted {
             let line = line::after(now, &self.target.digest, is_rollback);
             // Readers that do not know the line then find the same previous version.
-            directive.before.sort_by_key(|version| !line.contains(version));
+            directive.prior.sort_by_key(|version| !line.contains(version));
             if now.line.is_some() {
                 let line = (line != directive.line()).then_some(line);
                 let is_release = !is_rollback && now.digest != Some(self.target.digest);
@@ -117,7 +121,7 @@ impl Change {
                 };
             }
         }
-        let is_extended = directive.mandate.is_some() && !fits_mandated_format(&directive, now);
+        let is_extended = directive.delegation.is_some() && !fits_mandated_format(&directive, now);
         directive.format = if is_extended { EXTENDED_FORMAT } else { directive.format_min() };
         // The size limit must not block a change.
         while directive.encode().is_err() && drop_oldest(&mut directive) {}
@@ -158,8 +162,8 @@ impl Change {
         let left =
             now.versions.first().filter(|left| self.writer == ROLLBACK && left.digest != target);
         match left.or(self.quarantines.as_ref()) {
-            Some(left) => Quarantined::new(left, reason).onto(known.collect(), &target),
-            None => released(known.collect(), &target),
+            Some(left) => Quarantined::new(left, reason).prepend_to(known.collect(), &target),
+            None => unquarantine(known.collect(), &target),
         }
     }
 }
@@ -171,9 +175,8 @@ fn drop_oldest(directive: &mut Directive) -> bool {
         return true;
     }
     // A bridge may not shorten the quarantine.
-    let has_choice = directive.mandate.is_none() && !directive.quarantined.is_empty();
-    let long =
-        directive.lineage.line.as_mut().filter(|line| !has_choice || line.len() > BEFORE_MAX);
+    let has_choice = directive.delegation.is_none() && !directive.quarantined.is_empty();
+    let long = directive.lineage.line.as_mut().filter(|line| !has_choice || line.len() > PRIOR_MAX);
     long.and_then(Vec::pop).is_some() || directive.quarantined.pop().is_some()
 }
 

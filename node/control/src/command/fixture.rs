@@ -1,6 +1,6 @@
 //! A channel's record for tests, with numbered versions.
 
-use cairn_gossip::rollout::Move;
+use cairn_gossip::rollout::RolloutAction;
 use cairn_gossip::{
     BundleRef, ChannelRecord, Directive, Gates, Limits, Rollout, Signature, SignedDirective, Step,
 };
@@ -53,12 +53,12 @@ impl History {
     /// Starts a rollout with two steps.
     pub(crate) fn stage(&mut self, number: u8, writer: &'static str) {
         let rollout = Some(Rollout {
-            from: self.now().standing().remove(0),
+            baseline: self.now().standing().remove(0),
             steps: vec![Step::Part(1), Step::Part(10_000)],
             step: 0,
             salt: 0,
             bake_ms: 0,
-            gates: Gates { failing_max: 0, refused_max: 0, p99_us_max: None },
+            gates: Gates { failing_max: 0, error_rate_max: 0, p99_us_max: None },
             paused: false,
             limits: Limits::default(),
             widened: 0,
@@ -66,9 +66,10 @@ impl History {
         self.apply(&Change { rollout, ..Change::to(version(number), writer) }).unwrap();
     }
 
-    pub(crate) fn lead(&mut self, way: Move) {
+    pub(crate) fn lead(&mut self, way: RolloutAction) {
         let signed = self.record.as_ref().unwrap().newest().unwrap();
-        let next = Directive::decode(&signed.body).unwrap().moved(signed, way, String::new(), 0);
+        let next =
+            Directive::decode(&signed.body).unwrap().successor(signed, way, String::new(), 0);
         self.push(&next.unwrap());
     }
 

@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use cairn_gossip::Pace;
+use cairn_gossip::RolloutStrategy;
 use cairn_gossip::rollout::Share;
 use cairn_types::duration;
 
@@ -29,8 +29,8 @@ pub struct GateOptions {
 
 impl GateOptions {
     /// Returns `pace` with these gates.
-    pub fn apply(&self, mut pace: Pace) -> Pace {
-        let Pace { gates, limits, paused, .. } = &mut pace;
+    pub fn apply(&self, mut pace: RolloutStrategy) -> RolloutStrategy {
+        let RolloutStrategy { gates, limits, paused, .. } = &mut pace;
         *paused = self.manual.unwrap_or(*paused);
         if let Some(failing) = self.max_failing {
             (gates.failing_max, limits.failing_share) = match failing {
@@ -39,7 +39,7 @@ impl GateOptions {
             };
         }
         if let Some(Share(share)) = self.max_refused {
-            gates.refused_max = share;
+            gates.error_rate_max = share;
         }
         if let Some(max) = self.max_p99 {
             gates.p99_us_max = Some(u32::try_from(max.as_micros()).unwrap_or(u32::MAX));

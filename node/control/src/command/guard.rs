@@ -242,12 +242,12 @@ mod tests {
     /// A rollout from version 1, in three steps.
     fn rolling(name: &str, salt: u64, step: u8) -> Channel {
         let rollout = cairn_gossip::Rollout {
-            from: version("1"),
+            baseline: version("1"),
             steps: vec![Step::Part(100), Step::Part(5_000), Step::Part(10_000)],
             step: step - 1,
             salt,
             bake_ms: 0,
-            gates: Gates { failing_max: 0, refused_max: 0, p99_us_max: None },
+            gates: Gates { failing_max: 0, error_rate_max: 0, p99_us_max: None },
             paused: false,
             limits: Default::default(),
             widened: 0,

@@ -31,7 +31,7 @@ pub(super) fn after(now: &Channel, target: &Digest, is_rollback: bool) -> Vec<Bu
 
 #[cfg(test)]
 mod tests {
-    use cairn_gossip::rollout::Move;
+    use cairn_gossip::rollout::RolloutAction;
     use cairn_types::exit::Exit;
 
     use super::super::fixture::{History, version};
@@ -68,11 +68,13 @@ mod tests {
 
     #[test]
     fn the_leaders_steps_keep_the_line() {
-        for (last, expected) in [(Move::On, vec![2, 1]), (Move::Back, vec![1])] {
+        for (last, expected) in
+            [(RolloutAction::Advance, vec![2, 1]), (RolloutAction::RollBack, vec![1])]
+        {
             let mut history = History::released(4);
             history.set(2, BRIDGE);
             history.stage(5, ROLLOUT);
-            history.lead(Move::On);
+            history.lead(RolloutAction::Advance);
             history.lead(last);
             assert_eq!(history.line(), expected);
         }

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use cairn_gossip::rollout::{WHOLE, rank};
-use cairn_gossip::{BundleRef, Gates, Limits, NodeId, Pace, Rollout, Step};
+use cairn_gossip::rollout::{FULL_SHARE, rank};
+use cairn_gossip::{BundleRef, Gates, Limits, NodeId, Rollout, RolloutStrategy, Step};
 use cairn_types::channels::Channel;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -14,7 +14,8 @@ use cairn_types::status::Status;
 use cairn_types::suggest;
 
 /// The default steps.
-const STEPS: [Step; 4] = [Step::Part(100), Step::Part(1_000), Step::Part(5_000), Step::Part(WHOLE)];
+const STEPS: [Step; 4] =
+    [Step::Part(100), Step::Part(1_000), Step::Part(5_000), Step::Part(FULL_SHARE)];
 /// The warning for a rollout that would stay at its first step.
 pub const NO_CONTROLLER_KEY: &str = "no live agent has a valid controller.key, so the rollout will \
     neither advance nor roll back automatically; copy the key to the controllers, or use \
@@ -29,17 +30,17 @@ const HASHES_MAX: usize = 1_000_000;
 ///
 /// # Errors
 /// Exit code 2 for a bake time that is too long.
-pub fn pace(mut steps: Vec<Step>, bake: Duration) -> Result<Pace, Failure> {
+pub fn pace(mut steps: Vec<Step>, bake: Duration) -> Result<RolloutStrategy, Failure> {
     if steps.is_empty() {
         steps.extend(STEPS);
     }
-    if steps.last() != Some(&Step::Part(WHOLE)) {
-        steps.push(Step::Part(WHOLE));
+    if steps.last() != Some(&Step::Part(FULL_SHARE)) {
+        steps.push(Step::Part(FULL_SHARE));
     }
     let bake_ms = u32::try_from(bake.as_millis())
         .map_err(|_| Failure::usage("--bake is longer than seven weeks"))?;
-    let gates = Gates { failing_max: 0, refused_max: 100, p99_us_max: None };
-    Ok(Pace { steps, bake_ms, gates, paused: false, limits: Limits::default() })
+    let gates = Gates { failing_max: 0, error_rate_max: 100, p99_us_max: None };
+    Ok(RolloutStrategy { steps, bake_ms, gates, paused: false, limits: Limits::default() })
 }
 
 /// A live node with games that serves the channel.
@@ -59,7 +60,7 @@ pub fn rollout(
     now: &Channel,
     status: &Status,
     target: &BundleRef,
-    pace: Pace,
+    pace: RolloutStrategy,
     seed: u32,
 ) -> Result<Rollout, Failure> {
     if now.frozen {
@@ -68,22 +69,22 @@ pub fn rollout(
         return Err(Failure::new(Exit::Conflict, message)
             .hint("run `cairn rollout unfreeze` first, or roll back immediately, without steps"));
     }
-    let Some(from) = now.standing().into_iter().next() else {
+    let Some(baseline) = now.standing().into_iter().next() else {
         return Err(Failure::usage(format!("nothing is live on {} yet", now.channel))
             .hint("the first version has no baseline: roll it out without steps"));
     };
-    if from.digest == target.digest {
+    if baseline.digest == target.digest {
         let message = format!("the nodes of {} are already on {}", now.channel, target.version);
         return Err(Failure::usage(message).hint("`cairn rollout abort` ends a staged rollout"));
     }
     let candidates = candidates(status, &now.channel);
-    let Pace { steps, bake_ms, gates, paused, limits } = pace;
+    let RolloutStrategy { steps, bake_ms, gates, paused, limits } = pace;
     steps.iter().try_for_each(|step| check_step(step, &candidates, &now.channel))?;
     let nodes: Vec<NodeId> = candidates.iter().filter_map(|one| one.node.parse().ok()).collect();
     // Salts stay below 2^53, which JSON can carry.
     let draws = (u64::from(seed)..).take(HASHES_MAX / nodes.len().max(1));
     let salt = salt(&nodes, &steps, draws);
-    Ok(Rollout { from, steps, step: 0, salt, bake_ms, gates, paused, limits, widened: 0 })
+    Ok(Rollout { baseline, steps, step: 0, salt, bake_ms, gates, paused, limits, widened: 0 })
 }
 
 fn candidates<'a>(status: &'a Status, channel: &str) -> Vec<Candidate<'a>> {
@@ -144,7 +145,7 @@ fn salt(nodes: &[NodeId], steps: &[Step], draws: impl Iterator<Item = u64>) -> u
         Step::Zone(_) | Step::Label(_) => None,
     };
     let parts: Vec<u16> = steps.iter().filter_map(part).collect();
-    let wanted = |part: u16| (nodes.len() * usize::from(part)).div_ceil(usize::from(WHOLE));
+    let wanted = |part: u16| (nodes.len() * usize::from(part)).div_ceil(usize::from(FULL_SHARE));
     let misses = |salt: u64| -> Vec<usize> {
         let ranks: Vec<u16> = nodes.iter().map(|node| rank(salt, node)).collect();
         let has = |part: u16| ranks.iter().filter(|rank| **rank < part).count();
@@ -172,11 +173,11 @@ mod tests {
     fn the_first_step_has_its_share_and_is_never_empty() {
         for (count, part, wanted) in [(1, 100, 1), (5, 100, 1), (50, 100, 1), (50, 1_000, 5)] {
             let nodes: Vec<_> = (0..count).map(|n| NodeId([n; 16])).collect();
-            let steps = [Step::Zone("test".to_owned()), Step::Part(part), Step::Part(WHOLE)];
+            let steps = [Step::Zone("test".to_owned()), Step::Part(part), Step::Part(FULL_SHARE)];
             let salt = salt(&nodes, &steps, 0..20_000);
             let first = nodes.iter().filter(|node| rank(salt, node) < part).count();
             assert_eq!(first, wanted, "{part} of {count}");
         }
-        assert_eq!(salt(&[], &[Step::Part(WHOLE)], 7..9), 7);
+        assert_eq!(salt(&[], &[Step::Part(FULL_SHARE)], 7..9), 7);
     }
 }

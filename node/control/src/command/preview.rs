@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cairn_gossip::rollout::{Share, WHOLE};
+use cairn_gossip::rollout::{FULL_SHARE, Share};
 use cairn_types::preview::{DROPS_MIN, Factor, Preview, percent};
 
 /// The limits on a candidate. If any threshold is set, at least half of the asked nodes must answer.
@@ -38,7 +38,7 @@ impl Thresholds {
             (totals.sum(|one| one.differing), self.max_differing, "decisions differ"),
         ] {
             let is_over = |max: &Share| {
-                u128::from(count) * u128::from(WHOLE) > u128::from(inputs) * u128::from(max.0)
+                u128::from(count) * u128::from(FULL_SHARE) > u128::from(inputs) * u128::from(max.0)
             };
             let over = max.filter(is_over);
             found.extend(
@@ -80,7 +80,7 @@ mod tests {
         let preview = Preview { totals, ..Preview::default() };
         let findings = |min_inputs, share: &str, factor: &str| {
             let (share, max_odds_change) = (share.parse().ok(), factor.parse().ok());
-            let (min_inputs, max_refused) = (Some(min_inputs), share.or(Some(Share(WHOLE))));
+            let (min_inputs, max_refused) = (Some(min_inputs), share.or(Some(Share(FULL_SHARE))));
             Thresholds { min_inputs, max_differing: share, max_refused, max_odds_change }
                 .findings(&preview, &["new".to_owned()].into())
         };

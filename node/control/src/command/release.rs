@@ -1,7 +1,7 @@
 //! The change that each operator command makes to a channel. `None` means that the change is already
 //! recorded, so the command only waits for the nodes; this makes commands idempotent.
 
-use cairn_gossip::{BundleRef, Pace, Rollout};
+use cairn_gossip::{BundleRef, Rollout, RolloutStrategy};
 use cairn_types::channels::Channel;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -15,7 +15,7 @@ use super::plan;
 #[derive(Clone, Debug)]
 pub struct Strategy<'a> {
     /// The steps and gates.
-    pub pace: Pace,
+    pub pace: RolloutStrategy,
     /// The agent's status.
     pub status: &'a Status,
     /// A random number.
@@ -104,7 +104,7 @@ fn change(
 }
 
 /// Whether a running rollout is the one that `pace` asks for. It may have been paused or resumed since.
-fn is_same(running: &Rollout, pace: &Pace) -> bool {
+fn is_same(running: &Rollout, pace: &RolloutStrategy) -> bool {
     (&running.steps, running.bake_ms, running.gates, running.limits)
         == (&pace.steps, pace.bake_ms, pace.gates, pace.limits)
 }
@@ -142,8 +142,8 @@ pub(super) fn running(now: &Channel) -> Result<(Rollout, BundleRef), Failure> {
 /// Exit code 2 without a running rollout.
 pub fn promote(now: &Channel, all: bool) -> Result<Change, Failure> {
     let (rollout, target) = running(now)?;
-    let rollout =
-        (!all && rollout.left() > 0).then(|| Rollout { step: rollout.step + 1, ..rollout });
+    let rollout = (!all && rollout.remaining_steps() > 0)
+        .then(|| Rollout { step: rollout.step + 1, ..rollout });
     Ok(Change { rollout, ..Change::to(target, "cli promote") })
 }
 

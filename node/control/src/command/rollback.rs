@@ -111,7 +111,7 @@ pub fn rollback_target(
 pub fn abort(now: &Channel, caller: &Caller<'_>) -> Result<BundleRef, Failure> {
     match now.rollout.is_none() && caller.is_retry(now) {
         true => live(now),
-        false => Ok(running(now)?.0.from),
+        false => Ok(running(now)?.0.baseline),
     }
 }
 
@@ -195,7 +195,7 @@ fn earlier(now: &Channel, live: &BundleRef) -> Result<BundleRef, Failure> {
 
 #[cfg(test)]
 mod tests {
-    use cairn_gossip::rollout::Move;
+    use cairn_gossip::rollout::RolloutAction;
 
     use super::super::fixture::{CALLER, History, version};
     use super::super::{Author, Change, ROLLBACK, ROLLOUT, freeze, rollback};
@@ -260,7 +260,7 @@ mod tests {
 
         history.stage(2, ROLLBACK);
         for _ in 0..2 {
-            history.lead(Move::On);
+            history.lead(RolloutAction::Advance);
             assert_eq!((plain(&history, CALLER), from(&history, "3", None)), (2, Ok(2)));
         }
     }
@@ -269,7 +269,7 @@ mod tests {
     fn a_reapplied_break_glass_rollback_keeps_its_line_and_its_retry() {
         let (mut here, mut elsewhere) = (History::released(3), History::released(5));
         here.apply(&rollback(&here.now(), version(2), None, true).unwrap().unwrap()).unwrap();
-        let again = elsewhere.record.as_ref().unwrap().with(&here.record.unwrap().chain[0]);
+        let again = elsewhere.record.as_ref().unwrap().reapply(&here.record.unwrap().chain[0]);
         elsewhere.push(&again.unwrap());
         assert_eq!((elsewhere.line(), plain(&elsewhere, CALLER)), (vec![1], 2));
     }

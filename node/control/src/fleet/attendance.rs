@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cairn_gossip::status::DOWN_KEPT;
+use cairn_gossip::status::DOWN_RETENTION;
 use cairn_gossip::{NodeId, Time};
 use cairn_types::status::{MemberChannel, MemberState, MemberStatus};
 
@@ -94,7 +94,7 @@ impl Attendance {
             absent
                 .unnamed
                 .retain(|channel| !is_overdue || fleet.serving(channel).all(Member::is_controller));
-            if now.since(self.since) >= DOWN_KEPT {
+            if now.since(self.since) >= DOWN_RETENTION {
                 *absent = Census::default();
             }
         }

@@ -43,7 +43,7 @@ pub(crate) fn statuses(
                 .and_then(|report| report.sight)
                 .is_some_and(|sight| sight.reaches);
         }
-        if let Some(lasts) = member.down.map(|down| down.lasts(now)) {
+        if let Some(lasts) = member.down.map(|down| down.downtime(now)) {
             let down_ms = u64::try_from(lasts.as_millis()).unwrap_or(u64::MAX);
             status.state = if member.leaves() { MemberState::Stopped } else { MemberState::Down };
             status.detail =

@@ -74,7 +74,7 @@ impl Kill {
             }
             Some((format, _)) => {
                 let (actual, supported) = (u16::from(*format), u16::from(FORMAT));
-                return Err(Fault::UnknownFormat { what: WHAT, actual, supported });
+                return Err(Fault::UnknownFormat { subject: WHAT, actual, supported });
             }
             None => return Err(Fault::malformed(WHAT, &"it is empty")),
         };
@@ -88,12 +88,12 @@ impl Kill {
     fn check(&self, encoded_bytes: usize) -> Result<(), Fault> {
         let own = encoded_bytes.saturating_sub(self.ends.as_ref().map_or(0, Bytes::len));
         let named = self.channel.len() + self.rule.len();
-        for (what, actual, max) in [
+        for (subject, actual, max) in [
             ("kill bytes", own, KILL_BYTES_MAX),
             ("bytes of the names in a kill", named, NAME_BYTES_MAX),
         ] {
             if actual > max {
-                return Err(Fault::OverLimit { what, actual: actual as u64, max: max as u64 });
+                return Err(Fault::OverLimit { subject, actual: actual as u64, max: max as u64 });
             }
         }
         Ok(())
@@ -161,7 +161,7 @@ impl Record {
     pub(crate) fn expired(&self) -> Result<Option<Record>, Fault> {
         let decode = |bytes: &Bytes| match postcard::take_from_bytes(bytes) {
             Ok((signed, [])) => Record::new(signed),
-            Ok((_, rest)) => Err(Fault::Trailing { what: WHAT, extra_bytes: rest.len() }),
+            Ok((_, rest)) => Err(Fault::Trailing { subject: WHAT, extra_bytes: rest.len() }),
             Err(error) => Err(Fault::malformed(WHAT, &error)),
         };
         self.kill.ends.as_ref().map(decode).transpose()

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use cairn_gossip::notice::Signed;
-use cairn_gossip::{Fault, Noted, Notice};
+use cairn_gossip::{Fault, Notice, NoticeInfo};
 use cairn_merkle::Digest;
 use cairn_types::kills::Seen;
 
@@ -39,7 +39,7 @@ impl Register {
         let concurrent: Vec<Signed> = match postcard::take_from_bytes(rest) {
             _ if rest.is_empty() => Vec::new(),
             Ok((concurrent, [])) => concurrent,
-            _ => return Err(Fault::Trailing { what: WHAT, extra_bytes: rest.len() }),
+            _ => return Err(Fault::Trailing { subject: WHAT, extra_bytes: rest.len() }),
         };
         let concurrent = concurrent.into_iter().map(Record::new).collect::<Result<_, _>>()?;
         let register = Register { latest: Record::new(latest)?, concurrent };
@@ -135,9 +135,9 @@ impl Register {
     }
 }
 
-impl From<&Register> for Noted {
-    fn from(register: &Register) -> Noted {
-        Noted { name: register.latest.kill.register(), order: register.order(), epoch: None }
+impl From<&Register> for NoticeInfo {
+    fn from(register: &Register) -> NoticeInfo {
+        NoticeInfo { name: register.latest.kill.register(), order: register.order(), epoch: None }
     }
 }
 

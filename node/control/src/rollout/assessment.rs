@@ -1,6 +1,6 @@
 //! The health of a rollout's current step, from the stages of its nodes.
 
-use cairn_gossip::rollout::{WHOLE, rank};
+use cairn_gossip::rollout::{FULL_SHARE, rank};
 use cairn_gossip::{NodeId, Rollout, Step};
 use cairn_types::channels::Node;
 
@@ -147,14 +147,14 @@ pub(super) fn replacement(rollout: &Rollout, nodes: &[Participant], peak: usize)
     let mut ranks: Vec<u16> = spare.map(|node| rank(rollout.salt, &node.node)).collect();
     ranks.sort_unstable();
     let canaries = canaries_count(nodes);
-    let share = ((canaries + ranks.len()) * usize::from(part)).div_ceil(usize::from(WHOLE));
+    let share = ((canaries + ranks.len()) * usize::from(part)).div_ceil(usize::from(FULL_SHARE));
     ranks.truncate(share.min(peak.max(1)).saturating_sub(canaries));
     ranks.last().map(|rank| rank + 1).filter(|widened| *widened > rollout.widened)
 }
 
 #[cfg(test)]
 pub(super) mod tests {
-    use cairn_gossip::{BundleRef, Gates, Limits, Who};
+    use cairn_gossip::{BundleRef, Gates, Limits, Selector};
     use cairn_merkle::Digest;
 
     use super::Stage::{Active, Coming, Outside, Silent};
@@ -162,16 +162,16 @@ pub(super) mod tests {
 
     pub(in crate::rollout) fn rollout(first: Step) -> Rollout {
         Rollout {
-            from: BundleRef {
+            baseline: BundleRef {
                 digest: Digest([1; 32]),
                 version: "1.0.0".to_owned(),
                 envelope_bytes: 1,
             },
-            steps: vec![first, Step::Part(WHOLE)],
+            steps: vec![first, Step::Part(FULL_SHARE)],
             step: 0,
             salt: 3,
             bake_ms: 3_000,
-            gates: Gates { failing_max: 0, refused_max: 0, p99_us_max: None },
+            gates: Gates { failing_max: 0, error_rate_max: 0, p99_us_max: None },
             paused: false,
             limits: Limits::default(),
             widened: 0,
@@ -235,7 +235,7 @@ pub(super) mod tests {
         let added = |rollout: Rollout, nodes: &[Participant], peak| {
             let Some(widened) = replacement(&rollout, nodes, peak) else { return 0 };
             let rollout = Rollout { steps: vec![Step::Part(0)], widened, ..rollout };
-            let outside = at(nodes, &Outside).map(|one| Who {
+            let outside = at(nodes, &Outside).map(|one| Selector {
                 node: &one.node,
                 zone: None,
                 labels: &[],

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cairn_gossip::rollout::{Move, WHOLE, rank};
+use cairn_gossip::rollout::{FULL_SHARE, RolloutAction, rank};
 use cairn_gossip::{Directive, Replica, Time};
 
 use super::evidence::Evidence;
@@ -63,8 +63,8 @@ impl Leader {
     /// The break-glass rollbacks that this node should reapply now.
     pub(crate) fn reapply(&mut self, replica: &Replica, leads: bool, now: Time) -> Vec<Decision> {
         let overlooked = valid(replica).filter_map(|current| {
-            let glass = replica.overlooked(&current.channel)?;
-            let directive = replica.channel(&current.channel)?.with(glass)?;
+            let glass = replica.superseded(&current.channel)?;
+            let directive = replica.channel(&current.channel)?.reapply(glass)?;
             Some(Decision {
                 action: Action::ReapplyBreakGlass,
                 directive,
@@ -73,7 +73,8 @@ impl Leader {
         });
         let overlooked: Vec<Decision> = overlooked.collect();
         self.overlooked_since = overlooked.first().map(|_| self.overlooked_since.unwrap_or(now));
-        let spread = FOLLOWER_DELAY_SPREAD * rank(0, &replica.own().node).into() / u32::from(WHOLE);
+        let spread =
+            FOLLOWER_DELAY_SPREAD * rank(0, &replica.own().node).into() / u32::from(FULL_SHARE);
         let is_due = |since| leads || now.since(since) >= FOLLOWER_DELAY_MIN + spread;
         if self.overlooked_since.is_some_and(is_due) { overlooked } else { Vec::new() }
     }
@@ -88,14 +89,14 @@ impl Leader {
         let decide = |current: &Directive| {
             let record = replica.channel(&current.channel)?;
             let (action, directive) = match rollouts.next_move(current, may_widen) {
-                None => (Action::Confirm, current.confirmed(record.unconfirmed()?, time_ms)?),
+                None => (Action::Confirm, current.confirmation(record.unconfirmed()?, time_ms)?),
                 Some((way, reason)) => {
-                    let next = current.moved(record.newest()?, way, reason, time_ms)?;
+                    let next = current.successor(record.newest()?, way, reason, time_ms)?;
                     let action = match way {
-                        Move::On if next.rollout.is_some() => Action::Advance,
-                        Move::On => Action::Complete,
-                        Move::Back => Action::RollBack,
-                        Move::Widen(_) => Action::ReplaceCanary,
+                        RolloutAction::Advance if next.rollout.is_some() => Action::Advance,
+                        RolloutAction::Advance => Action::Complete,
+                        RolloutAction::RollBack => Action::RollBack,
+                        RolloutAction::Widen(_) => Action::ReplaceCanary,
                     };
                     (action, next)
                 }
@@ -103,7 +104,7 @@ impl Leader {
             Some(Decision { action, directive, expected: current.generation })
         };
         valid(replica)
-            .filter(|current| replica.overlooked(&current.channel).is_none())
+            .filter(|current| replica.superseded(&current.channel).is_none())
             .filter_map(decide)
             .collect()
     }

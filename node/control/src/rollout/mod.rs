@@ -33,5 +33,5 @@ type Identity = (Digest, Digest, u64);
 
 fn identity(directive: &Directive) -> Option<Identity> {
     let rollout = directive.rollout.as_ref()?;
-    Some((directive.target.digest, rollout.from.digest, rollout.salt))
+    Some((directive.target.digest, rollout.baseline.digest, rollout.salt))
 }

@@ -78,7 +78,7 @@ impl Gatekeeper {
         part.count_games(directive, games, is_due, is_final);
         if is_due {
             part.refreshed = Some(now);
-            let sample = host.error_rates(channel).of(rollout.from.digest);
+            let sample = host.error_rates(channel).of(rollout.baseline.digest);
             if sample.attempts() > part.reported.baseline_errors.attempts().saturating_mul(2) {
                 part.reported.baseline_errors = sample;
             }
@@ -138,7 +138,7 @@ impl Part {
 
     fn count_games(&mut self, of: &Directive, games: &Observation, is_due: bool, is_final: bool) {
         let (reported, baseline) =
-            (&mut self.reported, of.rollout.as_ref().map(|one| one.from.digest));
+            (&mut self.reported, of.rollout.as_ref().map(|one| one.baseline.digest));
         let mut is_urgent = is_final;
         if games.version == Some(of.target.digest) {
             self.canary = self.canary + games.delta;
@@ -185,7 +185,7 @@ impl Part {
             return Some(failed);
         }
         let counts = around.host.error_rates(channel);
-        let own = counts.of(rollout.from.digest);
+        let own = counts.of(rollout.baseline.digest);
         if own.attempts() >= OWN_BASELINE_MIN || counts.current.attempts() == 0 {
             return Some(failed);
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cairn_gossip::rollout::WHOLE;
+use cairn_gossip::rollout::FULL_SHARE;
 use cairn_gossip::status::Down;
 use cairn_gossip::{ChannelRecord, Directive, NodeId, Rollout, Time};
 use cairn_types::duration::show;
@@ -161,7 +161,7 @@ impl Roster {
         if view.defects.baseline_ignored {
             return Baselines::default();
         }
-        let (channel, version) = (&directive.channel, rollout.from.digest);
+        let (channel, version) = (&directive.channel, rollout.baseline.digest);
         let histories = || {
             view.reports().filter_map(|((node, _), report)| {
                 Some((
@@ -206,7 +206,7 @@ impl Roster {
         view: &View<'_>,
     ) -> Vec<(NodeId, (String, String))> {
         let baseline = ErrorRates::pooled([&self.evidence.baseline_errors]);
-        let allowed = f64::from(rollout.gates.refused_max) / f64::from(WHOLE);
+        let allowed = f64::from(rollout.gates.error_rate_max) / f64::from(FULL_SHARE);
         let failures = view.reports().filter_map(|((node, _), report)| {
             let (sample, reason) = self.canary(directive, report)?.measured.errors.as_ref()?;
             ErrorRates::pooled([sample]).regression(&baseline, allowed)?;
@@ -261,7 +261,8 @@ impl Roster {
         let dead = fleet.all().filter_map(|member| {
             let down = member.down?;
             (self.exposure(directive, step, member, now) == Exposure::Down).then(|| {
-                let reason = format!("it has been down for {} (node.down)", show(down.lasts(now)));
+                let reason =
+                    format!("it has been down for {} (node.down)", show(down.downtime(now)));
                 participant(member.node, member.name(), None, Stage::Failed(reason))
             })
         });
@@ -350,7 +351,7 @@ impl Roster {
         let is_own_step = added_by == step.index;
         // Failure detection takes some seconds, in which the next step may have begun.
         let was_noticed_late =
-            |down: Down| part.step == Some(added_by) && down.lasts(now) <= now.since(step.began);
+            |down: Down| part.step == Some(added_by) && down.downtime(now) <= now.since(step.began);
         match member.down {
             None if is_own_step => Exposure::Live,
             // Hearsay about nodes that this one never met decides nothing.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cairn_gossip::rollout::Move;
+use cairn_gossip::rollout::RolloutAction;
 use cairn_gossip::{Directive, Replica, Rollout, Time};
 use cairn_merkle::Digest;
 use cairn_types::channels::Progress;
@@ -117,19 +117,21 @@ impl Rollouts {
         &self,
         directive: &Directive,
         may_widen: bool,
-    ) -> Option<(Move, String)> {
+    ) -> Option<(RolloutAction, String)> {
         let (tracked, rollout) =
             (self.running.get(&directive.channel)?, directive.rollout.as_ref()?);
         match tracked.health {
             _ if directive.freeze => None,
-            Health::Failing => Some((Move::Back, tracked.detail.clone())),
-            Health::Healthy if tracked.is_confirmed => Some((Move::On, tracked.detail.clone())),
+            Health::Failing => Some((RolloutAction::RollBack, tracked.detail.clone())),
+            Health::Healthy if tracked.is_confirmed => {
+                Some((RolloutAction::Advance, tracked.detail.clone()))
+            }
             _ if !may_widen => None,
             _ => {
                 let widened =
                     replacement(rollout, &tracked.roster.nodes, tracked.step.canaries_peak)?;
                 Some((
-                    Move::Widen(widened),
+                    RolloutAction::Widen(widened),
                     "a canary left and was replaced by another node".to_owned(),
                 ))
             }

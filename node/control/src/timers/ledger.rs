@@ -145,12 +145,12 @@ impl Ledger {
 
 #[cfg(test)]
 mod tests {
-    use cairn_gossip::{Life, NodeId, Stream};
+    use cairn_gossip::{Incarnation, NodeId, Stream};
 
     use super::*;
 
     fn event(second: i64) -> Fired {
-        let stream = Stream { origin: NodeId([1; 16]), life: Life::default() };
+        let stream = Stream { origin: NodeId([1; 16]), incarnation: Incarnation::default() };
         Fired { instant_ms: second * 1_000, dot: Dot { stream, seq: second as u64 } }
     }
 

@@ -1,6 +1,6 @@
 //! Tests of a channel's activation steps, in sequence and interleaved.
 
-use cairn_gossip::rollout::WHOLE;
+use cairn_gossip::rollout::FULL_SHARE;
 use cairn_gossip::{BundleRef, Gates, Rollout, Step as Whom};
 
 use super::*;
@@ -30,10 +30,10 @@ fn directive(generation: u64, target: u8) -> Directive {
         writer: String::new(),
         reason: String::new(),
         time_ms: 0,
-        before: Vec::new(),
+        prior: Vec::new(),
         quarantined: Vec::new(),
         plan: None,
-        mandate: None,
+        delegation: None,
         deleted: false,
         lineage: Default::default(),
     }
@@ -291,11 +291,11 @@ fn channels_that_are_not_ours_are_left_alone() {
 
 /// A release from 10 to 20 whose first step is a zone.
 fn in_steps(generation: u64, step: u8) -> Directive {
-    let from = directive(1, 10).target;
-    let steps = vec![Whom::Zone("test".to_owned()), Whom::Part(WHOLE)];
-    let gates = Gates { failing_max: 0, refused_max: 0, p99_us_max: None };
+    let baseline = directive(1, 10).target;
+    let steps = vec![Whom::Zone("test".to_owned()), Whom::Part(FULL_SHARE)];
+    let gates = Gates { failing_max: 0, error_rate_max: 0, p99_us_max: None };
     let rollout = Rollout {
-        from,
+        baseline,
         steps,
         step,
         salt: 0,

@@ -6,7 +6,7 @@
 //! reports a gap.
 
 use cairn_gossip::cursor::{Entry, Implies, Slot};
-use cairn_gossip::{Cursor, Life, Stream, VersionVector};
+use cairn_gossip::{Cursor, Incarnation, Stream, VersionVector};
 
 use crate::log::{Filter, Item, Kind, Log};
 use crate::output::Gap;
@@ -79,9 +79,11 @@ impl Position {
     fn may_be_implied(&self, stream: &Stream, log: &Log) -> bool {
         let may_precede = |&((epoch, tag), entry): &(Slot, Entry)| {
             // A process that is still running has been succeeded only by itself, in a later epoch.
-            let is_same_run =
-                || Stream { life: Life { epoch, ..stream.life }, ..*stream }.tag() == tag;
-            stream.life.epoch <= epoch
+            let is_same_run = || {
+                Stream { incarnation: Incarnation { epoch, ..stream.incarnation }, ..*stream }.tag()
+                    == tag
+            };
+            stream.incarnation.epoch <= epoch
                 && entry.implies.includes(&stream.origin)
                 && (!log.running.contains(stream) || is_same_run())
         };

@@ -133,7 +133,7 @@ impl Session {
     fn skip_unavailable(&mut self, log: &Log) -> Result<(), Overtaken> {
         let is_starting = self.phase == Phase::Behind;
         let has_expired =
-            is_starting && self.position.cursor.is_older_than(log.delivered().floor());
+            is_starting && self.position.cursor.is_older_than(log.delivered().horizon());
         let repeats = self.position.skip_possible_repeats(log);
         self.report(repeats)?;
         if self.losses.replace(log.losses()) != Some(log.losses()) {
@@ -198,7 +198,7 @@ impl Session {
             }
         }
         if self.next >= log.end() && node.is_synchronized {
-            self.position.cursor.current_in = node.epoch;
+            self.position.cursor.caught_up_in = node.epoch;
         }
         Ok(false)
     }

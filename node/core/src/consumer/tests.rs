@@ -2,7 +2,9 @@
 
 mod repeats;
 
-use cairn_gossip::{BatchHeader, Dot, Dropped, EventHeader, EventKey, Life, Lives, NodeId, Stream};
+use cairn_gossip::{
+    BatchHeader, Dot, Dropped, EventHeader, EventKey, Incarnation, Incarnations, NodeId, Stream,
+};
 
 use super::session::WALK_MAX;
 use super::*;
@@ -11,7 +13,7 @@ use crate::output::{Gap, Write};
 const START_MS: u64 = 1_800_000_000_000;
 
 fn stream(origin: u8) -> Stream {
-    Stream { origin: NodeId([origin; 16]), life: Life { epoch: 0, boot: 1 } }
+    Stream { origin: NodeId([origin; 16]), incarnation: Incarnation { epoch: 0, boot: 1 } }
 }
 
 fn dot(origin: u8, seq: u64) -> Dot {
@@ -120,7 +122,7 @@ impl Bench {
     fn observe(&mut self) {
         let node = &mut self.consumers.node;
         (node.now, node.is_synchronized) = (self.now, self.is_synchronized);
-        node.epoch = node.epoch.max(self.log.delivered().floor());
+        node.epoch = node.epoch.max(self.log.delivered().horizon());
     }
 
     fn ack(&mut self, request: u64, name: &str, cursor: Cursor) {
@@ -330,9 +332,9 @@ fn what_a_cursor_has_seen_elsewhere_is_skipped_when_it_comes() {
 #[test]
 fn nobody_waits_for_what_was_lost_with_its_node() {
     // Where the consumer was, a life had begun that no other node ever heard of.
-    let mut there = Lives::default();
-    there.began(stream(1), None);
-    there.began(stream(2), None);
+    let mut there = Incarnations::default();
+    there.insert(stream(1), None);
+    there.insert(stream(2), None);
     let seen: VersionVector = [(stream(1), 1), (stream(2), 1)].into_iter().collect();
     let mut bench = Bench::new(&[("a", Cursor::new())]);
     bench.events(1, 1..=2);
@@ -382,7 +384,7 @@ fn what_a_life_continues_is_not_known_before_it_begins() {
 #[test]
 fn a_life_that_was_lost_before_it_began_here_ends_no_consumer() {
     // Told by a peer that was lost with it. The second one names what cannot be.
-    let later = Stream { life: Life { epoch: 9, boot: 1 }, ..stream(3) };
+    let later = Stream { incarnation: Incarnation { epoch: 9, boot: 1 }, ..stream(3) };
     let invented: VersionVector = [(later, 1)].into_iter().collect();
     let mut bench = Bench::new(&[("a", cursor(&[(2, 1)])), ("b", Cursor::from(&invented))]);
     bench.log.running.insert(stream(1));
@@ -535,7 +537,7 @@ fn short_polls_add_up_to_the_wait_for_lost_events() {
 
 #[test]
 fn a_cursor_of_an_earlier_fleet_is_refused() {
-    let later = Stream { life: Life { epoch: 3, boot: 1 }, ..stream(4) };
+    let later = Stream { incarnation: Incarnation { epoch: 3, boot: 1 }, ..stream(4) };
     let mut old = Cursor::from(&[(later, 5)].into_iter().collect::<VersionVector>());
     let mut bench = Bench::new(&[("a", Cursor::new())]);
     bench.events(1, 1..=1);
@@ -547,7 +549,7 @@ fn a_cursor_of_an_earlier_fleet_is_refused() {
     assert_eq!(bench.told(), ["closed 8: CursorFromLaterEpoch"]);
 
     // A floor would hide every event, so there is nothing to wait for.
-    old.raise(4);
+    old.raise_horizon(4);
     bench.open(9, "a", Some(old.clone()));
     bench.ack(50, "a", old);
     assert_eq!(

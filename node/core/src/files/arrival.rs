@@ -33,7 +33,7 @@ impl Arrival {
         let mut directives = chain.filter_map(|signed| Directive::decode(&signed.body).ok());
         let goes_back = directives.any(|one| {
             (one.writer == ROLLBACK && one.target.digest == digest)
-                || one.before.iter().any(|earlier| earlier.digest == digest)
+                || one.prior.iter().any(|earlier| earlier.digest == digest)
         });
         if goes_back { Arrival::Rollback } else { Arrival::Release }
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cairn_control::bridge::{Origin, Request};
-use cairn_gossip::Pace;
+use cairn_gossip::RolloutStrategy;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
@@ -140,7 +140,7 @@ impl RulesetRelease {
     }
 
     /// The request of this object's `spec`, under the steps and gates of the bridge's `policy`.
-    pub(super) fn request(&self, spec: &Spec, policy: Option<&Pace>) -> Request {
+    pub(super) fn request(&self, spec: &Spec, policy: Option<&RolloutStrategy>) -> Request {
         let overriding = spec.overriding.as_ref().map(|one| (&*one.version, &*one.reason));
         let rendered = self.metadata.annotations.get(GATES).map_or("", String::as_str);
         Request {

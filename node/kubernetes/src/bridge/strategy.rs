@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use cairn_control::bridge::Report;
 use cairn_control::command::gates::{GateOptions, deadline_ms, evaluations};
 use cairn_control::command::plan;
-use cairn_gossip::Pace;
+use cairn_gossip::RolloutStrategy;
 use cairn_types::duration;
 use serde::Deserialize;
 use serde_json::Value;
@@ -22,7 +22,11 @@ pub(super) struct Strategy {
 impl Strategy {
     /// The steps and gates. A gate that is not set has the value of `policy`, or else its default. `rendered`
     /// lists the gates that the chart has set, separated by commas.
-    pub(super) fn pace(&self, policy: Option<&Pace>, rendered: &str) -> Result<Pace, Report> {
+    pub(super) fn pace(
+        &self,
+        policy: Option<&RolloutStrategy>,
+        rendered: &str,
+    ) -> Result<RolloutStrategy, Report> {
         let refused = |why: String| Report::stalls("Refused", format!("spec.rollout: {why}"));
         let mut rendered = rendered.split_terminator(',');
         if let Some(lost) = rendered.find(|name| !self.gates.contains_key(*name)) {
@@ -36,7 +40,7 @@ impl Strategy {
         let bake = duration::parse(&self.bake).map_err(refused)?;
         let mut pace = plan::pace(steps.map_err(refused)?, bake)?;
         if let Some(policy) = policy {
-            pace = Pace { steps: pace.steps, bake_ms: pace.bake_ms, ..policy.clone() };
+            pace = RolloutStrategy { steps: pace.steps, bake_ms: pace.bake_ms, ..policy.clone() };
         }
         let mut options = GateOptions::default();
         for (name, value) in &self.gates {
@@ -67,7 +71,11 @@ fn set(options: &mut GateOptions, name: &str, value: &Value) -> Result<(), Strin
 mod tests {
     use super::*;
 
-    fn pace(gates: &str, policy: Option<&Pace>, rendered: &str) -> Result<Pace, Report> {
+    fn pace(
+        gates: &str,
+        policy: Option<&RolloutStrategy>,
+        rendered: &str,
+    ) -> Result<RolloutStrategy, Report> {
         let text = format!(r#"{{"steps":["10%"],"bake":"1m"{gates}}}"#);
         serde_json::from_str::<Strategy>(&text).unwrap().pace(policy, rendered)
     }

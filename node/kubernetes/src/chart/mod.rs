@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use cairn_control::command::gates::GateOptions;
 use cairn_control::rollout::PROGRESS_DEADLINE;
-use cairn_gossip::{Pace, Step};
+use cairn_gossip::{RolloutStrategy, Step};
 use cairn_types::duration;
 use cairn_types::versions::Version;
 
@@ -40,7 +40,7 @@ pub struct Values<'a> {
 
 /// The Helm `--timeout` that outlasts every rollout with this strategy that does not stall: each step's bake time
 /// and progress deadline, plus Helm's default. `None` for a manual rollout.
-pub fn timeout(pace: Option<&Pace>) -> Option<Duration> {
+pub fn timeout(pace: Option<&RolloutStrategy>) -> Option<Duration> {
     let Some(pace) = pace else { return Some(HELM_TIMEOUT) };
     let ms = |ms: u32| Duration::from_millis(ms.into());
     let step = ms(pace.bake_ms) + pace.limits.progress_deadline_ms.map_or(PROGRESS_DEADLINE, ms);

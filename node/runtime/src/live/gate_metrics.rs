@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use cairn_gossip::Gates;
-use cairn_gossip::rollout::WHOLE;
+use cairn_gossip::rollout::FULL_SHARE;
 use cairn_merkle::Digest;
 use cairn_types::duration;
 use cairn_types::error_rate::{ErrorCounts, ErrorRates};
@@ -154,7 +154,8 @@ impl Figures {
     }
 
     fn refused(&self, gates: &Gates, baseline: Digest) -> Option<Failed> {
-        let (errors, allowed) = (self.errors(), f64::from(gates.refused_max) / f64::from(WHOLE));
+        let (errors, allowed) =
+            (self.errors(), f64::from(gates.error_rate_max) / f64::from(FULL_SHARE));
         let (unknown, known) = (
             ErrorRates::default(),
             errors.earlier.iter().find(|(version, _)| *version == baseline),
@@ -223,8 +224,8 @@ mod tests {
     const OLD: Digest = Digest([1; 32]);
     const NEW: Digest = Digest([2; 32]);
 
-    fn gates(refused_max: u16, p99_us_max: Option<u32>) -> Gates {
-        Gates { failing_max: 0, refused_max, p99_us_max }
+    fn gates(error_rate_max: u16, p99_us_max: Option<u32>) -> Gates {
+        Gates { failing_max: 0, error_rate_max, p99_us_max }
     }
 
     fn answer(figures: &Figures, good: usize, refused: usize, took: Duration) {

@@ -73,14 +73,14 @@ pub(super) fn run(args: &AllowArgs, format: Format) -> Result<Exit, Failure> {
     let bridge = listed(&args.key, Role::Bridge, "bridge")?;
     let publishers = args.publisher.iter().map(|name| listed(name, Role::Publisher, "publisher"));
     let publishers = publishers.collect::<Result<Vec<_>, _>>()?;
-    let pace = args.steps.pace(false)?;
-    let steps = pace.as_ref().map(cairn_gossip::Pace::shown);
+    let strategy = args.steps.pace(false)?;
+    let steps = strategy.as_ref().map(cairn_gossip::RolloutStrategy::format_steps);
     let policy = Policy {
         format: POLICY_FORMAT,
         key: bridge.key.to_bytes(),
         channels: args.channel.clone(),
         publishers: publishers.iter().map(|entry| entry.key.to_bytes()).collect(),
-        pace,
+        strategy,
     };
     let operator = directory::secret(&args.dir, Role::Operator).map_err(|error| failed(&error))?;
     let signed = identity::sign_policy(&policy, &operator)

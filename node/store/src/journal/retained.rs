@@ -140,7 +140,7 @@ impl Writing<'_> {
             self.tx.open_table(DROPPED).map_err(StoreError::database("open dropped"))?;
         let stays = |key: &str, value: &[u8]| {
             decoded::<Dropped>("dropped", key, value)
-                .is_ok_and(|life| life.stream.life.epoch >= floor)
+                .is_ok_and(|life| life.stream.incarnation.epoch >= floor)
         };
         lives.retain(stays).map_err(StoreError::database("write dropped"))?;
         let mut keys =
@@ -150,7 +150,7 @@ impl Writing<'_> {
         for row in keys.iter().map_err(StoreError::database("read dropped_keys"))? {
             let (place, value) = row.map_err(StoreError::database("read dropped_keys"))?;
             let kept = decoded::<DroppedKeys>("dropped_keys", "", value.value());
-            if kept.is_ok_and(|kept| kept.stream.life.epoch >= floor) {
+            if kept.is_ok_and(|kept| kept.stream.incarnation.epoch >= floor) {
                 break;
             }
             first = Some(place.value());
@@ -173,7 +173,7 @@ impl Writing<'_> {
             else {
                 continue;
             };
-            let key = (stream.life.epoch, stream.life.boot, first_seq);
+            let key = (stream.incarnation.epoch, stream.incarnation.boot, first_seq);
             aside.insert(key, row.value()).map_err(StoreError::database("write aside"))?;
         }
         Ok(())

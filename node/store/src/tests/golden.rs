@@ -32,27 +32,28 @@ fn rows_are_still_written_and_recovered() {
     };
     open_as("01").store.retire_key().unwrap();
     let opened = open_as("02");
-    let stream = Stream { origin: opened.identity.node(), life: Life::default() };
+    let stream = Stream { origin: opened.identity.node(), incarnation: Incarnation::default() };
     let (age, dropped) = (Duration::from_secs(300), Dropped { stream, seq: 4, parent: None });
     let (head, ..) = bundle(b"fragment");
     let live =
         ActivationRecord { generation: 3, digest: head.bundle.digest, version: "1.0.0".into() };
     let cursor = Cursor::from(&VersionVector::from_iter([(stream, 5)]));
     let notice = Notice { kind: Notice::KILL, body: "notice".into() };
-    let batches = [0, 1, 2].map(|local| Write::Batch { local, batch: opened.batch(local * 2 + 1) });
+    let batches =
+        [0, 1, 2].map(|position| Write::Batch { position, batch: opened.batch(position * 2 + 1) });
     opened.write(batches.into(), vec![]);
     opened.write(
         vec![
-            Write::SetAside { places: vec![1] },
+            Write::DeadLetter { positions: vec![1] },
             Write::Drop {
                 first: 2,
-                lives: vec![dropped],
+                streams: vec![dropped],
                 lamport: 9,
                 own: vec![],
                 displaced: Default::default(),
             },
             Write::LogAges(vec![(2, age * 2)]),
-            Write::Held { before: 1 },
+            Write::Replicated { before: 1 },
             Write::EpochAge(age),
             Write::Head(head),
             Write::Channel { name: "hunt/prod".into(), record: record(1) },
@@ -86,7 +87,10 @@ fn rows_are_still_written_and_recovered() {
     let again = open(&state).unwrap();
     let found = &again.recovered.replica;
     assert_eq!(found.former, [Identity::from_seed([1; 32]).node()]);
-    assert_eq!((found.log_first, found.lamport, found.held, found.epoch_age), (2, 9, Some(1), age));
+    assert_eq!(
+        (found.log_first, found.lamport, found.replicated, found.epoch_age),
+        (2, 9, Some(1), age)
+    );
     assert_eq!((&found.log_ages, &found.dropped), (&vec![(2, age * 2)], &vec![dropped]));
     assert_eq!(again.store.aside().unwrap(), [((0, 0, 3), again.batch(3))]);
 }
@@ -98,7 +102,7 @@ fn rows_added_in_0_6_are_written_recovered_and_expired() {
 
     let dir = tempfile::tempdir().unwrap();
     let state = dir.path().join("state");
-    let stream = Stream { origin: NodeId([1; 16]), life: Life { epoch: 2, boot: 3 } };
+    let stream = Stream { origin: NodeId([1; 16]), incarnation: Incarnation { epoch: 2, boot: 3 } };
     let mut summary = Evicted::default();
     summary.record(Label::new("boss", Some("hunt/prod")), 2, 4);
     let keys = [KeyKind::Event, KeyKind::Forwarded].map(|kind| FetchedKeys {
@@ -134,8 +138,10 @@ fn rows_added_in_0_6_are_written_recovered_and_expired() {
         open(&state).unwrap().recovered
     };
     let displaced = Displaced([0..5, 0..6, 0..0]);
-    let found =
-        after(Write::Drop { first: 0, lives: vec![], lamport: 0, own: vec![], displaced }, vec![]);
+    let found = after(
+        Write::Drop { first: 0, streams: vec![], lamport: 0, own: vec![], displaced },
+        vec![],
+    );
     assert_eq!((found.owners["game"], &found.replica.forwarded), (owner, &forwarded));
     assert_eq!(
         (&found.replica.evicted[&stream], &found.replica.fetched_keys[..]),
@@ -143,7 +149,7 @@ fn rows_added_in_0_6_are_written_recovered_and_expired() {
     );
     drop(found);
     let remove = cairn_core::Write::RemoveConsumer { name: "game".into() };
-    let found = after(Write::Forget { first: 0, floor: 3 }, vec![remove]);
+    let found = after(Write::Expire { first: 0, horizon: 3 }, vec![remove]);
     assert_eq!(
         (found.owners.len(), found.replica.evicted.len(), found.replica.fetched_keys.len()),
         (0, 0, 0)

@@ -222,10 +222,10 @@ mod tests {
     use cairn_bundle::trust::{Draft, KeyEntry, KeyList, Keyring, Refusal, Role, SignedKeyList};
     use cairn_gossip::directive::DIRECTIVE_FORMAT;
     use cairn_gossip::event::BATCH_FORMAT;
-    use cairn_gossip::rollout::{Move, WHOLE};
+    use cairn_gossip::rollout::{FULL_SHARE, RolloutAction};
     use cairn_gossip::{
-        Batch, Event, Gates, Life, Mandate, Rollout, SignedBatch, Step, Stream, Verify,
-        VersionVector,
+        Batch, DelegationProof, Event, Gates, Incarnation, Rollout, SignedBatch, Step, Stream,
+        Verify, VersionVector,
     };
     use cairn_types::keys::Renewed;
 
@@ -288,15 +288,15 @@ mod tests {
             version: format!("{n}.0.0"),
             envelope_bytes: 9,
         };
-        let gates = Gates { failing_max: 0, refused_max: 0, p99_us_max: None };
-        let steps = vec![Step::Part(100), Step::Part(WHOLE)];
+        let gates = Gates { failing_max: 0, error_rate_max: 0, p99_us_max: None };
+        let steps = vec![Step::Part(100), Step::Part(FULL_SHARE)];
         let plan = Directive {
             format: DIRECTIVE_FORMAT,
             channel: "hunt/prod".to_owned(),
             generation: 2,
             target: bundle(2),
             rollout: Some(Rollout {
-                from: bundle(1),
+                baseline: bundle(1),
                 steps,
                 step: 0,
                 salt: 0,
@@ -313,10 +313,10 @@ mod tests {
             writer: String::new(),
             reason: String::new(),
             time_ms: 0,
-            before: vec![bundle(1)],
+            prior: vec![bundle(1)],
             quarantined: Vec::new(),
             plan: None,
-            mandate: None,
+            delegation: None,
             deleted: false,
             lineage: Default::default(),
         };
@@ -327,8 +327,8 @@ mod tests {
             assert!(matches!(verified, Err(Fault::KeyNotAllowed { .. })), "{verified:?}");
         };
         refused(&plan, &controller());
-        for way in [Move::On, Move::Back] {
-            let next = plan.moved(&signed, way, "because".to_owned(), 1).unwrap();
+        for way in [RolloutAction::Advance, RolloutAction::RollBack] {
+            let next = plan.successor(&signed, way, "because".to_owned(), 1).unwrap();
             let by_leader = sign_directive(&next, &controller()).unwrap();
             assert_eq!(verifier.directive(&by_leader), Ok(next.clone()));
             refused(&next, &publisher);
@@ -360,10 +360,10 @@ mod tests {
             key: bridge.public().to_bytes(),
             channels: vec!["hunt/*".to_owned()],
             publishers: vec![publisher.public().to_bytes()],
-            pace: None,
+            strategy: None,
         };
         let directive = |policy: &Policy, by: &SecretKey, head: BundleHead| Directive {
-            format: cairn_gossip::directive::MANDATED_FORMAT,
+            format: cairn_gossip::directive::DELEGATED_FORMAT,
             channel: "hunt/prod".to_owned(),
             generation: 1,
             target: head.bundle.clone(),
@@ -375,10 +375,13 @@ mod tests {
             writer: String::new(),
             reason: String::new(),
             time_ms: 0,
-            before: Vec::new(),
+            prior: Vec::new(),
             quarantined: Vec::new(),
             plan: None,
-            mandate: Some(Box::new(Mandate { policy: sign_policy(policy, by).unwrap(), head })),
+            delegation: Some(Box::new(DelegationProof {
+                policy: sign_policy(policy, by).unwrap(),
+                head,
+            })),
             deleted: false,
             lineage: Default::default(),
         };
@@ -396,7 +399,7 @@ mod tests {
         refused(&directive(&policy, operator, head(other)), bridge);
         let anothers = Policy { key: other.public().to_bytes(), ..policy };
         refused(&directive(&anothers, operator, head(publisher)), bridge);
-        let unsigned = Directive { format: DIRECTIVE_FORMAT, mandate: None, ..allowed };
+        let unsigned = Directive { format: DIRECTIVE_FORMAT, delegation: None, ..allowed };
         refused(&unsigned, bridge);
     }
 
@@ -434,7 +437,7 @@ mod tests {
     fn a_batch_is_its_origins_alone() {
         let (own, other) = (Identity::from_seed([5; 32]), Identity::from_seed([6; 32]));
         let verifier = verifier(&SecretKey::from_seed([2; 32]), &SecretKey::from_seed([3; 32]));
-        let stream = Stream { origin: own.node(), life: Life::default() };
+        let stream = Stream { origin: own.node(), incarnation: Incarnation::default() };
         let event = Event {
             topic: "t".to_owned(),
             payload: Bytes::new(),
@@ -474,13 +477,13 @@ mod tests {
     fn an_epoch_is_a_controllers() {
         let (publisher, operator) = (SecretKey::from_seed([2; 32]), SecretKey::from_seed([3; 32]));
         let verifier = verifier(&publisher, &operator);
-        let epoch = Epoch { number: 7, floor: 3 };
+        let epoch = Epoch { number: 7, horizon: 3 };
         let (began, day) = (UNIX_EPOCH + Duration::from_secs(99), Duration::from_secs(86_400));
         let notice = sign_epoch(epoch, 0, &controller(), began);
         assert_eq!(epoch_age(&notice, began + day), Some(day));
         let noted = verifier.notice(&sign_epoch(epoch, 0, &controller(), began)).unwrap();
         assert_eq!((noted.order, noted.epoch), (7, Some(epoch)));
-        let greedy = Epoch { floor: 4, ..epoch };
+        let greedy = Epoch { horizon: 4, ..epoch };
         assert!(verifier.notice(&sign_epoch(greedy, 0, &controller(), began)).is_err());
         let refused = verifier.notice(&sign_epoch(epoch, 0, &operator, began));
         assert!(matches!(refused, Err(Fault::KeyNotAllowed { .. })), "{refused:?}");

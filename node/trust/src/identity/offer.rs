@@ -45,14 +45,17 @@ impl Offer {
     /// # Errors
     /// If they are not exactly one offer.
     pub fn decode(bytes: &[u8]) -> Result<Offer, Fault> {
-        let what = "bundle upload";
+        let subject = "bundle upload";
         let (offer, rest) = postcard::take_from_bytes::<Offer>(bytes)
-            .map_err(|error| Fault::malformed(what, &error))?;
+            .map_err(|error| Fault::malformed(subject, &error))?;
         if !rest.is_empty() {
-            return Err(Fault::Trailing { what, extra_bytes: rest.len() });
+            return Err(Fault::Trailing { subject, extra_bytes: rest.len() });
         }
         if !offer.included.is_sorted_by(|a, b| a < b) {
-            return Err(Fault::Malformed { what, reason: "its fragments are out of order".into() });
+            return Err(Fault::Malformed {
+                subject,
+                reason: "its fragments are out of order".into(),
+            });
         }
         Ok(offer)
     }

@@ -30,18 +30,18 @@ impl Package {
     /// # Errors
     /// What is wrong with the bytes. Never panics.
     pub fn decode(bytes: &[u8]) -> Result<Package, Fault> {
-        let what = "bundle upload";
+        let subject = "bundle upload";
         let Some((&format, body)) = bytes.split_first() else {
-            return Err(Fault::Malformed { what, reason: "it is empty".into() });
+            return Err(Fault::Malformed { subject, reason: "it is empty".into() });
         };
         if format != PACKAGE_FORMAT {
             let (actual, supported) = (u16::from(format), u16::from(PACKAGE_FORMAT));
-            return Err(Fault::UnknownFormat { what, actual, supported });
+            return Err(Fault::UnknownFormat { subject, actual, supported });
         }
         let (package, rest) = postcard::take_from_bytes::<Package>(body)
-            .map_err(|error| Fault::malformed(what, &error))?;
+            .map_err(|error| Fault::malformed(subject, &error))?;
         if !rest.is_empty() {
-            return Err(Fault::Trailing { what, extra_bytes: rest.len() });
+            return Err(Fault::Trailing { subject, extra_bytes: rest.len() });
         }
         Ok(package)
     }

@@ -14,7 +14,7 @@ use cairn_bundle::trust::{
 use cairn_control::authority::{self, Document, Keys};
 use cairn_control::kill::Register;
 use cairn_gossip::{
-    Batch, BundleHead, Directive, Epoch, Fault, NodeId, Noted, Notice, Signature, SignedBatch,
+    Batch, BundleHead, Directive, Epoch, Fault, NodeId, Notice, NoticeInfo, Signature, SignedBatch,
     SignedDirective, Verify, notice,
 };
 use cairn_merkle::Digest;
@@ -139,8 +139,8 @@ impl Verifier {
         signed: &Signed<'_>,
         digest: &Digest,
     ) -> Result<(), Fault> {
-        let what = signed.what;
-        let denied = |reason: String| Fault::KeyNotAllowed { what, reason };
+        let subject = signed.what;
+        let denied = |reason: String| Fault::KeyNotAllowed { subject, reason };
         let keyring = self.keyring.load();
         let claim = signature_cache::claim(role, signed, digest);
         if self.believed.holds(&keyring, &claim) {
@@ -160,7 +160,7 @@ impl Verifier {
             false => keyring.verify(role, signed.domain, signed.bytes, &signature, digest),
         };
         verified.map_err(|error| match error {
-            TrustError::BadSignature { .. } => Fault::BadSignature { what },
+            TrustError::BadSignature { .. } => Fault::BadSignature { subject },
             other => denied(other.to_string()),
         })?;
         self.believed.remember(&keyring, claim);
@@ -274,12 +274,12 @@ impl Verify for Verifier {
     }
 
     fn batch(&self, signed: &SignedBatch) -> Result<Batch, Fault> {
-        let what = "event batch";
+        let subject = "event batch";
         let key = PublicKey::from_bytes(&signed.key)
-            .map_err(|error| Fault::KeyNotAllowed { what, reason: error.to_string() })?;
+            .map_err(|error| Fault::KeyNotAllowed { subject, reason: error.to_string() })?;
         let domain = if signed.format == 1 { BATCH_DOMAIN_1 } else { BATCH_DOMAIN };
         if !key.verify(domain, &signed.body, &signed.signature.0) {
-            return Err(Fault::BadSignature { what });
+            return Err(Fault::BadSignature { subject });
         }
         let batch = signed.batch()?;
         if NodeId::of_key(&signed.key) != batch.stream.origin {
@@ -296,8 +296,8 @@ impl Verify for Verifier {
         authority::valid_kills(self, notice)
     }
 
-    fn notice(&self, notice: &Notice) -> Result<Noted, Fault> {
-        let what = "notice";
+    fn notice(&self, notice: &Notice) -> Result<NoticeInfo, Fault> {
+        let subject = "notice";
         match notice.kind {
             Notice::EPOCH => {
                 let malformed = |e: postcard::Error| Fault::malformed("epoch", &e);
@@ -315,21 +315,21 @@ impl Verify for Verifier {
                 let (epoch, _later) =
                     postcard::take_from_bytes::<Epoch>(&signed.body).map_err(malformed)?;
                 let max = epoch.number.saturating_sub(EPOCHS_KEPT);
-                if epoch.floor > max {
-                    let (actual, max) = (u64::from(epoch.floor), u64::from(max));
-                    return Err(Fault::OverLimit { what: "epoch floor", actual, max });
+                if epoch.horizon > max {
+                    let (actual, max) = (u64::from(epoch.horizon), u64::from(max));
+                    return Err(Fault::OverLimit { subject: "epoch floor", actual, max });
                 }
                 let (order, max) =
                     (u64::from(epoch.number), u64::from(cairn_control::epoch_max(self.serial())));
                 if order > max {
                     let reason =
                         format!("epoch {order} is too high for key list {}", self.serial());
-                    return Err(Fault::KeyNotAllowed { what: "epoch", reason });
+                    return Err(Fault::KeyNotAllowed { subject: "epoch", reason });
                 }
-                Ok(Noted { name: String::new(), order, epoch: Some(epoch) })
+                Ok(NoticeInfo { name: String::new(), order, epoch: Some(epoch) })
             }
             Notice::KEYS => {
-                let denied = |reason: String| Fault::KeyNotAllowed { what: "key list", reason };
+                let denied = |reason: String| Fault::KeyNotAllowed { subject: "key list", reason };
                 let list =
                     SignedKeyList::decode(&notice.body).map_err(|e| denied(e.to_string()))?;
                 let present = self.keyring.load();
@@ -338,12 +338,12 @@ impl Verify for Verifier {
                     return Err(denied(refusal.to_string()));
                 }
                 let order = place(&present, &list).map_err(|e| denied(e.to_string()))?;
-                Ok(Noted { name: String::new(), order, epoch: None })
+                Ok(NoticeInfo { name: String::new(), order, epoch: None })
             }
-            Notice::KILL => self.kill(notice).map(|register| Noted::from(&register)),
-            Notice::TIMERS => self.handled(notice).map(|handled| Noted::from(&handled)),
+            Notice::KILL => self.kill(notice).map(|register| NoticeInfo::from(&register)),
+            Notice::TIMERS => self.handled(notice).map(|handled| NoticeInfo::from(&handled)),
             Notice::RECEIPT => authority::receipt(self, notice),
-            kind => Err(Fault::Malformed { what, reason: format!("unknown kind {kind}") }),
+            kind => Err(Fault::Malformed { subject, reason: format!("unknown kind {kind}") }),
         }
     }
 }

@@ -5,9 +5,9 @@ use std::time::Duration;
 use cairn_bundle::trust::Role;
 use cairn_control::bridge;
 use cairn_control::command::{self, Author, Change, Goal, Strategy, breaking, plan};
-use cairn_gossip::directive::MANDATED_FORMAT;
+use cairn_gossip::directive::DELEGATED_FORMAT;
 use cairn_gossip::policy::POLICY_FORMAT;
-use cairn_gossip::{BundleRef, Mandate, Pace, Policy, Step};
+use cairn_gossip::{BundleRef, DelegationProof, Policy, RolloutStrategy, Step};
 use cairn_types::channels::Channel;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -20,7 +20,7 @@ use crate::sim::control::keys::Holder;
 use crate::timeline::{Claim, Command, Rollback, Writer};
 
 /// The steps that a bridge's policy prescribes.
-pub(in crate::sim::control) fn policy_pace(holder: Holder) -> Option<Pace> {
+pub(in crate::sim::control) fn policy_pace(holder: Holder) -> Option<RolloutStrategy> {
     let pace = plan::pace(vec![Step::Part(2_000)], Duration::from_secs(4));
     pace.ok().filter(|_| holder == Holder::StagedBridge)
 }
@@ -71,8 +71,8 @@ impl Cluster {
         }
         let mut directive =
             change.directive(&now, author, self.mandate(request.holder, &target)?)?;
-        if self.has(Bug::BridgeWritesFormat3) && directive.format_min() == MANDATED_FORMAT {
-            directive.format = MANDATED_FORMAT;
+        if self.has(Bug::BridgeWritesFormat3) && directive.format_min() == DELEGATED_FORMAT {
+            directive.format = DELEGATED_FORMAT;
         }
         let signed = self.keys.key(request.holder).sign_directive(&directive);
         let signed = signed.map_err(|fault| Failure::usage(fault.to_string()))?;
@@ -112,7 +112,11 @@ impl Cluster {
     }
 
     /// The delegation proof that a bridge needs to make `target` live.
-    fn mandate(&self, holder: Holder, target: &BundleRef) -> Result<Option<Mandate>, Failure> {
+    fn mandate(
+        &self,
+        holder: Holder,
+        target: &BundleRef,
+    ) -> Result<Option<DelegationProof>, Failure> {
         let head = self.versions.head(&target.digest).filter(|_| holder.role() == Role::Bridge);
         let Some(head) = head.cloned() else { return Ok(None) };
         let policy = Policy {
@@ -120,10 +124,10 @@ impl Cluster {
             key: self.keys.key(holder).0,
             channels: vec!["arena/*".to_owned(), "hunt/*".to_owned()],
             publishers: Vec::new(),
-            pace: policy_pace(holder),
+            strategy: policy_pace(holder),
         };
         let body = policy.encode().map_err(|fault| Failure::internal(fault.to_string()))?;
-        Ok(Some(Mandate { policy: self.keys.key(Holder::Admin).sign(body), head }))
+        Ok(Some(DelegationProof { policy: self.keys.key(Holder::Admin).sign(body), head }))
     }
 
     /// The kind of rollback that a request is, if C2 promises that it works.
@@ -149,7 +153,7 @@ impl Cluster {
             return None;
         }
         let held = self.world.nodes[slot].agent.as_ref()?.replica().bundle(&target.digest);
-        let is_retained = (current.standing().any(|version| version == target)
+        let is_retained = (current.stable_versions().any(|version| version == target)
             || (is_on_line && held.is_some_and(|held| held.complete)))
             && holders.any(|holder| self.is_on_disk(holder, &target.digest));
         // Only an operator may release a version again that was itself rolled back.

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use cairn_control::command::{Author, Change, Goal};
-use cairn_gossip::{BundleRef, Pace};
+use cairn_gossip::{BundleRef, RolloutStrategy};
 
 use super::Phase;
 use crate::sim::control::keys::Holder;
@@ -21,7 +21,7 @@ pub(in crate::sim::control) struct Request {
 pub(in crate::sim::control) enum Intent {
     Release {
         target: BundleRef,
-        pace: Option<Pace>,
+        pace: Option<RolloutStrategy>,
         watch: bool,
     },
     Rollback {
@@ -38,7 +38,7 @@ pub(in crate::sim::control) enum Intent {
     /// A bridge's request for a version, new or old.
     Reconcile {
         target: BundleRef,
-        pace: Option<Pace>,
+        pace: Option<RolloutStrategy>,
     },
     /// The change that a bridge has decided on for the Helm release's object.
     Apply(Box<Change>, Author),

@@ -5,7 +5,7 @@ mod bridge;
 use std::time::Duration;
 
 use cairn_control::bridge::{Origin, Request};
-use cairn_gossip::{BundleRef, Pace, Time};
+use cairn_gossip::{BundleRef, RolloutStrategy, Time};
 
 pub(super) use self::bridge::Bridge;
 use super::CHANNELS;
@@ -25,7 +25,7 @@ const REVISIONS_MAX: usize = 10;
 struct Spec {
     version: BundleRef,
     overriding: Option<BundleRef>,
-    pace: Option<Pace>,
+    pace: Option<RolloutStrategy>,
 }
 
 /// One generation of the object in the API server.

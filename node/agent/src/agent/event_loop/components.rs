@@ -69,7 +69,7 @@ impl Host for Components {
 
     fn failed_gate(&self, channel: &str, rollout: &Rollout) -> Option<Rejection> {
         let failed =
-            self.live.load(channel)?.figures().judge(&rollout.gates, rollout.from.digest)?;
+            self.live.load(channel)?.figures().judge(&rollout.gates, rollout.baseline.digest)?;
         Some(Rejection { code: format!("gate.{}", failed.gate), reason: failed.reason })
     }
 

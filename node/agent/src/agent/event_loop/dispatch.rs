@@ -74,7 +74,7 @@ impl EventLoop {
             }
             Request::StandIn { reply } => _ = reply.send(control.is_stand_in(core)),
             Request::KnownKeys { keys, reply } => {
-                let known = keys.iter().filter(|key| replica.knows_key(key));
+                let known = keys.iter().filter(|key| replica.contains_key(key));
                 drop(reply.send(known.map(|key| (key.clone(), replica.first_copy(key))).collect()));
             }
             Request::Replication { events, reply } => {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cairn_control::Effect;
 use cairn_core::Output;
-use cairn_gossip::{Batch, Copied, Notice, ProposeError, Write};
+use cairn_gossip::{Batch, DuplicateIdentity, Notice, ProposeError, Write};
 use cairn_merkle::Digest;
 use cairn_store::{Persist, TicketId};
 use cairn_trust::identity::blobs_of;
@@ -109,11 +109,11 @@ impl EventLoop {
                 self.prepare_removals(&writes);
                 self.io.disk.persist(Persist::new(TicketId::Replica(ticket), writes, Vec::new()));
             }
-            Output::Delivered { local, batch, suppressed, trace, .. } => {
+            Output::Delivered { position, batch, suppressed, trace, .. } => {
                 io.retention
                     .delivered(suppressed.iter().filter(|suppressed| !**suppressed).count() as u64);
-                self.trace_delivery(local, &batch, trace.as_deref());
-                self.io.consumers.appended(local, batch);
+                self.trace_delivery(position, &batch, trace.as_deref());
+                self.io.consumers.appended(position, batch);
             }
             Output::Published { request, result } => io.publishers.published(request, result),
             Output::ChannelChanged { channel, directive, trace, .. } => {
@@ -170,18 +170,18 @@ impl EventLoop {
                 );
                 fx.report();
             }
-            Output::Forgotten { first } => {
+            Output::Truncated { first } => {
                 tracing::debug!(first, "oldest events evicted from the event log")
             }
-            Output::Gap { lives, .. } => {
+            Output::Gap { streams, .. } => {
                 tracing::warn!(
-                    lives = lives.len(),
+                    lives = streams.len(),
                     "gap in the event log: events of other agents expired before this node \
                      received them"
                 );
             }
-            Output::SetAside { events } => io.retention.events_set_aside(events, fx.now()),
-            Output::Noticed(notice) => self.noticed(notice),
+            Output::DeadLettered { events } => io.retention.events_set_aside(events, fx.now()),
+            Output::NoticeApplied(notice) => self.noticed(notice),
             Output::NoticeRevoked(notice) => {
                 // An expiry that a revoked `controller.key` signed stands.
                 if let Some(expiry) = io.kill_switches.revoked(&notice, control.kills_mut(), fx) {
@@ -234,7 +234,7 @@ impl EventLoop {
         match notice.kind {
             Notice::EPOCH => {
                 let (epoch, _) = self.core.replica().epoch(self.fx.now());
-                tracing::info!(epoch.number, epoch.floor, "new epoch started");
+                tracing::info!(epoch.number, epoch.horizon, "new epoch started");
                 self.io.keys.epoch_began(notice);
             }
             Notice::RECEIPT => self.answer_receipts(),
@@ -260,7 +260,7 @@ impl EventLoop {
 
     /// Another node has this one's key: this is a copy of its directory. Take a new one and begin
     /// again; what was published so far stays what it is.
-    fn take_new_key(&mut self, copied: &Copied) {
+    fn take_new_key(&mut self, copied: &DuplicateIdentity) {
         self.shared.metrics.alarm();
         let taken = self.shared.store.retire_key();
         let ended = match &taken {

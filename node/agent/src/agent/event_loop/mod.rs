@@ -261,7 +261,7 @@ impl EventLoop {
         match &frame.body {
             Body::Clock { time_ms } => return io.peers.received_time(&from, *time_ms, fx.now()),
             Body::Reply { id, body } => return io.surveys.replied(from, *id, Reply::decode(body)),
-            Body::Question { id, body } => {
+            Body::Query { id, body } => {
                 let (asker, question) = (Asker { peer: from, id: *id }, Question::decode(body));
                 io.surveys.asked(asker, question, self.core.replica(), &mut io.peers, fx);
                 return self.drive();
@@ -277,12 +277,12 @@ impl EventLoop {
         if let Some(next) = hop.as_ref().and_then(crate::telemetry::carried) {
             frame.trace = Some(next);
         }
-        if matches!(frame.body, Body::Pulse { .. } | Body::Summary { .. } | Body::Channel(_)) {
+        if matches!(frame.body, Body::Heartbeat { .. } | Body::Summary { .. } | Body::Channel(_)) {
             self.io.live.heard().peer_spoke();
         }
         // Of two connections one may be faster: what was said before may be on its way on the other.
         let begins =
-            matches!(frame.body, Body::Pulse { .. }) && self.io.peers.links().is_one(&from);
+            matches!(frame.body, Body::Heartbeat { .. }) && self.io.peers.links().is_one(&from);
         self.input(cairn_gossip::Input::Received { from, frame });
         if begins {
             self.barrier.synced(from).into_iter().for_each(|staged| self.handle(staged));

@@ -299,7 +299,7 @@ fn core_config(config: &AgentConfig, advertised: Address) -> cairn_core::Config 
     gossip.seeds = seeds;
     gossip.started_ms = cairn_types::clock::wall_ms();
     // The registry of the coordinator tells them.
-    gossip.seeds_follow = !config.routes.is_empty();
+    gossip.expects_seeds = !config.routes.is_empty();
     gossip.fetch_only = config.coordinator.is_none().then(|| config.channels.clone());
     gossip.log_bytes_max = config.limits.log_bytes_max;
     gossip.log_age_max = config.limits.log_age_max;

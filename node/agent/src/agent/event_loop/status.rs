@@ -110,7 +110,7 @@ impl EventLoop {
         metrics.duplicates_total(stats.duplicates + stats.suppressed);
         metrics.queue_bytes(self.io.peers.links().queued_bytes());
         metrics.members(replica.others_count());
-        metrics.divergence(replica.differs_for(self.fx.now()));
+        metrics.divergence(replica.divergence_age(self.fx.now()));
         metrics.root(&replica.root());
     }
 
@@ -154,9 +154,9 @@ fn events_check(replica: &Replica) -> Check {
     let behind = behind.fold(0, u64::saturating_add);
     Check {
         name: "events".to_owned(),
-        ok: replica.has_compared() && behind == 0,
+        ok: replica.has_join_point() && behind == 0,
         required: false,
-        detail: match (replica.has_compared(), behind) {
+        detail: match (replica.has_join_point(), behind) {
             (false, _) => "not yet synchronized with any peer".to_owned(),
             (true, 0) => "up to date".to_owned(),
             (true, behind) => format!("catching up: {behind} events behind"),

@@ -43,7 +43,7 @@ async fn forged_highest_epoch_is_superseded_once_its_key_is_revoked() {
     let (agent, controller) = (&fleet.agents[0], &fleet.agents[1]);
     let _campaign = crate::controller::spawn(controller.clone());
     let forge = |number| {
-        sign_epoch(Epoch { number, floor: 0 }, 0, &fleet.keys.controller, SystemTime::now())
+        sign_epoch(Epoch { number, horizon: 0 }, 0, &fleet.keys.controller, SystemTime::now())
     };
 
     // The first notice is above what the key list allows, and would win if it were accepted.

@@ -190,7 +190,7 @@ impl Fleet {
         let expected =
             newest.as_ref().map_or(0, |d| Directive::decode(&d.body).unwrap().generation);
         let target = bundle.head.bundle.clone();
-        let before = record.map(|record| record.before(&target.digest)).unwrap_or_default();
+        let prior = record.map(|record| record.prior_versions(&target.digest)).unwrap_or_default();
         let directive = Directive {
             format: cairn_gossip::directive::DIRECTIVE_FORMAT,
             channel: CHANNEL.to_owned(),
@@ -204,10 +204,10 @@ impl Fleet {
             writer: "test".to_owned(),
             reason: "because".to_owned(),
             time_ms: 1,
-            before,
+            prior,
             quarantined: Vec::new(),
             plan: None,
-            mandate: None,
+            delegation: None,
             deleted: false,
             lineage: Default::default(),
         };

@@ -61,7 +61,7 @@ async fn in_a_later_epoch(fleet: &Fleet, first: &AgentHandle) -> (AgentHandle, C
     let (store, _) = Store::open(dir, node, &|_, _| Ok(Vec::new())).unwrap();
     let (tell, done) = mpsc::channel();
     let writer = store.writer(move |group| drop(tell.send(group))).unwrap();
-    let epoch = Epoch { number: 6, floor: 2 };
+    let epoch = Epoch { number: 6, horizon: 2 };
     let notice = sign_epoch(epoch, 0, &fleet.keys.controller, SystemTime::now());
     let write = Write::Notice { kind: notice.kind, name: String::new(), notice };
     let ticket = TicketId::Shell(1);

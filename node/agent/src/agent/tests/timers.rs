@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cairn_bundle::key::SecretKey;
 use cairn_bundle::limits::DIALECT;
-use cairn_gossip::rollout::WHOLE;
+use cairn_gossip::rollout::FULL_SHARE;
 use cairn_gossip::{Directive, Gates, Rollout, Step};
 use cairn_ruleset::lang::Source;
 use cairn_trust::identity::sign_directive;
@@ -52,12 +52,12 @@ async fn release(fleet: &Fleet, agent: &AgentHandle, to: &Bundle, from: Option<&
     let mut directive = Directive::decode(&signed.body).unwrap();
     directive.time_ms = wall_ms();
     directive.rollout = from.map(|from| Rollout {
-        from: from.head.bundle.clone(),
-        steps: vec![Step::Part(1), Step::Part(WHOLE)],
+        baseline: from.head.bundle.clone(),
+        steps: vec![Step::Part(1), Step::Part(FULL_SHARE)],
         step: 0,
         salt: 0,
         bake_ms: 0,
-        gates: Gates { failing_max: 0, refused_max: 0, p99_us_max: None },
+        gates: Gates { failing_max: 0, error_rate_max: 0, p99_us_max: None },
         paused: true,
         limits: cairn_gossip::Limits::default(),
         widened: 0,

@@ -12,7 +12,10 @@ fn node() -> Bench {
 
 /// An event of the first publisher after so many starts, each with two events.
 fn after_starts(boot: u64, seq: u64) -> BatchHeader {
-    let at = |boot, seq| Dot { stream: Stream { life: Life { epoch: 0, boot }, ..stream(1) }, seq };
+    let at = |boot, seq| Dot {
+        stream: Stream { incarnation: Incarnation { epoch: 0, boot }, ..stream(1) },
+        seq,
+    };
     let parent = (boot > 1 && seq == 1).then(|| at(boot - 1, 2));
     BatchHeader { parent, ..header(at(boot, seq), "spawn", None) }
 }

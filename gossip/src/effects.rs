@@ -18,51 +18,50 @@ use crate::output::{Alarm, Class, Output, Write};
 use crate::stats::Stats;
 use crate::time::Time;
 
-/// What an armed timer is for. A timer that fires after its reason went away changes nothing.
+/// The purpose of a timer. A timer that is obsolete when it fires has no effect.
 #[derive(Debug)]
 pub(crate) enum Due {
-    /// One of foca's own, and when it is due.
+    /// A foca timer and its deadline.
     Swim(foca::Timer<Identity>, Time),
-    /// Announce to the seeds that are no members.
+    /// Announce to the seeds that are not members.
     Announce,
-    /// Spread news of members now instead of at foca's next period.
-    SwimNews,
-    /// Open the connection to a peer of the view again.
+    /// Gossip membership updates ahead of foca's next period.
+    SwimGossip,
+    /// Reconnect to a peer in the view.
     Redial(Peer),
-    /// Write down how long the epoch has lasted and how old events are, and drop old ones.
+    /// Persist the ages of the epoch and the log, and evict expired events.
     Ages,
-    /// No peer has said yet which epoch it is, or which events there are.
+    /// The epoch or the join point is still unknown.
     EpochWait,
     /// Forwarded publishes are waiting.
     Forward,
-    /// The slow heartbeat.
-    Pulse,
+    /// The periodic heartbeat.
+    Heartbeat,
     /// The heartbeat soon after a change.
-    ChangePulse,
-    /// Some publish's time is over.
+    ChangeHeartbeat,
+    /// A publish may have timed out.
     Publish,
     /// Repair towards this peer may have been lost.
     Repair(Peer),
     /// A trie comparison may have stalled.
     Diff(Peer, u64),
-    /// A piece of content may have been lost.
+    /// A chunk request may have timed out.
     Fetch(Digest, u64),
-    /// A tree may have failed to bring this channel's record, which a comparison found.
+    /// Flood this channel's record, which anti-entropy found, unless a tree has delivered it.
     Flood(String),
-    /// Look again for sources.
+    /// Retry the bundles that have no available source.
     Retry,
-    /// What nodes said meanwhile is told on.
+    /// Send the batched status updates.
     Statuses,
 }
 
-/// What a ticket makes durable.
+/// The write that a ticket tracks.
 #[derive(Debug)]
 pub(crate) enum Done {
     /// A write of the event log.
     Journal,
     /// A channel's register.
     Channel(String),
-    /// A blob.
     Blob(Digest),
     /// A bundle's envelope.
     Envelope(Digest),
@@ -72,12 +71,12 @@ pub(crate) enum Done {
     Notice((u8, String), Digest),
     /// The position of forwarded events, and the responses that wait for it.
     Forwarded(Vec<Output>),
-    /// Nothing waits for it.
+    /// A write that needs no action on completion.
     Nothing,
 }
 
-/// Timers and tickets that are out. Both are bounded by what arms them: each part keeps a fixed
-/// number per peer, member, publish, channel or blob.
+/// Outstanding timers and write tickets. Each component holds a fixed number per peer, member, publish,
+/// channel or blob, which bounds both maps.
 #[derive(Debug, Default)]
 pub(crate) struct Pending {
     token: u64,
@@ -87,19 +86,19 @@ pub(crate) struct Pending {
 }
 
 impl Pending {
-    /// What the timer was for; `None` for one that was never given out or fired before.
+    /// Removes a timer. Returns `None` if the token is unknown or has already fired.
     pub(crate) fn fired(&mut self, token: Token) -> Option<Due> {
         self.timers.remove(&token.0)
     }
 
-    /// What the ticket was for; `None` as above.
+    /// Removes a ticket. Returns `None` if it is unknown or has already completed.
     pub(crate) fn done(&mut self, ticket: u64) -> Option<Done> {
         self.tickets.remove(&ticket)
     }
 }
 
-/// The surroundings of one call.
-pub(crate) struct Fx<'a> {
+/// The context of one call to the replica.
+pub(crate) struct Effects<'a> {
     pub(crate) now: Time,
     pub(crate) config: &'a Config,
     pub(crate) out: &'a mut Vec<Output>,
@@ -108,8 +107,7 @@ pub(crate) struct Fx<'a> {
     pub(crate) stats: &'a mut Stats,
 }
 
-impl Fx<'_> {
-    /// Arms a timer.
+impl Effects<'_> {
     pub(crate) fn arm(&mut self, after: Duration, due: Due) {
         self.pending.token += 1;
         let token = Token(self.pending.token);
@@ -117,7 +115,7 @@ impl Fx<'_> {
         self.out.push(Output::Arm { token, at: self.now.plus(after) });
     }
 
-    /// Asks for a durable write.
+    /// Requests a durable write.
     pub(crate) fn persist(&mut self, writes: Vec<Write>, done: Done) {
         self.pending.ticket += 1;
         let ticket = self.pending.ticket;
@@ -130,33 +128,32 @@ impl Fx<'_> {
         self.send_traced(to, body, class, None);
     }
 
-    /// Sends a message.
     pub(crate) fn send_traced(&mut self, to: Peer, body: Body, class: Class, trace: Option<&str>) {
         let frame = Frame { trace: trace.map(str::to_owned), body };
         self.out.push(Output::Send { to, at: None, frame, class });
     }
 
-    /// Reports what no correct peer does.
+    /// Reports a protocol violation.
     pub(crate) fn fault(&mut self, peer: Peer, fault: Fault) {
         self.stats.faults += 1;
         self.out.push(Output::Alarm(Alarm::PeerFault { peer, fault }));
     }
 
-    /// `base` lengthened by up to `base / part` at random, so that nodes do not act in step.
-    pub(crate) fn jitter(&mut self, base: Duration, part: u32) -> Duration {
-        let nanos = u64::try_from(base.as_nanos()).unwrap_or(u64::MAX) / u64::from(part.max(1));
+    /// Adds a random delay of up to `base / divisor` to `base`, so that nodes do not synchronize.
+    pub(crate) fn jitter(&mut self, base: Duration, divisor: u32) -> Duration {
+        let nanos = u64::try_from(base.as_nanos()).unwrap_or(u64::MAX) / u64::from(divisor.max(1));
         base.saturating_add(Duration::from_nanos(self.rng.random_range(0..=nanos)))
     }
 
-    /// A number below `count`, 0 when there is none.
+    /// Returns a random index below `count`, or 0 if `count` is 0.
     pub(crate) fn pick(&mut self, count: usize) -> usize {
         if count < 2 { 0 } else { self.rng.random_range(0..count) }
     }
 }
 
-/// Surroundings for tests of single parts.
+/// Owns the state that [`Effects`] borrows, for unit tests.
 #[cfg(test)]
-pub(crate) struct Surroundings {
+pub(crate) struct TestEnv {
     pub(crate) config: Config,
     pub(crate) out: Vec<Output>,
     pending: Pending,
@@ -165,9 +162,9 @@ pub(crate) struct Surroundings {
 }
 
 #[cfg(test)]
-impl Surroundings {
-    pub(crate) fn new() -> Surroundings {
-        Surroundings {
+impl TestEnv {
+    pub(crate) fn new() -> TestEnv {
+        TestEnv {
             config: Config::new(std::net::SocketAddr::from(([127, 0, 0, 1], 7_000)).into()),
             out: Vec::new(),
             pending: Pending::default(),
@@ -176,8 +173,8 @@ impl Surroundings {
         }
     }
 
-    pub(crate) fn fx(&mut self, now: Time) -> Fx<'_> {
-        Fx {
+    pub(crate) fn fx(&mut self, now: Time) -> Effects<'_> {
+        Effects {
             now,
             config: &self.config,
             out: &mut self.out,

@@ -18,7 +18,7 @@ fn all_delivered(net: &Net, count: usize) -> bool {
     net.nodes.values().all(|node| node.delivered.len() == count)
 }
 
-/// How many frames of a kind were sent, a node.
+/// Returns the mean number of frames of `kind` sent per node.
 fn sends(net: &Net, kind: &str) -> f64 {
     net.sent.get(kind).map_or(0.0, |(count, _)| *count as f64) / f64::from(NODES)
 }
@@ -28,7 +28,7 @@ fn bytes(net: &Net) -> u64 {
 }
 
 #[test]
-fn an_event_is_sent_once_to_every_node() {
+fn event_is_sent_once_per_node() {
     let mut net = joined();
     for request in 0..3 {
         net.publish(7, request, event("first"), Level::Local);
@@ -41,13 +41,13 @@ fn an_event_is_sent_once_to_every_node() {
     }
     assert!(all_delivered(&net, 13));
     let sends = sends(&net, "events") / 10.0;
-    assert!(sends <= 1.05, "{sends} sends a node: {:?}", net.sent);
+    assert!(sends <= 1.05, "{sends} sends per node: {:?}", net.sent);
     net.check_deliveries(13);
 }
 
-/// Whoever was on the way to others ends: what it would have passed on is a moment late once.
+/// When interior nodes of the tree crash, only the next event is delayed.
 #[test]
-fn a_broken_tree_is_mended() {
+fn broken_tree_is_repaired() {
     let mut net = joined();
     for request in 0..3 {
         net.publish(7, request, event("t"), Level::Local);
@@ -57,14 +57,14 @@ fn a_broken_tree_is_mended() {
         net.crash(n);
     }
     net.publish(7, 10, event("t"), Level::Local);
-    net.until(2_000, "the rest has it", |net| all_delivered(net, 4));
+    net.until(2_000, "survivors deliver", |net| all_delivered(net, 4));
     net.run(3_000);
     net.publish(7, 11, event("t"), Level::Local);
-    let took = net.until(2_000, "the rest has it", |net| all_delivered(net, 5));
-    assert!(took <= 30, "{took} ms: it was not pushed");
+    let elapsed = net.until(2_000, "survivors deliver", |net| all_delivered(net, 5));
+    assert!(elapsed <= 30, "{elapsed} ms: the event was not pushed");
 }
 
-/// What a node says about itself, as long as a real one's.
+/// Returns a node status of realistic length.
 fn state(n: u8, generation: u64) -> Bytes {
     let digest = [u8::try_from(generation % 251).unwrap(); 32];
     let text =
@@ -73,8 +73,8 @@ fn state(n: u8, generation: u64) -> Bytes {
     [text.as_bytes(), &digest, rest.as_bytes()].concat().into()
 }
 
-/// Whether every node knows that every node is at a generation.
-fn all_know(net: &Net, generation: u64) -> bool {
+/// Returns whether every node has every node's status for `generation`.
+fn statuses_agree(net: &Net, generation: u64) -> bool {
     net.nodes.values().all(|node| {
         let mut all = net.nodes.iter().map(|(n, other)| (*n, other.replica.own().node));
         all.all(|(n, other)| {
@@ -83,16 +83,16 @@ fn all_know(net: &Net, generation: u64) -> bool {
     })
 }
 
-/// One more version that differs in a few bytes, made live.
+/// Publishes and rolls out a version that differs in a few bytes.
 fn release(net: &mut Net, number: u8, record: &mut Option<ChannelRecord>) {
     let head = net.add_version(7, number);
-    net.until(5_000, "all hold it", |net| {
+    net.until(5_000, "bundle replicated", |net| {
         net.nodes.values().all(|node| node.stored.contains(&head.bundle.digest))
     });
     let next = directive(record.as_ref(), u64::from(number), &head.bundle);
     net.input(7, Input::Propose { record: next.clone(), trace: None });
     *record = Some(next);
-    net.until(5_000, "all have it", |net| {
+    net.until(5_000, "directive replicated", |net| {
         net.nodes.values().all(|node| {
             let directive = node.replica.directive("hunt/prod");
             directive.is_some_and(|directive| directive.generation == u64::from(number))
@@ -101,36 +101,36 @@ fn release(net: &mut Net, number: u8, record: &mut Option<ChannelRecord>) {
     for n in 1..=NODES {
         net.input(n, Input::SetStatus(state(n, u64::from(number))));
     }
-    net.until(5_000, "all know it of all", |net| all_know(net, number.into()));
+    net.until(5_000, "statuses converge", |net| statuses_agree(net, number.into()));
     net.run(3_000);
 }
 
 #[test]
-fn a_changed_number_costs_little_on_the_wire() {
+fn small_change_uses_little_bandwidth() {
     let mut net = joined();
     let mut record = None;
     for number in 1..8 {
         net.sent.clear();
         release(&mut net, number, &mut record);
-        println!("{number}: {} bytes a node, {:?}", bytes(&net), net.sent);
+        println!("{number}: {} bytes per node, {:?}", bytes(&net), net.sent);
     }
-    assert!(bytes(&net) <= 3_000, "{} bytes a node: {:?}", bytes(&net), net.sent);
+    assert!(bytes(&net) <= 3_000, "{} bytes per node: {:?}", bytes(&net), net.sent);
     assert!(net.roots_agree());
 }
 
 #[test]
 fn content_is_fetched_if_its_announced_delta_is_wrong() {
-    let mut elsewhere = Net::new(1, |_| {});
-    let next = elsewhere.add_version(1, 2).bundle;
-    let blobs = &elsewhere.nodes[&1].disk.blobs;
+    let mut reference = Net::new(1, |_| {});
+    let next = reference.add_version(1, 2).bundle;
+    let blobs = &reference.nodes[&1].disk.blobs;
 
     let mut net = Net::new(2, |_| {});
     net.until(20_000, "both join", Net::joined);
     let first = net.add_version(1, 1).bundle.digest;
     net.until(5_000, "the base arrives", |net| net.nodes[&2].stored.contains(&first));
-    let held = &net.nodes[&2].disk.blobs;
-    let old = *held.keys().find(|digest| !blobs.contains_key(digest)).unwrap();
-    let new = *blobs.keys().find(|digest| !held.contains_key(digest)).unwrap();
+    let stored = &net.nodes[&2].disk.blobs;
+    let old = *stored.keys().find(|digest| !blobs.contains_key(digest)).unwrap();
+    let new = *blobs.keys().find(|digest| !stored.contains_key(digest)).unwrap();
     // Each patch copies its base unchanged, so only the digest of the result is wrong.
     let copy = |count: u64| postcard::to_extend(&("", 0_i64, count), Vec::new()).unwrap().into();
     let parts = vec![
@@ -141,19 +141,19 @@ fn content_is_fetched_if_its_announced_delta_is_wrong() {
     net.input(2, Input::Received { from: net.peer(1), frame });
 
     net.add_version(1, 2);
-    net.until(5_000, "it arrives", |net| net.nodes[&2].stored.contains(&next.digest));
+    net.until(5_000, "the update arrives", |net| net.nodes[&2].stored.contains(&next.digest));
     assert_eq!(net.nodes[&2].disk.blobs[&new], blobs[&new]);
     assert_eq!(net.nodes[&2].rejected, []);
 }
 
-/// A fleet whose trees have grown, and a directive that goes back.
-fn before_a_rollback() -> (Net, ChannelRecord) {
+/// Returns a fleet with established broadcast trees, and a rollback directive for it.
+fn prepare_rollback() -> (Net, ChannelRecord) {
     let (mut net, mut record) = (joined(), None);
     (1..=3).for_each(|number| release(&mut net, number, &mut record));
-    let back = directive(record.as_ref(), 4, &net.add_version(7, 2).bundle);
+    let rollback = directive(record.as_ref(), 4, &net.add_version(7, 2).bundle);
     net.run(2_000);
     net.sent.clear();
-    (net, back)
+    (net, rollback)
 }
 
 fn all_have(net: &Net, record: &ChannelRecord) -> bool {
@@ -161,21 +161,21 @@ fn all_have(net: &Net, record: &ChannelRecord) -> bool {
 }
 
 #[test]
-fn a_directive_is_sent_once_to_every_node_also_behind_those_that_the_coordinator_told() {
-    let (mut net, back) = before_a_rollback();
+fn directive_is_sent_once_per_node_despite_coordinator_watchers() {
+    let (mut net, rollback) = prepare_rollback();
     for watcher in 1..=10 {
-        net.input(watcher, Input::Watched { record: back.clone(), trace: None });
+        net.input(watcher, Input::Watched { record: rollback.clone(), trace: None });
     }
     net.run(5);
-    net.input(7, Input::Propose { record: back.clone(), trace: None });
-    net.until(50, "it is pushed to all", |net| all_have(net, &back));
+    net.input(7, Input::Propose { record: rollback.clone(), trace: None });
+    net.until(50, "pushed to all nodes", |net| all_have(net, &rollback));
     net.run(1_000);
     assert!(sends(&net, "next") + sends(&net, "channel") <= 1.05, "{:?}", net.sent);
 }
 
 #[test]
-fn statuses_that_are_flushed_hold_up_none_that_follow() {
-    let (mut net, _) = before_a_rollback();
+fn status_flush_does_not_delay_later_updates() {
+    let (mut net, _) = prepare_rollback();
     for generation in [4, 6, 8, 10] {
         for n in 1..=NODES {
             net.input(n, Input::SetStatus(state(n, generation)));
@@ -183,13 +183,13 @@ fn statuses_that_are_flushed_hold_up_none_that_follow() {
         }
         net.run(15);
         (1..=NODES).for_each(|n| net.input(n, Input::SetStatus(state(n, generation + 1))));
-        net.until(900, "all know it of all", |net| all_know(net, generation + 1));
+        net.until(900, "statuses converge", |net| statuses_agree(net, generation + 1));
         net.run(3_000);
     }
 }
 
 #[test]
-fn a_flushed_status_survives_the_crash_of_its_node_and_any_other() {
+fn flushed_status_survives_crash_of_origin_and_one_peer() {
     const COUNT: u8 = 8;
     let pairs = (1..=COUNT).flat_map(|canary| (1..=COUNT).map(move |other| (canary, other)));
     for (canary, other) in pairs.filter(|(canary, other)| canary != other) {
@@ -217,62 +217,62 @@ fn a_flushed_status_survives_the_crash_of_its_node_and_any_other() {
 }
 
 #[test]
-fn a_directive_reaches_all_when_its_proposer_is_gone() {
-    let (mut net, back) = before_a_rollback();
+fn directive_propagates_after_proposer_crashes() {
+    let (mut net, rollback) = prepare_rollback();
     net.crash(7);
-    net.input(3, Input::Watched { record: back.clone(), trace: None });
-    net.until(450, "one pulse later all have it", |net| all_have(net, &back));
+    net.input(3, Input::Watched { record: rollback.clone(), trace: None });
+    net.until(450, "repaired within one heartbeat", |net| all_have(net, &rollback));
 }
 
 #[test]
-fn a_directive_passes_a_host_that_hangs() {
+fn directive_bypasses_hung_node() {
     for hung in [1, 2, 3, 6, 8, 20] {
-        let (mut net, back) = before_a_rollback();
-        // Its links stand, and nobody has noticed.
+        let (mut net, rollback) = prepare_rollback();
+        // The node's connections stay open, so the failure is still undetected.
         net.nodes.remove(&hung);
-        net.input(7, Input::Propose { record: back.clone(), trace: None });
-        net.until(600, "the others have it", |net| all_have(net, &back));
+        net.input(7, Input::Propose { record: rollback.clone(), trace: None });
+        net.until(600, "directive replicated", |net| all_have(net, &rollback));
     }
 }
 
 #[test]
-fn a_calm_cluster_dials_nobody_and_still_notices_who_hangs() {
+fn stable_cluster_detects_hung_node_without_new_connections() {
     let mut net = joined();
     net.run(30_000);
     let links = net.links.len();
     net.run(120_000);
     assert_eq!(net.links.len(), links);
-    assert!(links < usize::from(NODES) * usize::from(NODES - 1) / 2, "nobody is left to dial");
+    assert!(links < usize::from(NODES) * usize::from(NODES - 1) / 2, "already a full mesh");
     net.nodes.remove(&9);
-    net.until(20_000, "all miss it", Net::joined);
+    net.until(20_000, "failure detected", Net::joined);
 }
 
 #[test]
-fn a_starved_cluster_suspects_only_who_is_gone() {
+fn starved_cluster_suspects_only_failed_nodes() {
     let mut net = joined();
     net.run(30_000);
     let links = net.links.len();
     // No probe is answered in time.
-    net.lateness = (300_000, 1_500_000);
+    net.lag = (300_000, 1_500_000);
     net.run(60_000);
-    assert_eq!(net.links.len(), links, "a suspicion was spread");
+    assert_eq!(net.links.len(), links, "a suspicion was gossiped");
     net.crash(9);
-    net.until(60_000, "all miss it", Net::joined);
+    net.until(60_000, "failure detected", Net::joined);
 }
 
 #[test]
-fn a_starved_cluster_misses_who_hangs() {
+fn starved_cluster_detects_hung_node() {
     let mut net = joined();
     net.run(30_000);
-    (net.lateness, net.hung) = ((300_000, 1_500_000), Some(9));
-    net.until(90_000, "all miss it", |net| {
+    (net.lag, net.hung) = ((300_000, 1_500_000), Some(9));
+    net.until(90_000, "failure detected", |net| {
         let mut others = net.nodes.iter().filter(|(n, _)| **n != 9);
         others.all(|(_, node)| node.replica.members().len() == usize::from(NODES) - 1)
     });
 }
 
 #[test]
-fn an_idle_cluster_says_little() {
+fn idle_cluster_uses_little_bandwidth() {
     let mut net = joined();
     for n in 1..=NODES {
         net.input(n, Input::SetStatus(state(n, 1)));
@@ -280,6 +280,6 @@ fn an_idle_cluster_says_little() {
     net.run(60_000);
     net.sent.clear();
     net.run(60_000);
-    let a_second = bytes(&net) / 60;
-    assert!(a_second <= 200, "{a_second} bytes a second: {:?}", net.sent);
+    let rate = bytes(&net) / 60;
+    assert!(rate <= 200, "{rate} bytes/s: {:?}", net.sent);
 }

@@ -3,45 +3,45 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::effects::Effects;
 use crate::frame::{Body, Forward, Outcome};
-use crate::fx::Fx;
 use crate::id::Peer;
 use crate::input::{Level, Publish};
 use crate::output::{Class, Output, PublishError, Published};
 
-/// The first request number of guests. Those of local clients are lower.
+/// The first request number for forwarded events. Local clients use lower numbers.
 const REQUEST_MIN: u64 = 1 << 63;
-/// Most outcomes in one frame. A reason has up to 200 bytes.
+/// Maximum number of outcomes in one frame. A reason is truncated to 200 characters.
 const OUTCOMES_MAX: usize = 256;
 
 /// Forwarded events that wait for their outcome. The publisher's limit bounds them.
 #[derive(Debug, Default)]
-pub(crate) struct Guests {
+pub(crate) struct ForwardHost {
     count: u64,
-    /// By our request number: the guest, and its number.
+    /// The sender and its request number, keyed by the local request number.
     waiting: BTreeMap<u64, (Peer, u64)>,
 }
 
-impl Guests {
+impl ForwardHost {
     /// Turns a frame into publishes.
-    pub(crate) fn forwarded(
+    pub(crate) fn accept(
         &mut self,
-        guest: Peer,
+        sender: Peer,
         forward: Forward,
         trace: Option<&str>,
-        fx: &mut Fx<'_>,
+        fx: &mut Effects<'_>,
     ) -> Vec<Publish> {
         let Forward { requests, events, context, replicas, timeout_ms, .. } = forward;
         if events.is_empty() {
-            fx.send(guest, Body::Forwarded(Vec::new()), Class::Event);
+            fx.send(sender, Body::Forwarded(Vec::new()), Class::Event);
         }
         let level =
             if replicas == 0 { Level::Local } else { Level::Replicated { count: replicas } };
         let timeout = Duration::from_millis(timeout_ms.into());
-        let publish = |(theirs, event)| {
+        let publish = |(remote_id, event)| {
             self.count += 1;
             let request = REQUEST_MIN + self.count;
-            self.waiting.insert(request, (guest, theirs));
+            self.waiting.insert(request, (sender, remote_id));
             Publish {
                 request,
                 event,
@@ -55,25 +55,26 @@ impl Guests {
         requests.into_iter().zip(events).map(publish).collect()
     }
 
-    /// Replaces the answers to guests among the outputs from `first` on by frames.
-    pub(crate) fn answer(&mut self, first: usize, fx: &mut Fx<'_>) {
+    /// Converts the results of forwarded publishes, among the outputs from index `first` on, into response
+    /// frames.
+    pub(crate) fn respond(&mut self, first: usize, fx: &mut Effects<'_>) {
         if self.waiting.is_empty() {
             return;
         }
         let mut outcomes: BTreeMap<Peer, Vec<(u64, Outcome)>> = BTreeMap::new();
-        let is_ours = |output: &mut Output| {
+        let is_forwarded = |output: &mut Output| {
             matches!(output, Output::Published { request: REQUEST_MIN.., .. })
         };
-        for output in fx.out.extract_if(first.., is_ours) {
+        for output in fx.out.extract_if(first.., is_forwarded) {
             if let Output::Published { request, result } = output
-                && let Some((guest, theirs)) = self.waiting.remove(&request)
+                && let Some((sender, remote_id)) = self.waiting.remove(&request)
             {
-                outcomes.entry(guest).or_default().push((theirs, outcome(result)));
+                outcomes.entry(sender).or_default().push((remote_id, outcome(result)));
             }
         }
-        for (guest, outcomes) in outcomes {
+        for (sender, outcomes) in outcomes {
             for part in outcomes.chunks(OUTCOMES_MAX) {
-                fx.send(guest, Body::Forwarded(part.to_vec()), Class::Event);
+                fx.send(sender, Body::Forwarded(part.to_vec()), Class::Event);
             }
         }
     }

@@ -6,9 +6,9 @@ use crate::net::{Disk, Net, event};
 
 const EVENTS: usize = 12_000;
 
-/// Six nodes with many events of each.
+/// Returns six nodes that have each published many events.
 fn with_events() -> Net {
-    // As over a long link: a little at a time.
+    // A small repair window imitates a high-latency link.
     let mut net = Net::new(6, |config| config.repair_bytes_max = 64 * 1024);
     net.until(20_000, "all join", Net::joined);
     let mut large = event("t");
@@ -24,34 +24,34 @@ fn with_events() -> Net {
 }
 
 #[test]
-fn who_lacks_much_is_repaired_by_several_peers() {
+fn lagging_node_is_repaired_by_several_peers() {
     let mut net = with_events();
     let sent = |net: &Net| -> Vec<u64> {
         (1..=6).map(|n| net.nodes[&n].replica.stats().repaired).collect()
     };
     let before = sent(&net);
     net.boot(7, Disk::default());
-    net.until(2_000, "events come", |net| !net.nodes[&7].delivered.is_empty());
-    assert!(net.nodes[&7].delivered.len() < EVENTS / 2, "used before all of them are here");
-    let took = net.until(20_000, "agree", Net::vectors_agree);
+    net.until(2_000, "first events", |net| !net.nodes[&7].delivered.is_empty());
+    assert!(net.nodes[&7].delivered.len() < EVENTS / 2, "delivery is incremental");
+    let elapsed = net.until(20_000, "agree", Net::vectors_agree);
     let sent: Vec<u64> =
         sent(&net).iter().zip(before).map(|(sent, before)| sent - before).collect();
     let batches = net.nodes[&1].disk.log.len() as u64;
     let total: u64 = sent.iter().sum();
     assert!(total <= batches + batches / 4, "{sent:?} batches sent for {batches}");
-    let helped = sent.iter().filter(|sent| **sent >= batches / 10).count();
-    assert!(helped >= 2, "{sent:?} of {batches} batches in {took} ms");
+    let repairers = sent.iter().filter(|sent| **sent >= batches / 10).count();
+    assert!(repairers >= 2, "{sent:?} of {batches} batches in {elapsed} ms");
     net.check_deliveries_of(7, EVENTS);
 }
 
-/// It says that it has everything, and then nothing more.
+/// The peer advertises all events and then stops responding.
 #[test]
-fn a_peer_that_falls_silent_keeps_no_part_back() {
+fn unresponsive_peer_does_not_stall_catch_up() {
     let mut net = with_events();
     net.boot(7, Disk::default());
-    net.until(2_000, "events come", |net| !net.nodes[&7].delivered.is_empty());
+    net.until(2_000, "first events", |net| !net.nodes[&7].delivered.is_empty());
     net.run(20);
-    net.cut.insert((2, 7));
-    net.until(20_000, "all are here", |net| net.nodes[&7].delivered.len() == EVENTS);
+    net.blocked.insert((2, 7));
+    net.until(20_000, "all delivered", |net| net.nodes[&7].delivered.len() == EVENTS);
     net.check_deliveries_of(7, EVENTS);
 }

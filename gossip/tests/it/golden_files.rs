@@ -7,7 +7,7 @@ use bytes::Bytes;
 use cairn_gossip::JoinState;
 use cairn_gossip::KeyKind;
 use cairn_gossip::Routing;
-use cairn_gossip::changes::{Change, Sayings};
+use cairn_gossip::changes::{Change, StatusUpdates};
 use cairn_gossip::directive::Quarantined;
 use cairn_gossip::event::format1::OldSignedBatch;
 use cairn_gossip::evicted::{EvictedPage, Label};
@@ -15,14 +15,14 @@ use cairn_gossip::frame::{Forward, Outcome};
 use cairn_gossip::frame::{KINDS, Record, VectorPage};
 use cairn_gossip::notice::Signed;
 use cairn_gossip::part::Part;
-use cairn_gossip::rollout::{Gates, Step, WHOLE};
+use cairn_gossip::rollout::{FULL_SHARE, Gates, Step};
 use cairn_gossip::status::Missing;
 use cairn_gossip::tree::Kind;
 use cairn_gossip::{
-    Batch, Body, BundleHead, BundleRef, ChannelRecord, Cursor, Directive, Dot, Dropped,
-    DroppedKeys, Epoch, Event, EventKey, Frame, Hello, Life, Limits, Mandate, NodeId, NodeStatus,
-    Notice, Pace, Peer, Policy, Rollout, Signature, SignedBatch, SignedDirective, Stream,
-    VersionVector, id,
+    Batch, Body, BundleHead, BundleRef, ChannelRecord, Cursor, DelegationProof, Directive, Dot,
+    Dropped, DroppedKeys, Epoch, Event, EventKey, Frame, Hello, Incarnation, Limits, NodeId,
+    NodeStatus, Notice, Peer, Policy, Rollout, RolloutStrategy, Signature, SignedBatch,
+    SignedDirective, Stream, VersionVector, id,
 };
 use cairn_merkle::{Digest, Prefix};
 use serde::Serialize;
@@ -37,18 +37,18 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// The sample means `value`, and `value` is written as the sample.
-fn is_frozen<T>(sample: &str, value: &T)
+/// Asserts that `value` encodes to the hex `sample` and decodes from it.
+fn assert_golden<T>(sample: &str, value: &T)
 where
     T: Serialize + DeserializeOwned + PartialEq + Debug,
 {
-    let written = postcard::to_stdvec(value).unwrap();
-    assert_eq!(hex(&written), hex(&bytes(sample)), "{value:?} is written otherwise");
+    let encoded = postcard::to_stdvec(value).unwrap();
+    assert_eq!(hex(&encoded), hex(&bytes(sample)), "encoding of {value:?} changed");
     assert_eq!(&postcard::from_bytes::<T>(&bytes(sample)).unwrap(), value);
 }
 
 fn stream(origin: u8, epoch: u32, boot: u64) -> Stream {
-    Stream { origin: NodeId([origin; 16]), life: Life { epoch, boot } }
+    Stream { origin: NodeId([origin; 16]), incarnation: Incarnation { epoch, boot } }
 }
 
 fn events() -> Vec<Event> {
@@ -73,47 +73,47 @@ fn events() -> Vec<Event> {
 
 fn batch() -> Batch {
     let mut deps: VersionVector = [(stream(0xbb, 4, id::boot(2, 5)), 300)].into_iter().collect();
-    deps.raise(3);
+    deps.raise_horizon(3);
     Batch {
         stream: stream(0xaa, 5, id::boot(3, 9)),
         first_seq: 1,
-        continues: Some((Life { epoch: 4, boot: id::boot(3, 9) }, 17)),
+        continues: Some((Incarnation { epoch: 4, boot: id::boot(3, 9) }, 17)),
         lamport: 70_000,
         deps,
         events: events(),
     }
 }
 
-/// What state directories of format 3 keep of events that are gone.
+/// The records of evicted events in state directories of format 3.
 #[test]
 fn dropped_events() {
-    let stream_now = stream(0xaa, 5, id::boot(3, 9));
+    let current = stream(0xaa, 5, id::boot(3, 9));
     let parent = Some(Dot { stream: stream(0xaa, 4, id::boot(3, 9)), seq: 17 });
-    let dropped = Dropped { stream: stream_now, seq: 900, parent };
-    is_frozen(include_str!("frozen/dropped.hex"), &dropped);
+    let dropped = Dropped { stream: current, seq: 900, parent };
+    assert_golden(include_str!("frozen/dropped.hex"), &dropped);
     let key = EventKey { scope: "night_hunt".into(), n: 1_790_000_060_000 };
     let (keys, idempotency) = (vec![(1, key)], vec![(0, [7; 16])]);
-    let dropped = DroppedKeys { stream: stream_now, first_seq: 21, keys, idempotency };
-    is_frozen(include_str!("frozen/dropped-keys.hex"), &dropped);
+    let dropped = DroppedKeys { stream: current, first_seq: 21, keys, idempotency };
+    assert_golden(include_str!("frozen/dropped-keys.hex"), &dropped);
 }
 
 #[test]
-fn a_signed_batch() {
+fn signed_batch_v2() {
     let body = batch().encode().unwrap();
     let signed = SignedBatch { format: 2, body, key: [0x11; 32], signature: Signature([0x22; 64]) };
-    is_frozen(include_str!("frozen/signed-batch-2.hex"), &signed);
+    assert_golden(include_str!("frozen/signed-batch-2.hex"), &signed);
     assert_eq!(signed.batch(), Ok(batch()));
 }
 
-/// Of the first release, which counted lives from 1 and named all that it had seen.
+/// The initial build of 0.1.0 numbered incarnations from 1 and encoded the full causal context.
 #[test]
-fn a_signed_batch_of_the_first_release() {
+fn signed_batch_v1() {
     let sample = bytes(include_str!("frozen/signed-batch-1.hex"));
     let signed = SignedBatch::from(postcard::from_bytes::<OldSignedBatch>(&sample).unwrap());
     let seen = [(stream(0xaa, 0, 1), 17), (stream(0xbb, 0, 4), 300)];
     let expected = Batch {
         stream: stream(0xaa, 0, 3),
-        continues: Some((Life { epoch: 0, boot: 1 }, 17)),
+        continues: Some((Incarnation { epoch: 0, boot: 1 }, 17)),
         deps: seen.into_iter().collect(),
         ..batch()
     };
@@ -134,12 +134,16 @@ fn directives() {
         generation: 12,
         target: version(1, "1.4.0", 5_000),
         rollout: Some(Rollout {
-            from: version(2, "1.3.9", 6_000),
-            steps: vec![Step::Label("canary".into()), Step::Zone("eu".into()), Step::Part(WHOLE)],
+            baseline: version(2, "1.3.9", 6_000),
+            steps: vec![
+                Step::Label("canary".into()),
+                Step::Zone("eu".into()),
+                Step::Part(FULL_SHARE),
+            ],
             step: 1,
             salt: 1 << 40,
             bake_ms: 300_000,
-            gates: Gates { failing_max: 1, refused_max: 50, p99_us_max: Some(4_000) },
+            gates: Gates { failing_max: 1, error_rate_max: 50, p99_us_max: Some(4_000) },
             paused: true,
             limits: Default::default(),
             widened: 0,
@@ -151,47 +155,47 @@ fn directives() {
         writer: "cairn 1.2.0".into(),
         reason: "less gold".into(),
         time_ms: 1_790_000_000_000,
-        before: vec![version(4, "1.3.0", 4_000), version(5, "1.2.0", 300)],
+        prior: vec![version(4, "1.3.0", 4_000), version(5, "1.2.0", 300)],
         quarantined: vec![Quarantined::new(&version(6, "1.3.5", 10), "too rich")],
         plan: Some(Box::new(SignedDirective {
             body: Bytes::from_static(b"plan"),
             key: [0x11; 32],
             signature: Signature([0x22; 64]),
         })),
-        mandate: None,
+        delegation: None,
         deleted: false,
         lineage: Default::default(),
     };
-    is_frozen(include_str!("frozen/directive-2.hex"), &directive);
+    assert_golden(include_str!("frozen/directive-2.hex"), &directive);
     let first = Directive {
         format: 1,
         rollout: None,
-        before: Vec::new(),
+        prior: Vec::new(),
         quarantined: Vec::new(),
         plan: None,
-        mandate: None,
+        delegation: None,
         ..directive
     };
     assert_eq!(Directive::decode(&bytes(include_str!("frozen/directive-1.hex"))), Ok(first));
 }
 
-/// What the bridge signs, and what lets it.
+/// A directive signed by a bridge, and the policy that authorizes it.
 #[test]
-fn a_directive_with_a_mandate() {
+fn delegated_directive() {
     let policy = Policy {
         format: 1,
         key: [0x11; 32],
         channels: vec!["treasure_hunt/*".into()],
         publishers: vec![[0x33; 32]],
-        pace: Some(Pace {
-            steps: vec![Step::Part(100), Step::Part(WHOLE)],
+        strategy: Some(RolloutStrategy {
+            steps: vec![Step::Part(100), Step::Part(FULL_SHARE)],
             bake_ms: 300_000,
-            gates: Gates { failing_max: 0, refused_max: 100, p99_us_max: None },
+            gates: Gates { failing_max: 0, error_rate_max: 100, p99_us_max: None },
             paused: false,
             limits: Default::default(),
         }),
     };
-    is_frozen(include_str!("frozen/policy-1.hex"), &policy);
+    assert_golden(include_str!("frozen/policy-1.hex"), &policy);
     let digest = Digest([1; 32]);
     let target = BundleRef { digest, version: "1.4.0".into(), envelope_bytes: 5_000 };
     let body = policy.encode().unwrap();
@@ -208,12 +212,12 @@ fn a_directive_with_a_mandate() {
         writer: "kubernetes".into(),
         reason: "1.4.0 is asked for".into(),
         time_ms: 1_790_000_000_000,
-        before: Vec::new(),
+        prior: Vec::new(),
         quarantined: Vec::new(),
         plan: None,
         deleted: false,
         lineage: Default::default(),
-        mandate: Some(Box::new(Mandate {
+        delegation: Some(Box::new(DelegationProof {
             policy: Signed { body, key: [0x44; 32], signature: Signature([0x55; 64]) },
             head: BundleHead {
                 bundle: target,
@@ -231,25 +235,25 @@ fn a_directive_with_a_mandate() {
 }
 
 /// Policy format 2 and directive format 4, with every extension field.
-fn extension_fields(mut policy: Policy, mandated: Directive) {
+fn extension_fields(mut policy: Policy, delegated: Directive) {
     let limits = Limits {
         failing_share: Some(500),
         progress_deadline_ms: Some(90_000),
         evaluations_min: None,
         ignores_games: false,
     };
-    let Pace { steps, bake_ms, gates, paused, .. } = policy.pace.take().unwrap();
-    (policy.format, policy.pace) =
-        (2, Some(Pace { steps: steps.clone(), bake_ms, gates, paused, limits }));
+    let RolloutStrategy { steps, bake_ms, gates, paused, .. } = policy.strategy.take().unwrap();
+    (policy.format, policy.strategy) =
+        (2, Some(RolloutStrategy { steps: steps.clone(), bake_ms, gates, paused, limits }));
     let sample = bytes(include_str!("frozen/policy-2.hex"));
     assert_eq!(hex(&policy.encode().unwrap()), hex(&sample));
     assert_eq!(Policy::decode(&sample), Ok(policy));
 
-    let from =
+    let baseline =
         BundleRef { digest: Digest([2; 32]), version: "1.3.9".into(), envelope_bytes: 6_000 };
     let rollout =
-        Rollout { from, steps, step: 0, salt: 7, bake_ms, gates, paused, limits, widened: 250 };
-    let staged = Directive { format: 4, rollout: Some(rollout), ..mandated.clone() };
+        Rollout { baseline, steps, step: 0, salt: 7, bake_ms, gates, paused, limits, widened: 250 };
+    let staged = Directive { format: 4, rollout: Some(rollout), ..delegated.clone() };
     // Release 0.5 appends field 9 to the same bytes.
     let mut gated = staged.clone();
     gated.rollout.as_mut().unwrap().limits.evaluations_min = Some(300);
@@ -263,7 +267,7 @@ fn extension_fields(mut policy: Policy, mandated: Directive) {
     assert_eq!(hex(&ungated.encode().unwrap()), hex(&sample));
     assert_eq!(Directive::decode(&sample), Ok(ungated));
     let mut rollback = staged.clone();
-    rollback.lineage.line = Some(vec![staged.rollout.clone().unwrap().from]);
+    rollback.lineage.line = Some(vec![staged.rollout.clone().unwrap().baseline]);
     rollback.lineage.expects_receipt = true;
     let sample = bytes(include_str!("frozen/directive-4-lineage.hex"));
     assert_eq!(hex(&rollback.encode().unwrap()), hex(&sample));
@@ -278,16 +282,16 @@ fn extension_fields(mut policy: Policy, mandated: Directive) {
     let sample = bytes(include_str!("frozen/directive-4-unreported.hex"));
     assert_eq!(hex(&carrier.encode().unwrap()), hex(&sample));
     assert_eq!(Directive::decode(&sample), Ok(carrier));
-    let tombstone = Directive { format: 4, mandate: None, deleted: true, ..mandated };
-    let written = [&staged, &tombstone].map(|directive| hex(&directive.encode().unwrap()));
+    let tombstone = Directive { format: 4, delegation: None, deleted: true, ..delegated };
+    let actual = [&staged, &tombstone].map(|directive| hex(&directive.encode().unwrap()));
     let samples: Vec<&str> = include_str!("frozen/directive-4.hex").lines().collect();
-    assert_eq!(written[..], samples, "\n{}", written.join("\n"));
+    assert_eq!(actual[..], samples, "\n{}", actual.join("\n"));
     for (sample, directive) in samples.into_iter().zip([staged, tombstone]) {
         assert_eq!(Directive::decode(&bytes(sample)), Ok(directive));
     }
 }
 
-/// One frame of each kind: agents of this release and of every later one exchange them.
+/// One frame of each kind. All later releases must interoperate with these encodings.
 #[test]
 fn frames_of_protocols_2_to_4() {
     let (origin, digest) = (NodeId([0xaa; 16]), Digest([3; 32]));
@@ -301,13 +305,13 @@ fn frames_of_protocols_2_to_4() {
         is_ephemeral: false,
     };
     let change = Change {
-        run: 7,
+        boot_id: 7,
         seq: 12,
-        steps: 2,
-        check: [1, 2, 3, 4],
+        seq_delta: 2,
+        checksum: [1, 2, 3, 4],
         patch: Bytes::from_static(&[0, 0, 5]),
     };
-    let sayings = Sayings { whole: vec![status(1, "one")], changes: vec![change] };
+    let updates = StatusUpdates { full: vec![status(1, "one")], changes: vec![change] };
     let (key, signature) = ([0x11; 32], Signature([0x22; 64]));
     let body = Bytes::from_static(b"directive");
     let chain = vec![SignedDirective { body, key, signature }];
@@ -350,9 +354,9 @@ fn frames_of_protocols_2_to_4() {
     let frames = [
         Body::Hello(hello),
         Body::Swim(bytes_sent.clone()),
-        Body::Pulse { root, vector: digest, state: JoinState::Current },
+        Body::Heartbeat { root, vector: digest, state: JoinState::Current },
         Body::Summary {
-            part: Part { nth: 1, of: 3 },
+            part: Part { index: 1, count: 3 },
             root,
             page: page.clone(),
             reply: true,
@@ -360,41 +364,41 @@ fn frames_of_protocols_2_to_4() {
         },
         Body::Events { batches: vec![batch], repair: true, ack: false },
         Body::Channel(channel.clone()),
-        Body::TrieAsk { root, prefixes: vec![Prefix::ROOT] },
-        Body::TrieTell { root, summaries: vec![summary] },
-        Body::RecordAsk { keys: vec![digest] },
-        Body::RecordTell { records: vec![Record::Channel(channel.clone())] },
-        Body::BlobAsk { digest, offset: 32_768, length: 10 },
-        Body::BlobTell { digest, total: 4, offset: 0, bytes: bytes_sent.clone() },
-        Body::BlobNone { digest },
+        Body::TrieRequest { root, prefixes: vec![Prefix::ROOT] },
+        Body::TrieResponse { root, summaries: vec![summary] },
+        Body::RecordRequest { keys: vec![digest] },
+        Body::RecordResponse { records: vec![Record::Channel(channel.clone())] },
+        Body::BlobRequest { digest, offset: 32_768, length: 10 },
+        Body::BlobChunk { digest, total: 4, offset: 0, bytes: bytes_sent.clone() },
+        Body::BlobNotFound { digest },
         Body::Durable(entries),
         Body::Notice(Notice { kind: Notice::KILL, body: bytes_sent.clone() }),
         Body::Clock { time_ms: 1_790_000_000_000 },
         Body::Missing(vec![Missing { down_ms: 3_000, status: status(2, "two") }]),
-        Body::Gone { lamport: 70_000, lives: vec![dropped], has_keys: false },
-        Body::Branch { kind: Kind::Statuses, wanted: true, origins: vec![origin] },
-        Body::Unfed,
-        Body::News { origin, records: vec![Record::Channel(channel)] },
-        Body::Next {
+        Body::Gaps { lamport: 70_000, incarnations: vec![dropped], has_keys: false },
+        Body::GraftOrPrune { kind: Kind::Statuses, eager: true, origins: vec![origin] },
+        Body::RemovedFromView,
+        Body::Broadcast { origin, records: vec![Record::Channel(channel)] },
+        Body::DirectiveDelta {
             origin,
             channel: "hunt/prod".into(),
-            before: [5; 8],
+            base: [5; 8],
             patch: bytes_sent.clone(),
         },
-        Body::ChannelAsk { channel: "hunt/prod".into() },
-        Body::PatchAsk { digest, base: Digest([4; 32]) },
+        Body::ChannelRequest { channel: "hunt/prod".into() },
+        Body::PatchRequest { digest, base: Digest([4; 32]) },
         Body::Patch { digest, patch: bytes_sent },
-        Body::Changes(sayings.clone()),
-        Body::StatusSum { sum: 1 << 60, ranges: Bytes::new() },
-        Body::StatusKnown(vec![(7, 12), (8, 300)]),
-        Body::StatusAsk(vec![7, 8]),
+        Body::StatusUpdates(updates.clone()),
+        Body::StatusChecksum { sum: 1 << 60, ranges: Bytes::new() },
+        Body::StatusVersions(vec![(7, 12), (8, 300)]),
+        Body::StatusRequest(vec![7, 8]),
         Body::Status(vec![status(2, "two")]),
-        Body::Bulletin { teller: peer, number: 300, sayings: sayings.clone() },
-        Body::Echo { is_answer: true },
-        Body::PackedBulletin { teller: peer, number: 300, packed: (&sayings).into() },
-        Body::ReferableAsk { digest, offset: 32_768, length: 10 },
+        Body::StatusBatch { aggregator: peer, number: 300, updates: updates.clone() },
+        Body::Echo { is_reply: true },
+        Body::PackedStatusBatch { aggregator: peer, number: 300, packed: (&updates).into() },
+        Body::ReferableRequest { digest, offset: 32_768, length: 10 },
         Body::Referral { digest, peer },
-        Body::Question { id: 300, body: "ask".into() },
+        Body::Query { id: 300, body: "ask".into() },
         Body::Reply { id: 300, body: "say".into() },
         Body::Forward(forward),
         Body::Forwarded(vec![
@@ -402,36 +406,36 @@ fn frames_of_protocols_2_to_4() {
             (301, Outcome::Refused("full".into())),
             (302, Outcome::Unconfirmed("late".into())),
         ]),
-        Body::MembersAsk,
+        Body::MembersRequest,
         Body::Members { after: Some(origin), through: None, list: "list".into() },
         Body::Delta { bundle: digest, parts: vec![(digest, root, "patch".into())] },
         // Fields that release 0.5 appends to earlier kinds.
-        Body::Pulse { root, vector: digest, state: JoinState::CatchingUp },
-        Body::Summary { part: Part::WHOLE, root, page, reply: true, state: JoinState::CatchingUp },
-        Body::StatusSum { sum: 1 << 60, ranges: "sums".into() },
+        Body::Heartbeat { root, vector: digest, state: JoinState::CatchingUp },
+        Body::Summary { part: Part::ALL, root, page, reply: true, state: JoinState::CatchingUp },
+        Body::StatusChecksum { sum: 1 << 60, ranges: "sums".into() },
         Body::Status(vec![NodeStatus { is_ephemeral: true, ..status(2, "two") }]),
         // Release 0.5.1.
         Body::StatusBackup(status(2, "two")),
         // Release 0.6.
-        Body::Gone { lamport: 70_000, lives: vec![dropped], has_keys: true },
+        Body::Gaps { lamport: 70_000, incarnations: vec![dropped], has_keys: true },
         Body::Forward(first),
-        Body::EvictedAsk(vec![after]),
+        Body::EvictedRequest(vec![after]),
         Body::Evicted(vec![evicted]),
         Body::Lamport(1 << 54),
     ];
-    let written = frames.iter().map(|body| hex(&Frame::new(body.clone()).encode().unwrap()));
-    let written: Vec<String> = written.collect();
+    let encoded = frames.iter().map(|body| hex(&Frame::new(body.clone()).encode().unwrap()));
+    let encoded: Vec<String> = encoded.collect();
     let samples = [
         include_str!("frozen/protocol-2.hex"),
         include_str!("frozen/protocol-3.hex"),
         include_str!("frozen/protocol-4.hex"),
     ];
     let samples: Vec<&str> = samples.into_iter().flat_map(str::lines).collect();
-    assert_eq!(written, samples, "\n{}", written.join("\n"));
+    assert_eq!(encoded, samples, "\n{}", encoded.join("\n"));
     assert_eq!(frames.len(), usize::from(KINDS) + 6, "one of each, and the appended fields");
     for (sample, body) in samples.iter().zip(frames) {
-        let read = Frame::decode(&mut bytes(sample)[4..]).unwrap();
-        assert_eq!(read, Some(Frame::new(body)));
+        let decoded = Frame::decode(&mut bytes(sample)[4..]).unwrap();
+        assert_eq!(decoded, Some(Frame::new(body)));
     }
 }
 
@@ -445,22 +449,22 @@ fn golden_hello_with_a_fleet_id() {
 }
 
 #[test]
-fn an_epoch() {
-    let epoch = Epoch { number: 12, floor: 8 };
+fn epoch_notice() {
+    let epoch = Epoch { number: 12, horizon: 8 };
     let body = Bytes::from(postcard::to_stdvec(&epoch).unwrap());
     let signed = Signed { body, key: [0x11; 32], signature: Signature([0x22; 64]) };
     let body = Bytes::from(postcard::to_stdvec(&signed).unwrap());
-    is_frozen(include_str!("frozen/epoch.hex"), &Notice { kind: Notice::EPOCH, body });
+    assert_golden(include_str!("frozen/epoch.hex"), &Notice { kind: Notice::EPOCH, body });
     assert_eq!(postcard::from_bytes(&signed.body), Ok(epoch));
 }
 
-/// Also the names of streams: a cursor is a consumer's for as long as it likes.
+/// Also pins the encoding of stream ids, because consumers may store a cursor indefinitely.
 #[test]
-fn a_cursor() {
+fn cursor_encoding() {
     let mut seen: VersionVector =
         [(stream(0xaa, 5, id::boot(3, 9)), 2), (stream(0xbb, 4, id::boot(2, 5)), 300)]
             .into_iter()
             .collect();
-    seen.raise(3);
-    is_frozen(include_str!("frozen/cursor.hex"), &Cursor::from(&seen));
+    seen.raise_horizon(3);
+    assert_golden(include_str!("frozen/cursor.hex"), &Cursor::from(&seen));
 }

@@ -1,28 +1,30 @@
 //! Properties for all inputs: codecs round-trip, merges obey the semilattice laws, and no input
 //! panics.
 
-use crate::net::{Net, addr, bundle, directive, event, sign, stranger};
+use crate::net::{Net, addr, bundle, directive, event, fake_peer, sign};
 use bytes::Bytes;
 use cairn_gossip::JoinState;
 use cairn_gossip::frame::{FRAME_BYTES_MAX, KINDS, Record, VectorPage, body_length, pack_events};
 use cairn_gossip::part::Part;
 use cairn_gossip::{
-    Body, ChannelRecord, Frame, FrameError, Hello, Input, Life, NodeId, STREAMS_MAX, SignedBatch,
-    SignedDirective, Stream, VersionVector,
+    Body, ChannelRecord, Frame, FrameError, Hello, Incarnation, Input, NodeId, STREAMS_MAX,
+    SignedBatch, SignedDirective, Stream, VersionVector,
 };
 use cairn_merkle::{Digest, Prefix, Trie};
 use proptest::prelude::*;
 
 fn stream() -> impl Strategy<Value = Stream> {
-    (0..6_u8, 0..3_u32, 0..3_u64)
-        .prop_map(|(n, epoch, boot)| Stream { origin: NodeId([n; 16]), life: Life { epoch, boot } })
+    (0..6_u8, 0..3_u32, 0..3_u64).prop_map(|(n, epoch, boot)| Stream {
+        origin: NodeId([n; 16]),
+        incarnation: Incarnation { epoch, boot },
+    })
 }
 
 fn vector() -> impl Strategy<Value = VersionVector> {
     let entries = proptest::collection::vec((stream(), 1..9_u64), 0..12);
-    (entries, 0..3_u32).prop_map(|(entries, floor)| {
+    (entries, 0..3_u32).prop_map(|(entries, horizon)| {
         let mut vector: VersionVector = entries.into_iter().collect();
-        vector.raise(floor);
+        vector.raise_horizon(horizon);
         vector
     })
 }
@@ -85,14 +87,14 @@ fn body() -> impl Strategy<Value = Body> {
     prop_oneof![
         hello,
         content(100).prop_map(Body::Swim),
-        (digest(), digest()).prop_map(|(root, vector)| Body::Pulse {
+        (digest(), digest()).prop_map(|(root, vector)| Body::Heartbeat {
             root,
             vector,
             state: JoinState::CatchingUp
         }),
         (digest(), page, any::<bool>()).prop_map(|(root, page, reply)| Body::Summary {
             state: JoinState::CatchingUp,
-            part: Part { nth: 1, of: 3 },
+            part: Part { index: 1, count: 3 },
             root,
             page,
             reply
@@ -104,51 +106,50 @@ fn body() -> impl Strategy<Value = Body> {
         }),
         record().prop_map(Body::Channel),
         (digest(), proptest::collection::vec((digest(), 0..9_usize), 0..20)).prop_map(
-            |(root, keys)| Body::TrieAsk {
+            |(root, keys)| Body::TrieRequest {
                 root,
                 prefixes: keys.iter().map(|(key, depth)| Prefix::of(key, *depth)).collect(),
             }
         ),
-        (digest(), summaries()).prop_map(|(root, summaries)| Body::TrieTell { root, summaries }),
-        proptest::collection::vec(digest(), 0..70).prop_map(|keys| Body::RecordAsk { keys }),
-        record().prop_map(|record| Body::RecordTell { records: vec![Record::Channel(record)] }),
-        (digest(), any::<u32>(), any::<u32>()).prop_map(|(digest, offset, length)| Body::BlobAsk {
-            digest,
-            offset,
-            length
-        }),
+        (digest(), summaries())
+            .prop_map(|(root, summaries)| Body::TrieResponse { root, summaries }),
+        proptest::collection::vec(digest(), 0..70).prop_map(|keys| Body::RecordRequest { keys }),
+        record().prop_map(|record| Body::RecordResponse { records: vec![Record::Channel(record)] }),
+        (digest(), any::<u32>(), any::<u32>())
+            .prop_map(|(digest, offset, length)| Body::BlobRequest { digest, offset, length }),
         (digest(), any::<u32>(), any::<u32>(), content(100)).prop_map(
-            |(digest, total, offset, bytes)| Body::BlobTell { digest, total, offset, bytes }
+            |(digest, total, offset, bytes)| Body::BlobChunk { digest, total, offset, bytes }
         ),
-        digest().prop_map(|digest| Body::BlobNone { digest }),
+        digest().prop_map(|digest| Body::BlobNotFound { digest }),
         vector().prop_map(Body::Durable),
-        news(),
+        broadcast_body(),
     ]
 }
 
-/// News on their way along trees, and what nodes say about themselves.
-fn news() -> impl Strategy<Value = Body> {
-    let places = proptest::collection::vec((any::<u32>(), any::<u64>()), 0..50);
+/// Generates broadcast, patch and status messages.
+fn broadcast_body() -> impl Strategy<Value = Body> {
+    let versions = proptest::collection::vec((any::<u32>(), any::<u64>()), 0..50);
     prop_oneof![
-        any::<u8>().prop_map(|n| Body::News {
+        any::<u8>().prop_map(|n| Body::Broadcast {
             origin: NodeId([n; 16]),
             records: vec![Record::Head(bundle(n, &[1, 2]).0)],
         }),
-        (any::<u8>(), record()).prop_map(|(n, record)| Body::News {
+        (any::<u8>(), record()).prop_map(|(n, record)| Body::Broadcast {
             origin: NodeId([n; 16]),
             records: vec![cairn_gossip::frame::Record::Channel(record)],
         }),
-        (any::<[u8; 8]>(), content(100)).prop_map(|(before, patch)| Body::Next {
+        (any::<[u8; 8]>(), content(100)).prop_map(|(base_prefix, patch)| Body::DirectiveDelta {
             origin: NodeId([1; 16]),
             channel: "hunt/prod".into(),
-            before,
+            base: base_prefix,
             patch,
         }),
-        (digest(), digest()).prop_map(|(digest, base)| Body::PatchAsk { digest, base }),
+        (digest(), digest()).prop_map(|(digest, base)| Body::PatchRequest { digest, base }),
         (digest(), content(100)).prop_map(|(digest, patch)| Body::Patch { digest, patch }),
-        any::<u64>().prop_map(|sum| Body::StatusSum { sum, ranges: Bytes::from_static(&[1; 4]) }),
-        places.prop_map(Body::StatusKnown),
-        proptest::collection::vec(any::<u32>(), 0..50).prop_map(Body::StatusAsk),
+        any::<u64>()
+            .prop_map(|sum| Body::StatusChecksum { sum, ranges: Bytes::from_static(&[1; 4]) }),
+        versions.prop_map(Body::StatusVersions),
+        proptest::collection::vec(any::<u32>(), 0..50).prop_map(Body::StatusRequest),
     ]
 }
 
@@ -159,15 +160,15 @@ fn frame() -> impl Strategy<Value = Frame> {
 
 proptest! {
     #[test]
-    fn frames_round_trip(frame in frame(), later in content(10)) {
+    fn frames_round_trip(frame in frame(), trailing in content(10)) {
         let mut bytes = frame.encode().unwrap().to_vec();
         prop_assert_eq!(body_length(bytes[..4].try_into().unwrap()).unwrap(), bytes.len() - 4);
-        bytes.extend_from_slice(&later);
+        bytes.extend_from_slice(&trailing);
         prop_assert_eq!(Frame::decode(&mut bytes[4..]).unwrap(), Some(frame));
     }
 
     #[test]
-    fn random_bytes_are_an_error_or_a_frame(bytes in proptest::collection::vec(any::<u8>(), 0..400)) {
+    fn decoding_random_bytes_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..400)) {
         let _ = Frame::decode(&mut bytes.clone());
         // Again as a frame of a known kind without flags.
         let mut known = bytes;
@@ -178,7 +179,7 @@ proptest! {
     }
 
     #[test]
-    fn join_is_a_join(a in vector(), b in vector(), c in vector()) {
+    fn join_obeys_semilattice_laws(a in vector(), b in vector(), c in vector()) {
         let join = |a: &VersionVector, b: &VersionVector| {
             let mut joined = a.clone();
             joined.join(b);
@@ -190,9 +191,9 @@ proptest! {
         let both = join(&a, &b);
         prop_assert!(both.dominates(&a) && both.dominates(&b));
         prop_assert_eq!(join(&b, &a.delta_from(&b)), both.clone());
-        // What one lacks, applied to it, gives the join.
+        // Applying the missing ranges yields the join.
         let mut applied = b.clone();
-        applied.raise(a.floor());
+        applied.raise_horizon(a.horizon());
         a.missing_from(&b).iter().for_each(|range| applied.advance(range.stream, range.last));
         prop_assert_eq!(applied.digest(), both.digest());
         prop_assert_eq!(a == b, a.digest() == b.digest());
@@ -222,24 +223,24 @@ proptest! {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
-    /// Whatever a peer sends, a replica neither panics nor believes it.
+    /// Arbitrary frames cause neither a panic nor an unverified state change.
     #[test]
-    fn no_frame_harms_a_replica(frames in proptest::collection::vec((frame(), any::<u16>(), any::<u8>()), 1..40)) {
+    fn arbitrary_frames_do_not_corrupt_replica(frames in proptest::collection::vec((frame(), any::<u16>(), any::<u8>()), 1..40)) {
         let mut net = Net::new(1, |_| {});
         let head = net.add_bundle(1, 1, &[100]);
         let record = directive(None, 1, &head.bundle);
         net.input(1, Input::Propose { record, trace: None });
         net.publish(1, 1, event("t"), cairn_gossip::Level::Local);
         net.run(20);
-        // A head with a good signature is news of a publisher and may count; the rest may not.
+        // Validly signed heads may be accepted, so they are excluded from the compared state.
         let state = |net: &Net| {
             let replica = &net.nodes[&1].replica;
             let channel = replica.channel("hunt/prod").cloned();
             (channel, replica.bundle(&head.bundle.digest), replica.vector().clone())
         };
-        let before = state(&net);
+        let initial = state(&net);
         for (frame, at, bit) in frames {
-            let received = |frame| Input::Received { from: stranger(2), frame };
+            let received = |frame| Input::Received { from: fake_peer(2), frame };
             let mut bytes = frame.encode().unwrap().to_vec();
             net.input(1, received(frame));
             let at = usize::from(at) % bytes.len();
@@ -249,26 +250,26 @@ proptest! {
             }
         }
         net.run(5_000);
-        prop_assert_eq!(state(&net), before);
+        prop_assert_eq!(state(&net), initial);
     }
 
-    /// Channel registers end equal in whatever order, and however often, directives come.
+    /// Channel registers converge regardless of the order and duplication of directives.
     #[test]
     fn registers_merge_in_any_order(order in proptest::collection::vec(0..6_usize, 6..18)) {
         let (a, b) = (bundle(1, &[]).0.bundle, bundle(2, &[]).0.bundle);
         let first = directive(None, 1, &a);
         let second = directive(Some(&first), 2, &b);
-        let rival = directive(Some(&first), 2, &a);
+        let fork = directive(Some(&first), 2, &a);
         let third = directive(Some(&second), 3, &a);
-        let late = directive(Some(&rival), 3, &b);
+        let late = directive(Some(&fork), 3, &b);
         let jump = directive(Some(&first), 2, &b);
-        let records = [first, second, rival, third, late, jump];
+        let records = [first, second, fork, third, late, jump];
         let merged = |order: &[usize]| {
             let mut net = Net::new(1, |_| {});
-            for (place, which) in order.iter().enumerate() {
-                let frame = Frame::new(Body::Channel(records[*which].clone()));
-                net.input(1, Input::Received { from: stranger(2), frame });
-                net.run(u64::try_from(place % 3).unwrap());
+            for (step, index) in order.iter().enumerate() {
+                let frame = Frame::new(Body::Channel(records[*index].clone()));
+                net.input(1, Input::Received { from: fake_peer(2), frame });
+                net.run(u64::try_from(step % 3).unwrap());
             }
             net.run(100);
             (net.nodes[&1].replica.root(), net.nodes[&1].disk.channels.clone())
@@ -285,7 +286,7 @@ proptest! {
 }
 
 #[test]
-fn four_gigabytes_and_long_traces_are_named() {
+fn oversized_frames_and_traces_report_limits() {
     let error = body_length(u32::MAX.to_le_bytes()).unwrap_err();
     assert_eq!(error.to_string(), "a frame of 4294967295 bytes, limit 65536");
     assert!(!error.hint().is_empty());
@@ -294,24 +295,24 @@ fn four_gigabytes_and_long_traces_are_named() {
     assert!(body_length(65_537_u32.to_le_bytes()).is_err());
     assert!(Frame::decode(&mut vec![1; FRAME_BYTES_MAX + 1]).is_err());
     let long =
-        Frame { trace: Some("x".repeat(65)), body: Body::BlobNone { digest: Digest::of(b"") } };
+        Frame { trace: Some("x".repeat(65)), body: Body::BlobNotFound { digest: Digest::of(b"") } };
     let error = Frame::decode(&mut long.encode().unwrap()[4..].to_vec()).unwrap_err().to_string();
     assert!(error.contains("trace context of 65 bytes, limit 64"), "{error}");
 }
 
 #[test]
-fn a_vector_of_too_many_streams_is_refused() {
+fn oversized_or_noncanonical_vector_is_rejected() {
     let entry = |boot: usize| {
-        let life = Life { epoch: 1, boot: boot as u64 };
-        (Stream { origin: NodeId([0; 16]), life }, 1_u64)
+        let incarnation = Incarnation { epoch: 1, boot: boot as u64 };
+        (Stream { origin: NodeId([0; 16]), incarnation }, 1_u64)
     };
-    let read = |floor: u32, entries: Vec<(Stream, u64)>| {
-        let bytes = postcard::to_stdvec(&(floor, entries)).unwrap();
+    let decode = |horizon: u32, entries: Vec<(Stream, u64)>| {
+        let bytes = postcard::to_stdvec(&(horizon, entries)).unwrap();
         postcard::from_bytes::<VersionVector>(&bytes)
     };
-    assert!(read(1, (0..STREAMS_MAX).map(entry).collect()).is_ok());
-    assert!(read(1, (0..=STREAMS_MAX).map(entry).collect()).is_err());
-    assert!(read(0, vec![entry(1), entry(1)]).is_err());
-    assert!(read(0, vec![(entry(1).0, 0)]).is_err());
-    assert!(read(2, vec![entry(1)]).is_err(), "below the floor");
+    assert!(decode(1, (0..STREAMS_MAX).map(entry).collect()).is_ok());
+    assert!(decode(1, (0..=STREAMS_MAX).map(entry).collect()).is_err());
+    assert!(decode(0, vec![entry(1), entry(1)]).is_err());
+    assert!(decode(0, vec![(entry(1).0, 0)]).is_err());
+    assert!(decode(2, vec![entry(1)]).is_err(), "below the GC horizon");
 }

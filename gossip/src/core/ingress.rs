@@ -1,16 +1,16 @@
 //! Routes a publish into this node's stream, or to a [host](crate::forward).
 
 use super::Core;
+use crate::effects::Effects;
 use crate::event::Event;
 use crate::frame::Forward;
-use crate::fx::Fx;
 use crate::id::{Peer, starts};
 use crate::input::Publish;
 use crate::member::Member;
 
 impl Core {
-    /// A local client publishes.
-    pub(super) fn publish(&mut self, mut publish: Publish, fx: &mut Fx<'_>) {
+    /// Handles a publish from a local client.
+    pub(super) fn publish(&mut self, mut publish: Publish, fx: &mut Effects<'_>) {
         let own = if fx.config.is_ephemeral {
             publish.has_fleet_key =
                 publish.has_fleet_key && !self.has_node_scoped_copy(&publish.event);
@@ -27,37 +27,37 @@ impl Core {
         starts(self.own.boot) > 1 && event.key.is_none() && {
             let mut copy = event.clone();
             copy.stamp(self.own.node, &[]);
-            copy.scoped_key().is_some_and(|key| self.log.knows_key(&key))
+            copy.scoped_key().is_some_and(|key| self.log.contains_key(&key))
         }
     }
 
-    /// An ephemeral node publishes through this one.
-    pub(super) fn host(
+    /// Publishes the events that an ephemeral node forwarded.
+    pub(super) fn on_forward(
         &mut self,
-        guest: Peer,
+        from: Peer,
         forward: Forward,
         trace: Option<&str>,
-        fx: &mut Fx<'_>,
+        fx: &mut Effects<'_>,
     ) {
         if forward.is_first && !fx.config.defects.forward_unordered {
             self.publisher.follow_all(&self.log);
         }
-        let publishes = self.guests.forwarded(guest, forward, trace, fx);
+        let publishes = self.forward_host.accept(from, forward, trace, fx);
         self.write(publishes, fx);
     }
 
-    pub(super) fn set_hosts(&mut self, hosts: Option<Vec<Member>>, fx: &mut Fx<'_>) {
+    pub(super) fn set_hosts(&mut self, hosts: Option<Vec<Member>>, fx: &mut Effects<'_>) {
         let own = self.forwarder.set_hosts(hosts, fx);
         self.write(own, fx);
     }
 
-    fn write(&mut self, publishes: impl IntoIterator<Item = Publish>, fx: &mut Fx<'_>) {
+    fn write(&mut self, publishes: impl IntoIterator<Item = Publish>, fx: &mut Effects<'_>) {
         for publish in publishes {
             if self.log.is_full(fx.config.log_events_max, fx.config.log_bytes_max) {
                 self.trim(fx);
             }
             let logs = (&self.log, &self.journal.staged);
-            self.publisher.publish(publish, logs, |dot| self.anti.holders(dot), fx);
+            self.publisher.publish(publish, logs, |dot| self.anti_entropy.holders(dot), fx);
         }
     }
 }

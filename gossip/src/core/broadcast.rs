@@ -1,0 +1,199 @@
+//! Broadcasts records along the tree of their originating node. A directive is sent as a delta against its
+//! predecessor.
+//!
+//! A directive uses only its proposer's tree. A node that learns it from etcd applies it at once but relays
+//! it only when that tree reaches it, because several trees would stop where they meet.
+//!
+//! After a change every node sends a heartbeat to two peers. A node that learns of a directive from a
+//! heartbeat, and from no tree within 100 ms, floods it. A hung host, a dead proposer or a protocol 2 watcher
+//! thus delays the nodes downstream by about 0.3 s in an idle fleet, and by up to the 2 s heartbeat period in
+//! a busy one.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_merkle::Digest;
+
+use super::Core;
+use crate::directive::{ChannelRecord, DIRECTIVE_BYTES_MAX, Directive, SignedDirective};
+use crate::effects::Effects;
+use crate::frame::{Body, Record};
+use crate::id::{NodeId, Peer};
+use crate::output::Class;
+use crate::patch;
+
+/// Number of recent records whose origin is remembered.
+const RECENT_MAX: usize = 64;
+/// Maximum size of an encoded, signed directive.
+const SIGNED_BYTES_MAX: usize = DIRECTIVE_BYTES_MAX + 128;
+
+/// Time that a tree gets to deliver a directive which anti-entropy found first; about one cross-region hop.
+/// In every rollout some heartbeat races with the broadcast.
+pub(crate) const TREE_GRACE: Duration = Duration::from_millis(100);
+
+/// The route by which a channel record arrived.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Route {
+    /// The broadcast tree of the proposing node.
+    Tree(NodeId),
+    /// Anti-entropy.
+    Repair,
+    /// Over every link, because a tree failed. A flood ends at the nodes that have the record.
+    Flood,
+}
+
+/// The origin whose tree first delivered each recent record. Several origins may broadcast the same record.
+#[derive(Debug, Default)]
+pub(crate) struct RecentOrigins(VecDeque<(Digest, NodeId)>);
+
+impl RecentOrigins {
+    fn insert(&mut self, record: Digest, origin: NodeId) {
+        if self.0.len() >= RECENT_MAX {
+            self.0.pop_front();
+        }
+        self.0.push_back((record, origin));
+    }
+
+    fn origin(&self, record: &Digest) -> Option<NodeId> {
+        self.0.iter().rfind(|(known, _)| known == record).map(|(_, origin)| *origin)
+    }
+}
+
+impl Core {
+    /// Returns the candidates for an eager push: the view, and peers outside it that sent a graft.
+    pub(crate) fn push_candidates(&self) -> impl Iterator<Item = Peer> {
+        let others = self.trees.grafted_peers().filter(|peer| !self.view.contains(peer));
+        self.view.up().chain(others)
+    }
+
+    /// Returns whether `peer` is an eager peer in the tree of `origin`.
+    pub(crate) fn is_eager(&self, peer: &Peer, origin: &NodeId) -> bool {
+        match self.view.contains(peer) {
+            true => self.trees.is_eager(peer, origin),
+            false => self.trees.is_grafted(peer, origin),
+        }
+    }
+
+    /// Pushes a new record to the eager peers of `origin`, except `from`.
+    pub(crate) fn broadcast(
+        &mut self,
+        origin: NodeId,
+        (digest, record): (Digest, &Record),
+        from: Option<Peer>,
+        trace: Option<&str>,
+        fx: &mut Effects<'_>,
+    ) {
+        self.recent_origins.insert(digest, origin);
+        if let Some(from) = from {
+            self.trees.on_first(origin, from);
+        }
+        let delta = match record {
+            Record::Head(head) => self
+                .transfer
+                .recent
+                .delta(&head.bundle.digest)
+                .map(|parts| (head.bundle.digest, parts)),
+            _ => None,
+        };
+        let mut cached = None;
+        for to in self.push_candidates().filter(|to| from != Some(*to)) {
+            if self.is_eager(&to, &origin) {
+                if let Some((bundle, parts)) = delta {
+                    fx.send(to, Body::Delta { bundle, parts: parts.to_vec() }, Class::Directive);
+                }
+                let body = cached.get_or_insert_with(|| broadcast_body(origin, record)).clone();
+                fx.send_traced(to, body, Class::Directive, trace);
+            }
+        }
+    }
+
+    /// Relays a channel's highest record when it first arrives over a tree, even if the coordinator delivered
+    /// it earlier: downstream nodes are waiting for it.
+    pub(crate) fn relay(
+        &mut self,
+        origin: NodeId,
+        digest: Digest,
+        channel: &str,
+        from: Peer,
+        trace: Option<&str>,
+        fx: &mut Effects<'_>,
+    ) {
+        if self.recent_origins.origin(&digest).is_some() {
+            return self.on_duplicate(origin, &digest, from);
+        }
+        // Relay the local copy, because the chain of a duplicate record is not verified.
+        if let Some(record) = self.channels.highest(channel).cloned() {
+            self.broadcast(origin, (digest, &Record::Channel(record)), Some(from), trace, fx);
+        }
+    }
+
+    /// Floods a channel's record unless a tree has delivered it by now. The rest of a broken branch is
+    /// missing it too.
+    pub(crate) fn flood_if_missed(&self, channel: &str, fx: &mut Effects<'_>) {
+        let Some(record) = self.channels.highest(channel) else { return };
+        if record
+            .newest()
+            .is_some_and(|newest| self.recent_origins.origin(&newest.digest()).is_none())
+        {
+            self.flood(&Body::Channel(record.clone()), None, None, fx);
+        }
+    }
+
+    /// Prunes the sender of a duplicate if the same origin's tree delivered the record first.
+    pub(crate) fn on_duplicate(&mut self, origin: NodeId, digest: &Digest, from: Peer) {
+        if self.recent_origins.origin(digest) == Some(origin) {
+            self.trees.on_duplicate(origin, from);
+        }
+    }
+
+    /// Applies a directive delta, or requests the full record if the base is unknown.
+    pub(crate) fn on_directive_delta(
+        &mut self,
+        peer: Peer,
+        (origin, channel): (NodeId, String),
+        (base_prefix, patch): ([u8; 8], &[u8]),
+        trace: Option<&str>,
+        fx: &mut Effects<'_>,
+    ) {
+        let chain = self.channels.highest(&channel).map_or(&[][..], |record| &record.chain);
+        // An older base would yield a chain that is too short.
+        let bases = chain.iter().take(2);
+        let index =
+            bases.into_iter().position(|signed| signed.digest().0.starts_with(&base_prefix));
+        let record = index.and_then(|index| {
+            let record = ChannelRecord { chain: chain[index..].to_vec() };
+            let base = encoded(record.newest()?);
+            let next = patch::apply(&base, patch, SIGNED_BYTES_MAX)?;
+            let (next, _) = postcard::take_from_bytes::<SignedDirective>(&next).ok()?;
+            Some(ChannelRecord::following(Some(&record), next))
+        });
+        match record {
+            Some(record) => self.on_channel_record(peer, record, trace, Route::Tree(origin), fx),
+            None => fx.send(peer, Body::ChannelRequest { channel }, Class::Directive),
+        }
+    }
+
+    /// Responds with a channel's full record.
+    pub(crate) fn on_channel_request(&self, peer: Peer, channel: &str, fx: &mut Effects<'_>) {
+        if let Some(record) = self.channels.highest(channel) {
+            fx.send(peer, Body::Channel(record.clone()), Class::Directive);
+        }
+    }
+}
+
+fn broadcast_body(origin: NodeId, record: &Record) -> Body {
+    let full = || Body::Broadcast { origin, records: vec![record.clone()] };
+    let Record::Channel(ChannelRecord { chain }) = record else { return full() };
+    let [newest, base, ..] = &chain[..] else { return full() };
+    let Some((channel, _)) = Directive::peek(&newest.body) else { return full() };
+    let patch = Bytes::from(patch::between(&encoded(base), &encoded(newest)));
+    let digest = base.digest().0;
+    let base = std::array::from_fn(|at| digest[at]);
+    Body::DirectiveDelta { origin, channel: channel.to_owned(), base, patch }
+}
+
+fn encoded(signed: &SignedDirective) -> Vec<u8> {
+    // Writing to memory cannot fail.
+    postcard::to_stdvec(signed).unwrap_or_default()
+}

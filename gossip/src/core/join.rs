@@ -1,0 +1,87 @@
+//! Node startup, until the epoch and the [join point](crate::join_point) are known.
+
+use std::time::Duration;
+
+use super::Core;
+use crate::effects::{Due, Effects};
+use crate::era;
+use crate::frame::Body;
+use crate::id::Peer;
+use crate::join_point::JoinState;
+use crate::output::Class;
+use crate::vector::VersionVector;
+
+/// A log of this age without an era belongs to a fleet that was founded before release 0.6.
+const ESTABLISHED_AFTER: Duration = Duration::from_secs(3_600);
+
+impl Core {
+    pub(super) fn start_joining(&mut self, fx: &mut Effects<'_>) {
+        self.join_point.is_new_node =
+            era::of(self.log.lamport) == 0 && self.ages.oldest(0, fx.now) < ESTABLISHED_AFTER;
+        let has_seeds = !fx.config.seeds.is_empty() || fx.config.expects_seeds;
+        if (has_seeds || self.epoch.number > 0) && !fx.config.epoch_wait.is_zero() {
+            self.publisher.pause();
+            fx.arm(fx.config.epoch_wait, Due::EpochWait);
+        } else {
+            self.assume_join_point(VersionVector::new(), fx);
+        }
+    }
+
+    /// Handles the join timer. Publishing resumes after the first timeout; new consumers keep waiting while
+    /// any peer may still respond.
+    pub(super) fn check_joined(&mut self, fx: &mut Effects<'_>) {
+        self.publisher.resume();
+        if self.join_point.is_known() {
+            return;
+        }
+        let open: Vec<Peer> = self.membership.open().collect();
+        // A node with a history of its own remembers its peers, and does not depend on the registry.
+        let has_history = self.epoch.number > 0 || !self.log.vector.is_empty();
+        let knows_seeds =
+            !fx.config.expects_seeds || self.membership.has_learned_seeds() || has_history;
+        let has_all_seeds = knows_seeds && !self.membership.has_missing_seeds(fx);
+        let is_alone = has_all_seeds && open.is_empty() && self.membership.others().is_empty();
+        // Ephemeral nodes that reach only each other are partitioned from a fleet; they do not start one.
+        let is_new_fleet = !fx.config.is_ephemeral
+            && self.join_point.is_cold_start(open.iter().copied(), has_all_seeds, fx.now);
+        if is_alone || is_new_fleet {
+            return self.assume_join_point(self.anti_entropy.ahead(&self.log), fx);
+        }
+        open.into_iter().for_each(|peer| self.send_heartbeat(peer, fx));
+        fx.arm(fx.config.epoch_wait, Due::EpochWait);
+    }
+
+    /// Sets the join point without an established peer. Such a peer may still exist, so a new node starts an
+    /// [era].
+    fn assume_join_point(&mut self, ahead: VersionVector, fx: &mut Effects<'_>) {
+        self.join_point.settle(ahead);
+        if self.join_point.is_new_node {
+            self.observe_lamport(era::starting_at(fx.config.started_ms), None, fx);
+        }
+    }
+
+    /// Advances the Lamport clock, and floods a new era.
+    pub(super) fn observe_lamport(
+        &mut self,
+        lamport: u64,
+        from: Option<Peer>,
+        fx: &mut Effects<'_>,
+    ) {
+        if era::of(lamport) > era::of(self.log.lamport) {
+            for peer in self.membership.open().filter(|peer| Some(*peer) != from) {
+                fx.send(peer, Body::Lamport(lamport), Class::Directive);
+            }
+        }
+        self.log.lamport = self.log.lamport.max(lamport);
+    }
+
+    /// Updates the join state after a complete vector comparison with a peer.
+    pub(super) fn vectors_compared(&mut self, peer: Peer, state: JoinState, fx: &Effects<'_>) {
+        self.join_point.on_compared(
+            (peer, state),
+            &self.log.vector,
+            || self.anti_entropy.ahead(&self.log),
+            fx.now,
+        );
+    }
+}
