@@ -1,7 +1,7 @@
-//! The trie's budget, measured beside rs_merkle in one run: `cargo bench -p cairn-merkle`.
+//! Benchmarks the trie against its budget and against rs_merkle: `cargo bench -p cairn-merkle`.
 //!
-//! Prints the time to change one key of 10⁶ (10 µs allowed) and the bytes and round trips of a
-//! diff of 10 among 10⁶ (20 KB and 4 allowed), and fails when bytes or round trips are over.
+//! Prints the time to update one of 10⁶ keys (budget: 10 µs), and the cost of diffing 10 of 10⁶ keys (budget:
+//! 20 KB and 4 round trips). Fails if the diff exceeds its budget.
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark reads the real clock")]
 
@@ -32,7 +32,7 @@ fn value(n: u32, version: u32) -> Digest {
     Digest::of(&[n.to_le_bytes(), version.to_le_bytes()].concat())
 }
 
-/// A spread order that visits keys far from each other.
+/// Maps consecutive indexes to distant keys.
 fn scattered(n: u32) -> u32 {
     (u64::from(n) * 2_654_435_761 % u64::from(KEYS)) as u32
 }
@@ -71,16 +71,16 @@ fn main() {
             theirs.insert(key(n), value(n, 2));
         }
         let started = Instant::now();
-        let (mut diff, mut ask) = Diff::start(&trie, theirs.root());
+        let (mut diff, mut requests) = Diff::start(&trie, theirs.root());
         let (mut round_trips, mut bytes, mut found) = (0, 0, 0);
-        while !ask.is_empty() {
-            let told: Vec<_> = ask.iter().map(|prefix| theirs.summary(prefix)).collect();
+        while !requests.is_empty() {
+            let summaries: Vec<_> = requests.iter().map(|prefix| theirs.summary(prefix)).collect();
             round_trips += 1;
-            bytes += encoded_bytes(&ask) + encoded_bytes(&told);
-            let step = diff.handle(&trie, &told).expect("an honest replica");
+            bytes += encoded_bytes(&requests) + encoded_bytes(&summaries);
+            let step = diff.handle(&trie, &summaries).expect("an honest replica");
             assert!(!step.done || step.exact);
             found += step.differs.len();
-            ask = step.ask;
+            requests = step.ask;
         }
         spent += started.elapsed();
         assert_eq!(found, 10);

@@ -8,24 +8,23 @@ use crate::prefix::{DEPTH_MAX, Prefix};
 use crate::summary::{LEAVES_MAX, Summary, Tag};
 use crate::trie::Trie;
 
-/// How many answers fit into one frame of 64 KiB whatever they hold: split longer lists of
-/// questions into frames of this many.
+/// Number of worst-case summaries that fit in a 64 KiB frame. Split longer request lists into frames of this
+/// size.
 pub const ASKS_PER_FRAME: usize = 18;
 
-/// How much one session may do.
+/// Resource limits of a diff session.
 ///
-/// What a session found before it stopped is valid: whoever started it applies that, and starts
-/// the next one from there.
+/// Differences found before a limit is reached are valid. The caller applies them and starts a new session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DiffLimits {
-    /// Questions in one session. A full comparison of n keys takes about n / 14.
+    /// Maximum number of requests per session. A full comparison of n keys takes about n / 14.
     pub asks_max: usize,
-    /// Differences in one session.
+    /// Maximum number of differences per session.
     pub differences_max: usize,
 }
 
 impl Default for DiffLimits {
-    /// Guesses: about 4 MiB of answers, and 80 ms for the check of the root at the end.
+    /// Estimated to allow about 4 MiB of responses, and 80 ms for the final root check.
     fn default() -> Self {
         DiffLimits { asks_max: 8_192, differences_max: 16_384 }
     }
@@ -34,62 +33,61 @@ impl Default for DiffLimits {
 /// A key whose values differ.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Difference {
-    /// The key.
+    /// The key of the differing entry.
     pub key: Digest,
-    /// Our value; `None` when we lack the key.
+    /// The local value, or `None` if the key is absent locally.
     pub local: Option<Digest>,
-    /// The other's value; `None` when it lacks the key.
+    /// The remote value, or `None` if the key is absent remotely.
     pub remote: Option<Digest>,
 }
 
-/// What a [`Diff`] learned from some summaries.
+/// The result of [`Diff::handle`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Step {
-    /// What to ask next, ascending. The answers may come in any number of parts.
+    /// The prefixes to request next, ascending. The responses may arrive in any number of batches.
     pub ask: Vec<Prefix>,
-    /// Differences found in this step, ascending within each summary. No key comes twice in a
-    /// session.
+    /// Differences found in this step, ascending within each summary. Each key is reported once per session.
     pub differs: Vec<Difference>,
-    /// Nothing more is outstanding: the session is over.
+    /// Whether the session is complete, with no outstanding requests.
     pub done: bool,
-    /// Only when `done`: our trie with every difference applied has the root that the session
-    /// was started with. False when a limit cut the session short, when either side changed
-    /// meanwhile, or when the other lied: apply what was found and compare roots again later.
+    /// Whether the session is `done` and applying all differences yields the remote root. False if a limit
+    /// was reached, either trie changed, or the peer sent false data. In that case, apply the differences and
+    /// compare roots again later.
     pub exact: bool,
 }
 
-/// The other side broke the protocol. The session should be dropped; what earlier steps found
-/// stays valid, and nothing of the offending summary was used.
+/// A protocol violation by the peer. The session should be dropped. Results of earlier steps remain valid,
+/// and the offending summary was not used.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DiffError {
-    /// A summary of a part that was not asked for, or was answered already.
+    /// A summary that was not requested, or was already received.
     Unasked {
-        /// The part.
+        /// The summary's prefix.
         prefix: Prefix,
     },
-    /// More in one summary than it may hold.
+    /// A summary with too many children or entries.
     TooMany {
-        /// The part.
+        /// The summary's prefix.
         prefix: Prefix,
-        /// How many children or entries it holds.
+        /// The number of children or entries.
         actual: usize,
-        /// The limit.
+        /// The maximum allowed.
         max: usize,
     },
-    /// Entries not ascending, or one twice.
+    /// A summary with unsorted or duplicate entries.
     Unsorted {
-        /// The part.
+        /// The summary's prefix.
         prefix: Prefix,
     },
-    /// An entry that lies elsewhere, or children below the end of a key.
+    /// A summary with an entry outside its prefix, or with children beyond the key length.
     Misplaced {
-        /// The part.
+        /// The summary's prefix.
         prefix: Prefix,
     },
-    /// An inner part without children, with a number of levels that does not exist, or with
-    /// another number of tags than of children.
+    /// An inner summary with no children, an invalid number of levels, or a bitmap that does not match its
+    /// tags.
     Shape {
-        /// The part.
+        /// The summary's prefix.
         prefix: Prefix,
         /// The number of levels.
         levels: u8,
@@ -99,13 +97,13 @@ pub enum DiffError {
 impl fmt::Display for DiffError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Unasked { prefix } => write!(f, "a summary of {prefix}, which was not asked for"),
+            Self::Unasked { prefix } => write!(f, "unsolicited summary of {prefix}"),
             Self::TooMany { prefix, actual, max } => {
-                write!(f, "the summary of {prefix} has {actual} parts, limit {max}")
+                write!(f, "the summary of {prefix} has {actual} items, limit {max}")
             }
             Self::Unsorted { prefix } => write!(f, "the summary of {prefix} is not in order"),
             Self::Misplaced { prefix } => {
-                write!(f, "the summary of {prefix} has a part that lies elsewhere")
+                write!(f, "the summary of {prefix} has an item outside its prefix")
             }
             Self::Shape { prefix, levels } => {
                 write!(f, "the summary of {prefix} does not fit its {levels} levels")
@@ -116,27 +114,27 @@ impl fmt::Display for DiffError {
 
 impl std::error::Error for DiffError {}
 
-/// One session of the side that pulls. It holds no trie: ours is an argument and may change
-/// between steps, as may the other's.
+/// A diff session on the pulling side. The local trie is passed to each step, so both tries may change during
+/// the session.
 #[derive(Clone, Debug)]
 pub struct Diff {
     remote_root: Digest,
     limits: DiffLimits,
     outstanding: BTreeSet<Prefix>,
-    asked_count: usize,
+    request_count: usize,
     found: Vec<(Digest, Option<Digest>)>,
-    cut_short: bool,
+    is_truncated: bool,
 }
 
 impl Diff {
-    /// Starts a session against a replica that has `remote_root`, with the default limits, and
-    /// says what to ask first: nothing when the roots are equal.
+    /// Starts a session against a replica with `remote_root`, using the default limits. Also returns the
+    /// first prefixes to request, which are empty if the roots are equal.
     #[must_use]
     pub fn start(local: &Trie, remote_root: Digest) -> (Diff, Vec<Prefix>) {
         Diff::with_limits(local, remote_root, DiffLimits::default())
     }
 
-    /// As [`Diff::start`].
+    /// Like [`Diff::start`], with custom limits.
     #[must_use]
     pub fn with_limits(
         local: &Trie,
@@ -147,33 +145,33 @@ impl Diff {
             remote_root,
             limits,
             outstanding: BTreeSet::new(),
-            asked_count: 0,
+            request_count: 0,
             found: Vec::new(),
-            cut_short: false,
+            is_truncated: false,
         };
-        let mut ask = Vec::new();
+        let mut requests = Vec::new();
         if local.root() != remote_root {
-            diff.ask(Prefix::ROOT, &mut ask);
+            diff.request(Prefix::ROOT, &mut requests);
         }
-        (diff, ask)
+        (diff, requests)
     }
 
-    /// How many answers are still to come.
+    /// Returns the number of unanswered requests.
     #[must_use]
     pub fn outstanding_count(&self) -> usize {
         self.outstanding.len()
     }
 
-    /// Takes in answers, in any order and any number.
+    /// Processes any number of responses, in any order.
     ///
-    /// Every answer uses up one question, questions only go deeper and their number is limited,
-    /// so a session ends whatever the other side says.
+    /// Each response consumes one request, and requests only go deeper and are limited in number, so a
+    /// session terminates whatever the peer sends.
     ///
     /// # Errors
-    /// The first summary that breaks the protocol; see [`DiffError`].
-    pub fn handle(&mut self, local: &Trie, told: &[Summary]) -> Result<Step, DiffError> {
+    /// Fails at the first summary that violates the protocol. See [`DiffError`].
+    pub fn handle(&mut self, local: &Trie, summaries: &[Summary]) -> Result<Step, DiffError> {
         let mut step = Step::default();
-        for summary in told {
+        for summary in summaries {
             check(summary)?;
             if !self.outstanding.remove(summary.prefix()) {
                 return Err(DiffError::Unasked { prefix: *summary.prefix() });
@@ -182,11 +180,11 @@ impl Diff {
                 Summary::Inner { prefix, levels, present, tags } => {
                     let bits = present.iter().flat_map(|byte| (0..8).map(move |at| byte >> at));
                     let mut tags = tags.iter().copied();
-                    for (below, bit) in Summary::slots(prefix, *levels).zip(bits) {
-                        // `check` counted a tag for every bit, and refused too long a path.
+                    for (child, bit) in Summary::slots(prefix, *levels).zip(bits) {
+                        // `check` verified that every set bit has a tag and that the path is not too long.
                         let remote = if bit & 1 == 1 { tags.next() } else { None };
-                        if let Some(below) = below {
-                            self.compare_child(local, below, remote, &mut step);
+                        if let Some(child) = child {
+                            self.compare_child(local, child, remote, &mut step);
                         }
                     }
                 }
@@ -197,7 +195,7 @@ impl Diff {
         }
         step.ask.sort_unstable();
         step.done = self.outstanding.is_empty();
-        step.exact = step.done && !self.cut_short && self.reaches_remote_root(local);
+        step.exact = step.done && !self.is_truncated && self.reaches_remote_root(local);
         Ok(step)
     }
 
@@ -210,7 +208,7 @@ impl Diff {
     ) {
         match (local.tag(&prefix), remote) {
             (ours, theirs) if ours == theirs => {}
-            (_, Some(_)) => self.ask(prefix, &mut step.ask),
+            (_, Some(_)) => self.request(prefix, &mut step.ask),
             (_, None) => self.compare_entries(local, &prefix, &[], &mut step.differs),
         }
     }
@@ -238,7 +236,7 @@ impl Diff {
                 continue;
             }
             if self.found.len() >= self.limits.differences_max {
-                self.cut_short = true;
+                self.is_truncated = true;
                 return;
             }
             self.found.push((key, remote));
@@ -246,16 +244,16 @@ impl Diff {
         }
     }
 
-    fn ask(&mut self, prefix: Prefix, ask: &mut Vec<Prefix>) {
-        let full = self.asked_count >= self.limits.asks_max
+    fn request(&mut self, prefix: Prefix, requests: &mut Vec<Prefix>) {
+        let full = self.request_count >= self.limits.asks_max
             || self.found.len() >= self.limits.differences_max;
         if full {
-            self.cut_short = true;
+            self.is_truncated = true;
             return;
         }
-        self.asked_count += 1;
+        self.request_count += 1;
         self.outstanding.insert(prefix);
-        ask.push(prefix);
+        requests.push(prefix);
     }
 
     /// O(found × log n) hashes on a clone, which shares all other nodes.
@@ -271,12 +269,12 @@ impl Diff {
     }
 }
 
-/// Everything that can be wrong with a summary by itself.
+/// Validates a summary's structure.
 fn check(summary: &Summary) -> Result<(), DiffError> {
     match summary {
         Summary::Inner { prefix, levels, present, tags } => {
             let prefix = *prefix;
-            let places = match levels {
+            let slots = match levels {
                 1 => 16,
                 2 => 256,
                 _ => return Err(DiffError::Shape { prefix, levels: *levels }),
@@ -284,11 +282,11 @@ fn check(summary: &Summary) -> Result<(), DiffError> {
             if prefix.depth() + usize::from(*levels) > DEPTH_MAX {
                 return Err(DiffError::Misplaced { prefix });
             }
-            if tags.len() > places {
-                return Err(DiffError::TooMany { prefix, actual: tags.len(), max: places });
+            if tags.len() > slots {
+                return Err(DiffError::TooMany { prefix, actual: tags.len(), max: slots });
             }
             let bits: usize = present.iter().map(|byte| byte.count_ones() as usize).sum();
-            if present.len() * 8 != places || bits != tags.len() || bits == 0 {
+            if present.len() * 8 != slots || bits != tags.len() || bits == 0 {
                 return Err(DiffError::Shape { prefix, levels: *levels });
             }
         }

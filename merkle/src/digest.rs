@@ -13,14 +13,13 @@ pub const DIGEST_BYTES: usize = 32;
 pub struct Digest(pub [u8; DIGEST_BYTES]);
 
 impl Digest {
-    /// The plain BLAKE3 hash of `bytes`: what names a fragment or a file. Anyone with `b3sum` can
-    /// check it.
+    /// Returns the plain BLAKE3 hash of `bytes`, as `b3sum` computes it. Identifies fragments and files.
     #[must_use]
     pub fn of(bytes: &[u8]) -> Digest {
         Digest(*blake3::hash(bytes).as_bytes())
     }
 
-    /// The hash of `parts` in the context `domain`, by BLAKE3's `derive_key` mode.
+    /// Hashes `parts` with domain separation, using BLAKE3's `derive_key` mode.
     ///
     /// `domain` is a constant of the program, such as `"cairn 2026 bundle manifest v1"`; two
     /// domains never give the same digest. Each part is preceded by its length (u64,
@@ -35,19 +34,19 @@ impl Digest {
         Digest(*hasher.finalize().as_bytes())
     }
 
-    /// The bytes.
+    /// Returns the raw hash bytes.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8; DIGEST_BYTES] {
         &self.0
     }
 
-    /// The first 12 hex digits, for people. Never compare these.
+    /// Returns the first 12 hex digits, for display only. Never use them for comparison.
     #[must_use]
     pub fn short(&self) -> String {
         hex_of(&self.0[..6])
     }
 
-    /// The nibble (0..=15) at `depth`, most significant first; `depth` is taken modulo 64.
+    /// Returns the nibble (0..=15) at `depth` modulo 64, most significant first.
     pub(crate) fn nibble(&self, depth: usize) -> u8 {
         let byte = self.0[(depth / 2) % DIGEST_BYTES];
         if depth.is_multiple_of(2) { byte >> 4 } else { byte & 0x0f }
@@ -76,7 +75,7 @@ impl fmt::Debug for Digest {
     }
 }
 
-/// Text that is not a digest. Nothing was read from it.
+/// An error from parsing a hex digest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ParseDigestError {
     /// The text has this many bytes instead of 64.
@@ -101,7 +100,7 @@ impl std::error::Error for ParseDigestError {}
 impl FromStr for Digest {
     type Err = ParseDigestError;
 
-    /// Accepts exactly what `Display` writes, so one digest has one text.
+    /// Accepts only the canonical form that `Display` writes.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         if text.len() != DIGEST_BYTES * 2 {
             return Err(ParseDigestError::Length(text.len()));
@@ -132,7 +131,7 @@ impl Serialize for Digest {
 impl<'de> Deserialize<'de> for Digest {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         if deserializer.is_human_readable() {
-            // Owned: a text with escapes cannot be borrowed, and readers need not care.
+            // Deserialize an owned string, because text with escapes cannot be borrowed.
             let text = String::deserialize(deserializer)?;
             text.parse().map_err(de::Error::custom)
         } else {
@@ -146,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_round_trips_and_has_one_form() {
+    fn hex_round_trips_and_is_canonical() {
         let digest = Digest::of(b"cairn");
         assert_eq!(digest.to_string().parse(), Ok(digest));
         assert!(digest.to_string().starts_with(&digest.short()));
@@ -176,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn postcard_is_the_bare_bytes() {
+    fn postcard_encodes_raw_bytes() {
         let digest = Digest::of(b"x");
         let bytes = postcard::to_stdvec(&digest).unwrap();
         assert_eq!(bytes, digest.0);

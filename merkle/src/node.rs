@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use crate::digest::Digest;
 
-/// Most entries of a bucket; one more splits it by the next nibble.
+/// Maximum number of entries in a bucket. A larger bucket is split by the next nibble.
 ///
 /// Larger buckets save nodes and cost hashing at each update: 16 entries of 64 bytes are exactly
 /// one BLAKE3 chunk.
 pub(crate) const BUCKET_MAX: usize = 16;
 
-/// Children of an inner node.
+/// Number of child slots in an inner node.
 pub(crate) const FANOUT: usize = 16;
 
 /// Key and value.
@@ -33,11 +33,11 @@ pub(crate) struct Node {
 pub(crate) enum Body {
     /// Sorted by key.
     Bucket(Vec<Entry>),
-    /// By the nibble at the node's depth; at least one is present.
+    /// Indexed by the nibble at the node's depth. At least one child is present.
     Inner([Option<Arc<Node>>; FANOUT]),
 }
 
-/// What an update did.
+/// The result of an insertion.
 pub(crate) struct Change {
     pub(crate) previous: Option<Digest>,
     pub(crate) changed: bool,
@@ -67,7 +67,7 @@ fn inner_hash(children: &[Option<Arc<Node>>; FANOUT]) -> Digest {
 }
 
 impl Node {
-    /// The node of `entries`, sorted by key, each key once, equal in their first `depth` nibbles.
+    /// Builds a subtree. The keys must be sorted, unique, and equal in their first `depth` nibbles.
     pub(crate) fn build(entries: &[Entry], depth: usize) -> Node {
         if entries.len() <= BUCKET_MAX {
             return Node {
@@ -84,7 +84,7 @@ impl Node {
         Node { hash: inner_hash(&children), len: entries.len(), body: Body::Inner(children) }
     }
 
-    /// The child that holds `key`, for an inner node at `depth`.
+    /// Returns the child for `nibble`, if this is an inner node.
     pub(crate) fn child(&self, nibble: u8) -> Option<&Arc<Node>> {
         match &self.body {
             Body::Bucket(_) => None,
@@ -117,7 +117,7 @@ impl Node {
         };
         if change.changed {
             self.len += usize::from(change.previous.is_none());
-            self.settle(depth);
+            self.rebalance(depth);
         }
         change
     }
@@ -140,7 +140,7 @@ impl Node {
             }
         };
         self.len -= 1;
-        self.settle(depth);
+        self.rebalance(depth);
         Some(removed)
     }
 
@@ -161,7 +161,7 @@ impl Node {
     }
 
     /// Restores shape and hash after `len` or a child changed.
-    fn settle(&mut self, depth: usize) {
+    fn rebalance(&mut self, depth: usize) {
         let fits = self.len <= BUCKET_MAX;
         match &self.body {
             Body::Bucket(entries) if fits => self.hash = bucket_hash(entries),

@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::digest::{DIGEST_BYTES, Digest};
 
-/// Most nibbles in a path: those of a whole key.
+/// Maximum number of nibbles in a prefix: the length of a key.
 pub const DEPTH_MAX: usize = DIGEST_BYTES * 2;
 
 /// The first 0 to 64 nibbles of a key. On the wire: a byte string of the count and the nibbles,
@@ -23,7 +23,7 @@ impl Prefix {
     /// The path of the root: no nibbles.
     pub const ROOT: Prefix = Prefix { path: Digest([0; DIGEST_BYTES]), depth: 0 };
 
-    /// The first `depth` nibbles of `key` (all 64 when `depth` is more).
+    /// Returns the first `depth` nibbles of `key`, at most 64.
     #[must_use]
     pub fn of(key: &Digest, depth: usize) -> Prefix {
         let depth = depth.min(DEPTH_MAX);
@@ -35,7 +35,8 @@ impl Prefix {
         Prefix { path, depth: depth as u8 }
     }
 
-    /// This path and one more nibble; `None` when it has 64 already or `nibble` is above 15.
+    /// Returns this prefix extended by `nibble`, or `None` if it already has 64 nibbles or `nibble` exceeds
+    /// 15.
     #[must_use]
     pub fn child(&self, nibble: u8) -> Option<Prefix> {
         let depth = usize::from(self.depth);
@@ -47,24 +48,24 @@ impl Prefix {
         Some(child)
     }
 
-    /// How many nibbles it has.
+    /// Returns the length in nibbles.
     #[must_use]
     pub fn depth(&self) -> usize {
         usize::from(self.depth)
     }
 
-    /// Whether `key` begins with this path.
+    /// Returns whether `key` starts with this prefix.
     #[must_use]
     pub fn contains(&self, key: &Digest) -> bool {
         Prefix::of(key, self.depth()) == *self
     }
 
-    /// The smallest key with this path.
+    /// Returns the smallest key with this prefix.
     pub(crate) fn first_key(&self) -> &Digest {
         &self.path
     }
 
-    /// The nibble at `depth`, which must be below [`Prefix::depth`].
+    /// Returns the nibble at `depth`, which must be less than [`Prefix::depth`].
     pub(crate) fn nibble(&self, depth: usize) -> u8 {
         self.path.nibble(depth)
     }
@@ -141,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn children_spell_the_key() {
+    fn child_extends_prefix_by_one_nibble() {
         let key = Digest::of(b"key");
         let mut prefix = Prefix::ROOT;
         for depth in 0..DEPTH_MAX {
@@ -155,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn wire_form_is_small_and_has_one_spelling() {
+    fn encoding_is_compact_and_canonical() {
         let prefix = Prefix::of(&Digest([0xab; 32]), 3);
         let bytes = postcard::to_stdvec(&prefix).unwrap();
         assert_eq!(bytes, [3, 3, 0xab, 0xa0]);

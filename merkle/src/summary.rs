@@ -5,29 +5,29 @@ use serde::{Deserialize, Serialize};
 use crate::digest::Digest;
 use crate::prefix::Prefix;
 
-/// Most entries that any part tells in full instead of by their hashes.
+/// Maximum number of entries that a summary lists in full instead of by hash.
 ///
-/// Among 10⁶ hashed keys a part four nibbles deep has 15 entries on average and more than 32 once
-/// in 17,000 times, so a difference there takes four round trips.
+/// Among 10⁶ hashed keys, a subtree at depth four has 15 entries on average, and more than 32 with
+/// probability 1/17,000. A diff of that size therefore takes four round trips.
 pub const LEAVES_MAX: usize = 32;
 
-/// Most entries told in full one to three nibbles deep: there a further round trip is left, and
-/// hashes are cheaper than entries that agree.
+/// Replaces [`LEAVES_MAX`] at depths one to three, where the budget allows another round trip and hashes are
+/// cheaper than matching entries.
 pub const SHALLOW_LEAVES_MAX: usize = 16;
 
-/// Most bytes of one encoded [`Summary`]: 256 children of 12 bytes, with room for the path.
+/// Maximum encoded size of a [`Summary`]: 256 tags of 12 bytes, plus the prefix and bitmap.
 pub const SUMMARY_BYTES_MAX: usize = 3_200;
 
 /// The first 12 bytes of a node's hash.
 ///
-/// Tags only steer the search. Both replicas compare whole roots before it and after it (see
-/// [`crate::Step::exact`]), so a collision, which takes 2⁴⁸ hashes by one who may write records,
-/// could delay a repair but not pass for equality.
+/// Tags only guide the search. Replicas compare full roots before and after it (see [`crate::Step::exact`]).
+/// A collision, which costs an authorized writer 2⁴⁸ hashes, could therefore delay a repair but not hide a
+/// difference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tag([u8; 12]);
 
 impl Tag {
-    /// The tag of a node's hash.
+    /// Truncates a node's hash to its tag.
     #[must_use]
     pub fn of(hash: &Digest) -> Tag {
         let mut tag = [0; 12];
@@ -36,24 +36,24 @@ impl Tag {
     }
 }
 
-/// What a replica has under `prefix`.
+/// A description of the subtree under a prefix.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Summary {
-    /// Many entries, by their hashes.
+    /// A large subtree, described by its children's tags.
     Inner {
-        /// The path asked for.
+        /// The requested prefix.
         prefix: Prefix,
-        /// How many nibbles deeper the children are: 1, or 2 at the root of a large trie.
+        /// Depth of the children below `prefix`: 1, or 2 at the root of a large trie.
         levels: u8,
-        /// One bit for each place a child can have, the first in the lowest bit of the first
-        /// byte; set when it has entries. 2 bytes for one level, 32 for two.
+        /// Bitmap of the non-empty child slots, starting at the lowest bit of the first byte. 2 bytes for one
+        /// level, 32 for two.
         present: Vec<u8>,
         /// The tags of the children present, in their order.
         tags: Vec<Tag>,
     },
-    /// Few entries, in full: at most [`LEAVES_MAX`].
+    /// A subtree of at most [`LEAVES_MAX`] entries, listed in full.
     Leaves {
-        /// The path asked for.
+        /// The requested prefix.
         prefix: Prefix,
         /// Keys and values, ascending by key.
         entries: Vec<(Digest, Digest)>,
@@ -61,7 +61,7 @@ pub enum Summary {
 }
 
 impl Summary {
-    /// The path that it answers.
+    /// Returns the prefix of the summarized subtree.
     #[must_use]
     pub fn prefix(&self) -> &Prefix {
         match self {
@@ -69,19 +69,19 @@ impl Summary {
         }
     }
 
-    /// How many entries under `prefix` are still told in full.
+    /// Returns the maximum number of entries under `prefix` that are listed in full.
     pub(crate) fn leaves_max(prefix: &Prefix) -> usize {
         if (1..=3).contains(&prefix.depth()) { SHALLOW_LEAVES_MAX } else { LEAVES_MAX }
     }
 
-    /// How many nibbles deeper the children are told. At the root of a large trie nearly every
-    /// child differs as soon as a few keys do: telling two levels there saves a round trip.
+    /// Returns the number of levels that a summary spans. At the root of a large trie, a few changed keys
+    /// affect nearly every child, so sending two levels saves a round trip.
     pub(crate) fn levels_for(prefix: &Prefix, len: usize) -> u8 {
         if prefix.depth() == 0 && len > 16 * LEAVES_MAX { 2 } else { 1 }
     }
 
-    /// The places of the children of `prefix`, ascending: 16, or 256 for two levels. `None` where
-    /// a path would be longer than a key.
+    /// Returns the child prefixes in ascending order: 16, or 256 for two levels. Yields `None` for prefixes
+    /// that would exceed the key length.
     pub(crate) fn slots(prefix: &Prefix, levels: u8) -> impl Iterator<Item = Option<Prefix>> {
         let prefix = *prefix;
         let count: u16 = if levels == 2 { 256 } else { 16 };

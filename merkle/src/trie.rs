@@ -7,13 +7,12 @@ use crate::node::{Body, Entry, Node, bucket_hash};
 use crate::prefix::Prefix;
 use crate::summary::{Summary, Tag};
 
-/// A map from digests to digests whose root hash names its whole content.
+/// A map from digests to digests, whose root hash identifies its content.
 ///
-/// The root is a function of the set of entries alone: the order of updates, and entries that came
-/// and went, leave no trace. Keys should be hashes, as then the depth is about log₁₆ n; with any
-/// other keys it is still at most 64 and every answer is still right.
+/// The root depends only on the set of entries, not on the history of updates. Keys should be hashes, which
+/// keeps the depth at about log₁₆ n. Other keys work correctly, with a depth of at most 64.
 ///
-/// A clone is O(1): the two share all nodes, and an update copies the few on its path.
+/// Cloning is O(1): clones share all nodes, and an update copies only the nodes on its path.
 ///
 /// | operation | cost for n entries |
 /// |---|---|
@@ -21,7 +20,7 @@ use crate::summary::{Summary, Tag};
 /// | `get` | O(log₁₆ n) |
 /// | `insert`, `remove` | O(log₁₆ n) nodes, each hashed once (at most 1 KiB) |
 /// | `collect` | O(n log n) |
-/// | `summary` | O(log₁₆ n + entries or children in the answer) |
+/// | `summary` | O(log₁₆ n + entries or children in the summary) |
 #[derive(Clone, Debug)]
 pub struct Trie {
     root: Arc<Node>,
@@ -34,31 +33,31 @@ impl Default for Trie {
 }
 
 impl Trie {
-    /// An empty trie.
+    /// Creates an empty trie.
     #[must_use]
     pub fn new() -> Trie {
         Trie { root: Arc::new(Node::build(&[], 0)) }
     }
 
-    /// The hash of everything in it. Equal roots mean equal content.
+    /// Returns the root hash. Equal roots mean equal content.
     #[must_use]
     pub fn root(&self) -> Digest {
         self.root.hash
     }
 
-    /// How many keys it has.
+    /// Returns the number of entries.
     #[must_use]
     pub fn len(&self) -> usize {
         self.root.len
     }
 
-    /// Whether it has no keys.
+    /// Returns whether the trie has no entries.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.root.len == 0
     }
 
-    /// The value of `key`.
+    /// Returns the value of `key`.
     #[must_use]
     pub fn get(&self, key: &Digest) -> Option<Digest> {
         self.root.find(0, key)
@@ -69,19 +68,19 @@ impl Trie {
         Arc::make_mut(&mut self.root).insert(0, key, value).previous
     }
 
-    /// Takes `key` out and returns its value.
+    /// Removes `key` and returns its value.
     pub fn remove(&mut self, key: &Digest) -> Option<Digest> {
         // A miss must not copy a shared root.
         self.get(key)?;
         Arc::make_mut(&mut self.root).remove(0, key)
     }
 
-    /// All entries, by key.
+    /// Iterates over all entries in key order.
     pub fn iter(&self) -> impl Iterator<Item = (Digest, Digest)> + '_ {
         self.entries(&Prefix::ROOT)
     }
 
-    /// The entries whose keys begin with `prefix`, by key.
+    /// Iterates over the entries under `prefix` in key order.
     pub fn entries(&self, prefix: &Prefix) -> impl Iterator<Item = (Digest, Digest)> + '_ {
         let prefix = *prefix;
         let mut stack: Vec<&Node> = Vec::new();
@@ -104,7 +103,7 @@ impl Trie {
         .filter(move |(key, _)| prefix.contains(key))
     }
 
-    /// What a replica answers to the question what it has under `prefix`.
+    /// Returns the summary of the subtree under `prefix`, in response to a peer's request.
     #[must_use]
     pub fn summary(&self, prefix: &Prefix) -> Summary {
         let Some(node) = self.node(prefix) else {
@@ -115,11 +114,11 @@ impl Trie {
         }
         let levels = Summary::levels_for(prefix, node.len);
         let (mut present, mut tags) = (Vec::new(), Vec::new());
-        for (at, below) in Summary::slots(prefix, levels).enumerate() {
+        for (at, child) in Summary::slots(prefix, levels).enumerate() {
             if at.is_multiple_of(8) {
                 present.push(0);
             }
-            if let Some(tag) = below.and_then(|below| self.tag(&below)) {
+            if let Some(tag) = child.and_then(|child| self.tag(&child)) {
                 present[at / 8] |= 1 << (at % 8);
                 tags.push(tag);
             }
@@ -127,13 +126,12 @@ impl Trie {
         Summary::Inner { prefix: *prefix, levels, present, tags }
     }
 
-    /// The short hash of what lies under `prefix`, `None` when nothing does.
+    /// Returns the tag of the subtree under `prefix`, or `None` if it is empty.
     pub(crate) fn tag(&self, prefix: &Prefix) -> Option<Tag> {
         let node = self.node(prefix)?;
         if let Body::Bucket(entries) = &node.body {
-            // The bucket may lie above the prefix and hold other keys too. A part of a bucket is
-            // hashed as the bucket it would be if it stood alone, which is what the other side,
-            // with another shape above, computes as well.
+            // The bucket may be above the prefix and contain other keys. Hash the matching entries as a
+            // bucket of their own, so that a peer whose trie has a different shape computes the same tag.
             let start = entries.partition_point(|(key, _)| key < prefix.first_key());
             let part = &entries[start..];
             let part = &part[..part.partition_point(|(key, _)| prefix.contains(key))];
@@ -146,7 +144,7 @@ impl Trie {
         Some(Tag::of(&node.hash))
     }
 
-    /// The node at `prefix`, or the bucket above it.
+    /// Returns the node at `prefix`, or the bucket above it.
     fn node(&self, prefix: &Prefix) -> Option<&Node> {
         let mut node = &*self.root;
         for depth in 0..prefix.depth() {
@@ -167,11 +165,11 @@ impl PartialEq for Trie {
 
 impl Eq for Trie {}
 
-/// Builds in one pass, each node hashed once. Of equal keys the last one counts.
+/// Builds the trie in one pass, hashing each node once. For duplicate keys, the last value wins.
 impl FromIterator<(Digest, Digest)> for Trie {
     fn from_iter<I: IntoIterator<Item = (Digest, Digest)>>(entries: I) -> Self {
         let mut entries: Vec<Entry> = entries.into_iter().collect();
-        // Stable, so that among equal keys the order of arrival stays; reversed, the last is first.
+        // Reverse before the stable sort, so that deduplication keeps the last value of each key.
         entries.reverse();
         entries.sort_by_key(|entry| entry.0);
         entries.dedup_by_key(|entry| entry.0);

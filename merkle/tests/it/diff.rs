@@ -1,5 +1,5 @@
-//! Invariant I17: a diff equals the set difference, within its rounds and bytes; and what a
-//! hostile replica can do to it.
+//! Invariant I17: a diff equals the set difference, within its round-trip and byte budgets. Also covers
+//! malicious peers.
 
 use std::collections::BTreeMap;
 
@@ -18,23 +18,23 @@ struct Session {
     bytes: usize,
 }
 
-/// Runs a session to its end; bytes are those of questions and answers as postcard.
+/// Runs a session to completion, counting the postcard-encoded bytes of requests and responses.
 fn run(ours: &Trie, theirs: &Trie) -> Session {
-    let (mut diff, mut ask) = Diff::start(ours, theirs.root());
+    let (mut diff, mut requests) = Diff::start(ours, theirs.root());
     let mut session = Session { differs: Vec::new(), exact: true, round_trips: 0, bytes: 0 };
-    while !ask.is_empty() {
-        let told: Vec<_> = ask.iter().map(|prefix| theirs.summary(prefix)).collect();
+    while !requests.is_empty() {
+        let summaries: Vec<_> = requests.iter().map(|prefix| theirs.summary(prefix)).collect();
         session.round_trips += 1;
-        session.bytes += postcard::to_stdvec(&ask).unwrap().len();
-        session.bytes += postcard::to_stdvec(&told).unwrap().len();
-        for answer in &told {
-            assert!(postcard::to_stdvec(answer).unwrap().len() <= SUMMARY_BYTES_MAX);
+        session.bytes += postcard::to_stdvec(&requests).unwrap().len();
+        session.bytes += postcard::to_stdvec(&summaries).unwrap().len();
+        for summary in &summaries {
+            assert!(postcard::to_stdvec(summary).unwrap().len() <= SUMMARY_BYTES_MAX);
         }
-        let step = diff.handle(ours, &told).unwrap();
+        let step = diff.handle(ours, &summaries).unwrap();
         session.differs.extend(step.differs);
         assert_eq!(step.done, step.ask.is_empty());
         session.exact = step.exact;
-        ask = step.ask;
+        requests = step.ask;
     }
     session.differs.sort_unstable();
     session
@@ -89,65 +89,64 @@ proptest! {
     }
 
     #[test]
-    fn of_unrelated_sets(a in map(200), b in map(200)) {
+    fn unrelated_sets_match_brute_force(a in map(200), b in map(200)) {
         let session = run(&a.clone().into_iter().collect(), &b.clone().into_iter().collect());
         assert_eq!(session.differs, brute_force(&a, &b));
         assert!(session.exact);
     }
 
-    /// Answers may come one by one and in another order.
     #[test]
-    fn in_any_order(a in map(600), b in map(600), reverse in any::<bool>()) {
+    fn responses_may_arrive_singly_in_any_order(a in map(600), b in map(600), reverse in any::<bool>()) {
         let (ours, theirs): (Trie, Trie) =
             (a.clone().into_iter().collect(), b.clone().into_iter().collect());
-        let (mut diff, mut open) = Diff::start(&ours, theirs.root());
+        let (mut diff, mut pending) = Diff::start(&ours, theirs.root());
         let mut differs = Vec::new();
-        while !open.is_empty() {
-            let prefix = if reverse { open.remove(0) } else { open.swap_remove(open.len() - 1) };
+        while !pending.is_empty() {
+            let prefix = if reverse { pending.remove(0) } else { pending.swap_remove(pending.len() - 1) };
             let step = diff.handle(&ours, &[theirs.summary(&prefix)]).unwrap();
             differs.extend(step.differs);
-            open.extend(step.ask);
+            pending.extend(step.ask);
         }
         differs.sort_unstable();
         assert_eq!(differs, brute_force(&a, &b));
     }
 
-    /// Whatever is told: no panic, and the number of questions stays under its limit.
+    /// Arbitrary responses cause no panic, and the request count stays within its limit.
     #[test]
-    fn lies_are_bounded(ours in map(300), seed in any::<u64>(), limit in 1usize..200) {
+    fn false_summaries_cause_bounded_work(ours in map(300), seed in any::<u64>(), limit in 1usize..200) {
         let ours: Trie = ours.into_iter().collect();
         let limits = DiffLimits { asks_max: limit, differences_max: 50 };
-        let (mut diff, mut open) = Diff::with_limits(&ours, Digest([9; 32]), limits);
-        let (mut asked, mut differences, mut state) = (open.len(), 0, seed);
-        while let Some(prefix) = open.pop() {
+        let (mut diff, mut pending) = Diff::with_limits(&ours, Digest([9; 32]), limits);
+        let (mut requested, mut differences, mut state) = (pending.len(), 0, seed);
+        while let Some(prefix) = pending.pop() {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             let present = ((state >> 20) as u16).to_le_bytes().to_vec();
             let tags = vec![Tag::of(&Digest([state as u8; 32])); ((state >> 20) as u16).count_ones() as usize];
-            let told = match state >> 60 {
+            let summary = match state >> 60 {
                 0..8 => ours.summary(&prefix),
                 8..10 => Summary::Leaves { prefix, entries: Vec::new() },
                 _ => Summary::Inner { prefix, levels: 1, present, tags },
             };
-            match diff.handle(&ours, &[told]) {
+            match diff.handle(&ours, &[summary]) {
                 Ok(step) => {
                     assert!(!step.exact);
-                    asked += step.ask.len();
+                    requested += step.ask.len();
                     differences += step.differs.len();
-                    open.extend(step.ask);
+                    pending.extend(step.ask);
                 }
                 Err(DiffError::Shape { .. } | DiffError::Misplaced { .. }) => break,
                 Err(other) => panic!("{other}"),
             }
         }
-        assert!(asked <= limit && differences <= 50);
+        assert!(requested <= limit && differences <= 50);
     }
 
     #[test]
     fn random_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..400)) {
-        if let Ok((told, _)) = postcard::take_from_bytes::<Vec<Summary>>(&bytes) {
+        if let Ok((summaries, _)) = postcard::take_from_bytes::<Vec<Summary>>(&bytes) {
             let ours: Trie = (0u8..100).map(|n| (Digest::of(&[n]), Digest([n; 32]))).collect();
             let (mut diff, _) = Diff::start(&ours, Digest::default());
-            let _ = diff.handle(&ours, &told);
+            let _ = diff.handle(&ours, &summaries);
         }
     }
 }
@@ -156,9 +155,9 @@ fn numbered(range: std::ops::Range<u32>) -> Trie {
     range.map(|n| (Digest::of(&n.to_le_bytes()), Digest::of(b"value"))).collect()
 }
 
-/// The budget, at a tenth of its size; `benches/trie.rs` measures it whole.
+/// Checks the budget with a tenth of the keys. `benches/trie.rs` measures the full size.
 #[test]
-fn ten_of_a_hundred_thousand_take_four_round_trips() {
+fn small_diff_of_large_trie_takes_four_round_trips() {
     let ours = numbered(0..100_000);
     let mut theirs = ours.clone();
     for n in 0..10u32 {
@@ -171,7 +170,7 @@ fn ten_of_a_hundred_thousand_take_four_round_trips() {
     assert!(session.bytes <= 20_000, "{} bytes", session.bytes);
 }
 
-/// Cost follows the difference, not the size.
+/// Cost depends on the size of the difference, not of the trie.
 #[test]
 fn equal_tries_exchange_nothing() {
     let session = run(&numbered(0..5_000), &numbered(0..5_000));
@@ -179,23 +178,23 @@ fn equal_tries_exchange_nothing() {
 }
 
 #[test]
-fn a_limit_cuts_short_and_the_next_session_goes_on() {
+fn truncated_sessions_eventually_converge() {
     let theirs = numbered(0..3_000);
     let mut ours = Trie::new();
     let limits = DiffLimits { asks_max: 64, differences_max: 500 };
     let mut sessions = 0;
     loop {
-        let (mut diff, mut ask) = Diff::with_limits(&ours, theirs.root(), limits);
+        let (mut diff, mut requests) = Diff::with_limits(&ours, theirs.root(), limits);
         sessions += 1;
         assert!(sessions < 100, "no progress");
-        let mut exact = ask.is_empty();
+        let mut exact = requests.is_empty();
         let mut found = Vec::new();
-        while !ask.is_empty() {
-            let told: Vec<_> = ask.iter().map(|prefix| theirs.summary(prefix)).collect();
-            let step = diff.handle(&ours, &told).unwrap();
+        while !requests.is_empty() {
+            let summaries: Vec<_> = requests.iter().map(|prefix| theirs.summary(prefix)).collect();
+            let step = diff.handle(&ours, &summaries).unwrap();
             found.extend(step.differs);
             exact = step.exact;
-            ask = step.ask;
+            requests = step.ask;
         }
         for difference in found {
             ours.insert(difference.key, difference.remote.unwrap());
@@ -208,17 +207,17 @@ fn a_limit_cuts_short_and_the_next_session_goes_on() {
 }
 
 #[test]
-fn answers_to_a_frame_of_questions_fit_a_frame() {
+fn responses_to_one_request_frame_fit_one_frame() {
     const { assert!(ASKS_PER_FRAME * SUMMARY_BYTES_MAX < 64 << 10) };
     let root = numbered(0..100_000).summary(&Prefix::ROOT);
     assert!(postcard::to_stdvec(&root).unwrap().len() <= SUMMARY_BYTES_MAX);
 }
 
 #[test]
-fn hostile_summaries_are_refused() {
+fn malformed_summaries_are_rejected() {
     let ours = numbered(0..1_000);
     let tag = Tag::of(&Digest::default());
-    let elsewhere = Prefix::ROOT.child(3).unwrap();
+    let child = Prefix::ROOT.child(3).unwrap();
     let prefix = Prefix::ROOT;
     let entry = |n: u8| (Digest([n; 32]), Digest::default());
     let inner = |levels, present: &[u8], tags| Summary::Inner {
@@ -230,10 +229,7 @@ fn hostile_summaries_are_refused() {
     let leaves = |entries| Summary::Leaves { prefix, entries };
     let shape = |levels| DiffError::Shape { prefix, levels };
     let cases = [
-        (
-            Summary::Leaves { prefix: elsewhere, entries: vec![] },
-            DiffError::Unasked { prefix: elsewhere },
-        ),
+        (Summary::Leaves { prefix: child, entries: vec![] }, DiffError::Unasked { prefix: child }),
         (inner(1, &[0, 0], 0), shape(1)),
         (inner(0, &[1, 0], 1), shape(0)),
         (inner(3, &[1, 0], 1), shape(3)),
@@ -252,38 +248,41 @@ fn hostile_summaries_are_refused() {
         ),
     ];
     for (summary, expected) in cases {
-        let (mut diff, ask) = Diff::start(&ours, Digest::default());
-        assert_eq!(ask, [Prefix::ROOT]);
+        let (mut diff, requests) = Diff::start(&ours, Digest::default());
+        assert_eq!(requests, [Prefix::ROOT]);
         assert_eq!(diff.handle(&ours, std::slice::from_ref(&summary)), Err(expected));
     }
-    // An entry that lies elsewhere, and the same answer twice (a cycle).
+    // A repeated response (a cycle), and an entry outside its prefix.
     let (mut diff, _) = Diff::start(&ours, Digest::default());
     let step = diff.handle(&ours, &[inner(1, &[8, 0], 1)]).unwrap();
-    assert_eq!(step.ask, [elsewhere]);
+    assert_eq!(step.ask, [child]);
     assert_eq!(
         diff.handle(&ours, &[inner(1, &[8, 0], 1)]),
         Err(DiffError::Unasked { prefix: Prefix::ROOT })
     );
     assert_eq!(
-        diff.handle(&ours, &[Summary::Leaves { prefix: elsewhere, entries: vec![entry(0x40)] }]),
-        Err(DiffError::Misplaced { prefix: elsewhere })
+        diff.handle(&ours, &[Summary::Leaves { prefix: child, entries: vec![entry(0x40)] }]),
+        Err(DiffError::Misplaced { prefix: child })
     );
 }
 
-/// A replica that leads ever deeper runs out of key.
+/// A peer cannot force an unbounded descent.
 #[test]
-fn depth_ends_at_the_key() {
+fn depth_is_bounded_by_key_length() {
     let ours = Trie::new();
-    let (mut diff, mut ask) = Diff::start(&ours, Digest([1; 32]));
-    let told = |prefix| Summary::Inner {
+    let (mut diff, mut requests) = Diff::start(&ours, Digest([1; 32]));
+    let summary = |prefix| Summary::Inner {
         prefix,
         levels: 1,
         present: vec![1, 0],
         tags: vec![Tag::of(&Digest([1; 32]))],
     };
     for depth in 0..64 {
-        assert_eq!(ask.len(), 1, "at depth {depth}");
-        ask = diff.handle(&ours, &[told(ask[0])]).unwrap().ask;
+        assert_eq!(requests.len(), 1, "at depth {depth}");
+        requests = diff.handle(&ours, &[summary(requests[0])]).unwrap().ask;
     }
-    assert!(matches!(diff.handle(&ours, &[told(ask[0])]), Err(DiffError::Misplaced { .. })));
+    assert!(matches!(
+        diff.handle(&ours, &[summary(requests[0])]),
+        Err(DiffError::Misplaced { .. })
+    ));
 }

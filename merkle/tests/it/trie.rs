@@ -1,11 +1,11 @@
-//! The trie against a `BTreeMap`.
+//! Model-based tests of the trie against a `BTreeMap`.
 
 use std::collections::BTreeMap;
 
 use cairn_merkle::{Digest, Prefix, Trie};
 use proptest::prelude::*;
 
-/// Keys that share long paths as well as keys that do not: few distinct bytes, some deep down.
+/// Generates both random keys and keys with long common prefixes.
 fn key() -> impl Strategy<Value = Digest> {
     prop_oneof![
         any::<[u8; 32]>().prop_map(Digest),
@@ -48,7 +48,7 @@ proptest! {
     }
 
     #[test]
-    fn root_forgets_the_order(entries in entries(200), rotate in any::<prop::sample::Index>()) {
+    fn root_is_independent_of_insertion_order(entries in entries(200), rotate in any::<prop::sample::Index>()) {
         let map: BTreeMap<_, _> = entries.into_iter().collect();
         let mut shuffled: Vec<_> = map.into_iter().collect();
         let forward: Trie = shuffled.iter().copied().collect();
@@ -65,15 +65,15 @@ proptest! {
     }
 
     #[test]
-    fn what_came_and_went_leaves_no_trace(stay in entries(120), go in entries(120)) {
-        let stay: BTreeMap<_, _> = stay.into_iter().collect();
-        let mut trie: Trie = stay.clone().into_iter().collect();
+    fn reverting_updates_restores_root(base in entries(120), transient in entries(120)) {
+        let base: BTreeMap<_, _> = base.into_iter().collect();
+        let mut trie: Trie = base.clone().into_iter().collect();
         let before = trie.root();
-        for (key, value) in &go {
+        for (key, value) in &transient {
             trie.insert(*key, *value);
         }
-        for (key, _) in &go {
-            match stay.get(key) {
+        for (key, _) in &transient {
+            match base.get(key) {
                 Some(value) => trie.insert(*key, *value),
                 None => trie.remove(key),
             };
@@ -82,11 +82,11 @@ proptest! {
     }
 
     #[test]
-    fn a_clone_is_a_snapshot(first in entries(100), then in entries(100)) {
+    fn clone_is_snapshot(first in entries(100), updates in entries(100)) {
         let trie: Trie = first.into_iter().collect();
         let before: Vec<_> = trie.iter().collect();
         let mut changed = trie.clone();
-        for (key, value) in then {
+        for (key, value) in updates {
             if value == Digest([0; 32]) {
                 changed.remove(&key);
             } else {
@@ -116,7 +116,7 @@ proptest! {
     }
 }
 
-/// The hash of the empty trie and of a known content is part of the protocol between versions.
+/// Root hashes are part of the wire protocol, so they must not change between releases.
 #[test]
 fn roots_are_stable() {
     let mut trie = Trie::new();
