@@ -109,7 +109,7 @@ impl World {
                 let Some(consumer) = self.sessions.get(&session).copied() else {
                     return;
                 };
-                let batch = self.nodes[index].batch(delivery.local);
+                let batch = self.nodes[index].batch(delivery.position);
                 let Some(event) =
                     batch.as_ref().and_then(|batch| batch.events.get(delivery.index as usize))
                 else {

@@ -52,7 +52,7 @@ fn status(
     };
     let active_generation = serving.as_ref().map_or(0, |serving| serving.generation);
     // During a rollout this is the baseline, until the node's step has come.
-    let wanted = directive.map(|directive| core.wanted(directive));
+    let wanted = directive.map(|directive| core.desired_version(directive));
     let progress = match activation.map(|activation| activation.pointers) {
         _ if desired == 0 => Progress::None,
         _ if rejected.is_some() => Progress::Rejected,

@@ -1,7 +1,7 @@
 //! Activation: the state machine that turns a channel's directive into a live version.
 //!
-//! The steps are heard → fetched → verified → stored → staged → active. Each channel has one pointer per
-//! step: the highest generation that has reached it. The invariant
+//! The steps are `heard` (directive received) → `fetched` → `verified` → `stored` → `staged` → `active`. Each
+//! channel has one pointer per step: the highest generation that has reached it. The invariant
 //!
 //! `active ≤ staged ≤ stored ≤ verified ≤ fetched ≤ heard`
 //!
@@ -26,7 +26,7 @@ use crate::input::{StageFault, Ticket};
 use crate::output::{Output, Write};
 use crate::status::{ActivationRecord, ChannelStatus, Pointers, Rejection};
 
-/// How far the content of a bundle has come.
+/// The download state of a bundle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Content {
     Fetched,
@@ -34,14 +34,14 @@ enum Content {
     Stored,
 }
 
-/// Where the candidate of a channel is.
+/// The activation step of a channel's candidate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
-    /// Its content is on its way.
+    /// The bundle is being fetched.
     Waiting,
-    /// The shell builds and tries it.
+    /// The shell is compiling and smoke-testing the bundle.
     Staging,
-    /// Its record is on its way to the disk.
+    /// The activation record is being written.
     Recording(Ticket),
 }
 
@@ -53,29 +53,29 @@ struct Candidate {
 
 #[derive(Debug, Default)]
 struct Channel {
-    /// The place of the newest directive in the order of its channel.
+    /// The order key of the newest directive: generation, break-glass flag and digest.
     newest: Option<(u64, bool, Digest)>,
     candidate: Option<Candidate>,
     /// The desired version, while a fallback is the candidate.
     deferred: Option<ActivationRecord>,
     /// The fallbacks that were tried under the newest directive.
     fallbacks: BTreeSet<Digest>,
-    /// What went live, newest first, each bundle once; the first is live.
-    kept: Vec<ActivationRecord>,
+    /// Activated versions, newest first and without duplicates. The first is the live version.
+    history: Vec<ActivationRecord>,
     live: bool,
     rejected: Option<Rejection>,
     pointers: Pointers,
 }
 
-/// Every channel of this node.
+/// The activation state of all channels.
 #[derive(Debug)]
 pub(crate) struct Activation {
     channels: BTreeMap<String, Channel>,
     content: BTreeMap<Digest, Content>,
     writes: BTreeMap<Ticket, String>,
-    /// Bundles that the shell staged before any directive named them.
+    /// Bundles that the shell staged before any directive referenced them.
     prepared: BTreeSet<Digest>,
-    wanted: BTreeSet<String>,
+    served_channels: BTreeSet<String>,
     is_serving: bool,
     node: NodeId,
     zone: Option<String>,
@@ -86,19 +86,19 @@ pub(crate) struct Activation {
     activate_before_verify: bool,
 }
 
-/// Tickets of this module have this bit, so that they never meet those of the cursors.
+/// Distinguishes activation tickets from cursor tickets.
 const TICKET_BIT: u64 = 1 << 63;
 
 impl Activation {
-    /// `stored` are the bundles that are wholly on disk.
+    /// `stored` lists the bundles that are complete on disk.
     pub(crate) fn new(
         config: &Config,
         node: NodeId,
         records: BTreeMap<String, Vec<ActivationRecord>>,
         stored: BTreeSet<Digest>,
     ) -> Activation {
-        let channels = records.into_iter().map(|(name, kept)| {
-            let channel = Channel { kept, ..Channel::default() };
+        let channels = records.into_iter().map(|(name, history)| {
+            let channel = Channel { history, ..Channel::default() };
             (name, channel)
         });
         Activation {
@@ -106,7 +106,7 @@ impl Activation {
             content: stored.into_iter().map(|digest| (digest, Content::Stored)).collect(),
             writes: BTreeMap::new(),
             prepared: BTreeSet::new(),
-            wanted: config.channels.iter().cloned().collect(),
+            served_channels: config.channels.iter().cloned().collect(),
             is_serving: config.is_serving,
             node,
             zone: config.zone.clone(),
@@ -118,10 +118,10 @@ impl Activation {
         }
     }
 
-    /// Before anything else: every channel serves what it served last, from the store alone.
+    /// Reactivates each channel's last version from the local store. Must be called first.
     pub(crate) fn start(&mut self, out: &mut Vec<Output>) {
         for (name, channel) in &mut self.channels {
-            let Some(last) = channel.kept.first() else {
+            let Some(last) = channel.history.first() else {
                 continue;
             };
             let generation = last.generation;
@@ -138,43 +138,51 @@ impl Activation {
         }
     }
 
-    /// The version that a directive wants this node to serve.
+    /// Returns the version that `directive` assigns to this node.
     pub(crate) fn version_of<'a>(&self, directive: &'a Directive) -> &'a BundleRef {
-        directive.version_for(&self.who())
+        directive.version_for(&self.selector())
     }
 
-    /// What decides whether this node takes part in a rollout's step.
-    pub(crate) fn who(&self) -> Selector<'_> {
+    /// Returns the attributes that rollout steps select this node by.
+    pub(crate) fn selector(&self) -> Selector<'_> {
         let Activation { node, labels, has_games, .. } = self;
         Selector { node, zone: self.zone.as_deref(), labels, has_games: *has_games }
     }
 
-    /// A directive is accepted and on its way to the disk. When nothing but a write is left until its
-    /// version serves, that write follows at once and joins the directive's: one fsync for both.
-    pub(crate) fn accepted(
+    /// Handles a directive that is accepted but not yet durable. If its version is already staged, activation
+    /// starts immediately, so that both records share one fsync.
+    pub(crate) fn on_accepted(
         &mut self,
         directive: &Directive,
         digest: Digest,
         out: &mut Vec<Output>,
     ) {
         let version = self.version_of(directive).digest;
-        let kept = self.channels.get(&directive.channel).map_or(&[][..], |channel| &channel.kept);
-        if self.prepared.contains(&version) || kept.iter().any(|record| record.digest == version) {
-            self.heard(directive, digest, out);
+        let history =
+            self.channels.get(&directive.channel).map_or(&[][..], |channel| &channel.history);
+        if self.prepared.contains(&version) || history.iter().any(|record| record.digest == version)
+        {
+            self.on_directive(directive, digest, out);
         }
     }
 
-    /// The shell has staged a bundle that no directive asked for yet.
+    /// Records that the shell has staged a bundle ahead of any directive.
     pub(crate) fn prepared(&mut self, digest: Digest) {
         if self.content.get(&digest) == Some(&Content::Stored) {
             self.prepared.insert(digest);
         }
     }
 
-    /// A directive is accepted and durable. `digest` is the directive's own.
-    pub(crate) fn heard(&mut self, directive: &Directive, digest: Digest, out: &mut Vec<Output>) {
-        let is_wanted = self.wanted.is_empty() || self.wanted.contains(&directive.channel);
-        if directive.deleted || !self.is_serving || !is_wanted {
+    /// Handles an accepted, durable directive. `digest` is the digest of the directive, not of its bundle.
+    pub(crate) fn on_directive(
+        &mut self,
+        directive: &Directive,
+        digest: Digest,
+        out: &mut Vec<Output>,
+    ) {
+        let is_served =
+            self.served_channels.is_empty() || self.served_channels.contains(&directive.channel);
+        if directive.deleted || !self.is_serving || !is_served {
             return;
         }
         let version = self.version_of(directive);
@@ -184,23 +192,23 @@ impl Activation {
             version: version.version.clone(),
         };
         let channel = self.channels.entry(directive.channel.clone()).or_default();
-        let place = (directive.generation, directive.break_glass, digest);
-        if channel.newest.is_some_and(|newest| newest >= place) {
+        let order = (directive.generation, directive.break_glass, digest);
+        if channel.newest.is_some_and(|newest| newest >= order) {
             return;
         }
-        channel.newest = Some(place);
+        channel.newest = Some(order);
         channel.deferred = None;
         channel.fallbacks.clear();
         channel.pointers.heard = channel.pointers.heard.max(directive.generation);
         channel.pointers.assert_ordered();
-        if channel.live && channel.kept.first() == Some(&record) {
-            // A restart: this directive is what is live already.
+        if channel.live && channel.history.first() == Some(&record) {
+            // After a restart, this directive is already live.
             channel.candidate = None;
             return;
         }
         let refused = channel.rejected.as_ref().map(|last| (last.generation, last.digest));
         if refused == Some((record.generation, record.digest)) {
-            // The winner of a tie asks for the same again: it was found out what becomes of it.
+            // The winner of a generation tie targets a version that was already rejected.
             channel.candidate.take_if(|candidate| candidate.record != record);
             return;
         }
@@ -211,7 +219,7 @@ impl Activation {
         self.progress(&directive.channel, out);
     }
 
-    /// Nobody supplies the version that `directive` wants here. If nothing is live, the latest earlier version
+    /// Handles a desired version that no source can supply. If nothing is live, the latest earlier version
     /// that is stored and not quarantined becomes the candidate.
     pub(crate) fn fall_back(&mut self, directive: &Directive, out: &mut Vec<Output>) {
         let Some(channel) = self.channels.get_mut(&directive.channel) else { return };
@@ -237,7 +245,7 @@ impl Activation {
         self.progress(&directive.channel, out);
     }
 
-    /// After a fallback has gone live or failed, the desired version is the candidate again.
+    /// Restores the desired version as the candidate, after a fallback has gone live or failed.
     fn resume(&mut self, name: &str, out: &mut Vec<Output>) {
         let Some(channel) = self.channels.get_mut(name) else { return };
         if let Some(record) = channel.deferred.take() {
@@ -246,28 +254,28 @@ impl Activation {
         }
     }
 
-    /// The manifest of a bundle arrived.
+    /// Records that a bundle's manifest has arrived.
     pub(crate) fn fetched(&mut self, digest: Digest, out: &mut Vec<Output>) {
-        self.reached(digest, Content::Fetched, out);
+        self.advance_content(digest, Content::Fetched, out);
     }
 
-    /// The manifest's signature holds.
+    /// Records that a manifest's signature is valid.
     pub(crate) fn verified(&mut self, digest: Digest, out: &mut Vec<Output>) {
-        self.reached(digest, Content::Verified, out);
+        self.advance_content(digest, Content::Verified, out);
     }
 
-    /// Everything that the bundle names is here and durable.
+    /// Records that a bundle is complete and durable.
     pub(crate) fn stored(&mut self, digest: Digest, out: &mut Vec<Output>) {
-        self.reached(digest, Content::Stored, out);
+        self.advance_content(digest, Content::Stored, out);
     }
 
-    /// The bundle is gone from the store.
+    /// Records that a bundle was deleted from the store.
     pub(crate) fn removed(&mut self, digest: &Digest) {
         self.content.remove(digest);
         self.prepared.remove(digest);
     }
 
-    fn reached(&mut self, digest: Digest, content: Content, out: &mut Vec<Output>) {
+    fn advance_content(&mut self, digest: Digest, content: Content, out: &mut Vec<Output>) {
         let known = self.content.entry(digest).or_insert(content);
         *known = content.max(*known);
         let waiting: Vec<String> = self
@@ -285,8 +293,7 @@ impl Activation {
         }
     }
 
-    /// Moves the pointers of a waiting candidate as far as its content has come; when all of it
-    /// is stored, staging begins.
+    /// Advances a waiting candidate's pointers to its download state, and starts staging once it is stored.
     fn progress(&mut self, name: &str, out: &mut Vec<Output>) {
         let Some(channel) = self.channels.get_mut(name) else {
             return;
@@ -317,7 +324,7 @@ impl Activation {
         pointers.assert_ordered();
     }
 
-    /// The shell's answer to [`Output::Stage`]. One that was superseded meanwhile is ignored.
+    /// Handles the result of [`Output::Stage`]. Ignores results for superseded candidates.
     pub(crate) fn staged(
         &mut self,
         name: &str,
@@ -347,7 +354,7 @@ impl Activation {
         self.tickets += 1;
         let ticket = Ticket(self.tickets);
         candidate.step = Step::Recording(ticket);
-        let records = kept_with(&channel.kept, &candidate.record, self.versions_kept);
+        let records = history_with(&channel.history, &candidate.record, self.versions_kept);
         self.writes.insert(ticket, name.to_owned());
         out.push(Output::Persist {
             ticket,
@@ -355,7 +362,7 @@ impl Activation {
         });
     }
 
-    /// A transaction is durable. False when it was not one of ours.
+    /// Activates the candidate whose record is now durable. Returns false for an unknown ticket.
     pub(crate) fn persisted(&mut self, ticket: Ticket, out: &mut Vec<Output>) -> bool {
         let Some(name) = self.writes.remove(&ticket) else {
             return false;
@@ -363,12 +370,12 @@ impl Activation {
         let Some(channel) = self.channels.get_mut(&name) else {
             return true;
         };
-        // A newer directive may have come while the record was written: then the newer one goes
-        // its own way. The record on disk is of a generation that may be served all the same.
+        // A newer directive may have replaced the candidate during the write. The record on disk is still
+        // valid to serve after a restart.
         let recorded =
             channel.candidate.take_if(|candidate| candidate.step == Step::Recording(ticket));
         if let Some(Candidate { record, .. }) = recorded {
-            channel.kept = kept_with(&channel.kept, &record, self.versions_kept);
+            channel.history = history_with(&channel.history, &record, self.versions_kept);
             channel.live = true;
             channel.rejected = None;
             channel.pointers.active = channel.pointers.active.max(record.generation);
@@ -379,8 +386,8 @@ impl Activation {
         true
     }
 
-    /// What was to go live at a restart cannot be mapped. The next older version serves, and the
-    /// newest directive is staged again from the store.
+    /// Handles an image that cannot be mapped after a restart. Activates the next older version, and restages
+    /// the newest from the store.
     pub(crate) fn failed(
         &mut self,
         name: &str,
@@ -392,14 +399,14 @@ impl Activation {
             return;
         };
         let Some(failed) =
-            channel.kept.first().filter(|record| record.generation == generation).cloned()
+            channel.history.first().filter(|record| record.generation == generation).cloned()
         else {
             return;
         };
-        channel.kept.remove(0);
+        channel.history.remove(0);
         channel.live = false;
         channel.rejected = Some(Rejection { generation, digest: failed.digest, fault });
-        if let Some(older) = channel.kept.first() {
+        if let Some(older) = channel.history.first() {
             channel.live = true;
             out.push(Output::Activate { channel: name.to_owned(), record: older.clone() });
         }
@@ -409,12 +416,12 @@ impl Activation {
         }
     }
 
-    /// Where every channel is, in order of names.
+    /// Returns the status of every channel, sorted by name.
     pub(crate) fn status(&self) -> Vec<ChannelStatus> {
         let status = |(name, channel): (&String, &Channel)| ChannelStatus {
             channel: name.clone(),
-            live: channel.live.then(|| channel.kept.first().cloned()).flatten(),
-            kept: channel.kept.clone(),
+            live: channel.live.then(|| channel.history.first().cloned()).flatten(),
+            kept: channel.history.clone(),
             candidate: channel.candidate.as_ref().map(|candidate| candidate.record.clone()),
             rejected: channel.rejected.clone(),
             pointers: channel.pointers,
@@ -423,13 +430,13 @@ impl Activation {
     }
 }
 
-/// `kept` with `newest` on top: each bundle once, at most `max` of them.
-fn kept_with(
-    kept: &[ActivationRecord],
+/// Returns `history` with `newest` prepended, deduplicated by bundle and truncated to `max`.
+fn history_with(
+    history: &[ActivationRecord],
     newest: &ActivationRecord,
     max: usize,
 ) -> Vec<ActivationRecord> {
-    let older = kept.iter().filter(|record| record.digest != newest.digest);
+    let older = history.iter().filter(|record| record.digest != newest.digest);
     std::iter::once(newest).chain(older).take(max).cloned().collect()
 }
 

@@ -1,4 +1,4 @@
-//! The agent's core as one plain struct: a replica, the consumers and the channels.
+//! The agent's core, which combines the replica, the consumers and channel activation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,10 +18,9 @@ use crate::output::Output;
 use crate::owner::Owner;
 use crate::status::{ActivationRecord, ChannelStatus, ConsumerStatus};
 
-/// What an agent starts from: a pure function of what is on disk.
+/// The agent's state as recovered from disk.
 #[derive(Clone, Debug)]
 pub struct Recovered {
-    /// The replica's part.
     pub replica: cairn_gossip::Recovered,
     /// The last [`Write::Cursor`](crate::Write::Cursor) of each consumer.
     pub cursors: BTreeMap<String, Cursor>,
@@ -33,35 +32,33 @@ pub struct Recovered {
     pub activations: BTreeMap<String, Vec<ActivationRecord>>,
 }
 
-/// Most new consumers that wait for this node to learn the fleet's present. More are told to retry.
-const EARLY_MAX: usize = 1_024;
+/// Maximum number of new consumers that wait for this node to synchronize. Further consumers must retry.
+const PENDING_OPENS_MAX: usize = 1_024;
 
-/// An agent without I/O: give it what happened, do what it says.
+/// The agent's sans-I/O state machine, which turns inputs into effects.
 pub struct Agent {
     replica: Replica,
     consumers: Consumers,
     activation: Activation,
     log: Log,
-    /// New consumers that came before anybody told what there is: they start from now, once that is
-    /// known. Each has a deadline.
-    early: Vec<(Open, Time)>,
+    /// New sessions that wait for this node to learn the join point from a peer, each with a deadline.
+    pending_opens: Vec<(Open, Time)>,
     join_wait_max: Duration,
-    /// The newest epoch that was in force here.
+    /// The latest epoch that this node has applied.
     epoch: u32,
-    /// The newest directive of each channel on disk, until the start.
+    /// The newest stored directive of each channel. Consumed at startup.
     recovered: Vec<(Directive, cairn_merkle::Digest)>,
     armed: Option<Time>,
-    /// Reused, so that a call that only gossips allocates nothing here.
+    /// Reused buffer for the replica's outputs, so that pure gossip does not allocate here.
     scratch: Vec<cairn_gossip::Output>,
-    /// As above.
-    made: Vec<Output>,
+    /// Reused buffer for the outputs derived from `scratch`.
+    derived: Vec<Output>,
 }
 
 impl Agent {
-    /// An agent that has not started: give it [`cairn_gossip::Input::Start`] first.
+    /// Creates an agent. Its first input must be [`cairn_gossip::Input::Start`].
     ///
-    /// `seed` decides every choice that is not forced, for example whom to probe. Cost: linear in
-    /// the recovered log.
+    /// `seed` drives every random choice, such as probe targets. Takes time linear in the recovered log.
     #[must_use]
     pub fn new(
         config: Config,
@@ -72,22 +69,23 @@ impl Agent {
     ) -> Agent {
         let Recovered { replica, cursors, idle, owners, activations } = recovered;
         let mut log = Log::new(replica.log.paging());
-        replica.dropped.iter().for_each(|life| log.skip(life));
+        replica.dropped.iter().for_each(|prefix| log.skip(prefix));
         log.evicted = replica.evicted.clone();
         let (headers, first) = (replica.log.clone(), replica.log_first);
         let stored: BTreeSet<_> = replica
             .bundles
             .iter()
             .filter(|bundle| {
-                let held = |blob: &cairn_gossip::BlobRef| replica.blobs.contains_key(&blob.digest);
-                bundle.blobs.iter().all(held)
+                let is_stored =
+                    |blob: &cairn_gossip::BlobRef| replica.blobs.contains_key(&blob.digest);
+                bundle.blobs.iter().all(is_stored)
             })
             .map(|bundle| bundle.digest)
             .collect();
         let directives = replica.channels.values().filter_map(|record| {
             let newest = record.newest()?;
-            // It was verified before it was written; one that no longer reads is a damaged
-            // disk, and then what was live stays live.
+            // The directive was verified before it was written, so a decoding error means disk corruption.
+            // The live version then stays live.
             Some((Directive::decode(&newest.body).ok()?, newest.digest()))
         });
         let node = NodeId::of_key(&sign.key());
@@ -98,42 +96,42 @@ impl Agent {
             activation: Activation::new(&config, node, activations, stored),
             replica: Replica::new(config.gossip, verify, sign, replica, seed),
             log,
-            early: Vec::new(),
+            pending_opens: Vec::new(),
             epoch: 0,
             armed: None,
             scratch: Vec::new(),
-            made: Vec::new(),
+            derived: Vec::new(),
         };
-        for (local, header) in (first..).zip(headers.iter()) {
-            agent.log.push(local, &header, &[], |key| agent.replica.first_copy(key));
+        for (position, header) in (first..).zip(headers.iter()) {
+            agent.log.push(position, &header, &[], |key| agent.replica.first_copy(key));
         }
-        agent.log.raise(agent.replica.vector().horizon());
+        agent.log.raise_horizon(agent.replica.vector().horizon());
         agent.epoch = agent.replica.epoch(Time::ZERO).0.number;
         agent
     }
 
     /// Drops the state of the epochs that the replica has expired. Returns whether the epoch
     /// changed.
-    fn raise(&mut self, now: Time, out: &mut Vec<Output>) -> bool {
-        let floor = self.replica.vector().horizon();
-        let is_higher = floor > self.log.delivered().horizon();
+    fn expire_epochs(&mut self, now: Time, out: &mut Vec<Output>) -> bool {
+        let horizon = self.replica.vector().horizon();
+        let is_higher = horizon > self.log.delivered().horizon();
         if is_higher {
-            let knows_all = self.epoch >= floor;
-            self.consumers.raise(floor, knows_all.then_some(&self.log), out);
-            self.log.raise(floor);
+            let is_log_complete = self.epoch >= horizon;
+            self.consumers.raise_horizon(horizon, is_log_complete.then_some(&self.log), out);
+            self.log.raise_horizon(horizon);
         }
         let previous = std::mem::replace(&mut self.epoch, self.replica.epoch(now).0.number);
         is_higher || previous < self.epoch
     }
 
     fn open(&mut self, open: Open, out: &mut Vec<Output>) {
-        self.list_running();
+        self.refresh_running();
         let (log, replica) = (&self.log, &self.replica);
-        // The present is the fleet's: this node may still be catching up with it.
-        self.consumers.open(open, || log.lives.cursor(&replica.fleet_vector()), log, out);
+        // Start from the fleet's latest events, because this node may still be catching up.
+        self.consumers.open(open, || log.incarnations.cursor(&replica.fleet_vector()), log, out);
     }
 
-    fn list_running(&mut self) {
+    fn refresh_running(&mut self) {
         let streams = self.replica.vector().iter().map(|(stream, _)| *stream);
         self.log.running = streams.filter(|stream| self.replica.is_running(stream)).collect();
     }
@@ -149,9 +147,9 @@ impl Agent {
         };
     }
 
-    /// Takes one thing that happened and adds what to do to `out`, in the order to do it.
+    /// Handles one input and appends the resulting effects to `out`, in order.
     ///
-    /// Never blocks, reads no clock and does no I/O. `now` never goes back.
+    /// Never blocks, reads no clock and does no I/O. `now` must be monotonic.
     pub fn handle(&mut self, input: Input, now: Time, out: &mut Vec<Output>) {
         self.observe(now);
         match input {
@@ -159,22 +157,22 @@ impl Agent {
             Input::Timer => {
                 self.armed.take_if(|at| *at <= now);
                 for (Open { session, .. }, _) in
-                    self.early.extract_if(.., |(_, deadline)| *deadline <= now)
+                    self.pending_opens.extract_if(.., |(_, deadline)| *deadline <= now)
                 {
                     out.push(Output::Closed { session, reason: ConsumerError::NotSynchronized });
                 }
                 if self.consumers.has_unresolved() {
-                    self.list_running();
+                    self.refresh_running();
                 }
                 self.consumers.expire(&self.log, out);
-                self.consumers.walk(&self.log, out);
+                self.consumers.resume_scans(&self.log, out);
             }
             Input::Open { session, subscription, wall_ms } => {
                 let open = Open { session, subscription, wall_ms };
                 if !self.consumers.needs_peer(&open, self.replica.has_join_point()) {
                     self.open(open, out);
-                } else if self.early.len() < EARLY_MAX {
-                    self.early.push((open, now.plus(self.join_wait_max)));
+                } else if self.pending_opens.len() < PENDING_OPENS_MAX {
+                    self.pending_opens.push((open, now.plus(self.join_wait_max)));
                 } else {
                     out.push(Output::Closed { session, reason: ConsumerError::NotSynchronized });
                 }
@@ -184,7 +182,7 @@ impl Agent {
                 self.consumers.ack(request, (&name, instance), cursor, &self.log, out)
             }
             Input::Close { session } => {
-                self.early.retain(|(open, _)| open.session != session);
+                self.pending_opens.retain(|(open, _)| open.session != session);
                 self.consumers.close(session, out);
             }
             Input::Persisted { ticket } => {
@@ -205,8 +203,8 @@ impl Agent {
                 self.activation.failed(&channel, generation, fault, out)
             }
         }
-        let early = self.early.first().map(|(_, deadline)| *deadline);
-        if let Some(at) = self.consumers.wakes_at().into_iter().chain(early).min()
+        let open_deadline = self.pending_opens.first().map(|(_, deadline)| *deadline);
+        if let Some(at) = self.consumers.next_deadline().into_iter().chain(open_deadline).min()
             && self.armed.is_none_or(|armed| at < armed)
         {
             self.armed = Some(at);
@@ -220,7 +218,7 @@ impl Agent {
                 self.consumers.start();
                 self.activation.start(out);
                 for (directive, digest) in std::mem::take(&mut self.recovered) {
-                    self.activation.heard(&directive, digest, out);
+                    self.activation.on_directive(&directive, digest, out);
                 }
             }
             cairn_gossip::Input::EnvelopeOpened { digest, result: Ok(_) } => {
@@ -228,14 +226,14 @@ impl Agent {
             }
             _ => {}
         }
-        let mut told = std::mem::take(&mut self.scratch);
-        self.replica.handle(input, now, &mut told);
+        let mut outputs = std::mem::take(&mut self.scratch);
+        self.replica.handle(input, now, &mut outputs);
         self.observe(now);
         let mut log_changed = false;
-        // What the replica says comes before what the agent makes of it, so that a shell knows a
-        // directive and its trace before it is asked to stage.
-        let mut made = std::mem::take(&mut self.made);
-        for output in told.drain(..) {
+        // The replica's outputs precede the derived outputs, so that the shell has a directive and its trace
+        // before the request to stage it.
+        let mut derived = std::mem::take(&mut self.derived);
+        for output in outputs.drain(..) {
             match &output {
                 cairn_gossip::Output::Delivered { position, header, suppressed, .. } => {
                     self.log
@@ -243,119 +241,119 @@ impl Agent {
                     log_changed = true;
                 }
                 cairn_gossip::Output::Truncated { first } => {
-                    self.log.forget(*first);
+                    self.log.truncate_before(*first);
                     log_changed = true;
                 }
                 cairn_gossip::Output::Gap { streams, copies } => {
                     copies.iter().for_each(|(first, copy)| self.log.add_copy(*first, *copy));
-                    streams.iter().for_each(|life| self.log.skip(life));
+                    streams.iter().for_each(|prefix| self.log.skip(prefix));
                     log_changed = true;
                 }
                 cairn_gossip::Output::ChannelChanged { directive, record, .. } => {
-                    // Made of the same register by the replica, so there is a newest one.
+                    // The replica took `directive` from `record`, so the record is not empty.
                     if let Some(newest) = record.newest() {
-                        self.activation.heard(directive, newest.digest(), &mut made);
+                        self.activation.on_directive(directive, newest.digest(), &mut derived);
                     }
                 }
                 cairn_gossip::Output::OpenEnvelope { digest, .. } => {
-                    self.activation.fetched(*digest, &mut made);
+                    self.activation.fetched(*digest, &mut derived);
                 }
                 cairn_gossip::Output::BundleStored { digest, .. } => {
-                    self.activation.stored(*digest, &mut made);
+                    self.activation.stored(*digest, &mut derived);
                 }
                 cairn_gossip::Output::Persist { writes, .. } => {
                     for write in writes {
-                        self.written_by_replica(write, &mut made);
+                        self.on_replica_write(write, &mut derived);
                     }
                 }
                 _ => {}
             }
             out.push(Output::Gossip(output));
-            out.append(&mut made);
+            out.append(&mut derived);
         }
-        self.scratch = told;
-        self.made = made;
-        // A session may have waited for what is forgotten now.
-        if self.raise(now, out) || log_changed {
+        self.scratch = outputs;
+        self.derived = derived;
+        // A session may have been waiting for events that have now expired.
+        if self.expire_epochs(now, out) || log_changed {
             if self.consumers.has_unresolved() {
-                self.list_running();
+                self.refresh_running();
             }
             self.consumers.pump(&self.log, out);
         }
-        let has_compared = self.replica.has_join_point();
-        let ready =
-            self.early.extract_if(.., |(open, _)| !self.consumers.needs_peer(open, has_compared));
+        let has_join_point = self.replica.has_join_point();
+        let ready = self
+            .pending_opens
+            .extract_if(.., |(open, _)| !self.consumers.needs_peer(open, has_join_point));
         ready.collect::<Vec<_>>().into_iter().for_each(|(open, _)| self.open(open, out));
     }
 
-    /// The replica has something written: what goes live with it is written with it.
-    fn written_by_replica(&mut self, write: &cairn_gossip::Write, out: &mut Vec<Output>) {
+    /// Observes a replica write, so that a resulting activation can share its fsync.
+    fn on_replica_write(&mut self, write: &cairn_gossip::Write, out: &mut Vec<Output>) {
         match write {
             cairn_gossip::Write::RemoveBundle { digest, .. } => self.activation.removed(digest),
             cairn_gossip::Write::Evicted(stream, summary) => {
                 self.log.evicted.insert(*stream, summary.clone());
             }
             cairn_gossip::Write::Channel { record, .. } => {
-                // It was checked before it is written, so there is a newest one and it reads.
+                // The record was validated, so it is not empty and decodes.
                 if let Some(newest) = record.newest()
                     && let Ok(directive) = Directive::decode(&newest.body)
                 {
-                    self.activation.accepted(&directive, newest.digest(), out);
+                    self.activation.on_accepted(&directive, newest.digest(), out);
                 }
             }
             _ => {}
         }
     }
 
-    /// The version that a directive wants this node to serve: in a release in steps the old one,
-    /// until its step comes.
+    /// Returns the version that `directive` assigns to this node. In a staged rollout, that is the baseline
+    /// until a step selects the node.
     #[must_use]
-    pub fn wanted<'a>(&self, directive: &'a Directive) -> &'a BundleRef {
+    pub fn desired_version<'a>(&self, directive: &'a Directive) -> &'a BundleRef {
         self.activation.version_of(directive)
     }
 
-    /// What decides whether this node takes part in a rollout's step.
+    /// Returns the attributes that rollout steps select this node by.
     #[must_use]
-    pub fn who(&self) -> Selector<'_> {
-        self.activation.who()
+    pub fn selector(&self) -> Selector<'_> {
+        self.activation.selector()
     }
 
-    /// The replica, to read from.
     #[must_use]
     pub fn replica(&self) -> &Replica {
         &self.replica
     }
 
-    /// Whether a cursor is stored under this name.
+    /// Returns whether a cursor is stored under `name`.
     #[must_use]
-    pub fn knows_consumer(&self, name: &str) -> bool {
-        self.consumers.knows(name)
+    pub fn has_consumer(&self, name: &str) -> bool {
+        self.consumers.contains(name)
     }
 
-    /// Everything delivered here, as a vector: what consumers can have seen at this node.
+    /// Returns the version vector of all events that are available to local consumers.
     #[must_use]
     pub fn delivered(&self) -> &VersionVector {
         self.log.delivered()
     }
 
-    /// Where every channel is, in order of names. Linear in channels.
+    /// Returns the status of every channel, sorted by name. O(channels).
     #[must_use]
     pub fn channels(&self) -> Vec<ChannelStatus> {
         self.activation.status()
     }
 
-    /// The consumers whose sessions wait for events that this node does not have.
+    /// Returns the consumers whose sessions are blocked on missing events.
     pub fn waiting_consumers(&self) -> impl Iterator<Item = &str> {
         self.consumers.waiting()
     }
 
-    /// The number of consumer names, and its limit.
+    /// Returns the number of consumer names, and its limit.
     #[must_use]
     pub fn consumers_count(&self) -> (usize, usize) {
         self.consumers.count()
     }
 
-    /// Every consumer, in order of names. Linear in consumers times streams.
+    /// Returns the status of every consumer, sorted by name. O(consumers × streams).
     #[must_use]
     pub fn consumers(&self, now: Time) -> Vec<ConsumerStatus> {
         let delivered = self.log.delivered();

@@ -2,61 +2,58 @@
 
 use std::time::Duration;
 
-/// Knobs of the agent's core. [`Config::new`] is what ships.
+/// Settings of the agent's core. [`Config::new`] returns the production defaults.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The replica's own knobs.
     pub gossip: cairn_gossip::Config,
-    /// Channels that this node makes live, as `<ruleset>/<name>`; empty means every channel.
+    /// Channels that this node serves, as `<ruleset>/<name>`; empty means every channel.
     ///
     /// The records of other channels are still replicated.
     pub channels: Vec<String>,
-    /// Whether this node makes any channel live. A dedicated controller does not.
+    /// Whether this node serves any channel. A dedicated controller does not.
     pub is_serving: bool,
-    /// The zone and the labels of this node: they decide with its id in which step of a release it
-    /// takes part.
+    /// This node's zone. Zone, labels and node id determine the rollout step that selects the node.
     pub zone: Option<String>,
     /// See [`Config::zone`].
     pub labels: Vec<String>,
     /// Whether games read from this node. Without games it stays on the baseline during a rollout.
     pub has_games: bool,
-    /// Deliveries that a session may have without an ack.
+    /// Maximum number of unacknowledged deliveries per session.
     ///
-    /// More keeps a distant consumer busy, fewer bounds what it is given again after a crash.
-    /// When full, the session waits; nothing is dropped. 256 is a guess until it is measured.
+    /// A higher value keeps a high-latency consumer busy; a lower value bounds redelivery after a crash. At
+    /// the limit the session pauses, and nothing is dropped. The default, 256, is an unmeasured guess.
     pub unacked_max: usize,
-    /// Sessions open at a time. One more is refused with
+    /// Maximum number of open sessions. Further sessions fail with
     /// [`ConsumerError::TooManySessions`](crate::ConsumerError::TooManySessions).
     pub sessions_max: usize,
-    /// Named consumers whose cursors are kept. One more is refused with
+    /// Maximum number of stored cursors. Further consumers fail with
     /// [`ConsumerError::TooManyConsumers`](crate::ConsumerError::TooManyConsumers).
     pub consumers_max: usize,
-    /// For how much of this node's running time an unused name is kept. A consumer that returns later is told
-    /// that it is new.
+    /// Retention of an unused consumer name, in node uptime. A consumer that returns later is reported as
+    /// new.
     pub consumer_idle_max: Duration,
-    /// How long a new consumer waits for this node to learn the fleet's present, before it is told to retry.
+    /// Timeout for a new consumer while this node learns the join point. The consumer must then retry.
     pub join_wait_max: Duration,
-    /// Acks of one consumer that wait for a cursor write. One more is refused with
-    /// [`ConsumerError::TooManyAcks`](crate::ConsumerError::TooManyAcks) and may be sent again.
+    /// Maximum number of acks per consumer that wait for a cursor write. Further acks fail with
+    /// [`ConsumerError::TooManyAcks`](crate::ConsumerError::TooManyAcks) and may be retried.
     pub acks_waiting_max: usize,
-    /// How long a session waits for this node to catch up, for as far as it must: for lives that its
-    /// cursor names and that have not begun here, and with keyed events for what the consumer has seen
-    /// elsewhere. Longer bears a node that has much to catch up with.
+    /// Timeout for a session that is blocked until this node catches up. A session blocks on unknown stream
+    /// incarnations in its cursor and, before a keyed event, on events that it received elsewhere. A higher
+    /// value tolerates a larger backlog.
     pub cursor_wait_max: Duration,
-    /// After how long what a consumer has seen elsewhere, and nobody brings here, counts as lost with its
-    /// node. Until then it holds keyed events back. Longer gives no consumer a second copy of a key after a
-    /// longer partition.
+    /// Time after which events that a cursor covers, but that have not arrived, are presumed lost with their
+    /// node. Until then they block keyed events. A higher value prevents duplicate keys across longer
+    /// partitions.
     pub cursor_lost_after: Duration,
-    /// Versions that stay staged per channel, the live one included, so that going back to one of
-    /// them needs no download and no compilation.
+    /// Number of versions that stay staged per channel, including the live version. A rollback to them needs
+    /// no download or compilation.
     pub versions_kept: usize,
-    /// Bugs that the tests put back.
     #[doc(hidden)]
     pub defects: Defects,
 }
 
 impl Config {
-    /// What ships, over a replica with these knobs.
+    /// Returns the production defaults, with the given replica settings.
     #[must_use]
     pub fn new(gossip: cairn_gossip::Config) -> Config {
         Config {
@@ -80,19 +77,19 @@ impl Config {
     }
 }
 
-/// Fixed bugs, put back one at a time to prove that the checkers see them. Never set outside tests.
+/// Seeded defects, enabled one at a time to prove that the checkers detect them. Never set outside tests.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Defects {
-    /// Answers an ack when the cursor's write is handed over, not when it is durable.
+    /// Confirms an ack when the cursor write is submitted, before it is durable.
     pub ack_before_fsync: bool,
     /// Never writes a cursor.
     pub cursor_in_memory: bool,
-    /// Makes a version live when its directive arrives.
+    /// Activates a version as soon as its directive arrives.
     pub activate_before_verify: bool,
-    /// Believes that no event arrives twice while a session runs.
+    /// Skips the cursor check for events that arrive during a session.
     pub deliver_again: bool,
-    /// Starts the clock for lost events only when one session has waited in vain, which no short poll does.
+    /// Starts the lost-event timer only when a session times out, which short polls never do.
     pub polls_wait_forever: bool,
     /// Removes lost incarnations from a cursor, and with them the predecessors that they imply.
     pub cut_lost_incarnations: bool,

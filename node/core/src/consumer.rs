@@ -6,8 +6,8 @@
 //! - the predecessors of stream incarnations that the cursor names and that have not started on this node;
 //! - whether the consumer has received another event with the same key on another node.
 //!
-//! Those waits are bounded (I19). The node remembers since when each event is awaited, across sessions, and then
-//! marks it as lost in the cursor, so that no node waits for it again. See [`position`].
+//! These waits are bounded (invariant I19). The node tracks each event's wait time across sessions, and on
+//! timeout marks the event as lost in the cursor, so that no node waits for it again. See [`position`].
 
 mod position;
 mod session;
@@ -21,21 +21,22 @@ use cairn_gossip::{Absent, Cursor, STREAMS_MAX, Time, VersionVector};
 use self::position::Position;
 use self::session::{Phase, Session};
 use crate::config::{Config, Defects};
-use crate::cursor::{Cursors, Waiting};
+use crate::cursor::{Cursors, Waiter};
 use crate::error::ConsumerError;
 use crate::input::{NAME_BYTES_MAX, SessionId, Subscription, TOPICS_MAX, Ticket};
 use crate::log::{Filter, Log};
 use crate::output::Output;
 
 /// A cursor keeps its [`Subscribed`] for a week, which is longer than any event is retained.
-const SUBSCRIBED_KEPT_MS: u64 = 7 * 24 * 3_600_000;
-/// An instant so far in the future was fired by a wrong clock, and says nothing about earlier ones.
+const SUBSCRIBED_RETENTION_MS: u64 = 7 * 24 * 3_600_000;
+/// A timer instant further in the future was fired by a skewed clock, and implies nothing about earlier
+/// instants.
 const INSTANT_AHEAD_MS_MAX: u64 = 3_600_000;
-/// A consumer without events gets a new cursor after so many epochs. Its old one would expire, and be
-/// reported as a gap.
+/// Number of epochs after which an idle consumer gets a new cursor. The old cursor would expire and cause a
+/// gap.
 const RENEWAL_EPOCHS: u32 = 2;
 
-/// A consumer asks for events: see [`Input::Open`](crate::Input::Open).
+/// A request to open a session. See [`Input::Open`](crate::Input::Open).
 #[derive(Debug)]
 pub(crate) struct Open {
     pub(crate) session: SessionId,
@@ -47,7 +48,7 @@ pub(crate) struct Open {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct NodeState {
     pub(crate) now: Time,
-    /// The newest epoch that this node has heard of.
+    /// The latest known epoch.
     pub(crate) epoch: u32,
     /// See [`Replica::era`](cairn_gossip::Replica::era).
     pub(crate) era: u64,
@@ -88,36 +89,38 @@ impl Consumers {
         }
     }
 
-    /// The consumers whose sessions wait for events that this node does not have.
+    /// Returns the consumers whose sessions are blocked on missing events.
     pub(crate) fn waiting(&self) -> impl Iterator<Item = &str> {
-        self.sessions.values().filter(|one| one.waits.is_some()).map(|one| one.name.as_str())
+        self.sessions
+            .values()
+            .filter(|one| one.blocked_since.is_some())
+            .map(|one| one.name.as_str())
     }
 
-    /// Whether a session depends on [`Log::running`].
+    /// Returns whether any session depends on [`Log::running`].
     pub(crate) fn has_unresolved(&self) -> bool {
         self.sessions.values().any(|session| !session.position.is_resolved())
     }
 
-    /// The node starts.
     pub(crate) fn start(&mut self) {
         self.cursors.start(self.node.now);
     }
 
-    /// The number of names, and its limit.
+    /// Returns the number of consumer names, and its limit.
     pub(crate) fn count(&self) -> (usize, usize) {
         self.cursors.count()
     }
 
-    /// Whether a peer must first tell where this session starts, or which epoch it is.
-    pub(crate) fn needs_peer(&self, open: &Open, has_compared: bool) -> bool {
+    /// Returns whether the session must wait for a peer to supply the join point or the current epoch.
+    pub(crate) fn needs_peer(&self, open: &Open, has_join_point: bool) -> bool {
         match &open.subscription.cursor {
             Some(cursor) => cursor.horizon() > self.node.epoch && !self.node.is_synchronized,
-            None => !has_compared && !self.knows(&open.subscription.name),
+            None => !has_join_point && !self.contains(&open.subscription.name),
         }
     }
 
-    /// Whether a cursor is stored under this name.
-    pub(crate) fn knows(&self, name: &str) -> bool {
+    /// Returns whether a cursor is stored under `name`.
+    pub(crate) fn contains(&self, name: &str) -> bool {
         self.cursors.get(name).is_some()
     }
 
@@ -148,11 +151,11 @@ impl Consumers {
         let owner = owner.ok_or_else(|| ConsumerError::Fenced { name: name.clone() })?;
         let stored = self.cursors.get(&name).cloned();
         let (is_new, is_stored) = (stored.is_none(), stored.is_some() && cursor.is_none());
-        let mut from = self.start_of(cursor.or(stored), newest, wall_ms);
-        self.settle(&mut from, log)?;
+        let mut from = self.start_cursor(cursor.or(stored), newest, wall_ms);
+        self.mark_lost(&mut from, log)?;
 
-        let (filter, again) = (Filter { topics, channels }, self.defects.deliver_again);
-        let mut session = Session::new(name.clone(), filter, from.clone(), log, again);
+        let (filter, redelivers) = (Filter { topics, channels }, self.defects.deliver_again);
+        let mut session = Session::new(name.clone(), filter, from.clone(), log, redelivers);
         let cutoff_ms = |age: Duration| wall_ms.checked_sub(age.as_millis().try_into().ok()?);
         session.cutoff = age_max.and_then(cutoff_ms).map(|cutoff_ms| (self.node.now, cutoff_ms));
         session.renews_stored =
@@ -161,7 +164,7 @@ impl Consumers {
             // The first cursor must survive a crash too: without it, a consumer that has acked
             // nothing yet would start at a later "now" and lose what was published in between.
             session.phase = Phase::Opening;
-            self.cursors.advance(&name, from, Some(Waiting::Open(id)), out)?;
+            self.cursors.advance(&name, from, Some(Waiter::Open(id)), out)?;
         }
         if let Some(older) = self.by_name.get(&name).copied() {
             self.end(older, ConsumerError::Superseded { name: name.clone() }, out);
@@ -174,14 +177,14 @@ impl Consumers {
         Ok(())
     }
 
-    /// The cursor at which a session starts, without marks that no longer apply.
-    fn start_of(
+    /// Returns a session's initial cursor, without obsolete metadata.
+    fn start_cursor(
         &self,
         known: Option<Cursor>,
         newest: impl FnOnce() -> Cursor,
         wall_ms: u64,
     ) -> Cursor {
-        let is_recent = |at_ms: u64| wall_ms.saturating_sub(at_ms) < SUBSCRIBED_KEPT_MS;
+        let is_recent = |at_ms: u64| wall_ms.saturating_sub(at_ms) < SUBSCRIBED_RETENTION_MS;
         let mut cursor = known.unwrap_or_else(|| {
             let (mut cursor, era) = (newest(), self.node.era);
             let era = if is_recent(era * 1_000) { era } else { 0 };
@@ -248,35 +251,35 @@ impl Consumers {
             return Err(ConsumerError::UnknownConsumer { name: name.to_owned() });
         };
         let id = self.by_name.get(name).copied();
-        // A session resumes where the consumer said, which may be below what was stored: from
-        // there its own acks count. An ack out of order never moves it back.
+        // A session may resume from before the stored cursor, so its acks are joined with its own position.
+        // An out-of-order ack never moves the cursor back.
         cursor.join(id.and_then(|id| self.sessions.get(&id)).map_or(stored, |open| &open.acked));
-        self.settle(&mut cursor, log)?;
+        self.mark_lost(&mut cursor, log)?;
         log.compact(&mut cursor);
-        let at = Position::new(cursor, log);
-        if at.is_blocked() || at.cursor.len() > STREAMS_MAX {
-            return Err(ConsumerError::CursorAhead { streams: at.awaited().count() });
+        let resolved = Position::new(cursor, log);
+        if resolved.is_blocked() || resolved.cursor.len() > STREAMS_MAX {
+            return Err(ConsumerError::CursorAhead { streams: resolved.awaited().count() });
         }
-        self.cursors.advance(name, at.cursor.clone(), Some(Waiting::Ack(request)), out)?;
+        self.cursors.advance(name, resolved.cursor.clone(), Some(Waiter::Ack(request)), out)?;
         self.cursors.touch(name, self.node.now, out);
         let Some((id, open)) = id.and_then(|id| Some((id, self.sessions.get_mut(&id)?))) else {
             return Ok(());
         };
-        open.unacked.retain(|dot| !at.seen.contains(dot));
+        open.unacked.retain(|dot| !resolved.seen.contains(dot));
         // The consumer has received more at another node.
-        if !open.position.seen.dominates(&at.seen) || at.awaited().next().is_some() {
-            open.position.cursor.join(&at.cursor);
+        if !open.position.seen.dominates(&resolved.seen) || resolved.awaited().next().is_some() {
+            open.position.cursor.join(&resolved.cursor);
             log.compact(&mut open.position.cursor);
             open.position = Position::new(std::mem::take(&mut open.position.cursor), log);
         }
-        open.acked = at.cursor;
+        open.acked = resolved.cursor;
         self.pump_one(id, log, out);
         Ok(())
     }
 
     /// See [`Input::Delete`](crate::Input::Delete).
     pub(crate) fn delete(&mut self, request: u64, name: String, out: &mut Vec<Output>) {
-        if !self.knows(&name) {
+        if !self.contains(&name) {
             return out.push(Output::Acked {
                 request,
                 result: Err(ConsumerError::UnknownConsumer { name }),
@@ -285,7 +288,7 @@ impl Consumers {
         if let Some(session) = self.by_name.get(&name).copied() {
             self.end(session, ConsumerError::Deleted { name: name.clone() }, out);
         }
-        self.cursors.remove(&name, Some(Waiting::Ack(request)), out);
+        self.cursors.remove(&name, Some(Waiter::Ack(request)), out);
     }
 
     /// See [`Input::Close`](crate::Input::Close).
@@ -303,20 +306,20 @@ impl Consumers {
         out.push(Output::Closed { session, reason });
     }
 
-    /// A transaction is durable. False when it was not one of ours.
+    /// Completes the requests that waited for a cursor write. Returns false for an unknown ticket.
     pub(crate) fn persisted(&mut self, ticket: Ticket, log: &Log, out: &mut Vec<Output>) -> bool {
-        let Some(told) = self.cursors.persisted(ticket, out) else {
+        let Some(waiters) = self.cursors.persisted(ticket, out) else {
             return false;
         };
-        for waiting in told {
+        for waiting in waiters {
             match waiting {
-                Waiting::Ack(request) => out.push(Output::Acked { request, result: Ok(()) }),
-                Waiting::Open(session) => {
+                Waiter::Ack(request) => out.push(Output::Acked { request, result: Ok(()) }),
+                Waiter::Open(session) => {
                     let Some(opened) = self.sessions.get_mut(&session) else {
                         continue;
                     };
                     if opened.phase == Phase::Opening {
-                        opened.phase = Phase::Behind;
+                        opened.phase = Phase::Resolving;
                     }
                     self.pump_one(session, log, out);
                 }
@@ -325,16 +328,16 @@ impl Consumers {
         true
     }
 
-    /// Marks the entries of a cursor that this node has awaited in vain.
+    /// Marks the entries of `cursor` whose wait has timed out as lost.
     ///
-    /// Nothing of a later epoch counts as lost: either this node is partitioned, or the cursor is from before the
-    /// fleet was rebuilt, and its floor would hide the new fleet's events.
-    fn settle(&self, cursor: &mut Cursor, log: &Log) -> Result<(), ConsumerError> {
+    /// Entries of a later epoch never count as lost: either this node is partitioned, or the cursor predates
+    /// a rebuild of the fleet, and its GC horizon would hide the new fleet's events.
+    fn mark_lost(&self, cursor: &mut Cursor, log: &Log) -> Result<(), ConsumerError> {
         let NodeState { now, epoch, is_synchronized, has_peers, .. } = self.node;
         let is_overdue = |(slot, entry): &(Slot, Entry)| {
             !entry.is_lost && self.absent.is_lost(slot, entry.seq, (now, self.cursor_lost_after))
         };
-        let overdue: Vec<_> = log.lacking(cursor).into_iter().filter(is_overdue).collect();
+        let overdue: Vec<_> = log.missing(cursor).into_iter().filter(is_overdue).collect();
         let cursor_epoch = overdue.iter().map(|(slot, _)| slot.0).fold(cursor.horizon(), u32::max);
         if !is_synchronized
             && (cursor_epoch > epoch || log.unresolved(cursor).iter().any(is_overdue))
@@ -344,7 +347,7 @@ impl Consumers {
         if cursor_epoch > epoch {
             return Err(ConsumerError::CursorFromLaterEpoch { cursor_epoch, epoch });
         }
-        // While this node catches up, the events may still be on their way.
+        // While this node catches up, the events may still arrive.
         for (slot, _) in overdue.iter().filter(|_| is_synchronized || !has_peers) {
             cursor.get_mut(slot).into_iter().for_each(|entry| entry.is_lost = true);
         }
@@ -355,7 +358,7 @@ impl Consumers {
         Ok(())
     }
 
-    /// The local order changed: every session that may is given more.
+    /// Delivers further events to all sessions after the log has changed.
     pub(crate) fn pump(&mut self, log: &Log, out: &mut Vec<Output>) {
         let all: Vec<SessionId> = self.sessions.keys().copied().collect();
         all.into_iter().for_each(|id| self.pump_one(id, log, out));
@@ -379,7 +382,7 @@ impl Consumers {
             if !self.defects.polls_wait_forever {
                 self.absent.track(position.awaited(), self.node.now);
             }
-            self.settle(cursor, log)?;
+            self.mark_lost(cursor, log)?;
         }
         let Some(session) = self.sessions.get_mut(&id) else { return Ok(()) };
         if let Some(settled) = awaiting {
@@ -387,8 +390,8 @@ impl Consumers {
         }
         let pumped = session.pump(id, self.unacked_max, log, self.node, out);
         pumped.map_err(|_| ConsumerError::Overtaken { name: session.name.clone() })?;
-        let Some(sent_in) = session.sent_in else { return Ok(()) };
-        if std::mem::take(&mut session.renews_stored) && session.waits.is_none() {
+        let Some(sent_in) = session.cursor_epoch else { return Ok(()) };
+        if std::mem::take(&mut session.renews_stored) && session.blocked_since.is_none() {
             self.cursors.advance(&session.name, session.position.cursor.clone(), None, out)?;
         }
         match self.node.epoch.saturating_sub(sent_in) >= RENEWAL_EPOCHS {
@@ -397,14 +400,17 @@ impl Consumers {
         }
     }
 
-    /// Expires unused names, and ends sessions that waited too long for this node to catch up: another one may have.
+    /// Expires unused names, and closes sessions that were blocked for too long, so that they can try another
+    /// node.
     pub(crate) fn expire(&mut self, log: &Log, out: &mut Vec<Output>) {
         self.cursors.sweep(|name| self.by_name.contains_key(name), self.node.now, out);
-        let late = |since: Time| self.node.now.since(since) >= self.cursor_wait_max;
-        let late = self.sessions.iter().filter(|(_, session)| session.waits.is_some_and(late));
-        for id in late.map(|(id, _)| *id).collect::<Vec<_>>() {
+        let overdue = |since: Time| self.node.now.since(since) >= self.cursor_wait_max;
+        let overdue =
+            self.sessions.iter().filter(|(_, session)| session.blocked_since.is_some_and(overdue));
+        for id in overdue.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.pump_one(id, log, out);
-            let Some(session) = self.sessions.get(&id).filter(|session| session.waits.is_some())
+            let Some(session) =
+                self.sessions.get(&id).filter(|session| session.blocked_since.is_some())
             else {
                 continue;
             };
@@ -414,19 +420,19 @@ impl Consumers {
         }
     }
 
-    /// Sessions that have more to look at go on.
-    pub(crate) fn walk(&mut self, log: &Log, out: &mut Vec<Output>) {
-        let walking = self.sessions.iter().filter(|(_, session)| session.walks);
-        let walking: Vec<SessionId> = walking.map(|(id, _)| *id).collect();
-        walking.into_iter().for_each(|id| self.pump_one(id, log, out));
+    /// Resumes the sessions that yielded during a long scan.
+    pub(crate) fn resume_scans(&mut self, log: &Log, out: &mut Vec<Output>) {
+        let scanning = self.sessions.iter().filter(|(_, session)| session.has_yielded);
+        let scanning: Vec<SessionId> = scanning.map(|(id, _)| *id).collect();
+        scanning.into_iter().for_each(|id| self.pump_one(id, log, out));
     }
 
-    /// When [`Consumers::expire`] or [`Consumers::walk`] has something to do.
-    pub(crate) fn wakes_at(&self) -> Option<Time> {
-        if self.sessions.values().any(|session| session.walks) {
+    /// Returns the time at which [`Consumers::expire`] or [`Consumers::resume_scans`] is next due.
+    pub(crate) fn next_deadline(&self) -> Option<Time> {
+        if self.sessions.values().any(|session| session.has_yielded) {
             return Some(self.node.now);
         }
-        let first = self.sessions.values().filter_map(|session| session.waits).min();
+        let first = self.sessions.values().filter_map(|session| session.blocked_since).min();
         first
             .map(|since| since.plus(self.cursor_wait_max))
             .into_iter()
@@ -434,24 +440,25 @@ impl Consumers {
             .min()
     }
 
-    /// Lives of epochs below `floor` are forgotten; all of them count as seen. `log` still has them,
-    /// unless this node was away for so long that it cannot say what consumers missed.
-    pub(crate) fn raise(&mut self, floor: u32, log: Option<&Log>, out: &mut Vec<Output>) {
+    /// Expires the streams below `horizon`, which then count as seen. `log` still contains them, or is `None`
+    /// if this node was offline too long to know which events consumers missed.
+    pub(crate) fn raise_horizon(&mut self, horizon: u32, log: Option<&Log>, out: &mut Vec<Output>) {
         if let Some(log) = log {
-            let old = log.delivered().iter().filter(|(stream, _)| stream.incarnation.epoch < floor);
+            let old =
+                log.delivered().iter().filter(|(stream, _)| stream.incarnation.epoch < horizon);
             let old: VersionVector = old.map(|(stream, seq)| (*stream, *seq)).collect();
-            let has_all = |at: &Cursor| log.seen(at).dominates(&old);
-            self.cursors.raise(floor, has_all, out);
+            let has_all = |cursor: &Cursor| log.seen(cursor).dominates(&old);
+            self.cursors.raise_horizon(horizon, has_all, out);
         }
-        self.absent.expire(floor);
+        self.absent.expire(horizon);
         for session in self.sessions.values_mut() {
-            session.position.cursor.raise_horizon(floor);
-            session.position.seen.raise_horizon(floor);
-            session.acked.raise_horizon(floor);
+            session.position.cursor.raise_horizon(horizon);
+            session.position.seen.raise_horizon(horizon);
+            session.acked.raise_horizon(horizon);
         }
     }
 
-    /// Every consumer with its cursor and its idle time, which is `None` while it has a session.
+    /// Returns every consumer with its cursor and its idle time, which is `None` while it has a session.
     pub(crate) fn iter(
         &self,
         now: Time,

@@ -3,8 +3,9 @@
 //! Only acks advance a cursor, and an ack is confirmed after the fsync of the cursor that covers it. Each
 //! consumer has at most one write in flight; acks that arrive during it are merged into the next write.
 //!
-//! A name expires when it has been unused for long. Idle times are written periodically, so that they add up across
-//! restarts; one that is outdated is cleared at once, so that a crash cannot expire a name in use.
+//! A consumer name expires after an idle timeout. Idle times are written periodically, so that they
+//! accumulate across restarts. An outdated idle time is cleared immediately, so that a crash cannot expire a
+//! name in use.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,9 +18,9 @@ use crate::input::{SessionId, Ticket};
 use crate::output::{Output, Write};
 use crate::owner::Owner;
 
-/// Whoever waits for a cursor to be durable.
+/// A request that waits for a cursor write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Waiting {
+pub(crate) enum Waiter {
     /// An ack or a deletion, to be answered.
     Ack(u64),
     /// A new consumer's session, to be opened.
@@ -29,42 +30,42 @@ pub(crate) enum Waiting {
 #[derive(Debug, Default)]
 struct Consumer {
     /// The cursor that is durable or being written; `None` while it is being removed.
-    at: Option<Cursor>,
+    position: Option<Cursor>,
     owner: Owner,
-    /// When it was last used, or this node started.
-    used: Time,
-    /// How long it had been unused by then.
+    /// Time of the last use, or of this node's startup.
+    last_used: Time,
+    /// Idle time accumulated before `last_used`.
     idle_before: Duration,
-    /// An idle time is on the disk.
+    /// Whether an idle time is stored on disk.
     is_idle_stored: bool,
-    /// `at` has changed since the last write began.
-    is_stale: bool,
+    /// Whether `position` has changed since the last write began.
+    is_dirty: bool,
     is_writing: bool,
-    /// Waiting for the write in flight.
-    written: Vec<Waiting>,
-    /// Waiting for the write after it.
-    next: Vec<Waiting>,
+    /// Waiters for the write in flight.
+    in_flight: Vec<Waiter>,
+    /// Waiters for the next write.
+    queued: Vec<Waiter>,
 }
 
 impl Consumer {
     fn idle(&self, now: Time) -> Duration {
-        self.idle_before.saturating_add(now.since(self.used))
+        self.idle_before.saturating_add(now.since(self.last_used))
     }
 }
 
-/// The longest time between two writes of idle times: what a restart can add to a name's life.
+/// Maximum interval between writes of idle times. A restart can delay a name's expiry by this much.
 const SWEEP_PERIOD_MAX: Duration = Duration::from_secs(3_600);
 
 /// All cursors of this node.
 #[derive(Debug)]
 pub(crate) struct Cursors {
     known: BTreeMap<String, Consumer>,
-    /// By transaction in flight: whose cursor it carries, if any.
+    /// The transactions in flight, each with the consumer whose cursor it writes, if any.
     writes: BTreeMap<Ticket, Option<String>>,
-    /// The last ticket that was given out.
+    /// The last issued ticket.
     tickets: u64,
     idle_max: Duration,
-    swept: Time,
+    last_sweep: Time,
     consumers_max: usize,
     acks_waiting_max: usize,
     defects: Defects,
@@ -77,14 +78,14 @@ impl Cursors {
         idle: &BTreeMap<String, Duration>,
         owners: &BTreeMap<String, Owner>,
     ) -> Cursors {
-        let known = stored.into_iter().map(|(name, at)| {
+        let known = stored.into_iter().map(|(name, position)| {
             let idle_before = idle.get(&name).copied().unwrap_or_default();
             let is_idle_stored = !idle_before.is_zero();
             let owner = owners.get(&name).copied().unwrap_or_default();
             (
                 name,
                 Consumer {
-                    at: Some(at),
+                    position: Some(position),
                     owner,
                     idle_before,
                     is_idle_stored,
@@ -97,28 +98,28 @@ impl Cursors {
             writes: BTreeMap::new(),
             tickets: 0,
             idle_max: config.consumer_idle_max,
-            swept: Time::ZERO,
+            last_sweep: Time::ZERO,
             consumers_max: config.consumers_max,
             acks_waiting_max: config.acks_waiting_max,
             defects: config.defects,
         }
     }
 
-    /// The node starts: idle times go on from here.
+    /// Resumes the idle timers at startup.
     pub(crate) fn start(&mut self, now: Time) {
-        self.swept = now;
-        self.known.values_mut().for_each(|consumer| consumer.used = now);
+        self.last_sweep = now;
+        self.known.values_mut().for_each(|consumer| consumer.last_used = now);
     }
 
-    /// The number of names, and its limit.
+    /// Returns the number of consumer names, and its limit.
     pub(crate) fn count(&self) -> (usize, usize) {
         (self.known.len(), self.consumers_max)
     }
 
-    /// A consumer is in use.
+    /// Resets a consumer's idle time.
     pub(crate) fn touch(&mut self, name: &str, now: Time, out: &mut Vec<Output>) {
         let Some(consumer) = self.known.get_mut(name) else { return };
-        (consumer.used, consumer.idle_before) = (now, Duration::ZERO);
+        (consumer.last_used, consumer.idle_before) = (now, Duration::ZERO);
         if std::mem::take(&mut consumer.is_idle_stored) {
             self.persist(
                 None,
@@ -133,7 +134,8 @@ impl Cursors {
         consumer.map(|consumer| consumer.owner).unwrap_or_default()
     }
 
-    /// Nothing waits for this write: it is durable before the new owner's first acknowledgement.
+    /// Stores a name's owner. The write needs no waiter, because it is durable before the new owner's first
+    /// ack.
     pub(crate) fn set_owner(&mut self, name: &str, owner: Owner, out: &mut Vec<Output>) {
         if let Some(consumer) = self.known.get_mut(name).filter(|one| one.owner != owner) {
             consumer.owner = owner;
@@ -145,9 +147,9 @@ impl Cursors {
         (self.idle_max / 8).min(SWEEP_PERIOD_MAX)
     }
 
-    /// When [`Cursors::sweep`] has something to do.
+    /// Returns the time at which [`Cursors::sweep`] is next due.
     pub(crate) fn next_sweep(&self) -> Option<Time> {
-        (!self.known.is_empty()).then(|| self.swept.plus(self.sweep_period()))
+        (!self.known.is_empty()).then(|| self.last_sweep.plus(self.sweep_period()))
     }
 
     /// Removes the names that have expired, and writes the idle times of the others.
@@ -160,11 +162,11 @@ impl Cursors {
         if self.next_sweep().is_none_or(|due| now < due) {
             return;
         }
-        self.swept = now;
+        self.last_sweep = now;
         let (period, mut expired, mut writes) = (self.sweep_period(), Vec::new(), Vec::new());
         for (name, consumer) in &mut self.known {
             match consumer.idle(now) {
-                idle if idle < period || consumer.at.is_none() || is_connected(name) => {}
+                idle if idle < period || consumer.position.is_none() || is_connected(name) => {}
                 idle if idle >= self.idle_max => expired.push(name.clone()),
                 idle => {
                     consumer.is_idle_stored = true;
@@ -178,82 +180,83 @@ impl Cursors {
         expired.iter().for_each(|name| self.remove(name, None, out));
     }
 
-    /// Forgets a consumer; `waiting` is told once that is durable.
-    pub(crate) fn remove(&mut self, name: &str, waiting: Option<Waiting>, out: &mut Vec<Output>) {
+    /// Deletes a consumer. `waiter` completes once the deletion is durable.
+    pub(crate) fn remove(&mut self, name: &str, waiter: Option<Waiter>, out: &mut Vec<Output>) {
         let Some(consumer) = self.known.get_mut(name) else { return };
-        (consumer.at, consumer.owner, consumer.is_stale) = (None, Owner::default(), true);
-        consumer.next.extend(waiting);
+        (consumer.position, consumer.owner, consumer.is_dirty) = (None, Owner::default(), true);
+        consumer.queued.extend(waiter);
         self.write(name, out);
     }
 
-    /// Where a consumer is; `None` for one that never was here.
+    /// Returns a consumer's cursor, or `None` if the name is unknown.
     pub(crate) fn get(&self, name: &str) -> Option<&Cursor> {
-        self.known.get(name)?.at.as_ref()
+        self.known.get(name)?.position.as_ref()
     }
 
-    /// Lives of epochs below `floor` are forgotten. Who had seen all of them goes on from there, durably;
-    /// the cursors of the others stay, so that they are told when they come back.
-    pub(crate) fn raise(
+    /// Durably raises the GC horizon of the cursors that cover all expired streams. Other cursors are
+    /// unchanged, so that their consumers receive a gap when they return.
+    pub(crate) fn raise_horizon(
         &mut self,
-        floor: u32,
+        horizon: u32,
         has_all: impl Fn(&Cursor) -> bool,
         out: &mut Vec<Output>,
     ) {
         let mut raised = Vec::new();
         for (name, consumer) in &mut self.known {
-            if let Some(at) = consumer.at.as_mut().filter(|at| has_all(at)) {
-                at.raise_horizon(floor);
-                consumer.is_stale = true;
+            if let Some(position) = consumer.position.as_mut().filter(|position| has_all(position))
+            {
+                position.raise_horizon(horizon);
+                consumer.is_dirty = true;
                 raised.push(name.clone());
             }
         }
         raised.iter().for_each(|name| self.write(name, out));
     }
 
-    /// Every name with its cursor and its idle time, in order of names.
+    /// Returns every name with its cursor and idle time, sorted by name.
     pub(crate) fn iter(&self, now: Time) -> impl Iterator<Item = (&str, &Cursor, Duration)> {
-        self.known
-            .iter()
-            .filter_map(move |(name, one)| Some((name.as_str(), one.at.as_ref()?, one.idle(now))))
+        self.known.iter().filter_map(move |(name, one)| {
+            Some((name.as_str(), one.position.as_ref()?, one.idle(now)))
+        })
     }
 
-    /// Moves a consumer to `at` and makes that durable; `waiting` is told afterwards.
+    /// Sets and persists a consumer's cursor. `waiter` completes once it is durable.
     ///
     /// # Errors
-    /// When a limit is reached; the cursor is unchanged.
+    /// Fails if a limit is reached, leaving the cursor unchanged.
     pub(crate) fn advance(
         &mut self,
         name: &str,
-        at: Cursor,
-        waiting: Option<Waiting>,
+        position: Cursor,
+        waiter: Option<Waiter>,
         out: &mut Vec<Output>,
     ) -> Result<(), ConsumerError> {
         if !self.known.contains_key(name) && self.known.len() >= self.consumers_max {
             return Err(ConsumerError::TooManyConsumers { max: self.consumers_max });
         }
-        let cursor = self.known.entry(name.to_owned()).or_default();
-        if cursor.next.len() >= self.acks_waiting_max {
+        let consumer = self.known.entry(name.to_owned()).or_default();
+        if consumer.queued.len() >= self.acks_waiting_max {
             return Err(ConsumerError::TooManyAcks {
                 name: name.to_owned(),
                 max: self.acks_waiting_max,
             });
         }
-        (cursor.at, cursor.is_stale) = (Some(at), true);
-        cursor.next.extend(waiting);
+        (consumer.position, consumer.is_dirty) = (Some(position), true);
+        consumer.queued.extend(waiter);
         self.write(name, out);
         Ok(())
     }
 
-    /// Hands over one write of the consumer's newest cursor, unless one is in flight.
+    /// Submits a write of the consumer's latest cursor, unless a write is in flight.
     fn write(&mut self, name: &str, out: &mut Vec<Output>) {
-        let Some(cursor) = self.known.get_mut(name).filter(|one| one.is_stale && !one.is_writing)
+        let Some(cursor) = self.known.get_mut(name).filter(|one| one.is_dirty && !one.is_writing)
         else {
             return;
         };
-        (cursor.is_stale, cursor.is_writing) = (false, true);
-        cursor.written = std::mem::take(&mut cursor.next);
+        (cursor.is_dirty, cursor.is_writing) = (false, true);
+        cursor.in_flight = std::mem::take(&mut cursor.queued);
         let name = name.to_owned();
-        let mut writes = vec![match cursor.at.clone() {
+        let mut writes = vec![match cursor.position.clone() {
             Some(cursor) => Write::Cursor { name: name.clone(), cursor },
             None => Write::RemoveConsumer { name: name.clone() },
         }];
@@ -261,10 +264,10 @@ impl Cursors {
             writes.clear();
         }
         if self.defects.ack_before_fsync {
-            let early = cursor.written.extract_if(.., |waiting| matches!(waiting, Waiting::Ack(_)));
-            out.extend(early.filter_map(|waiting| match waiting {
-                Waiting::Ack(request) => Some(Output::Acked { request, result: Ok(()) }),
-                Waiting::Open(_) => None,
+            let early = cursor.in_flight.extract_if(.., |waiter| matches!(waiter, Waiter::Ack(_)));
+            out.extend(early.filter_map(|waiter| match waiter {
+                Waiter::Ack(request) => Some(Output::Acked { request, result: Ok(()) }),
+                Waiter::Open(_) => None,
             }));
         }
         self.persist(Some(name), writes, out);
@@ -277,20 +280,20 @@ impl Cursors {
         out.push(Output::Persist { ticket, writes });
     }
 
-    /// A transaction is durable. Returns who waited for it, `None` when it was not one of ours.
+    /// Completes a transaction and returns its waiters, or `None` for an unknown ticket.
     pub(crate) fn persisted(
         &mut self,
         ticket: Ticket,
         out: &mut Vec<Output>,
-    ) -> Option<Vec<Waiting>> {
+    ) -> Option<Vec<Waiter>> {
         let Some(name) = self.writes.remove(&ticket)? else { return Some(Vec::new()) };
-        let cursor = self.known.get_mut(&name)?;
-        cursor.is_writing = false;
-        let told = std::mem::take(&mut cursor.written);
-        if cursor.at.is_none() && !cursor.is_stale {
+        let consumer = self.known.get_mut(&name)?;
+        consumer.is_writing = false;
+        let waiters = std::mem::take(&mut consumer.in_flight);
+        if consumer.position.is_none() && !consumer.is_dirty {
             self.known.remove(&name);
         }
         self.write(&name, out);
-        Some(told)
+        Some(waiters)
     }
 }

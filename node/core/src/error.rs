@@ -1,104 +1,60 @@
 //! The errors returned to consumers.
 
-/// Why a consumer's request was refused or its session ended. The stored cursor is unchanged.
+/// The reason that a consumer's request failed or its session ended. The stored cursor is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConsumerError {
     /// The name is empty or too long.
     #[error("consumer name is {actual_bytes} bytes, must be 1 to {bytes_max}")]
-    NameLength {
-        /// Its length.
-        actual_bytes: usize,
-        /// What is allowed.
-        bytes_max: usize,
-    },
-    /// More topics than one session may ask for.
+    NameLength { actual_bytes: usize, bytes_max: usize },
+    /// The subscription exceeds the topic limit.
     #[error("{actual} topics, limit {max}")]
-    TooManyTopics {
-        /// How many were asked for.
-        actual: usize,
-        /// What is allowed.
-        max: usize,
-    },
-    /// The node has as many sessions as it may have.
+    TooManyTopics { actual: usize, max: usize },
+    /// The node's session limit is reached.
     #[error("the limit of {max} open sessions is reached")]
-    TooManySessions {
-        /// The limit.
-        max: usize,
-    },
-    /// The node keeps as many cursors as it may keep.
+    TooManySessions { max: usize },
+    /// The node's limit on stored cursors is reached.
     #[error("the limit of {max} consumers is reached")]
-    TooManyConsumers {
-        /// The limit.
-        max: usize,
-    },
+    TooManyConsumers { max: usize },
     /// Acks arrive faster than cursors can be written.
     #[error("consumer `{name}` has reached the limit of {max} acks waiting to be persisted")]
-    TooManyAcks {
-        /// Whose.
-        name: String,
-        /// The limit.
-        max: usize,
-    },
-    /// Nobody of that name ever opened a session here.
+    TooManyAcks { name: String, max: usize },
+    /// This node has no cursor for the name.
     #[error("consumer `{name}` is unknown on this node")]
-    UnknownConsumer {
-        /// The name.
-        name: String,
-    },
-    /// The cursor has seen events that this node does not have.
+    UnknownConsumer { name: String },
+    /// The cursor covers events that this node does not have.
     #[error("the cursor covers events of {streams} streams that this node has not received")]
     CursorAhead {
-        /// How many streams are behind here.
+        /// Number of streams on which this node lags.
         streams: usize,
     },
-    /// The cursor is from an epoch that this node has not reached. Taken as it is, it would hide new events.
+    /// The cursor is from an epoch that this node has not reached. Accepting it would hide new events.
     #[error("the cursor is from epoch {cursor_epoch}, but this node is in epoch {epoch}")]
-    CursorFromLaterEpoch {
-        /// The cursor's.
-        cursor_epoch: u32,
-        /// This node's.
-        epoch: u32,
-    },
-    /// This node does not know yet which events the fleet has, so it cannot tell where to start.
+    CursorFromLaterEpoch { cursor_epoch: u32, epoch: u32 },
+    /// This node has not yet learned which events the fleet has, so the start position is unknown.
     #[error("this node has not yet synchronized its event log with a peer")]
     NotSynchronized,
     /// The consumer was deleted while its session was open.
     #[error("consumer `{name}` was deleted")]
-    Deleted {
-        /// The name.
-        name: String,
-    },
+    Deleted { name: String },
     /// The session has reached a gap.
     #[error("consumer `{name}` has to skip events")]
-    Overtaken {
-        /// The name.
-        name: String,
-    },
-    /// Another session of the same consumer took its place.
+    Overtaken { name: String },
+    /// A newer session of the same consumer replaced this session.
     #[error("another session of consumer `{name}` was opened")]
-    Superseded {
-        /// The name.
-        name: String,
-    },
-    /// Another instance has taken the name since this one last had a session.
+    Superseded { name: String },
+    /// Another instance has taken over the name since this instance's last session.
     #[error("another instance has replaced this one as consumer `{name}`")]
-    Fenced {
-        /// The name.
-        name: String,
-    },
-    /// The session has been silent for so long that its last cursor is in danger of expiring.
+    Fenced { name: String },
+    /// The session has been idle for so long that its last cursor will soon expire.
     #[error("the session has had no event for two epochs")]
     Idle,
-    /// The session's number is in use.
+    /// The session id is in use.
     #[error("session {session} is already open")]
-    SessionInUse {
-        /// The number.
-        session: u64,
-    },
+    SessionInUse { session: u64 },
 }
 
 impl ConsumerError {
-    /// What to do now, for people.
+    /// Returns a suggested remedy.
     #[must_use]
     pub fn hint(&self) -> &'static str {
         match self {

@@ -7,17 +7,16 @@ use cairn_merkle::Digest;
 
 use crate::owner::Instance;
 
-/// Names one transaction of the agent's own (consumers and activation). The replica counts its
-/// own, so the two never meet.
+/// The id of a consumer or activation transaction. The replica's tickets are a separate namespace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub u64);
 
-/// Names one connection of one consumer; chosen by the shell, never used twice while it runs.
+/// The id of a consumer's connection. The shell assigns it and never reuses it within a process.
 pub type SessionId = u64;
 
-/// Most bytes of a consumer's name.
+/// Maximum length of a consumer's name.
 pub const NAME_BYTES_MAX: usize = 128;
-/// Most topics that one session may ask for.
+/// Maximum number of topics per session.
 pub const TOPICS_MAX: usize = 64;
 
 /// A request to start or resume consuming.
@@ -25,8 +24,8 @@ pub const TOPICS_MAX: usize = 64;
 pub struct Subscription {
     /// The consumer's name on this node. An older session of the same name ends.
     pub name: String,
-    /// The position to resume from; it overrides the stored cursor. Without either, the consumer
-    /// starts from the present.
+    /// The position to resume from, which overrides the stored cursor. Without either, the consumer receives
+    /// only new events.
     pub cursor: Option<Cursor>,
     /// The topics to deliver; empty means all. Others count as delivered.
     pub topics: Vec<String>,
@@ -34,89 +33,65 @@ pub struct Subscription {
     pub channels: Vec<String>,
     /// Older events are skipped, and reported as a gap.
     pub age_max: Option<Duration>,
-    /// Without one, the client always takes the name.
+    /// The client's identity for fencing. If `None`, the client always takes over the name.
     pub instance: Option<Instance>,
 }
 
-/// Something that happened. Give it to [`Agent::handle`](crate::Agent::handle).
+/// An input to [`Agent::handle`](crate::Agent::handle).
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// Something that concerns the replica.
-    /// [`Start`](cairn_gossip::Input::Start) among them comes first and once.
+    /// An input for the replica. [`Start`](cairn_gossip::Input::Start) must be sent first, and only once.
     Gossip(cairn_gossip::Input),
-    /// A timer that [`Output::Arm`](crate::Output::Arm) asked for.
+    /// The timer set by [`Output::Arm`](crate::Output::Arm) has fired.
     Timer,
-    /// A consumer asks for events. Answered by [`Output::Opened`](crate::Output::Opened) or
+    /// Opens a consumer session. The response is [`Output::Opened`](crate::Output::Opened) or
     /// [`Output::Closed`](crate::Output::Closed).
     Open {
-        /// The shell's number for this session.
         session: SessionId,
-        /// The request.
         subscription: Subscription,
         /// The wall clock, in milliseconds since the Unix epoch.
         wall_ms: u64,
     },
-    /// A consumer is done with everything up to `cursor`. Answered by
-    /// [`Output::Acked`](crate::Output::Acked) after the cursor's fsync.
+    /// Acknowledges all events up to `cursor`. [`Output::Acked`](crate::Output::Acked) follows the cursor's
+    /// fsync.
     Ack {
-        /// The shell's number for the answer.
+        /// Correlation id for the response.
         request: u64,
-        /// The consumer.
         name: String,
         /// A cursor that came with a delivery.
         cursor: Cursor,
         /// The client's [`Instance::number`].
         instance: Option<u64>,
     },
-    /// Forgets a consumer and ends its session. Answered by [`Output::Acked`](crate::Output::Acked) after the fsync.
+    /// Deletes a consumer and ends its session. [`Output::Acked`](crate::Output::Acked) follows the fsync.
     Delete {
-        /// The shell's number for the answer.
+        /// Correlation id for the response.
         request: u64,
-        /// The consumer.
         name: String,
     },
-    /// The session's connection is gone. Not answered.
-    Close {
-        /// Which.
-        session: SessionId,
-    },
+    /// The session's connection has closed. There is no response.
+    Close { session: SessionId },
     /// The writes of an [`Output::Persist`](crate::Output::Persist) are durable.
-    Persisted {
-        /// Which.
-        ticket: Ticket,
-    },
-    /// A stored bundle was staged before a directive asked for it: one that does soon costs a swap.
-    Prepared {
-        /// Which.
-        digest: Digest,
-    },
-    /// Nobody supplies the desired version of a channel. A node that serves nothing there falls back to an
+    Persisted { ticket: Ticket },
+    /// A stored bundle was staged ahead of any directive, so activating it needs only a swap.
+    Prepared { digest: Digest },
+    /// No source can supply a channel's desired version. If nothing is live, the node falls back to an
     /// earlier version.
     Unavailable {
         /// `<ruleset>/<name>`.
         channel: String,
     },
-    /// The answer to an [`Output::Stage`](crate::Output::Stage).
+    /// The result of an [`Output::Stage`](crate::Output::Stage).
     Staged {
-        /// As asked.
         channel: String,
-        /// As asked.
         generation: u64,
-        /// As asked.
         digest: Digest,
-        /// Whether image and modules are there and passed the smoke evaluation.
+        /// Whether the image and modules were built and passed the smoke evaluation.
         result: Result<(), StageFault>,
     },
-    /// What [`Output::Activate`](crate::Output::Activate) named cannot be mapped after a restart:
-    /// its image is gone or damaged. An older version is tried and this one is staged again.
-    ActivationFailed {
-        /// As asked.
-        channel: String,
-        /// As asked.
-        generation: u64,
-        /// Why.
-        fault: StageFault,
-    },
+    /// An [`Output::Activate`](crate::Output::Activate) failed after a restart, because the image is missing
+    /// or corrupt. An older version is activated while the failed version is restaged.
+    ActivationFailed { channel: String, generation: u64, fault: StageFault },
 }
 
 impl From<cairn_gossip::Input> for Input {
@@ -125,12 +100,12 @@ impl From<cairn_gossip::Input> for Input {
     }
 }
 
-/// Why a version cannot go live. The live one stays.
+/// The reason that a version cannot be activated. The live version is unaffected.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, thiserror::Error)]
 #[error("{code}: {detail}")]
 pub struct StageFault {
-    /// Stable and short, for machines: for example `image`, `compile`, `smoke`.
+    /// A stable, machine-readable code, such as `image`, `compile` or `smoke`.
     pub code: String,
-    /// What exactly, for people.
+    /// A human-readable description.
     pub detail: String,
 }

@@ -1,4 +1,4 @@
-//! The agent's decisions without I/O: consumers, activation, and the underlying replica.
+//! The agent's sans-I/O state machine: consumers, activation, and the underlying replica.
 //!
 //! [`Agent::handle`] takes one [`Input`] and returns the effects to perform ([`Output`]). Time and
 //! randomness are arguments, and disk and network operations are data, so the same struct runs under tokio

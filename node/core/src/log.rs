@@ -9,22 +9,22 @@ use cairn_gossip::{
 };
 use serde::{Deserialize, Serialize};
 
-/// One delivered event, as far as a session must know it.
+/// The metadata of a delivered event that sessions need.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Item {
-    /// Place of its batch in the local order.
-    pub(crate) local: u64,
-    /// Place in its batch.
+    /// Position of the event's batch in the local log.
+    pub(crate) position: u64,
+    /// Index within the batch.
     pub(crate) index: u32,
     pub(crate) dot: Dot,
     topic: u32,
     channel: Option<u32>,
     pub(crate) kind: Kind,
-    /// By its publisher's clock.
+    /// Timestamp by the publisher's clock.
     pub(crate) time_ms: u64,
-    /// Its batch's [era].
+    /// The batch's [era].
     pub(crate) era: u64,
-    /// Another copy of its key was delivered here before it.
+    /// Whether an earlier event with the same key was delivered on this node.
     suppressed: bool,
 }
 
@@ -43,12 +43,12 @@ pub(crate) enum Kind {
 }
 
 impl Item {
-    /// Whether a consumer may have received another copy elsewhere.
+    /// Returns whether a consumer may have received a duplicate on another node.
     pub(crate) fn has_key(&self) -> bool {
         matches!(self.kind, Kind::Keyed | Kind::Timer { .. })
     }
 
-    /// The start of its age. A timer that fires late counts from its instant.
+    /// Returns the time from which the event's age counts. For a timer, that is its scheduled instant.
     pub(crate) fn occurred_ms(&self) -> u64 {
         match self.kind {
             Kind::Timer { instant_ms, .. } => instant_ms,
@@ -57,7 +57,7 @@ impl Item {
     }
 }
 
-/// Which events a session wants. An empty list admits all.
+/// A session's topic and channel filter. An empty list matches everything.
 #[derive(Debug)]
 pub(crate) struct Filter {
     pub(crate) topics: Vec<String>,
@@ -68,23 +68,23 @@ pub(crate) struct Filter {
 /// Every delivered event in local order, with its topic and its channel.
 #[derive(Debug)]
 pub(crate) struct Log {
-    /// Place of the first item.
+    /// Absolute index of the first item.
     start: usize,
     items: Paged<Item>,
-    places: PositionIndex,
-    /// Everything that was ever in `items`, as a vector.
+    positions: PositionIndex,
+    /// The version vector of all events that were ever in `items`.
     delivered: VersionVector,
-    pub(crate) lives: Incarnations,
-    /// The names of topics and channels.
+    pub(crate) incarnations: Incarnations,
+    /// Interned topic and channel names.
     names: Vec<String>,
     name_ids: BTreeMap<String, u32>,
-    /// By event in `items` that won its key: the copies that were suppressed. Most have none, and no entry.
+    /// The suppressed duplicates of each event in `items`. Events without duplicates have no entry.
     copies: BTreeMap<Dot, Vec<Dot>>,
-    /// Up to where events of streams are known and not here any more.
-    gone: VersionVector,
-    /// How often that changed.
+    /// The evicted or skipped prefix of each stream.
+    dropped: VersionVector,
+    /// Number of changes to `dropped`.
     losses: u64,
-    /// The replica's summaries of `gone`.
+    /// The replica's summaries of `dropped`.
     pub(crate) evicted: BTreeMap<Stream, Evicted>,
     /// For each tombstone in `items`, the lost event.
     tombstones: BTreeMap<Dot, Dot>,
@@ -97,13 +97,13 @@ impl Log {
         Log {
             start: 0,
             items: Paged::new(paging.clone()),
-            places: PositionIndex::new(paging.clone()),
+            positions: PositionIndex::new(paging.clone()),
             delivered: VersionVector::new(),
-            lives: Incarnations::default(),
+            incarnations: Incarnations::default(),
             names: Vec::new(),
             name_ids: BTreeMap::new(),
             copies: BTreeMap::new(),
-            gone: VersionVector::new(),
+            dropped: VersionVector::new(),
             losses: 0,
             evicted: BTreeMap::new(),
             tombstones: BTreeMap::new(),
@@ -111,20 +111,20 @@ impl Log {
         }
     }
 
-    /// Appends a batch. `first_copy` returns the event that won a key, if that is still in the log.
-    /// `suppressed` has the replica's verdict on each event; for a recovered batch it is empty, and
-    /// the first copy wins again. O(events × log n).
+    /// Appends a batch. `first_copy` returns the first event with a key, if still in the log. `suppressed`
+    /// holds the replica's duplicate flags. It is empty for a recovered batch, whose flags are recomputed.
+    /// O(events × log n).
     pub(crate) fn push(
         &mut self,
-        local: u64,
+        position: u64,
         header: &BatchHeader,
         suppressed: &[bool],
         first_copy: impl Fn(&EventKey) -> Option<Dot>,
     ) {
         let BatchHeader { stream, first_seq, .. } = *header;
-        // A batch that expired while it was written keeps its place, and counts as seen.
+        // A batch that expired during its write keeps its position, and counts as seen.
         if first_seq == 1 && stream.incarnation.epoch >= self.delivered.horizon() {
-            self.lives.insert(stream, header.parent);
+            self.incarnations.insert(stream, header.parent);
         }
         let mut keys = header.keys.iter().peekable();
         for (index, event) in (0_u32..).zip(&header.events) {
@@ -140,8 +140,10 @@ impl Log {
                 Some((key, name)) if key.is_timer_of(name) => {
                     Kind::Timer { instant_ms: key.n, may_repeat: event.may_repeat }
                 }
-                Some((key, name)) if let Some((of, lost)) = tombstone::parse(name, key) => {
-                    channel = Some(of);
+                Some((key, name))
+                    if let Some((timer_channel, lost)) = tombstone::parse(name, key) =>
+                {
+                    channel = Some(timer_channel);
                     self.tombstones.insert(dot, lost);
                     Kind::Tombstone { instant_ms: key.n }
                 }
@@ -149,9 +151,9 @@ impl Log {
             };
             let (topic, channel) = (self.name_id(&event.topic), channel.map(|it| self.name_id(it)));
             let (time_ms, era) = (event.time_ms, era::of(header.lamport));
-            self.places.push(dot, self.end() as u64);
+            self.positions.push(dot, self.end() as u64);
             self.items.push(Item {
-                local,
+                position,
                 index,
                 dot,
                 topic,
@@ -165,12 +167,12 @@ impl Log {
         }
     }
 
-    /// A consumer that has seen `copy` must not receive `first`.
+    /// Records a duplicate: a consumer that has seen `copy` must not receive `first`.
     pub(crate) fn add_copy(&mut self, first: Dot, copy: Dot) {
         self.copies.entry(first).or_default().push(copy);
     }
 
-    /// The event that a tombstone reports, unless it has arrived after all.
+    /// Returns the event that a tombstone reports as lost, unless it has since arrived.
     pub(crate) fn lost_event(&self, tombstone: &Dot) -> Option<&Dot> {
         self.tombstones.get(tombstone).filter(|lost| !self.delivered.contains(lost))
     }
@@ -185,115 +187,118 @@ impl Log {
         id
     }
 
-    /// Drops the batches before place `first` of the local order.
-    pub(crate) fn forget(&mut self, first: u64) {
-        while let Some(old) = self.items.pop_front_if(|item| item.local < first) {
+    /// Drops the batches before log position `first`.
+    pub(crate) fn truncate_before(&mut self, first: u64) {
+        while let Some(old) = self.items.pop_front_if(|item| item.position < first) {
             self.start += 1;
-            self.places.drop_oldest(&old.dot.stream);
-            self.gone.advance(old.dot.stream, old.dot.seq);
+            self.positions.drop_oldest(&old.dot.stream);
+            self.dropped.advance(old.dot.stream, old.dot.seq);
             self.copies.remove(&old.dot);
             self.tombstones.remove(&old.dot);
         }
         self.losses += 1;
     }
 
-    /// Events that are not here count as delivered: they were dropped, or nobody has them.
-    pub(crate) fn skip(&mut self, life: &Dropped) {
-        if !self.lives.contains(&life.stream) {
-            self.lives.insert(life.stream, life.parent);
+    /// Marks a stream prefix as delivered, because it was evicted or no peer retains it.
+    pub(crate) fn skip(&mut self, prefix: &Dropped) {
+        if !self.incarnations.contains(&prefix.stream) {
+            self.incarnations.insert(prefix.stream, prefix.parent);
         }
-        self.delivered.advance(life.stream, life.seq);
-        self.gone.advance(life.stream, life.seq);
+        self.delivered.advance(prefix.stream, prefix.seq);
+        self.dropped.advance(prefix.stream, prefix.seq);
         self.losses += 1;
     }
 
-    /// How often something was dropped, or was not to be had.
+    /// Returns a counter that increases whenever events are evicted or skipped.
     pub(crate) fn losses(&self) -> u64 {
         self.losses
     }
 
-    /// Whether one of these evicted events may have matched a filter.
+    /// Returns whether any evicted event in `range` may have matched the filter.
     pub(crate) fn may_match(&self, range: &DotRange, Filter { topics, channels }: &Filter) -> bool {
         self.evicted.get(&range.stream).is_none_or(|evicted| {
             evicted.may_have(range.first, range.last, |label| label.matches(topics, channels))
         })
     }
 
-    /// What is known and not here any more, as a vector.
-    pub(crate) fn gone(&self) -> &VersionVector {
-        &self.gone
+    /// Returns the version vector of evicted and skipped events.
+    pub(crate) fn dropped(&self) -> &VersionVector {
+        &self.dropped
     }
 
     /// See [`Incarnations::seen`].
     pub(crate) fn seen(&self, cursor: &Cursor) -> VersionVector {
-        self.lives.seen(cursor, self.delivered.horizon())
+        self.incarnations.seen(cursor, self.delivered.horizon())
     }
 
     /// See [`Incarnations::unresolved`].
     pub(crate) fn unresolved(&self, cursor: &Cursor) -> Vec<(Slot, Entry)> {
-        self.lives.unresolved(cursor, self.delivered.horizon())
+        self.incarnations.unresolved(cursor, self.delivered.horizon())
     }
 
     /// Removes a cursor's expired and implied entries.
     pub(crate) fn compact(&self, cursor: &mut Cursor) {
         cursor.raise_horizon(self.delivered.horizon());
-        self.lives.compact(cursor);
+        self.incarnations.compact(cursor);
     }
 
     /// See [`Incarnations::missing`].
-    pub(crate) fn lacking(&self, cursor: &Cursor) -> Vec<(Slot, Entry)> {
-        self.lives.missing(cursor, &self.delivered)
+    pub(crate) fn missing(&self, cursor: &Cursor) -> Vec<(Slot, Entry)> {
+        self.incarnations.missing(cursor, &self.delivered)
     }
 
-    /// Lives of epochs below `floor` are forgotten; all of them count as delivered.
-    pub(crate) fn raise(&mut self, floor: u32) {
-        self.delivered.raise_horizon(floor);
-        self.lives.expire(floor);
-        self.gone.raise_horizon(floor);
-        self.evicted.retain(|stream, _| stream.incarnation.epoch >= floor);
+    /// Expires the streams below `horizon`, which then count as delivered.
+    pub(crate) fn raise_horizon(&mut self, horizon: u32) {
+        self.delivered.raise_horizon(horizon);
+        self.incarnations.expire(horizon);
+        self.dropped.raise_horizon(horizon);
+        self.evicted.retain(|stream, _| stream.incarnation.epoch >= horizon);
         self.copies.retain(|first, copies| {
-            copies.retain(|dot| dot.stream.incarnation.epoch >= floor);
-            first.stream.incarnation.epoch >= floor && !copies.is_empty()
+            copies.retain(|dot| dot.stream.incarnation.epoch >= horizon);
+            first.stream.incarnation.epoch >= horizon && !copies.is_empty()
         });
     }
 
-    /// The event at a place in the order.
-    pub(crate) fn item(&self, position: usize) -> Option<Item> {
-        self.items.get(position.checked_sub(self.start)?)
+    /// Returns the event at an absolute index.
+    pub(crate) fn item(&self, index: usize) -> Option<Item> {
+        self.items.get(index.checked_sub(self.start)?)
     }
 
-    /// The place after the last.
+    /// Returns the index after the last event.
     pub(crate) fn end(&self) -> usize {
         self.start + self.items.len()
     }
 
-    /// The first place that is not forgotten.
+    /// Returns the index of the first retained event.
     pub(crate) fn start(&self) -> usize {
         self.start
     }
 
-    /// The place of the first event that is not in `seen`, which has all that is gone; the end when
-    /// there is none. O(streams × log n).
+    /// Returns the index of the first event not in `seen`, or the end of the log. `seen` must cover all
+    /// dropped events. O(streams × log n).
     pub(crate) fn first_unseen(&self, seen: &VersionVector) -> usize {
         let unseen = self.delivered.missing_from(seen).into_iter();
         let firsts = unseen.map(|range| Dot { stream: range.stream, seq: range.first });
-        let first = firsts.filter_map(|dot| self.places.seek(&dot)).min();
-        first.map_or(self.end(), |position| position as usize)
+        let first = firsts.filter_map(|dot| self.positions.seek(&dot)).min();
+        first.map_or(self.end(), |index| index as usize)
     }
 
-    /// Everything in the order, as a vector.
     pub(crate) fn delivered(&self) -> &VersionVector {
         &self.delivered
     }
 
-    /// Whether a consumer that has seen `seen` is given this event.
+    /// Returns whether `item` matches `filter` and is not a duplicate.
     ///
-    /// Not when another copy of its key won here, nor when the consumer has seen another copy
-    /// elsewhere: then `seen` holds that copy's dot.
-    pub(crate) fn concerns(&self, item: &Item, filter: &Filter, seen: &VersionVector) -> bool {
-        let admits = |wanted: &[String], id: u32| {
-            wanted.is_empty()
-                || self.names.get(id as usize).is_none_or(|name| wanted.contains(name))
+    /// An event is a duplicate if this node suppressed it, or if `seen` contains another event with its key.
+    pub(crate) fn should_deliver(
+        &self,
+        item: &Item,
+        filter: &Filter,
+        seen: &VersionVector,
+    ) -> bool {
+        let admits = |allowed: &[String], id: u32| {
+            allowed.is_empty()
+                || self.names.get(id as usize).is_none_or(|name| allowed.contains(name))
         };
         !item.suppressed
             && (admits(&filter.topics, item.topic) || matches!(item.kind, Kind::Tombstone { .. }))

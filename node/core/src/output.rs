@@ -11,151 +11,89 @@ use crate::input::{SessionId, StageFault, Ticket};
 use crate::owner::Owner;
 use crate::status::ActivationRecord;
 
-/// Something to do. The order within one call matters: earlier ones come first.
+/// An effect for the shell to perform. Outputs must be performed in order.
 #[derive(Clone, Debug)]
 pub enum Output {
-    /// Something that the replica asks for. Among what the shell must do for it there is nothing
-    /// left to do for `Delivered`, `ChannelChanged`, `BundleStored` and `BundleRejected`: the
-    /// agent has acted on them; they pass by for logs and metrics.
+    /// An effect of the replica. The agent has already handled `Delivered`, `ChannelChanged`, `BundleStored`
+    /// and `BundleRejected`, which are passed through only for logs and metrics.
     Gossip(cairn_gossip::Output),
-    /// Give [`Input::Timer`](crate::Input::Timer) at `at`. A later one replaces an earlier one.
-    Arm {
-        /// When.
-        at: Time,
-    },
-    /// Make these durable in one transaction, then answer
-    /// [`Input::Persisted`](crate::Input::Persisted). Transactions of the agent and of the
-    /// replica become durable in the order in which they are asked for.
-    Persist {
-        /// For the answer.
-        ticket: Ticket,
-        /// What to write.
-        writes: Vec<Write>,
-    },
-    /// A session stands; deliveries follow.
+    /// Schedules an [`Input::Timer`](crate::Input::Timer) for `at`, replacing any previous timer.
+    Arm { at: Time },
+    /// Persists `writes` in one transaction, then reports [`Input::Persisted`](crate::Input::Persisted). The
+    /// agent's and the replica's transactions become durable in submission order.
+    Persist { ticket: Ticket, writes: Vec<Write> },
+    /// A session is open. Deliveries follow.
     Opened {
-        /// Which.
         session: SessionId,
-        /// Where it resumes.
+        /// The position from which the session resumes.
         cursor: Cursor,
         /// The events that were skipped. The cursor is past them.
         gap: Option<Gap>,
     },
     /// A session was refused or has ended.
-    Closed {
-        /// Which.
-        session: SessionId,
-        /// Why.
-        reason: ConsumerError,
-    },
-    /// One event for one session. The payload stands in the node's log.
-    Deliver {
-        /// To whom.
-        session: SessionId,
-        /// What.
-        delivery: Delivery,
-    },
-    /// The answer to an ack or a deletion, after the cursor's fsync.
-    Acked {
-        /// As asked.
-        request: u64,
-        /// Whether it holds.
-        result: Result<(), ConsumerError>,
-    },
-    /// Build image and modules of a stored bundle and try them, then answer
-    /// [`Input::Staged`](crate::Input::Staged). Cheap when they are there already.
-    Stage {
-        /// For which channel.
-        channel: String,
-        /// Of which directive.
-        generation: u64,
-        /// Which bundle.
-        digest: Digest,
-    },
-    /// Make this version live with one atomic swap. Its record is durable.
-    Activate {
-        /// Where.
-        channel: String,
-        /// What.
-        record: ActivationRecord,
-    },
-    /// A candidate failed; what is live stays.
-    Rejected {
-        /// Where.
-        channel: String,
-        /// Of which directive.
-        generation: u64,
-        /// Which bundle.
-        digest: Digest,
-        /// Why.
-        fault: StageFault,
-    },
+    Closed { session: SessionId, reason: ConsumerError },
+    /// Delivers an event to a session. The shell reads the payload from the node's log.
+    Deliver { session: SessionId, delivery: Delivery },
+    /// The response to an ack or a deletion, after the cursor's fsync.
+    Acked { request: u64, result: Result<(), ConsumerError> },
+    /// Builds and smoke-tests a stored bundle's image and modules, then reports
+    /// [`Input::Staged`](crate::Input::Staged). Cheap if they are already built.
+    Stage { channel: String, generation: u64, digest: Digest },
+    /// Activates a version with one atomic swap. Its activation record is already durable.
+    Activate { channel: String, record: ActivationRecord },
+    /// A candidate failed to stage. The live version is unaffected.
+    Rejected { channel: String, generation: u64, digest: Digest, fault: StageFault },
 }
 
-/// Events that a consumer will never receive: they expired, were lost, or may be repeats.
+/// Events that a consumer will never receive: they expired, were lost, or may be duplicates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gap {
-    /// Their number, which includes expired events of other topics. `None` if it is unknown, and then it
-    /// may be zero.
+    /// Number of skipped events, including expired events of other topics. `None` means unknown, possibly
+    /// zero.
     pub events: Option<u64>,
 }
 
 impl Gap {
     pub(crate) const UNKNOWN: Gap = Gap { events: None };
 
-    /// Both gaps as one.
+    /// Combines two gaps.
     pub(crate) fn and(self, other: Gap) -> Gap {
         Gap { events: self.events.zip(other.events).map(|(one, other)| one.saturating_add(other)) }
     }
 }
 
-/// One event for one session.
+/// A reference to an event for delivery to a session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Delivery {
-    /// Place of its batch in this node's local order.
-    pub local: u64,
-    /// Place in that batch, from 0.
+    /// Position of the event's batch in the local log.
+    pub position: u64,
+    /// Zero-based index within the batch.
     pub index: u32,
-    /// Its id.
+    /// The event's id.
     pub dot: Dot,
-    /// Where the consumer is once it is done with this event and all before it.
+    /// The consumer's cursor after processing this event and all earlier deliveries.
     pub cursor: Cursor,
 }
 
-/// A durable fact of the agent's own.
+/// A durable update of consumer or activation state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Write {
-    /// The cursor of a consumer; replaces the older one.
-    Cursor {
-        /// Whose.
-        name: String,
-        /// Where it is.
-        cursor: Cursor,
-    },
-    /// How long a consumer has been unused; replaces the older figure.
+    /// Replaces a consumer's cursor.
+    Cursor { name: String, cursor: Cursor },
+    /// Replaces a consumer's idle time.
     Idle {
-        /// Whose.
         name: String,
-        /// In this node's running time. Zero removes the figure.
+        /// Measured in node uptime. Zero deletes the entry.
         idle: Duration,
     },
     /// Replaces the owner of a consumer name.
-    Owner {
-        /// The name.
-        name: String,
-        /// Its owner.
-        owner: Owner,
-    },
+    Owner { name: String, owner: Owner },
     /// Removes a consumer's cursor, idle time and owner.
-    RemoveConsumer {
-        /// Whose.
-        name: String,
-    },
-    /// The versions that a channel keeps; replaces the older list.
+    RemoveConsumer { name: String },
+    /// Replaces a channel's activation history.
     Activations {
-        /// Which channel.
         channel: String,
-        /// Newest first; the first is the one that goes live at a restart.
+        /// Newest first. The first record is activated after a restart.
         records: Vec<ActivationRecord>,
     },
 }

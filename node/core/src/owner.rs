@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub struct Instance {
     /// Higher for an instance that started later.
     pub number: u64,
-    /// It has had a session before, here or at another node.
+    /// Whether the instance has had a session before, on any node.
     pub resumes: bool,
 }
 
@@ -24,12 +24,13 @@ pub struct Owner {
 }
 
 impl Owner {
-    /// Whether an instance was replaced. A later one has merely moved here from another node.
+    /// Returns whether an instance was replaced. A higher number than any owner's has merely moved from
+    /// another node.
     pub(crate) fn fences(&self, number: u64) -> bool {
         Some(number) != self.current && Some(number) <= self.highest
     }
 
-    /// The owner after a client has opened a session, or `None` if it is fenced.
+    /// Returns the owner after `client` opens a session, or `None` if the client is fenced.
     pub(crate) fn after(&self, client: Option<Instance>) -> Option<Owner> {
         let is_fenced = client.is_some_and(|client| client.resumes && self.fences(client.number));
         let current = client.map(|client| client.number);
@@ -42,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_replaced_instance_cannot_resume() {
+    fn replaced_instance_cannot_resume() {
         let starts = |number| Some(Instance { number, resumes: false });
         let resumes = |number| Some(Instance { number, resumes: true });
         let first = Owner::default().after(starts(5)).unwrap();

@@ -5,78 +5,76 @@ use serde::{Deserialize, Serialize};
 
 use crate::input::StageFault;
 
-/// Where a channel is.
+/// A channel's activation status on this node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChannelStatus {
     /// `<ruleset>/<name>`.
     pub channel: String,
-    /// What serves.
+    /// The version being served.
     pub live: Option<ActivationRecord>,
-    /// What went live, newest first: going back to one of these needs no download.
+    /// Activated versions, newest first. A rollback to them needs no download.
     pub kept: Vec<ActivationRecord>,
-    /// What is on its way.
+    /// The version being fetched or staged.
     pub candidate: Option<ActivationRecord>,
     /// The last candidate that failed, until a later one goes live.
     pub rejected: Option<Rejection>,
-    /// How far which generation has come.
+    /// Activation progress.
     pub pointers: Pointers,
 }
 
-/// A candidate that failed.
+/// A candidate that failed to stage.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rejection {
-    /// Of which directive.
     pub generation: u64,
-    /// Which bundle.
+    /// The bundle's digest.
     pub digest: Digest,
-    /// Why.
     pub fault: StageFault,
 }
 
-/// Where a consumer is.
+/// A consumer's status on this node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConsumerStatus {
-    /// Its name.
     pub name: String,
 
-    /// Events delivered at this node that it has not acked, whatever their topics.
+    /// Number of events on this node that the consumer has not acked, across all topics.
     pub behind_count: u64,
-    /// Whether it has a session here.
+    /// Whether the consumer has an open session.
     pub connected: bool,
-    /// For how much of this node's running time it has been unused.
+    /// Idle time, measured in node uptime.
     pub idle_ms: u64,
 }
 
 /// One version that was live on a channel of this node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ActivationRecord {
-    /// Generation of the directive that asked for it.
+    /// Generation of the directive that activated the version.
     pub generation: u64,
-    /// The bundle.
+    /// The bundle's digest.
     pub digest: Digest,
-    /// Its version, for people.
+    /// The human-readable version number.
     pub version: String,
 }
 
 /// The highest generation that has reached each step, 0 for none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pointers {
-    /// Its directive is here.
+    /// The directive was received.
     pub heard: u64,
-    /// Its manifest is here.
+    /// The manifest was fetched.
     pub fetched: u64,
-    /// The manifest's signature holds.
+    /// The manifest's signature is valid.
     pub verified: u64,
-    /// Everything it names is here and durable.
+    /// The bundle is complete and durable.
     pub stored: u64,
-    /// Image and modules are built and tried.
+    /// The image and modules are built and smoke-tested.
     pub staged: u64,
-    /// It serves.
+    /// The version is being served.
     pub active: u64,
 }
 
 impl Pointers {
-    /// Every caller upholds this by raising a pointer only together with those before it.
+    /// Asserts the step order. Callers uphold it by advancing a pointer only after those of all earlier
+    /// steps.
     pub(crate) fn assert_ordered(&self) {
         assert!(
             self.active <= self.staged

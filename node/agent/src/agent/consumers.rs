@@ -63,7 +63,7 @@ impl Consumers {
         fx: &mut Fx,
     ) {
         let name = subscription.name.clone();
-        let is_new = !core.knows_consumer(&name);
+        let is_new = !core.has_consumer(&name);
         // A new one begins with a write.
         if is_new && let Err(full) = self.store.room_for_record() {
             let _ = reply.send(Err(ConsumeError::DiskFull { reason: full.to_string() }));
@@ -156,7 +156,7 @@ impl Consumers {
         delivery: &cairn_core::Delivery,
         fx: &mut Fx,
     ) {
-        let Some(batch) = self.batch(delivery.local, fx) else { return };
+        let Some(batch) = self.batch(delivery.position, fx) else { return };
         let Some(event) = batch.events.get(delivery.index as usize) else { return };
         let Some(open) = self.sessions.get(&session) else { return };
         let delivery =

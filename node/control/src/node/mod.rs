@@ -280,7 +280,7 @@ impl Control {
 
     /// Updates the report that this node gossips about itself. The core ignores an unchanged one.
     pub fn report(&mut self, core: &Agent, host: &dyn Host, now: Time) -> Vec<Effect> {
-        let (replica, facts, who) = (core.replica(), host.facts(), core.who());
+        let (replica, facts, who) = (core.replica(), host.facts(), core.selector());
         for name in replica.channels() {
             self.lag.record(name, channel::directive(replica, name).map(|one| one.generation), now);
         }

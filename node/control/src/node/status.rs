@@ -32,7 +32,7 @@ impl Control {
         self.check_attendance(core.replica(), now);
         let durability = self.durability();
         let not_durable = self.durability.problems(&durability, now);
-        let (facts, who) = (host.facts(), core.who());
+        let (facts, who) = (host.facts(), core.selector());
         let kills = self.kill_progress(host, None).into_iter().filter(|kill| kill.off);
         let mut status = Status {
             node: self.profile.node.to_string(),

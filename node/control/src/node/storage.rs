@@ -163,8 +163,8 @@ impl Control {
                 }
             });
         let is_stuck = |channel: &&String| {
-            let wanted =
-                crate::channel::directive(replica, channel).map(|directive| core.wanted(directive));
+            let wanted = crate::channel::directive(replica, channel)
+                .map(|directive| core.desired_version(directive));
             wanted.is_some_and(|wanted| self.supply.is_missing(replica, &wanted.digest))
                 && host.serving(channel).is_none()
         };

@@ -64,7 +64,7 @@ impl Gatekeeper {
         let directive = core.replica().directive(channel)?;
         let (rollout, identity) = (directive.rollout.as_ref()?, identity(directive)?);
         let mut part = earlier.filter(|one| one.0 == identity).map(|one| one.1).unwrap_or_default();
-        let added_by = rollout.added_by(&core.who());
+        let added_by = rollout.added_by(&core.selector());
         let is_canary = added_by.is_some()
             && host.serving(channel).is_some_and(|one| one.digest == directive.target.digest);
 

@@ -1,5 +1,4 @@
-//! A consumer's cursor, resolved against this node's log: which events are new to it, and which may
-//! be repeats.
+//! A consumer's cursor, resolved against this node's log to separate new events from possible duplicates.
 //!
 //! A cursor can cover events that this node does not have. Until they arrive or count as lost, the
 //! session waits wherever they matter. Afterwards it skips what the consumer may have seen, and
@@ -13,9 +12,9 @@ use crate::output::Gap;
 
 /// The treatment of an event that matches a consumer's filter and is beyond its cursor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum Disposition {
     Deliver,
-    /// The consumer misses nothing without it.
+    /// Omit the event without reporting a gap.
     Ignore,
     Skip(Gap),
 }
@@ -26,30 +25,30 @@ pub(super) struct Position {
     /// The part of `cursor` that this node can resolve.
     pub(super) seen: VersionVector,
     /// The entries of `cursor` that are ahead of the log. Usually there are none.
-    lacking: Vec<(Slot, Entry)>,
-    /// Those among them whose predecessors are unknown.
+    missing: Vec<(Slot, Entry)>,
+    /// The missing entries whose predecessors are unknown.
     unresolved: Vec<(Slot, Entry)>,
 }
 
 impl Position {
     pub(super) fn new(cursor: Cursor, log: &Log) -> Position {
-        let (lacking, unresolved) = (log.lacking(&cursor), log.unresolved(&cursor));
-        Position { seen: log.seen(&cursor), lacking, unresolved, cursor }
+        let (missing, unresolved) = (log.missing(&cursor), log.unresolved(&cursor));
+        Position { seen: log.seen(&cursor), missing, unresolved, cursor }
     }
 
-    /// Takes into account the events that have arrived since.
+    /// Resolves the cursor again, to account for newly arrived events.
     pub(super) fn refresh(&mut self, log: &Log) {
-        if !self.lacking.is_empty() {
+        if !self.missing.is_empty() {
             *self = Position::new(std::mem::take(&mut self.cursor), log);
         }
     }
 
-    /// The entries whose events may still arrive.
+    /// Returns the entries whose events may still arrive.
     pub(super) fn awaited(&self) -> impl Iterator<Item = (Slot, Entry)> {
-        self.lacking.iter().copied().filter(|(_, entry)| !entry.is_lost)
+        self.missing.iter().copied().filter(|(_, entry)| !entry.is_lost)
     }
 
-    /// Whether any event could be one that an awaited entry implies.
+    /// Returns whether an awaited entry is unresolved, and so could cover any event in the log.
     pub(super) fn is_blocked(&self) -> bool {
         self.unresolved.iter().any(|(_, entry)| !entry.is_lost)
     }
@@ -79,21 +78,21 @@ impl Position {
     fn may_be_implied(&self, stream: &Stream, log: &Log) -> bool {
         let may_precede = |&((epoch, tag), entry): &(Slot, Entry)| {
             // A process that is still running has been succeeded only by itself, in a later epoch.
-            let is_same_run = || {
+            let is_same_boot = || {
                 Stream { incarnation: Incarnation { epoch, ..stream.incarnation }, ..*stream }.tag()
                     == tag
             };
             stream.incarnation.epoch <= epoch
                 && entry.implies.includes(&stream.origin)
-                && (!log.running.contains(stream) || is_same_run())
+                && (!log.running.contains(stream) || is_same_boot())
         };
         self.unresolved.iter().any(may_precede)
             && self.cursor.get(&stream.slot()).is_none_or(|entry| entry.is_inexact)
     }
 
-    /// Skips the events that the log no longer has. They are a gap if one may have matched `filter`.
+    /// Skips evicted events. Returns a gap if any of them may have matched `filter`.
     pub(super) fn skip_evicted(&mut self, filter: &Filter, log: &Log) -> Option<Gap> {
-        let missed = log.gone().missing_from(&self.seen);
+        let missed = log.dropped().missing_from(&self.seen);
         if missed.is_empty() {
             return None;
         }
@@ -109,14 +108,14 @@ impl Position {
         self.seen = log.seen(&self.cursor);
     }
 
-    pub(super) fn judge(&self, item: &Item, log: &Log) -> Verdict {
+    pub(super) fn classify(&self, item: &Item, log: &Log) -> Disposition {
         let subscribed = self.cursor.subscribed;
         let is_earlier = |time_ms| subscribed.is_some_and(|start| time_ms < start.at_ms);
         match item.kind {
             _ if subscribed.is_some_and(|start| item.era < start.era)
                 && is_earlier(item.time_ms) =>
             {
-                Verdict::Ignore
+                Disposition::Ignore
             }
             Kind::Timer { instant_ms, may_repeat } => {
                 // Entries of releases before 0.6 do not record their instants.
@@ -124,9 +123,9 @@ impl Position {
                     instant_ms <= lost.instant_ms || may_repeat && lost.implies == Implies::ANY
                 };
                 // A predecessor of a new consumer may have received the first copy.
-                match self.lacking.iter().any(has_seen) || may_repeat && is_earlier(instant_ms) {
-                    true => Verdict::Skip(Gap::UNKNOWN),
-                    false => Verdict::Deliver,
+                match self.missing.iter().any(has_seen) || may_repeat && is_earlier(instant_ms) {
+                    true => Disposition::Skip(Gap::UNKNOWN),
+                    false => Disposition::Deliver,
                 }
             }
             Kind::Tombstone { instant_ms } => {
@@ -134,16 +133,16 @@ impl Position {
                     self.cursor.get(&lost.stream.slot()).is_none_or(|entry| entry.seq < lost.seq)
                 });
                 match is_missed && !is_earlier(instant_ms) {
-                    true => Verdict::Skip(Gap::UNKNOWN),
-                    false => Verdict::Ignore,
+                    true => Disposition::Skip(Gap::UNKNOWN),
+                    false => Disposition::Ignore,
                 }
             }
-            Kind::Plain | Kind::Keyed => Verdict::Deliver,
+            Kind::Plain | Kind::Keyed => Disposition::Deliver,
         }
     }
 
     /// Moves past the next event of a stream.
-    pub(super) fn pass(&mut self, item: &Item, log: &Log) {
+    pub(super) fn advance(&mut self, item: &Item, log: &Log) {
         self.seen.advance(item.dot.stream, item.dot.seq);
         let Some(entry) = self.cursor.advance(&item.dot.stream, item.dot.seq) else { return };
         if let Kind::Timer { instant_ms, .. } = item.kind {

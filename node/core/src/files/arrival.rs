@@ -1,4 +1,4 @@
-//! Why a version comes to a node, which decides how strictly its files are checked.
+//! Classification of incoming versions.
 
 use cairn_gossip::directive::ROLLBACK;
 use cairn_gossip::{ChannelRecord, Directive};
@@ -6,20 +6,20 @@ use cairn_merkle::Digest;
 
 use crate::status::ActivationRecord;
 
-/// See the module.
+/// The reason that a version is activated, which determines how strictly its files are checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Arrival {
     /// A new version. The check must accept it.
     Release,
-    /// The channel goes back to a version that this node has not served. A broken check must not prevent
-    /// that, but a working one still counts: every node may have rejected that version.
+    /// A rollback to a version that this node has not served. A broken check must not block it, but a working
+    /// check still applies, because every node may have rejected that version.
     Rollback,
     /// This node has served the version, so it is not checked.
     Return,
 }
 
 impl Arrival {
-    /// The arrival of `digest` on a channel with this record, on a node that has served the `kept` versions.
+    /// Classifies `digest`, given the channel's record and the versions that this node has served (`kept`).
     #[must_use]
     pub fn of(
         digest: Digest,
@@ -31,10 +31,10 @@ impl Arrival {
         }
         let chain = record.iter().flat_map(|record| &record.chain);
         let mut directives = chain.filter_map(|signed| Directive::decode(&signed.body).ok());
-        let goes_back = directives.any(|one| {
+        let is_rollback = directives.any(|one| {
             (one.writer == ROLLBACK && one.target.digest == digest)
                 || one.prior.iter().any(|earlier| earlier.digest == digest)
         });
-        if goes_back { Arrival::Rollback } else { Arrival::Release }
+        if is_rollback { Arrival::Rollback } else { Arrival::Release }
     }
 }

@@ -1,17 +1,17 @@
 //! The sets of files that have been live on one channel of this host.
 //!
-//! It is stored beside the files, so that it outlives the state directory. Each line has the name of a set
-//! and the time at which it became live, in milliseconds since the Unix epoch. The newest comes first.
+//! The history is stored beside the files, so that it outlives the state directory. Each line has the name of
+//! a set and its activation time, in milliseconds since the Unix epoch. The newest comes first.
 
 use std::fmt;
 
-/// Most sets that are remembered. An older one is checked again before it goes live.
+/// Maximum number of history entries. An older set is checked again before it goes live.
 const ENTRIES_MAX: usize = 1_024;
 /// The newest sets stay on disk whatever their age, so that a rollback needs no free space.
 const RETAINED_MIN: usize = 3;
-/// Most sets on disk, however quickly they follow each other.
+/// Maximum number of sets on disk, even within the grace period.
 const RETAINED_MAX: usize = 10;
-/// How long a set stays after it was replaced, for readers that have resolved its path.
+/// Retention of a replaced set, for readers that have already resolved its path.
 const GRACE_MS: u64 = 10 * 60 * 1_000;
 
 /// The sets of files that have been live, newest first, each once.
@@ -19,24 +19,24 @@ const GRACE_MS: u64 = 10 * 60 * 1_000;
 pub struct History(Vec<(String, u64)>);
 
 impl History {
-    /// Reads the stored form. Damaged lines are skipped, and further words in a line are ignored.
+    /// Parses the stored form, skipping corrupt lines and ignoring extra fields.
     #[must_use]
     pub fn parse(text: &str) -> History {
         let entry = |line: &str| {
-            let mut words = line.split(' ');
-            Some((words.next()?.to_owned(), words.next()?.parse().ok()?))
+            let mut fields = line.split(' ');
+            Some((fields.next()?.to_owned(), fields.next()?.parse().ok()?))
         };
         History(text.lines().filter_map(entry).take(ENTRIES_MAX).collect())
     }
 
-    /// Whether a set has been live. It is not checked again then: a check that has become unreliable must
-    /// not prevent a rollback.
+    /// Returns whether a set has been live. Such a set is not checked again, so that a flaky check cannot
+    /// block a rollback.
     #[must_use]
     pub fn contains(&self, name: &str) -> bool {
         self.0.iter().any(|(known, _)| known == name)
     }
 
-    /// Records that a set is live. Returns whether another one was live before.
+    /// Records that a set is live. Returns whether the live set changed.
     pub fn record(&mut self, name: &str, time_ms: u64) -> bool {
         if self.0.first().is_some_and(|(live, _)| live == name) {
             return false;
@@ -47,13 +47,13 @@ impl History {
         true
     }
 
-    /// Whether a set must stay on disk.
+    /// Returns whether a set must stay on disk.
     #[must_use]
     pub fn retains(&self, name: &str, time_ms: u64) -> bool {
         match self.0.iter().take(RETAINED_MAX).position(|(known, _)| known == name) {
             None => false,
             Some(0..RETAINED_MIN) => true,
-            // Its successor's time is never earlier than the time at which it was replaced.
+            // The next newer entry's time is an upper bound on when this set was replaced.
             Some(index) => time_ms.saturating_sub(self.0[index - 1].1) < GRACE_MS,
         }
     }
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_stored_form_is_stable_and_survives_damage() {
+    fn format_is_stable_and_tolerates_corruption() {
         let mut history = History::default();
         let changed =
             [("a", 1), ("b", 2), ("b", 3), ("a", 4)].map(|(name, ms)| history.record(name, ms));
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn retention_is_bounded_by_count_and_by_the_time_since_the_replacement() {
+    fn retention_is_bounded_by_count_and_grace_period() {
         let mut history = History::default();
         let retained = |history: &History, time_ms| {
             (0..2_000).filter(|name| history.retains(&name.to_string(), time_ms)).count()

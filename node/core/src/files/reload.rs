@@ -47,14 +47,14 @@ pub struct Reloader {
     step: Step,
     /// The last generation whose swap and reload succeeded.
     effective: Option<ActivationRecord>,
-    /// Why the live generation is not in effect.
+    /// The failure that keeps the live generation from taking effect.
     fault: Option<StageFault>,
     swap_failures: u32,
     has_swapped: bool,
 }
 
 impl Reloader {
-    /// A generation has gone live. `is_rollback` is true if its version was live before.
+    /// Handles a newly live generation. `is_rollback` is true if its version was live before.
     pub fn activated(&mut self, record: &ActivationRecord, is_rollback: bool) -> Option<Action> {
         if self.live.replace(record.clone()).as_ref() == Some(record) {
             return None;
@@ -70,7 +70,7 @@ impl Reloader {
         }
     }
 
-    /// The result of [`Action::Swap`]: whether the program has yet to reload the current files.
+    /// Handles the result of [`Action::Swap`]. `Ok(true)` means that the program must still reload the files.
     pub fn swapped(&mut self, result: Result<bool, StageFault>, now: Time) -> Option<Action> {
         self.has_swapped |= result.is_ok();
         let Some(digest) = self.live_digest().filter(|live| self.step == Step::Swapping(*live))
@@ -93,8 +93,8 @@ impl Reloader {
         None
     }
 
-    /// The result of [`Action::Reload`]. It also counts for later generations of the same version, such as
-    /// a rollout's next step.
+    /// Handles the result of [`Action::Reload`]. It also applies to later generations of the same version,
+    /// such as a rollout's next step.
     pub fn reloaded(&mut self, result: Result<(), StageFault>) -> Option<Action> {
         if self.live_digest().map(Step::Reloading) != Some(self.step) {
             return self.swap();
@@ -103,7 +103,7 @@ impl Reloader {
         None
     }
 
-    /// The time at which [`Reloader::poll`] is due.
+    /// Returns the time at which [`Reloader::poll`] is due.
     #[must_use]
     pub fn next_poll(&self) -> Option<Time> {
         if let Step::Backoff(until) = self.step { Some(until) } else { None }
@@ -114,14 +114,14 @@ impl Reloader {
         self.next_poll().filter(|due| *due <= now).and_then(|_| self.swap())
     }
 
-    /// Whether a live version's files have been current since the start, whatever became of the reload.
+    /// Returns whether any swap has succeeded since startup, regardless of the reload's outcome.
     #[must_use]
     pub fn has_swapped(&self) -> bool {
         self.has_swapped
     }
 
-    /// The generation to report as served, and the fault to report for the `desired` one. A generation
-    /// whose reload failed is only ever reported together with that failure.
+    /// Returns the generation to report as served, and the fault to report for generation `desired`. A
+    /// generation whose reload failed is always reported together with that failure.
     #[must_use]
     pub fn report(&self, desired: u64) -> (Option<&ActivationRecord>, Option<&StageFault>) {
         let live = self.live.as_ref().filter(|live| live.generation >= desired);
@@ -131,7 +131,7 @@ impl Reloader {
         }
     }
 
-    /// The failure of the live version's reload.
+    /// Returns the failure of the live version's reload, if any.
     #[must_use]
     pub fn failure(&self) -> Option<&StageFault> {
         self.fault.as_ref().filter(|_| self.step == Step::Idle)
@@ -167,13 +167,13 @@ mod tests {
         StageFault { code: "code".to_owned(), detail: "why".to_owned() }
     }
 
-    /// The generation that is reported as served, and whether a fault is reported.
+    /// Returns the generation that is reported as served, and whether a fault is reported.
     fn reported(reloader: &Reloader, desired: u64) -> (u64, bool) {
         let (served, fault) = reloader.report(desired);
         (served.map_or(0, |served| served.generation), fault.is_some())
     }
 
-    /// Version 1 is in effect, and the reload of version 2 is running.
+    /// Returns a reloader with version 1 in effect and version 2 reloading.
     fn reloading() -> Reloader {
         let mut reloader = Reloader::default();
         assert_eq!(reloader.activated(&record(1, 1), false), Some(Swap));
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_generation_is_served_once_its_reload_has_ended() {
+    fn generation_is_served_after_reload() {
         let mut reloader = reloading();
         assert_eq!(reported(&reloader, 2), (1, false));
         assert_eq!(reloader.reloaded(Ok(())), None);
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_generation_is_never_reported_as_served_without_its_failure() {
+    fn failed_generation_is_always_reported_with_its_fault() {
         let mut reloader = reloading();
         assert_eq!(reloader.reloaded(Err(fault())), None);
         assert_eq!((reported(&reloader, 2), reloader.next_poll()), ((2, true), None));
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_result_counts_for_the_next_generation_of_the_same_version() {
+    fn result_applies_to_next_generation_of_same_version() {
         let mut reloader = reloading();
         assert_eq!(reloader.activated(&record(3, 2), true), None);
         assert_eq!(reloader.reloaded(Err(fault())), None);
@@ -223,17 +223,17 @@ mod tests {
     }
 
     #[test]
-    fn a_rollback_interrupts_the_reload() {
+    fn rollback_interrupts_reload() {
         let mut reloader = reloading();
         assert_eq!(reloader.activated(&record(3, 1), true), Some(Interrupt));
-        // The interruption is no failure, not even if that version is live again by then.
+        // An interruption is not a failure, even if the interrupted version is live again.
         assert_eq!(reloader.activated(&record(4, 2), true), None);
         assert_eq!(reloader.reloaded(Err(fault())), Some(Swap));
         assert_eq!(reported(&reloader, 4), (1, false));
     }
 
     #[test]
-    fn a_failed_swap_is_retried_with_backoff() {
+    fn failed_swap_is_retried_with_backoff() {
         let (mut reloader, mut now) = (Reloader::default(), Time::ZERO);
         reloader.activated(&record(1, 1), false);
         for backoff_ms in [250, 500, 1_000, 2_000, 4_000, 8_000, 16_000, 30_000, 30_000] {
